@@ -27,6 +27,7 @@ type Config struct {
 		Listen         string
 		ListenSingle   string
 		ListenPlain    string
+		Databases      int
 		Appear         string
 		Unixsocket     string
 		UnixsocketMode fs.FileMode

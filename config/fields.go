@@ -3,6 +3,8 @@ package config
 import (
 	"strings"
 	"time"
+
+	"kvstore/storage/key"
 )
 
 // Field describes a setting.
@@ -77,6 +79,9 @@ func Fields() []Field {
 		{Key: "server.appear", Default: "cluster",
 			Doc: "What INFO, HELLO, CONFIG and CLUSTER say on server.listen: a node of Redis Cluster, or a single Redis. Use single for clients and tools that detect a cluster, and then refuse other databases or keys of several slots.",
 			at:  func(c *Config) value { return choice{&c.Server.Appear, []string{"cluster", "single"}} }},
+		{Key: "server.databases", Default: "16",
+			Doc: "The number of databases that clients can select. Use the same at all nodes. A lower number deletes no keys: INFO and exports still have them.",
+			at:  func(c *Config) value { return integer{p: &c.Server.Databases, min: 1, max: key.MaxDatabases} }},
 		{Key: "server.listen_single", Default: "",
 			Doc: "A second address for clients, or a list. There the node appears as a single Redis and never redirects, so that it serves both kinds of clients.",
 			at:  func(c *Config) value { return address{p: &c.Server.ListenSingle, optional: true} }},

@@ -233,9 +233,6 @@ func (t *translator) addUsers(directives []Directive) {
 var otherEvictionOrders = []string{"lfu", "lrm", "random", "ttl"}
 
 func (t *translator) checkLimits() {
-	if n, err := strconv.Atoi(t.value("databases", "16")); err != nil || n > 16 {
-		t.refuse(t.last["databases"], "kvstore has 16 databases, and no setting for more")
-	}
 	policy := strings.ToLower(t.value("maxmemory-policy", "noeviction"))
 	if keys, order, _ := strings.Cut(policy, "-"); slices.Contains(otherEvictionOrders, order) {
 		policy = keys + "-lru"

@@ -36,6 +36,7 @@ func translations() map[string]translation {
 	}
 	return map[string]translation{
 		"requirepass":             {"server.requirepass", nil},
+		"databases":               {"server.databases", nil},
 		"aclfile":                 {"server.users_file", nil},
 		"dir":                     {"storage.dir", storageDir},
 		"appendfsync":             {"storage.fsync", oneOf("always", "always", "everysec", "everysec", "no", "never")},
@@ -105,7 +106,7 @@ func refusals() map[string]refusal {
 }
 
 // combined are the directives that FromRedis reads together with others.
-var combined = strings.Fields(`include port tls-port bind user acl-pubsub-default databases maxmemory maxmemory-policy
+var combined = strings.Fields(`include port tls-port bind user acl-pubsub-default maxmemory maxmemory-policy
 	rename-command loadmodule min-replicas-to-write min-slaves-to-write tls-auth-clients tls-protocols`)
 
 // derivedFrom are the directives that deriveAll reads.

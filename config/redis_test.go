@@ -81,7 +81,7 @@ func TestRefusedDirectives(t *testing.T) {
 	for file, want := range map[string]string{
 		"\nreplicaof h 1":               "replicaof h 1 (redis.conf:2)|kvstore move",
 		"rename-command CONFIG hunter2": "redis.conf:1|server.users",
-		"daemonize yes":                 "log.file", "loadmodule /m.so": "no modules", "databases 17": "16 databases",
+		"daemonize yes":                 "log.file", "loadmodule /m.so": "no modules", "databases 254": "253",
 		"min-replicas-to-write 3": "replication.w|replication.n", "unixsocketgroup g": "server.unixsocket_mode", "bind 0.0.0.0 ::1": "server.listen",
 		"maxmemory 1GB\nmaxmemory-policy volatile-mru": "redis.conf:2|cache.policy", "maxmemory 1.5gb": "not a size",
 		"requirepas hunter2": "requirepas (redis.conf:1): unknown directive", "requirepass hunter2 # note": "one value", "requirepass \"hunter2": "redis.conf:1: a quote",

@@ -10,6 +10,7 @@ import (
 	"kvstore/resp"
 	"kvstore/server/command"
 	"kvstore/storage/budget"
+	"kvstore/storage/key"
 )
 
 // monitors is the list of connections that have called MONITOR. While it is empty, it costs each
@@ -55,7 +56,7 @@ func (m *monitors) broadcast(cmd *command.Command, db uint8, addr string, args [
 	for micros, digit := now.Nanosecond()/1000, 100_000; digit > 0; digit /= 10 {
 		line = append(line, byte('0'+micros/digit%10))
 	}
-	line = strconv.AppendUint(append(line, " ["...), uint64(db), 10)
+	line = strconv.AppendInt(append(line, " ["...), int64(key.DatabaseNumber(db)), 10)
 	line = append(append(append(line, ' '), addr...), ']')
 	for _, a := range command.Redact(cmd, args) {
 		line = resp.AppendQuoted(append(line, ' '), a)

@@ -14,7 +14,7 @@ func (s *session) queue(cmd *command.Command, args [][]byte) bool {
 	s.countStarted(cmd)
 	refusal := s.router.misrouted(cmd, nil, args)
 	if refusal == nil {
-		text := s.client.Multi.Queue(cmd, args)
+		text := s.client.Multi.Queue(s.server.env, cmd, args)
 		if text == "" {
 			s.client.Queued++
 			s.client.Multi.Writes = s.client.Multi.Writes || s.server.env.MayWrite(cmd, args) || cmd.Has(command.WritesInRedis)

@@ -13,7 +13,6 @@ import (
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
-	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/hold"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -41,7 +40,7 @@ const (
 func (k *Keyspace) Flush(ctx context.Context, db int) error {
 	dbs := [2]byte{byte(db), byte(db)}
 	if db < 0 {
-		dbs = [2]byte{0, replica.Databases - 1}
+		dbs = [2]byte{0, k.lastDatabase()}
 	}
 	connecting, cancel := context.WithTimeout(ctx, connectWithin)
 	defer cancel()

@@ -39,12 +39,14 @@ import (
 
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/internal/work"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/budget"
+	"kvstore/storage/key"
 )
 
 // Options configure a Keyspace. All fields are required.
@@ -73,6 +75,14 @@ type Options struct {
 	Calls   *call.Calls
 	Work    *work.Group
 	Logger  zerolog.Logger
+}
+
+// lastDatabase returns the byte of the last database that all members know.
+func (k *Keyspace) lastDatabase() uint8 {
+	if p := k.o.Requests.Options.Protocols; p != nil && p.Allows(op.DatabasesProtocol) != nil {
+		return key.FirstDatabases - 1
+	}
+	return replica.Databases - 1
 }
 
 // Keyspace is all keys of the cluster, as one node serves them.

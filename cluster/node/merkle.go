@@ -68,7 +68,7 @@ func rebuildSums(ctx context.Context, s engine.Store, lo, hi uint32, sum func(ke
 func (s comparedStore) Lost(lower, upper []byte) (ranges [][2][]byte) {
 	lost := s.DB.Lost()
 	for _, t := range s.Broken() {
-		lost = append(lost, storage.Range{Lo: key.AppendToken(nil, uint64(t)), Hi: key.AppendPage(nil, uint64(t), 0, 0)})
+		lost = append(lost, storage.Range{Lo: key.AppendToken(nil, uint64(t)), Hi: append(key.AppendToken(nil, uint64(t)), key.DatabaseEnd)})
 	}
 	for _, r := range lost {
 		lo, hi := r.Lo, r.Hi

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"kvstore/cluster/op"
+	storagekey "kvstore/storage/key"
 )
 
 // Events is a set of keyspace events: a op.EventClass, and the flags below.
@@ -74,7 +75,7 @@ func (h *Hub) Missed(db uint8, key []byte) { h.publishEvent(db, key, "keymiss") 
 func (h *Hub) publishEvent(db uint8, key []byte, event string) {
 	channel := func(space string, name []byte) []byte {
 		b := append(make([]byte, 0, 16+len(name)), space...)
-		return append(append(strconv.AppendInt(b, int64(db), 10), "__:"...), name...)
+		return append(append(strconv.AppendInt(b, int64(storagekey.DatabaseNumber(db)), 10), "__:"...), name...)
 	}
 	e := Events(h.events.Load())
 	if e&byKey != 0 {

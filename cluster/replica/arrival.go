@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
@@ -107,7 +108,10 @@ func (a *Arrival) take(rec Record) (taken bool) {
 // isPlain reports whether Repair would store a record as it is, and no other, if its key is absent.
 func (a *Arrival) isPlain(k Key, record []byte) bool {
 	o := &a.scratch.Other
-	if vclock.HasCollection(record) || k.DB >= Databases || o.Decode(record) != nil {
+	if vclock.HasCollection(record) || !key.IsOfClients(k.DB) || o.Decode(record) != nil {
+		return false
+	}
+	if k.DB > Journals && a.r.CheckFormat(op.DatabasesProtocol, false) != nil {
 		return false
 	}
 	if o.Term != 0 && a.r.CheckFormat(o.Protocol(), false) != nil {

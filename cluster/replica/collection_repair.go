@@ -158,14 +158,14 @@ func (r *Replica) SalvageCollections(lo, hi ring.Token) error {
 	owned, orphans := make(map[uint64]bool), make(map[uint64]uint64)
 	err := store.ScanAll(key.AppendToken(nil, uint64(lo)), key.AppendToken(nil, uint64(hi)), func(at, value []byte) bool {
 		if key.IsPage(at) {
-			if token, tree := key.ParsePage(at); !owned[tree] {
-				orphans[tree] = token
-			}
+			token, tree := key.ParsePage(at)
+			orphans[tree] = token
 		} else if k, err := KeyOf(bytes.Clone(at)); err == nil && vclock.IsPaged(value) {
 			heads, owned[collection.TreeOf(value)] = append(heads, k), true
 		}
 		return true
 	})
+	maps.DeleteFunc(orphans, func(tree, _ uint64) bool { return owned[tree] }) // a head may follow its pages
 	for _, k := range heads {
 		err = errors.Join(err, r.salvageCollection(k))
 	}

@@ -335,6 +335,16 @@ func TestFlushWithinCollection(t *testing.T) {
 	}
 }
 
+// In a further database a head follows its pages.
+func TestSalvageKeepsThePagesBeforeAHead(t *testing.T) {
+	defer func(usual replica.Key) { theKey = usual }(theKey)
+	theKey.DB, theKey.Token = 200, ring.TokenOf(200, theKey.Name)
+	a, b := pair(t, 200)
+	b.must(b.SalvageCollections(0, ring.TokenEnd))
+	b.swept()
+	wantEqual(a, b, 200)
+}
+
 // Damage has cost a copy a whole collection that was last written before the horizon. Its head alone
 // counts as dead, so the key stays unreadable until the first elements arrive.
 func TestLostCollectionIsPulled(t *testing.T) {

@@ -2,23 +2,26 @@ package replica
 
 import (
 	"context"
+	"iter"
 	"math"
 	"sync/atomic"
 	"time"
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
+	"kvstore/storage/key"
 )
 
-// Databases is the number of databases, as SELECT offers them.
-const Databases = 16
+// Databases is above the byte of each database; see package key. The bytes below it that no client can select may be
+// flushed and counted like the others, without an effect.
+const Databases = key.DatabaseEnd
 
 // Journals is the database of the journals of strict transactions. No client can select it, and its records
-// are neither flushed, counted nor observed. The number before it marks pages; see package key.
-const Journals = Databases + 1
+// are neither flushed, counted nor observed.
+const Journals = key.Journals
 
-// IsDatabase reports whether records may have a number as their database.
-func IsDatabase(db uint8) bool { return db < Databases || db == Journals }
+// IsDatabase reports whether records may have a byte as their database.
+func IsDatabase(db uint8) bool { return key.IsOfClients(db) || db == Journals }
 
 // counts contains the number of keys of this replica, by database and slot. Every write updates it.
 // The counts are complete when the keys from before the start are counted; see StartCount.
@@ -141,6 +144,18 @@ type Keys struct {
 	Living   int64   // without expired ones, which Expire removes up to a second late
 	Expiring int64   // those of them with a deadline
 	Left     float64 // sum of the milliseconds until those expire
+}
+
+// Counted returns the databases for which Count may report keys, in their order. It is complete once Count has
+// returned for the first one.
+func (r *Replica) Counted() iter.Seq[uint8] {
+	return func(yield func(uint8) bool) {
+		for db := range uint8(Databases) {
+			if (db == 0 || r.counts.dbs[db].Load() != nil) && !yield(db) {
+				return
+			}
+		}
+	}
 }
 
 // Count returns the key counts of a database in the slots from first to last. It waits until the

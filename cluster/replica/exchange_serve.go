@@ -98,7 +98,7 @@ const (
 // ParseRequest returns the key of a request for ServeElements, and what it does with it.
 func ParseRequest(request []byte) (k Key, use Use, err error) {
 	op, at, _ := vclock.Elements(request).Cut()
-	if k, err = KeyOf(at); err != nil || len(op) != 1 && len(op) != 1+8 || k.DB >= Databases {
+	if k, err = KeyOf(at); err != nil || len(op) != 1 && len(op) != 1+8 || !key.IsOfClients(k.DB) {
 		return k, use, errMalformed
 	}
 	if op := op[0] &^ awaited; op == opMerge || op == opDigests || op >= opStage && op <= opInstall {

@@ -15,22 +15,25 @@ import (
 // horizons contains the timestamp of each database's last flush.
 type horizons [Databases]atomic.Uint64
 
+// of returns the horizon that applies to the records of a database.
 func (h *horizons) of(db uint8) hlc.Timestamp {
-	if db >= Databases {
+	if db == Journals {
 		return 0
 	}
-	return hlc.Timestamp(h[db].Load())
+	return h.stored(db)
 }
 
+func (h *horizons) stored(db uint8) hlc.Timestamp { return hlc.Timestamp(h[db%Databases].Load()) }
+
 // Horizon returns the timestamp of a database's last flush, or 0 if there was none.
-func (r *Replica) Horizon(db uint8) hlc.Timestamp { return r.flushed.of(db) }
+func (r *Replica) Horizon(db uint8) hlc.Timestamp { return r.flushed.stored(db) }
 
 // Flush empties a database: versions at or before horizon are never returned again, even if other
 // nodes still send them. It briefly holds all locks, and does not touch records; Purge removes
 // those. It counts the database as empty. It reports whether the horizon was new.
 func (r *Replica) Flush(db uint8, horizon hlc.Timestamp) bool {
 	r.lockAll()
-	news := horizon > r.flushed.of(db)
+	news := horizon > r.Horizon(db)
 	if news {
 		r.flushed[db%Databases].Store(uint64(horizon))
 		r.counts.clear(db)
@@ -113,7 +116,7 @@ func keepAfter(o *vclock.Object, horizon hlc.Timestamp) (dropped bool) {
 const purgeBatch = 1024
 
 // Purged returns the horizon of the last flush of a database whose records are all removed.
-func (r *Replica) Purged(db uint8) hlc.Timestamp { return r.purged.of(db) }
+func (r *Replica) Purged(db uint8) hlc.Timestamp { return r.purged.stored(db) }
 
 // SetPurged sets what Purged returns.
 func (r *Replica) SetPurged(db uint8, h hlc.Timestamp) { r.purged[db%Databases].Store(uint64(h)) }

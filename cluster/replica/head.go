@@ -41,7 +41,7 @@ const (
 	tagRemoval       // a tombstone, of the key or of an element
 )
 
-// TagOf returns the tag of a database.
+// TagOf returns the tag of a database. Several databases share one.
 func TagOf(db uint8) Tags { return 1 << (db % 24) }
 
 // peek sets the fields that counts need. It reads only a few bytes of a record.

@@ -24,11 +24,12 @@ type Tallier interface {
 const (
 	tallyBytes     = tally.Check + 1 + iota // see sizeOfRecord
 	tallyDeadlines                          // keys with a deadline
-	tallyKeys                               // the others, one counter for each database
+	tallyKeys                               // the others, one counter for each of the first databases
 
-	tallyDeleted  = tallyKeys + Databases // the bytes of deleted keys
-	tallyRemovals = tallyDeleted + 1      // records with a tombstone
-	tallyFields   = tallyRemovals + 1     // hashes with a field that has a deadline
+	tallyDeleted  = tallyKeys + key.FirstDatabases // the bytes of deleted keys
+	tallyRemovals = tallyDeleted + 1               // records with a tombstone
+	tallyFields   = tallyRemovals + 1              // hashes with a field that has a deadline
+	tallyFurther  = tallyFields + 1                // like tallyKeys, for all further databases together
 )
 
 // addTo counts a record of a database n times.
@@ -39,8 +40,11 @@ func (h *Head) addTo(row *tally.Row, db uint8, n int64) {
 		row[tallyDeleted] += n * h.Bytes
 	case h.Deadline != 0:
 		row[tallyDeadlines] += n
-	case db < Databases && !h.Unreadable:
+	case h.Unreadable:
+	case db < key.FirstDatabases:
 		row[tallyKeys+db] += n
+	case db != Journals:
+		row[tallyFurther] += n
 	}
 	if h.FieldEnd != 0 {
 		row[tallyFields] += n
@@ -111,8 +115,8 @@ func (r *Replica) storedTally(slot ring.Slot) (row tally.Row, exact bool) {
 }
 
 // StartCount takes the counts of the stored keys from the store's counters, and reads no record. It returns the
-// slots for which these do not suffice: those with deadlines, with flushed keys, or without exact counters. The
-// caller passes them to CountSlot, and then calls end.
+// slots for which these do not suffice: those with deadlines, flushed keys or keys of further databases, and those
+// without exact counters. The caller passes them to CountSlot, and then calls end.
 func (r *Replica) StartCount() (pending []ring.Slot, end func()) {
 	done := make(chan struct{})
 	r.counts.complete.Store(&done)
@@ -140,7 +144,7 @@ func (r *Replica) takeTally(slot ring.Slot, row *tally.Row, unpurged Tags) (comp
 	if row[tallyRemovals] > 0 {
 		r.deaths.noteAt(slot, 0) // the first collection finds out when
 	}
-	for db := range uint8(Databases) {
+	for db := range uint8(key.FirstDatabases) {
 		if keys := row[tallyKeys+db]; keys != 0 {
 			if unpurged&TagOf(db) != 0 {
 				return false
@@ -148,7 +152,7 @@ func (r *Replica) takeTally(slot ring.Slot, row *tally.Row, unpurged Tags) (comp
 			r.counts.of(db).living[slot].Store(keys)
 		}
 	}
-	return row[tallyDeadlines] == 0
+	return row[tallyDeadlines] == 0 && row[tallyFurther] == 0
 }
 
 // CountSlot counts the keys of a slot from their heads, while writes go on. It corrects the store's counters.

@@ -14,6 +14,7 @@ import (
 	"kvstore/server/admin"
 	"kvstore/server/command"
 	"kvstore/server/console"
+	"kvstore/storage/key"
 )
 
 // watched implements console.Source for a node.
@@ -174,7 +175,7 @@ func (w watched) Activity() (work []console.Work, hot []console.HotKey, slow []c
 		if k.Size > len(k.Name) {
 			text += "..."
 		}
-		hot = append(hot, console.HotKey{Token: uint64(k.Token), Key: text, Database: int(k.DB), Reads: k.Reads, Writes: k.Writes})
+		hot = append(hot, console.HotKey{Token: uint64(k.Token), Key: text, Database: key.DatabaseNumber(k.DB), Reads: k.Reads, Writes: k.Writes})
 	}
 	for _, e := range w.env.Slow.Last(console.MaxSlow) {
 		slow = append(slow, console.SlowCommand{At: e.At, Node: name, Seconds: e.Took.Seconds(), Command: e.Command,

@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster"
 	"kvstore/cluster/coordinator/hot"
 	"kvstore/server/admin"
+	"kvstore/storage/key"
 )
 
 // defaultTop is the default number of keys and partitions in kvstore status --hot.
@@ -30,7 +31,7 @@ func hotOf(ctx context.Context, n *cluster.Node, top int) admin.Hot {
 	all := max(sum.Reads+sum.Writes, 1e-9)
 	for _, k := range sum.Keys {
 		p := r.PartitionOf(k.Token)
-		row := admin.HotKey{Bytes: k.Size, Beginning: k.Size > len(k.Name), Database: int(k.DB), Reads: k.Reads, Writes: k.Writes,
+		row := admin.HotKey{Bytes: k.Size, Beginning: k.Size > len(k.Name), Database: key.DatabaseNumber(k.DB), Reads: k.Reads, Writes: k.Writes,
 			Share: min((k.Reads+k.Writes)/all, 1), Slot: int(k.Token.Slot()), Partition: int(p), Replicas: n.Holders(p)}
 		row.Key = escaped(k.Name)
 		if row.Key != string(k.Name) {

@@ -31,6 +31,7 @@ import (
 	"kvstore/server/sentinel"
 	"kvstore/server/spool"
 	"kvstore/storage"
+	"kvstore/storage/key"
 	"kvstore/storage/vfs"
 )
 
@@ -86,7 +87,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	env := &command.Env{
 		Table: table, Cluster: n.cluster, Config: live, Stats: command.NewStats(table), Shutdown: n.requestShutdown, SyncLog: n.cluster.SyncLog,
 		Scripts: newScripts(live, n.cluster, log.Logger), Rates: &command.KeyRates{Node: n.cluster}, Cache: n.cluster.Cache(),
-		Single: c.Server.Appear == "single", CutOff: n.cluster.CutOff, MissingVotes: n.cluster.MissingVotes,
+		Databases: c.Server.Databases, Single: c.Server.Appear == "single", CutOff: n.cluster.CutOff, MissingVotes: n.cluster.MissingVotes,
 		HasRing: func() bool { return n.cluster.Ring() != nil },
 		Users:   protect.users, Passwords: creds.Passwords, Info: info(c, file), Spool: spool.NewDir(vfs.OS{}, c.Storage.Dir),
 		Repair:   func() [][2]string { return repairLines(n.cluster) },
@@ -94,7 +95,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 		Storage:  storageLines(func() (storage.Metrics, error) { return n.cluster.Storage(), n.cluster.WriteError() }),
 	}
 	env.OnFlush = func(command string, db uint8, user, addr string) {
-		log.Info().Str("command", command).Uint8("db", db).Str("user", user).Str("client", addr).Msg("a client asks for a flush")
+		log.Info().Str("command", command).Int("db", key.DatabaseNumber(db)).Str("user", user).Str("client", addr).Msg("a client asks for a flush")
 	}
 	env.Memory = func() command.MemoryUses { return n.memoryUses(c, env) }
 	aclFile := &usersFile{c: c, users: protect.users}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvstore/cluster/op"
+	storagekey "kvstore/storage/key"
 
 	"github.com/tidwall/redcon"
 )
@@ -56,7 +57,7 @@ func flatten(b []byte) (words [][]byte) {
 
 // Request returns the request that runs u, or nil if u is malformed.
 func (u Undo) Request(t *Table) *op.Request {
-	if len(u) == 0 || u[0] >= Databases {
+	if len(u) == 0 || !storagekey.IsOfClients(u[0]) {
 		return nil
 	}
 	args := flatten(u[1:])

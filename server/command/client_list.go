@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/pubsub"
 	"kvstore/resp"
 	"kvstore/server/acl"
+	"kvstore/storage/key"
 )
 
 // allClientsCommands returns the subcommands for all connections of the node.
@@ -189,7 +190,7 @@ func appendClient(dst []byte, client *ClientInfo, now time.Time) []byte {
 	number(" age=", secondsSince(s.Created, now))
 	number(" idle=", secondsSince(s.LastActive, now))
 	text(" flags=", clientFlags(client))
-	number(" db=", int64(s.DB))
+	number(" db=", int64(key.DatabaseNumber(s.DB)))
 	number(" sub=", int64(pushed.Subscriptions[pubsub.Channel]))
 	number(" psub=", int64(pushed.Subscriptions[pubsub.Pattern]))
 	number(" ssub=", int64(pushed.Subscriptions[pubsub.Shard]))

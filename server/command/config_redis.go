@@ -34,7 +34,7 @@ func redisSettings() []redisOption {
 	return append([]redisOption{
 		constant("appendonly", "yes"), // there is always a log
 		constant("save", ""),          // there are no snapshots
-		constant("databases", strconv.Itoa(Databases)),
+		{name: "databases", get: func(c *Ctx) string { return strconv.Itoa(c.Env.databases()) }},
 		{name: "cluster-enabled", get: func(c *Ctx) string { return c.either("no", "yes") }},
 		constant("cluster-require-full-coverage", "no"),
 		constant("daemonize", "no"),

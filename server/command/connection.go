@@ -102,14 +102,14 @@ func runPing(c *Ctx) {
 }
 
 func runSelect(c *Ctx) {
-	db, ok := resp.ParseInt64(c.Args[1])
-	switch {
+	number, ok := resp.ParseInt64(c.Args[1])
+	switch db, text := c.Env.database(number); {
 	case !ok:
 		c.Error(resp.ErrTextNotInteger)
-	case db < 0 || db >= Databases:
-		c.Error(resp.ErrTextDBIndex)
+	case text != "":
+		c.Error(text)
 	default:
-		c.Session.DB = uint8(db)
+		c.Session.DB = db
 		c.OK()
 	}
 }

@@ -35,6 +35,8 @@ type Env struct {
 	// Callers must not modify the slice.
 	Passwords func() []string
 
+	// Databases is the setting server.databases; 0 means 16.
+	Databases int
 	// Single reports that all clients see a standalone Redis.
 	Single bool
 	// Redirects reports that the node replies MOVED for keys of other nodes; see Ctx.slots.

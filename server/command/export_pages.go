@@ -16,6 +16,7 @@ import (
 	"kvstore/cluster/types/collection"
 	"kvstore/resp"
 	"kvstore/server/rdb"
+	storagekey "kvstore/storage/key"
 	"kvstore/storage/pieces"
 )
 
@@ -47,8 +48,8 @@ func (f *exportFile) write(ctx context.Context) ([]byte, error) {
 	for _, l := range f.c.Env.Scripts.Libraries() {
 		f.part = rdb.AppendLibrary(f.part, []byte(l.Code))
 	}
-	for db := range uint8(Databases) {
-		f.part = rdb.AppendDatabase(f.part, int(db))
+	for _, db := range f.c.databasesWithData(ctx, ScanQuery{Slots: f.slots, Levels: f.c.levels()}) {
+		f.part = rdb.AppendDatabase(f.part, storagekey.DatabaseNumber(db))
 		for q := (ScanQuery{DB: db, Count: keysPage, Slots: f.slots, Levels: f.c.levels()}); ; {
 			var page ScanPage
 			err := persist(ctx, func() (err error) {
@@ -61,7 +62,7 @@ func (f *exportFile) write(ctx context.Context) ([]byte, error) {
 				}
 			}
 			if err == nil && time.Since(f.sent) > exportSilence { // a scan passes the keys of all databases
-				f.part = rdb.AppendDatabase(f.part, int(db))
+				f.part = rdb.AppendDatabase(f.part, storagekey.DatabaseNumber(db))
 				err = f.sendPart()
 			}
 			if err != nil {

@@ -58,7 +58,7 @@ func (f *fakeCluster) Count(_ context.Context, q ScanQuery) (Keys, error) {
 }
 
 func (f *fakeCluster) CountAll(ctx context.Context, q ScanQuery) (all []Keys, err error) {
-	for db := range uint8(Databases) {
+	for db := range uint8(16) {
 		n, err := f.Count(ctx, ScanQuery{DB: db, Slots: q.Slots})
 		if err != nil {
 			return nil, err

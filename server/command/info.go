@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/vclock"
 	"kvstore/resp"
 	"kvstore/server/acl"
+	"kvstore/storage/key"
 )
 
 // infoCommand returns INFO. It is a Wait command, because counting keys involves other nodes.
@@ -318,7 +319,7 @@ func infoKeyspace(ctx context.Context, c *Ctx, w *infoWriter) {
 	counts, _ := c.Env.Cluster.CountAll(ctx, ScanQuery{Slots: c.slots(), Levels: c.levels()}) // after an error the section is empty
 	for db, n := range counts {
 		if n.Living > 0 {
-			w.line("db"+strconv.Itoa(db), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=%.0f", n.Living, n.Expiring, n.Left/float64(max(n.Expiring, 1))))
+			w.line("db"+strconv.Itoa(key.DatabaseNumber(uint8(db))), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=%.0f", n.Living, n.Expiring, n.Left/float64(max(n.Expiring, 1))))
 		}
 	}
 }

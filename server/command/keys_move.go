@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"math"
 	"strconv"
 
 	"kvstore/cluster/op"
@@ -267,7 +266,7 @@ func (m *mover) transfer(ctx context.Context, c *Ctx, event string, db uint8, to
 
 // changeDB is MOVE.
 func (m *mover) changeDB(ctx context.Context, c *Ctx) {
-	db, text := parseDB(c.Args[2])
+	db, text := c.Env.parseDB(c.Args[2])
 	if text == "" && db == c.Session.DB {
 		text = resp.ErrTextSameObject
 	}
@@ -284,7 +283,7 @@ func (m *mover) changeDB(ctx context.Context, c *Ctx) {
 }
 
 func (m *mover) copy(ctx context.Context, c *Ctx) {
-	db, replace, text := parseCopy(c.Args[3:], c.Session.DB)
+	db, replace, text := c.parseCopy(c.Args[3:])
 	switch {
 	case text != "":
 		c.Error(text)
@@ -312,15 +311,15 @@ func (m *mover) copy(ctx context.Context, c *Ctx) {
 }
 
 // parseCopy parses the options of COPY. text is the error, or "".
-func parseCopy(args [][]byte, current uint8) (db uint8, replace bool, text string) {
-	db = current
+func (c *Ctx) parseCopy(args [][]byte) (db uint8, replace bool, text string) {
+	db = c.Session.DB
 	for i := 0; i < len(args); i++ {
 		switch {
 		case equalFold(args[i], "replace"):
 			replace = true
 		case equalFold(args[i], "db") && i+1 < len(args):
 			i++
-			if db, text = parseDB(args[i]); text != "" {
+			if db, text = c.Env.parseDB(args[i]); text != "" {
 				return 0, false, text
 			}
 		default:
@@ -328,19 +327,4 @@ func parseCopy(args [][]byte, current uint8) (db uint8, replace bool, text strin
 		}
 	}
 	return db, replace, ""
-}
-
-// parseDB parses the number of a database. text is the error, or "". Like Redis, it has a different
-// error for numbers that need more than 32 bits.
-func parseDB(arg []byte) (db uint8, text string) {
-	n, ok := resp.ParseInt64(arg)
-	switch {
-	case !ok:
-		return 0, resp.ErrTextNotInteger
-	case n < math.MinInt32 || n > math.MaxInt32:
-		return 0, "ERR value is out of range, value must between -2147483648 and 2147483647"
-	case n < 0 || n >= Databases:
-		return 0, resp.ErrTextDBIndex
-	}
-	return uint8(n), ""
 }

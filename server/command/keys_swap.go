@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -30,15 +31,17 @@ func (m *mover) swap(c *Ctx) {
 			return
 		}
 	}
-	switch {
+	first, text := c.Env.database(dbs[0])
+	second, otherText := c.Env.database(dbs[1])
+	switch text = cmp.Or(text, otherText); {
 	case c.redirects():
 		c.Error("ERR SWAPDB is not allowed in cluster mode")
-	case min(dbs[0], dbs[1]) < 0 || max(dbs[0], dbs[1]) >= Databases:
-		c.Error(resp.ErrTextDBIndex)
+	case text != "":
+		c.Error(text)
 	case dbs[0] == dbs[1]:
 		c.OK()
 	case c.Tx.Detach() == nil:
-		c.Err = m.swapKeys(c, uint8(dbs[0]), uint8(dbs[1]))
+		c.Err = m.swapKeys(c, first, second)
 		c.OK()
 	}
 }

@@ -163,7 +163,7 @@ func (t *Table) Unpaired(args [][]byte) *Command {
 }
 
 // Queue adds a command. It returns the text of an error if the command cannot be part of a transaction.
-func (m *Multi) Queue(cmd *Command, args [][]byte) (refusal string) {
+func (m *Multi) Queue(e *Env, cmd *Command, args [][]byte) (refusal string) {
 	if cmd.Flags&NoMulti != 0 {
 		return "ERR Command not allowed inside a transaction"
 	}
@@ -179,7 +179,7 @@ func (m *Multi) Queue(cmd *Command, args [][]byte) (refusal string) {
 	m.queued = append(m.queued, queuedCommand{cmd, len(m.inner) - before})
 	m.open = m.open || !cmd.IsClosed()
 	if cmd.Has(Selects) {
-		if db, text := parseDB(args[1]); text == "" {
+		if db, text := e.parseDB(args[1]); text == "" {
 			m.db = db
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"kvstore/cluster/op"
+	storagekey "kvstore/storage/key"
 	"kvstore/storage/pieces"
 )
 
@@ -26,7 +27,7 @@ func (l callList) add(db uint8, args ...[]byte) callList {
 // becomes empty, and nothing is appended.
 func (l *callList) take(args [][]byte) (db uint8, _ [][]byte) {
 	rest, before := *l, len(args)
-	if *l = nil; len(rest) < 2 || rest[0] >= Databases {
+	if *l = nil; len(rest) < 2 || !storagekey.IsOfClients(rest[0]) {
 		return 0, args
 	}
 	count, n := binary.Uvarint(rest[1:])

@@ -9,9 +9,6 @@ import (
 	"kvstore/server/rdb"
 )
 
-// Databases is the number of databases. SELECT accepts 0 to 15.
-const Databases = 16
-
 // ReplyMode is the mode of CLIENT REPLY.
 type ReplyMode uint8
 

@@ -9,6 +9,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	storagekey "kvstore/storage/key"
 )
 
 // Programs runs commands as transactions of the cluster. It implements op.Programs. The first
@@ -46,7 +47,7 @@ func (t *Table) resolveSent(args [][]byte) (cmd *Command) {
 // resolve returns the command of a program, nil if the program is malformed.
 func (p *Programs) resolve(args [][]byte) *Command {
 	switch {
-	case len(args) < 2 || len(args[0]) < headerSize || args[0][0] >= Databases:
+	case len(args) < 2 || len(args[0]) < headerSize || !storagekey.IsOfClients(args[0][0]):
 		return nil
 	case len(args) == 4 && string(args[1]) == "exec":
 		return p.Env.Table.exec

@@ -138,7 +138,7 @@ func (c *copier) survey() error {
 		c.noticed.reset()
 	}
 	c.absent = absent
-	dbs, total, err := countKeys(c.kvstore.Conn)
+	dbs, total, err := countKeys(c.kvstore.Conn, c.kvstore.databases)
 	for _, redis := range c.redis {
 		used, _, failed := usedDatabases(redis.Conn)
 		dbs, err = append(dbs, used...), cmp.Or(err, failed)
@@ -147,7 +147,7 @@ func (c *copier) survey() error {
 		return err
 	}
 	for _, db := range dbs {
-		if db < databases && !slices.Contains(c.dbs, db) { // the notices of its keys were in vain
+		if db < c.kvstore.databases && !slices.Contains(c.dbs, db) { // the notices of its keys were in vain
 			c.dbs = append(c.dbs, db)
 			c.addToPass(db)
 		}

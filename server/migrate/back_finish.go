@@ -168,13 +168,13 @@ func (c *copier) settle(ctx context.Context, all members, paused bool) error {
 
 // haveSameCounts compares the numbers of keys without deadlines. Each side counts expired keys for some time.
 func (c *copier) haveSameCounts() (bool, error) {
-	var surplus, excused [databases]int64
+	surplus, excused := make([]int64, c.kvstore.databases), make([]int64, c.kvstore.databases)
 	for _, t := range c.trackers() {
 		info, err := t.Info("keyspace")
 		if err != nil {
 			return false, err
 		}
-		for db := range databases {
+		for db := range surplus {
 			line := info["db"+strconv.Itoa(db)]
 			keys, _ := strconv.ParseInt(property(line, "keys"), 10, 64)
 			expiring, _ := strconv.ParseInt(property(line, "expires"), 10, 64)

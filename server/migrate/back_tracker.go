@@ -112,8 +112,8 @@ func (t *tracker) track(ctx context.Context, a client.Address) (err error) {
 	limit, _ := t.Do("CONFIG", "GET", "proto-max-bulk-len") // a user may lack the right
 	t.maxValue, _ = strconv.Atoi(string(limit.Item(1).Text))
 	t.valkey = here["valkey_version"] != ""
-	for t.databases < databases && t.use(t.databases) == nil {
-		t.databases++
+	if t.databases, err = countDatabases(t.Conn); err != nil {
+		return err
 	}
 	if _, err := t.listener.Do("SUBSCRIBE", "__redis__:invalidate"); err != nil {
 		return err

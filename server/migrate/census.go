@@ -6,18 +6,19 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"text/tabwriter"
 
 	"kvstore/server/rdb"
+	storagekey "kvstore/storage/key"
 )
 
 // maxKey is the length of the longest key that kvstore takes.
 const maxKey = 64 << 10
 
 var (
-	errDatabase  = errors.New("keys in databases above 15")
 	errLibraries = errors.New("libraries of functions")
 	errLongKey   = errors.New("keys longer than 64 KiB")
 	errLongValue = errors.New("strings or elements too large for server.memory_budget or server.max_value")
@@ -36,14 +37,14 @@ func (in *inspection) look(e rdb.Element) {
 	}
 }
 
-// refusal returns why a target with a server.max_value cannot hold a key, or nil. 0 means no limit.
-func (in inspection) refusal(r rdb.Record, maxValue int) error {
+// refusal returns why a target cannot hold a key, or nil.
+func (in inspection) refusal(r rdb.Record, l limits) error {
 	switch {
-	case r.DB >= databases:
-		return errDatabase
+	case !l.hasDatabase(int(min(r.DB, math.MaxInt32))):
+		return l.refuseDatabase()
 	case len(r.Key) > maxKey:
 		return errLongKey
-	case maxValue > 0 && max(in.longest, len(r.Key)) > maxValue:
+	case l.maxValue > 0 && max(in.longest, len(r.Key)) > l.maxValue:
 		return errLongValue
 	}
 	return in.refused
@@ -134,7 +135,7 @@ func loadLibrary(l library) []string { return []string{"FUNCTION", "LOAD", "REPL
 
 // census is what a file holds.
 type census struct {
-	keys      [databases]map[rdb.Type]int64
+	keys      [storagekey.MaxDatabases]map[rdb.Type]int64
 	total     int64
 	expiring  int64
 	libraries []library
@@ -149,7 +150,7 @@ type snapshot struct {
 	file       io.ReaderAt
 	size       int64
 	anyVersion bool
-	maxValue   int // of the target
+	limits     // of the target
 }
 
 func (s snapshot) explain(err error) error {
@@ -175,7 +176,7 @@ func (s snapshot) count(c *census, bar *bar, refused func(key, error)) error {
 		}
 		seen = inspection{}
 		err = f.Elements(look)
-		if why := seen.refusal(r, s.maxValue); why != nil {
+		if why := seen.refusal(r, s.limits); why != nil {
 			refused(key{int(r.DB), string(r.Key)}, why)
 			continue
 		}
@@ -235,6 +236,12 @@ func (c *census) print(out io.Writer) {
 	fmt.Fprintln(table)
 	_ = table.Flush() // the next line fails too
 	fmt.Fprintf(out, "%s, %d with a deadline; libraries of functions: %d\n", counted(c.total, "key"), c.expiring, len(c.libraries))
+	for db := len(c.keys) - 1; db >= storagekey.FirstDatabases; db-- {
+		if len(c.keys[db]) > 0 {
+			fmt.Fprintf(out, "kvstore needs server.databases = %d or more for them\n", db+1)
+			break
+		}
+	}
 }
 
 func counted(n int64, noun string) string {

@@ -296,7 +296,7 @@ func (f *follower) loadSnapshot(s *session, found losses) error {
 	if err != nil {
 		return onDisk(err)
 	}
-	from, c := snapshot{"the snapshot of the source", file, info.Size(), f.AnyVersion, f.to.maxValue}, census{refused: refusals{}, losses: found}
+	from, c := snapshot{"the snapshot of the source", file, info.Size(), f.AnyVersion, f.to.limits}, census{refused: refusals{}, losses: found}
 	err = from.count(&c, nil, func(k key, why error) { c.refused.add(why, k) })
 	c.refuseLibraries(f.to)
 	if err == nil {
@@ -325,7 +325,7 @@ func (f *follower) loadSnapshot(s *session, found losses) error {
 
 // purge deletes the shard's keys in a database of the target, or in all if only is negative.
 func (f *follower) purge(s *session, only int) (err error) {
-	for db := 0; db < databases && err == nil; db++ {
+	for db := 0; db < s.databases && err == nil; db++ {
 		if only >= 0 && db != only {
 			continue
 		}

@@ -85,7 +85,7 @@ func (a *applier) continuePass() (err error) {
 			for _, db := range dbs {
 				p.steps = append(p.steps, passStep{db: db})
 			}
-			for db := range databases {
+			for db := range a.to.databases {
 				p.steps = append(p.steps, passStep{db, true})
 			}
 			return err
@@ -310,7 +310,7 @@ func (a *applier) equalize(db int, probes []probe) error {
 	for _, p := range probes {
 		k := key{db, string(p.name)}
 		switch {
-		case db >= databases, len(p.name) > maxKey:
+		case !a.to.hasDatabase(db), len(p.name) > maxKey:
 		case p.byLength:
 			if err := a.compareLength(k, p.value); err != nil {
 				return err
@@ -328,8 +328,8 @@ func (a *applier) equalize(db int, probes []probe) error {
 	}
 	for _, p := range probes {
 		k := key{db, string(p.name)}
-		if db >= databases && p.exists() {
-			p.refused = errDatabase
+		if !a.to.hasDatabase(db) && p.exists() {
+			p.refused = a.to.refuseDatabase()
 		}
 		if !p.byLength || p.refused != nil {
 			a.clear(k)

@@ -129,9 +129,9 @@ type postponement struct {
 	hasFields bool
 
 	mu sync.Mutex
-	// names has the hashes of the keys that may have a postponed deadline, each with a bit for the databases in
-	// which it is restored. Another key of the target can have the same deadline by chance.
-	names map[uint64]uint16
+	// names has the hashes of the keys that may have a postponed deadline, each with the number of databases that are
+	// done with it. Another key of the target can have the same deadline by chance.
+	names map[uint64]uint8
 }
 
 var errOverdue = fmt.Errorf("the replay is so slow that deadlines could pass: %w", errNotNow)
@@ -145,7 +145,7 @@ func (in *input) postpone(s *session, allowed time.Duration) (*postponement, err
 	if seconds, _ := strconv.ParseInt(string(r.Item(0).Text), 10, 64); err == nil {
 		now = time.Unix(seconds, 0)
 	}
-	p := &postponement{schedule: newSchedule(now.Add(-margin).UnixMilli(), now.Add(allowed+margin).UnixMilli()), names: map[uint64]uint16{}}
+	p := &postponement{schedule: newSchedule(now.Add(-margin).UnixMilli(), now.Add(allowed+margin).UnixMilli()), names: map[uint64]uint8{}}
 	note := func(deadline int64) int64 {
 		p.due = due
 		return p.note(deadline)
@@ -203,18 +203,18 @@ func (p *postponement) apply(c *command) {
 func (p *postponement) restore(s *session) (err error) {
 	writer := s.target.session(s.ctx)
 	defer writer.close()
-	for db := 0; db < databases && err == nil && len(p.names) > 0; db++ {
+	for db := 0; db < s.databases && err == nil && len(p.names) > 0; db++ {
 		err = s.eachPage(db, func(c *client.Conn, keys [][]byte) error {
 			keys = slices.DeleteFunc(keys, func(k []byte) bool {
-				restored, has := p.names[xxhash.Sum64(k)]
-				return !has || restored>>db&1 != 0
+				done, has := p.names[xxhash.Sum64(k)]
+				return !has || int(done) > db
 			})
 			var writes client.Commands
 			if err := p.appendOriginals(writes.Begin("SELECT", 1).Int(int64(db)), c, keys); err != nil {
 				return err
 			}
 			for _, k := range keys {
-				p.names[xxhash.Sum64(k)] |= 1 << db
+				p.names[xxhash.Sum64(k)] = uint8(db + 1)
 			}
 			if err := writer.retry(func(c *client.Conn) error { return run(c, &writes) }); err != nil {
 				return errors.New(err.Error()) // not wrapped: the page must not be repeated

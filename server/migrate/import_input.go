@@ -67,7 +67,7 @@ func (in *input) open(name string, alone, anyVersion bool) error {
 	case !info.Mode().IsRegular():
 		return fmt.Errorf("%s is not a regular file; the import reads it several times", name)
 	case len(in.files) == 1 && rdb.IsFile(f):
-		in.base = &snapshot{name, f, info.Size(), anyVersion, 0}
+		in.base = &snapshot{name, f, info.Size(), anyVersion, limits{}}
 	case alone && first[0] != '*' && first[0] != '#':
 		return fmt.Errorf("%s: at offset 0: neither an RDB file nor an append-only file", name)
 	}
@@ -155,10 +155,10 @@ func parseManifest(from io.Reader) (names []string, err error) {
 // count reads all files. t may be nil.
 func (in *input) count(t *target, bar *bar) error {
 	if t != nil {
-		in.takes.has, in.takes.maxValue = t.abilities().has, t.maxValue
+		in.takes.has, in.takes.limits = t.abilities().has, t.limits
 	}
 	if in.base != nil {
-		in.base.maxValue = in.takes.maxValue
+		in.base.limits = in.takes.limits
 		if err := in.base.count(&in.census, bar, func(k key, why error) { in.leftFirst[k] = why }); err != nil {
 			return err
 		}
@@ -176,7 +176,7 @@ func (in *input) count(t *target, bar *bar) error {
 				in.refused.add(c.refused, key{c.db, c.name})
 			}
 		}
-		left.filter(unit)
+		left.filter(unit, in.takes.limits)
 		return nil
 	})
 	if allFit {

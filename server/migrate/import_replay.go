@@ -18,7 +18,7 @@ type leftOut map[key]error
 
 // filter returns the commands of a unit that the target gets. The keys that another command writes are
 // deleted, and left out until a command replaces them.
-func (left leftOut) filter(unit []command) []command {
+func (left leftOut) filter(unit []command, l limits) []command {
 	kept := unit[:0]
 	for _, c := range unit {
 		why := c.refused
@@ -31,10 +31,10 @@ func (left leftOut) filter(unit []command) []command {
 		}
 		removal := command{name: "del", args: [][]byte{[]byte("DEL")}}
 		for _, k := range c.keys {
-			if c.reach == replaces && k.db >= databases && (c.name == "del" || c.name == "unlink") {
+			if c.reach == replaces && !l.hasDatabase(k.db) && (c.name == "del" || c.name == "unlink") {
 				continue
 			}
-			if left[k] == nil && k.db < databases && len(k.name) <= maxKey {
+			if left[k] == nil && l.hasDatabase(k.db) && len(k.name) <= maxKey {
 				removal.db, removal.args = k.db, append(removal.args, []byte(k.name))
 			}
 			left[k] = cmp.Or(left[k], why)
@@ -135,7 +135,7 @@ func (in *input) clear(s *session, empty bool, attempt int) error {
 					}
 					b = batch{db: k.db}
 				}
-				if k.db < databases && len(k.name) <= maxKey {
+				if s.hasDatabase(k.db) && len(k.name) <= maxKey {
 					b.values = append(b.values, value{name: []byte(k.name)})
 				}
 			}
@@ -173,7 +173,7 @@ func (in *input) runCommands(s *session, bar *bar, p *postponement) error {
 		return cmp.Or(failed, err)
 	}
 	err := in.eachUnit(bar, func(unit []command) error {
-		unit = left.filter(unit)
+		unit = left.filter(unit, in.takes.limits)
 		// An interruption comes between two batches, and should not part a key from its deadline.
 		if r.isFull() && !r.isContinuedBy(unit) {
 			if err := flush(); err != nil {

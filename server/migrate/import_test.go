@@ -59,7 +59,7 @@ func TestImportReadsAllBeforeItWrites(t *testing.T) {
 		"a directory":               {files: files{"a.manifest": manifest, "base.rdb": dump, "1.aof": log, "2.aof": log}, says: "4 commands to replay"},
 		"a cut last command":        {files: files{"f": cut}, says: "dropped an unfinished last command"},
 		"a transaction without end": {files: files{"f": encode("SET a 1; MULTI; INCR a")}, says: "1 command to replay"},
-		"what is skipped":           {files: files{"f": snapshotOf(1, 0, 16)}, skip: true, says: "left out:\n  keys in databases above 15 (1)"},
+		"what is skipped":           {files: files{"f": snapshotOf(1, 0, 253)}, skip: true, says: "left out:\n  keys in databases above 252 (1)"},
 		"a key that is replaced":    {files: files{"f": encode("PFADD a 1; SET a 1")}, says: "2 commands to replay"},
 
 		"a cut snapshot":          {files: files{"f": dump[:len(dump)-20]}, fail: rdb.ErrCut.Error()},
@@ -70,7 +70,7 @@ func TestImportReadsAllBeforeItWrites(t *testing.T) {
 		"a missing log":           {files: files{"a.manifest": manifest, "base.rdb": dump, "1.aof": log}, fail: "2.aof"},
 		"two manifests":           {files: files{"a.manifest": manifest, "b.manifest": manifest}, fail: "has 2 manifests"},
 		"a file outside":          {files: files{"a.manifest": "file ../f seq 1 type i\n"}, fail: "line 1 names no file of this directory"},
-		"a high database":         {files: files{"f": snapshotOf(1, 0, 16)}, fail: "databases above 15"},
+		"a high database":         {files: files{"f": snapshotOf(1, 0, 253)}, fail: "databases above 252"},
 		"a copy of a refused key": {files: files{"f": encode("PFADD a 1; COPY a b; DEL a")}, fail: `which kvstore lacks (1): "b"`},
 	} {
 		text, err := check(t, c.files, c.skip)
@@ -82,7 +82,7 @@ func TestImportReadsAllBeforeItWrites(t *testing.T) {
 
 func TestBatchesHaveEachKeyOnceInTheOrderOfTokens(t *testing.T) {
 	const keys = 2*batchKeys + 1
-	file := snapshotOf(keys, 0, 16, 3)
+	file := snapshotOf(keys, 0, 253, 3)
 	from, tokens := snapshot{file: bytes.NewReader([]byte(file)), size: int64(len(file))}, map[int][]ring.Token{}
 	err := from.batches(func(b batch) bool {
 		if len(b.values) > batchKeys {

@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/resp/client"
 	"kvstore/server/rdb"
+	storagekey "kvstore/storage/key"
 )
 
 // batch is some values of one database.
@@ -41,7 +42,7 @@ func (v *value) size() int64 {
 func (w *window) isFull() bool { return len(w.values) == windowKeys || w.size > windowBytes }
 
 func (w *window) add(db int, v *value) {
-	w.order = append(w.order, uint64(ring.TokenOf(uint8(db), v.name))&^(windowKeys-1)|uint64(len(w.values)))
+	w.order = append(w.order, uint64(ring.TokenOf(storagekey.DatabaseByte(db), v.name))&^(windowKeys-1)|uint64(len(w.values)))
 	w.db, w.values, w.size = db, append(w.values, *v), w.size+max(v.size(), 0)
 }
 
@@ -82,7 +83,7 @@ func (s snapshot) batches(yield func(batch) bool) error {
 			continue
 		}
 		v, seen = value{name: r.Key, deadline: r.Deadline}, inspection{}
-		if err = f.Elements(collect); err != nil || seen.refusal(r, s.maxValue) != nil {
+		if err = f.Elements(collect); err != nil || seen.refusal(r, s.limits) != nil {
 			continue
 		}
 		if v.isLarge() {

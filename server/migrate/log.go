@@ -47,9 +47,9 @@ func (c command) subject() key {
 
 // abilities says which commands a target can run.
 type abilities struct {
-	has      func(command string) bool
-	maxValue int                       // 0 if it is unknown
-	parse    func(args [][]byte) error // nil leaves the options to the target
+	has func(command string) bool
+	limits
+	parse func(args [][]byte) error // nil leaves the options to the target
 }
 
 // commandLog reads an append-only file or a replication stream.
@@ -140,8 +140,8 @@ func (l *commandLog) check(c *command) {
 	if c.name != "del" && c.name != "unlink" && slices.ContainsFunc(c.keys, func(k key) bool { return len(k.name) > maxKey }) {
 		c.refused = errLongKey
 	}
-	if c.db >= databases || len(c.keys) > 0 && c.keys[len(c.keys)-1].db >= databases {
-		c.refused = errDatabase
+	if !l.hasDatabase(c.db) || len(c.keys) > 0 && !l.hasDatabase(c.keys[len(c.keys)-1].db) {
+		c.refused = l.refuseDatabase()
 	}
 }
 

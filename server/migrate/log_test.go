@@ -25,7 +25,7 @@ func encode(commands string) string {
 
 // eachCommand reads a log byte by byte, for a target without PFADD.
 func eachCommand(log string, fn func([]command)) error {
-	l := newLog(client.Reader{From: iotest.OneByteReader(strings.NewReader(log))}, 0, abilities{has: func(name string) bool { return name != "pfadd" }})
+	l := newLog(client.Reader{From: iotest.OneByteReader(strings.NewReader(log))}, 0, abilities{limits: usual, has: func(name string) bool { return name != "pfadd" }})
 	for {
 		unit, err := l.next()
 		if err != nil {
@@ -49,11 +49,13 @@ var translations = map[string]string{
 	"SELECT 16; SET a 1; SELECT 0; SET b 1; MOVE b 16": "[SET b 1][DEL b]",
 }
 
+var usual = limits{databases: 16}
+
 func TestTranslation(t *testing.T) {
 	for commands, want := range translations {
 		got, left := "", leftOut{}
 		err := eachCommand("#TS:1\r\n"+encode(commands), func(unit []command) {
-			for _, c := range left.filter(unit) {
+			for _, c := range left.filter(unit, usual) {
 				got += fmt.Sprintf("%s", c.args)
 			}
 		})
@@ -156,7 +158,7 @@ func FuzzLog(f *testing.F) {
 						t.Errorf("%q has its deadline at %d", c.args, c.deadline)
 					}
 				}
-				r.add(left.filter(unit))
+				r.add(left.filter(unit, usual))
 			})
 			if len(r.owners) != r.N {
 				t.Errorf("%d commands have %d owners", r.N, len(r.owners))

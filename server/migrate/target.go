@@ -8,16 +8,17 @@ import (
 	"io"
 	"net"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"kvstore/resp/client"
+	storagekey "kvstore/storage/key"
 )
 
 const (
-	databases = 16
 	// patience is how long a request is repeated while the target fails.
 	patience = 2 * time.Minute
 	// retryPause is the time between two attempts.
@@ -26,13 +27,45 @@ const (
 	roomPerValue = 8
 )
 
+// limits says what a target can hold. The zero value takes all that some kvstore can.
+type limits struct {
+	maxValue  int // 0 if it is unknown
+	databases int // likewise
+}
+
+// hasDatabase reports whether keys can go into a database.
+func (l limits) hasDatabase(db int) bool { return db < cmp.Or(l.databases, storagekey.MaxDatabases) }
+
+// refuseDatabase returns the reason for the keys of a database that hasDatabase denies.
+func (l limits) refuseDatabase() error {
+	if l.databases == 0 || l.databases == storagekey.MaxDatabases {
+		return fmt.Errorf("keys in databases above %d", storagekey.MaxDatabases-1)
+	}
+	return fmt.Errorf("beyond server.databases: keys in databases above %d", l.databases-1)
+}
+
+// countDatabases returns how many databases a connection can select, up to what kvstore can have. CONFIG GET would
+// need a right, and would not know of an unfinished upgrade. It leaves database 0 selected.
+func countDatabases(c *client.Conn) (n int, err error) {
+	selects := func(db int) bool {
+		_, failed := c.Do("SELECT", strconv.Itoa(db))
+		if failed != nil && (!isReply(failed) || passes(failed)) {
+			err = failed
+		}
+		return failed == nil
+	}
+	n = sort.Search(storagekey.MaxDatabases, func(db int) bool { return !selects(db) })
+	selects(0)
+	return max(n, 1), err
+}
+
 // target is a cluster of kvstore. Any goroutine may use it.
 type target struct {
 	address  client.Address
 	id       string          // of the cluster
 	commands map[string]bool // in the notation of COMMAND LIST
-	maxValue int             // 0 if it is unknown
-	settle   time.Duration   // after this time no node begins a command whose outcome is unknown
+	limits
+	settle time.Duration // after this time no node begins a command whose outcome is unknown
 	// clustered says that the address appears as a Redis Cluster.
 	clustered bool
 	// cacheLimit is the size near which the nodes evict keys, or "" if they never do.
@@ -82,11 +115,14 @@ func (t *target) learn(ctx context.Context) error {
 	if room, _ := strconv.Atoi(info["memory_room"]); room > 0 {
 		t.maxValue = min(cmp.Or(t.maxValue, room), room/roomPerValue)
 	}
+	if t.databases, err = countDatabases(c); err != nil {
+		return err
+	}
 	return c.Each(func(name []byte) { t.commands[string(name)] = true }, "COMMAND", "LIST")
 }
 
 func (t *target) abilities() abilities {
-	return abilities{has: func(name string) bool { return t.commands[name] }, maxValue: t.maxValue}
+	return abilities{has: func(name string) bool { return t.commands[name] }, limits: t.limits}
 }
 
 // warnOfEviction says that a comparison does not notice a key that is evicted later.
@@ -297,7 +333,7 @@ func usedDatabases(c *client.Conn) (dbs []int, keys int64, err error) {
 }
 
 // countKeys is usedDatabases for kvstore, whose INFO omits the databases that it cannot count at once.
-func countKeys(c *client.Conn) (dbs []int, keys int64, err error) {
+func countKeys(c *client.Conn, databases int) (dbs []int, keys int64, err error) {
 	var commands client.Commands
 	for db := range int64(databases) {
 		commands.Begin("SELECT", 1).Int(db).Begin("DBSIZE", 0)
@@ -315,7 +351,7 @@ func countKeys(c *client.Conn) (dbs []int, keys int64, err error) {
 func (s *session) requireEmpty(replace bool, effect string) (empty bool, err error) {
 	var keys int64
 	err = s.retry(func(c *client.Conn) (err error) {
-		_, keys, err = countKeys(c)
+		_, keys, err = countKeys(c, s.databases)
 		return err
 	})
 	if err == nil && keys > 0 && !replace {

@@ -119,7 +119,7 @@ func fromDump(name []byte, r client.Reply, maxValue int) (v value, err error) {
 	if err = each(func(e rdb.Element) { v.collect(kind, e); seen.look(e) }); v.isLarge() {
 		v.each = each
 	}
-	return v, cmp.Or(err, seen.refusal(rdb.Record{Key: name, Type: kind}, maxValue))
+	return v, cmp.Or(err, seen.refusal(rdb.Record{Key: name, Type: kind}, limits{maxValue: maxValue}))
 }
 
 // appendWrite appends the commands that make a key hold a value that is not large.

@@ -4,7 +4,7 @@
 // key range:
 //
 //	token     8 bytes, big endian, below 2^62, so that the first byte is below 0x40
-//	database  1 byte
+//	database  1 byte; see DatabaseByte
 //	key       the user's key, any bytes
 //	kind      1 byte: the part of the key's data that the record holds; 0x00 is the whole object
 //
@@ -15,7 +15,7 @@
 //
 //	00 00 00 00 00 00 12 34 | 02 | 6b | 00
 //
-// The pages of large collections follow the objects of their token:
+// The pages of large collections follow the objects of their token in the first 16 databases, and precede the others:
 //
 //	token 8 | 10 | tree 8 | page number 5 | 01
 //
@@ -38,7 +38,7 @@ const (
 	// KindPage marks a page of a collection.
 	KindPage byte = 0x01
 
-	// pageMark stands in the place of the database, and is above all of them.
+	// pageMark stands in the place of the database.
 	pageMark = 0x10
 	pageSize = tokenSize + 1 + 8 + 5 + 1
 
@@ -105,6 +105,11 @@ func AppendSystem(dst []byte, space byte, name []byte) []byte {
 func AppendPage(dst []byte, token, tree, number uint64) []byte {
 	dst = binary.BigEndian.AppendUint64(append(AppendToken(dst, token), pageMark), tree)
 	return append(binary.BigEndian.AppendUint32(append(dst, byte(number>>32)), uint32(number)), KindPage)
+}
+
+// AppendPagesEnd appends the upper bound of all pages of a token.
+func AppendPagesEnd(dst []byte, token uint64) []byte {
+	return append(AppendToken(dst, token), pageMark+1)
 }
 
 // PageEnd is the page number that is the upper bound of a tree.

@@ -16,7 +16,7 @@ func Key(k []byte) string {
 	token, db, name, err := key.ParseUser(k)
 	switch {
 	case err == nil:
-		return fmt.Sprintf("slot %d token %016x db %d %s", token>>tokenBits, token, db, quote(name))
+		return fmt.Sprintf("slot %d token %016x db %d %s", token>>tokenBits, token, key.DatabaseNumber(db), quote(name))
 	case key.IsPage(k):
 		token, tree := key.ParsePage(k)
 		return fmt.Sprintf("slot %d token %016x page of collection %016x", token>>tokenBits, token, tree)

@@ -235,7 +235,7 @@ type seeker interface {
 func skipPages(it seeker, ok bool) bool {
 	for ok && key.IsPage(it.Key()) {
 		token, _ := key.ParsePage(it.Key())
-		ok = it.SeekGE(key.AppendToken(nil, token+1))
+		ok = it.SeekGE(key.AppendPagesEnd(nil, token))
 	}
 	return ok
 }
