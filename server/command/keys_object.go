@@ -127,6 +127,6 @@ func listEncoding(c *op.Call) string {
 }
 
 func runObjectIdleTime(c *op.Call) {
-	idle := time.Duration(c.Now-c.Object.Newest().Time.Millis()) * time.Millisecond
+	idle := time.Duration(c.Now-c.Object.Changed().Millis()) * time.Millisecond
 	replyInt(c, int64(max(idle, 0)/time.Second))
 }
