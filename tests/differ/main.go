@@ -77,9 +77,14 @@ func compare(program, redisProgram, dir string, search func(*trial) error) error
 		return err
 	}
 	fmt.Printf("a difference: %v\n\nshrinking it\n", d)
-	t.countWithin = ripensIn
-	d = shrink(d, shrinkWithin, shrinkPatience, func(stories []story) error { return t.tryAll(stories, nil) })
-	return fmt.Errorf("%w\n\nSTORY='%v' make differ", d, d.story)
+	if t.countWithin = 0; errors.Is(d.cause, errMiscount) {
+		t.countWithin, t.startsEmpty = 2*ripensIn, true
+	}
+	shrunk := shrink(d, shrinkWithin, shrinkPatience, func(stories []story) error { return t.tryAll(stories, nil) })
+	if shrunk == d {
+		fmt.Println("No shorter story shows it. It may be a rare race, or the result of an earlier story.")
+	}
+	return fmt.Errorf("%w\n\nSTORY='%v' make differ", shrunk, shrunk.story)
 }
 
 // repeatUntil runs one story again and again.

@@ -226,7 +226,6 @@ func (p *play) checkCount(n *lab.Node, within time.Duration) error {
 		case r[1].Text == strconv.Itoa(len(r[0].Items)):
 			return nil
 		case isLast:
-			_ = expectSuccess(c.Conn, []string{"FLUSHDB"}) // or the next stories would get the blame
 			return fmt.Errorf("%w: %s replies %s after %v, but KEYS lists %s", errMiscount, n.Name, r[1].Text, within, r[0])
 		}
 	}

@@ -29,7 +29,8 @@ const (
 type trial struct {
 	*cluster
 	redis       *redis
-	countWithin time.Duration // see play.checkCount
+	countWithin time.Duration // see play.checkCount; 0 for no check
+	startsEmpty bool          // each batch begins with FLUSHALL, so that no story gets the blame for an earlier one
 	lastFlush   atomic.Int64  // Unix nanoseconds
 	tally       tally
 }
@@ -76,6 +77,12 @@ func (t *trial) tryBatch(stories []story, meanwhile func() story) error {
 	var plays []*play
 	var ripe time.Time
 	needsDisk := false
+	if t.startsEmpty {
+		t.lastFlush.Store(time.Now().UnixNano())
+		if err := do(t.serving()[0], []string{"FLUSHALL"}); err != nil {
+			return t.tolerate(err)
+		}
+	}
 	for i, s := range stories {
 		p, err := t.prepare(s, strconv.Itoa(lanes+i))
 		if err == nil {
@@ -194,7 +201,8 @@ func (t *trial) judge(p *play, repeats int) error {
 			return t.repeat(p, repeats-1)
 		}
 	}
-	if err == nil && (t.condition == idle || t.condition == busy) { // see countLags
+	hasCaughtUp := t.condition == idle || t.condition == busy // see countLags
+	if err == nil && hasCaughtUp && t.countWithin > 0 {
 		err = p.checkCount(nodes[0], t.countWithin)
 	}
 	if _, differs := err.(*linear.Mismatch); differs || errors.Is(err, errMiscount) {
