@@ -55,12 +55,13 @@ quick: ## run the quicker half of the unit tests
 	$(TEST) -skip '$(REST_TESTS)' $$(go list ./... | grep -vE '$(NOT_QUICK)')
 
 # The simulator uses one processor, so it runs beside the others. Its report would hold up all that follow.
+# The same goes for compiling go-redis, which the last test then finds in the cache.
 # Six tests of a package run at once, because those of whole nodes mostly wait.
 test: ## run the unit tests, the simulator's scenes and one real cluster; needs only Go
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; failed=0; \
 	echo "== compiling kvstore"; go build -tags invariants -ldflags=-w -o "$$dir/kvstore" .; \
 	echo "== unit tests, a line for each package; the simulator runs beside them"; \
-	$(TEST) -timeout 30m -skip '$(REST_TESTS)' ./tests/sim & \
+	{ go -C tests/compat/goredis build -ldflags=-w -o "$$dir/goredis" .; $(TEST) -timeout 30m -skip '$(REST_TESTS)' ./tests/sim; } & \
 	$(TEST) $(SIDE_BY_SIDE) -parallel 6 -skip '$(REST_TESTS)' $$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | \
 		grep -vxF "$$(printf 'kvstore/%s\n' tests/sim $(REST:./%=%))") || failed=1; \
 	wait $$! || failed=1; \
