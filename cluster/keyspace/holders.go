@@ -120,7 +120,7 @@ func (k *Keyspace) scanAt(ctx context.Context, holders, replicas []ring.NodeID, 
 		if ctx.Err() != nil {
 			return nil, op.ErrTimeout
 		}
-		return nil, err
+		return nil, refusal(err)
 	}
 	if !byReplica.Load() && slices.Contains(replicas, holders[0]) {
 		return nil, op.ErrNoQuorum

@@ -37,6 +37,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/op"
@@ -75,6 +76,14 @@ type Options struct {
 	Calls   *call.Calls
 	Work    *work.Group
 	Logger  zerolog.Logger
+}
+
+// refusal returns the error of a read whose calls have failed.
+func refusal(err error) error {
+	if call.IsClockRefusal(err) {
+		return message.ErrClockSkew
+	}
+	return err
 }
 
 // lastDatabase returns the byte of the last database that all members know.

@@ -20,6 +20,10 @@ var ErrExpired = fmt.Errorf("the request has waited too long: %w", op.ErrTimeout
 // get it.
 var ErrLost = errors.New("the write was given up")
 
+// ErrClockSkew says that a node has refused a request whose timestamp is too far ahead of its clock. Nothing was done.
+// The two nodes are about to take each other for down, so another attempt goes elsewhere.
+var ErrClockSkew = fmt.Errorf("%w: the clocks of two nodes differ too much, check their time (NTP)", op.ErrNoQuorum)
+
 // StatusOf returns the status that stands for an error in a message.
 func StatusOf(err error) wire.Status {
 	switch {
@@ -69,15 +73,13 @@ func ErrorOf(m *wire.Message) error {
 		return op.ErrFull
 	case wire.WrongEpoch, wire.NotReplica:
 		return op.ErrChanging
-	}
-	text := string(m.Body)
-	if m.Status == wire.Refused {
-		return &RemoteError{"another node refuses this one's messages: " + text}
+	case wire.Refused:
+		return ErrClockSkew
 	}
 	if known := errorNamed(m.Body, false); known != nil {
 		return known
 	}
-	return &RemoteError{text}
+	return &RemoteError{string(m.Body)}
 }
 
 // StoreError translates errors of the local replica into errors of this package. Others are
@@ -88,6 +90,8 @@ func StoreError(err error) error {
 		return op.ErrOverloaded
 	case errors.Is(err, hlc.ErrReserving):
 		return op.ErrSlow
+	case isAhead(err):
+		return ErrClockSkew
 	case errors.Is(err, replica.ErrLate):
 		return ErrExpired
 	case errors.Is(err, replica.ErrFrozen):
@@ -98,6 +102,11 @@ func StoreError(err error) error {
 		return fmt.Errorf("%w: %w", op.ErrCorrupt, err)
 	}
 	return err
+}
+
+func isAhead(err error) bool {
+	_, is := errors.AsType[*hlc.AheadError](err)
+	return is
 }
 
 // ErrMoved says that a partition has other replicas, or another move under way, than when a request
@@ -122,6 +131,9 @@ var (
 func BranchError(m *wire.Message) error {
 	if m.Status == wire.Failed && m.Flags&wire.Refuses != 0 {
 		return ErrGaveWay
+	}
+	if m.Status == wire.Refused {
+		return ErrPeerLost // see ErrClockSkew
 	}
 	if err := errorNamed(m.Body, true); err != nil {
 		return err

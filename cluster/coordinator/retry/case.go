@@ -238,6 +238,8 @@ func (k *keyCase) runAgain(ws []*write) (ended bool) {
 		case second.Err == nil:
 			k.c.node.Metrics.RetriesRun.Add(1)
 			k.finish(w, second.Out, nil)
+		case w.lost.Refusal != nil && second.Err == message.ErrLost:
+			k.finish(w, nil, op.ErrTimeout)
 		case w.lost.Refusal != nil:
 			k.finish(w, second.Out, second.Err)
 		case isPassing(second.Err):

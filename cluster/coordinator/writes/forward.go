@@ -152,6 +152,9 @@ func (f *forwardOp) complete(out []byte, err error) {
 	if err != nil && !f.way.once {
 		home := replica.Key{Token: f.way.token, DB: r.DB, Name: f.key}
 		lost := Lost{Request: r, Name: f.way.attempt.Name, Levels: f.way.levels, Home: home, Key: f.key, Args: f.args}
+		if err == message.ErrClockSkew && r.Rerun == nil {
+			c.noteRefused(&lost, err)
+		}
 		if err = c.retry(lost, f.way.deadline, err); err == nil {
 			c.putForward(f)
 			return
@@ -367,16 +370,20 @@ func (f *forwardOp) expired(id uint64) {
 	}
 }
 
-// awaitReach holds a write that was refused as given up, until it is routed again.
+// awaitReach holds a write that was refused as given up or for clock skew, until it is routed again.
 // It returns false if there is too little time, if the command was not copied, or if another write
 // follows this one.
 func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
-	if m.Status != wire.Expired {
+	if m.Status == wire.Expired {
+		f.c.node.NotePeerPause()
+	} else if m.Status != wire.Refused {
 		return false
 	}
-	f.c.node.NotePeerPause()
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if m.Status == wire.Refused && f.id == id && f.req.Rerun == nil {
+		return false // package retry takes it, in the order of its pipeline
+	}
 	if f.mayReroute(id) && f.req.Op == op.Transaction {
 		f.way.allowed.extend(&f.way.deadline, f.way.levels.Timeout)
 	}

@@ -75,6 +75,14 @@ func (c *Coordinator) retry(w Lost, deadline time.Time, err error) error {
 	return err
 }
 
+// noteRefused marks a write that has not run, so that it is retried even if it could not run twice. Its new name
+// only keeps the order of the refusals, which is that of the pipeline.
+func (c *Coordinator) noteRefused(w *Lost, err error) {
+	if at, clockErr := c.node.Options.Clock.Now(); clockErr == nil {
+		w.Name, w.Refusal = lineage.NewName(c.node.Options.Self, at), err
+	}
+}
+
 // hasWaitedInVain reports whether a transaction was refused because it has spent its time on a silent node.
 func (c *Coordinator) hasWaitedInVain(w *Lost, err error) bool {
 	r, isLate := w.Request, errors.Is(err, op.ErrContended) || errors.Is(err, op.ErrNoQuorum)
