@@ -18,6 +18,7 @@ type drawer struct {
 	commands []*command.Command
 
 	kind      string // of the values that the present story is about
+	clients   int    // of that story
 	deadlines int    // drawn so far
 }
 
@@ -40,8 +41,8 @@ func (d *drawer) story(in condition, from []string) story {
 			s.keys = append(s.keys, k)
 		}
 	}
-	clients := min(1+d.Random.IntN(2*maxClients), maxClients)
-	for client := 1; client <= clients; client++ {
+	d.clients = min(1+d.Random.IntN(2*maxClients), maxClients)
+	for client := 1; client <= d.clients; client++ {
 		for range 1 + d.Random.IntN(5) {
 			s.steps = append(s.steps, d.steps(client)...)
 		}
@@ -55,7 +56,7 @@ func (d *drawer) withFlush(s story, name string) story {
 	st := step{1, d.Any([]string{plain, plain, multi}), [][]string{d.drawCall(table.Lookup([]byte(name)))}}
 	if st.spelling == multi && d.oneIn(2) {
 		st.calls = [][]string{d.call(), st.calls[0]}
-		if isAlone := s.steps[len(s.steps)-1].client == 1; isAlone {
+		if d.clients == 1 {
 			st.calls = append(st.calls, d.call())
 		}
 	}
@@ -81,7 +82,9 @@ func (d *drawer) steps(client int) []step {
 func (d *drawer) step(client int, spelling string) step {
 	st, how := step{client: client, spelling: spelling}, spellings[spelling]
 	for len(st.calls) == 0 || how.several && len(st.calls) < 3 && d.oneIn(2) {
-		if args := d.call(); how.takes == nil || how.takes(args) {
+		args := d.call()
+		isExcused := !how.several && d.clients > 1 && waitsForSeveral(args)
+		if !isExcused && (how.takes == nil || how.takes(args)) {
 			st.calls = append(st.calls, args)
 		}
 	}
@@ -119,6 +122,8 @@ func (d *drawer) isDefined(cmd *command.Command, args []string) bool {
 		return d.kind != "sketch" || !cmd.Writes()
 	case cmd.Name == "sort": // it would store empty items, which only some versions sort as 0
 		return !slices.Contains(args, "STORE") || !slices.Contains(args, "@*")
+	case slices.Contains(args, "CLAIM"): // after the history of one stream, Redis forgets the option for the next
+		return !slices.Contains(args, "0")
 	case hasRangeOfNames(args):
 		return d.kind == "lex"
 	case cmd.Group == "sorted-set":

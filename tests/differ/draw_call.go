@@ -27,6 +27,7 @@ var forms = map[string]string{
 	"group": "g|g|g|h", "consumer": "c|d", "id": "1|2|3|4|90", "first": "-|2", "last": "+|3", "last-id": "3|95", "threshold": "0|2|3",
 	"min-idle-time": "0|99999999", "xadd id": "4-%|90-%|91-%|92-%", "xread id": "0|2|90", "xreadgroup id": ">|>|0",
 	"xgroup|create id": "0|2|$", "xgroup|setid id": "0|2|$", "xsetid count": "999",
+	"xreadgroup min-idle-time": "99999999", // others are claimed in the order of the milliseconds of their deliveries
 }
 
 // omitted has the reason for each option that is never drawn, by its token, alone or with its command.
@@ -148,7 +149,7 @@ func (c *call) deadline(a command.Arg) string {
 		return map[bool]string{true: pastTime, false: "0"}[a.Type == command.ArgUnixTime]
 	}
 	c.deadlines++
-	n := int64(c.deadlines*37%101+1) * deadlineStep // neither rising nor falling
+	n := int64(c.deadlines*6007%10007+1) * deadlineStep // neither rising nor falling
 	if a.Type == command.ArgUnixTime {
 		n += distantTime
 	}

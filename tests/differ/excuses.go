@@ -3,6 +3,8 @@ package main
 import (
 	"slices"
 	"strings"
+
+	"kvstore/server/command"
 )
 
 // excuse is a difference from Redis that docs/use/guarantees.md states. Its value is the beginning of its row.
@@ -14,6 +16,7 @@ const (
 	countLags         excuse = "`DBSIZE` is wrong until the replicas have caught up"
 	oldFunction       excuse = "The node runs the old code of a [function]"
 	flushOfOthers     excuse = "`EXEC` replies null after a flush of other keys"
+	keysInTurn        excuse = "A blocking command examines its keys"
 	flushShowsEarly   excuse = "Plain reads see the flush of a transaction"
 	noFlushInScripts  excuse = "Scripts cannot flush"
 	watchSeesEffects  excuse = "`WATCH` goes by effects"
@@ -24,14 +27,20 @@ const (
 )
 
 var excuses = []excuse{
-	listingsSeeWrites, countLags, oldFunction, flushOfOthers, flushShowsEarly, noFlushInScripts, watchSeesEffects, olderVersion, anyOrder,
-	streamFigures, noCachedCount,
+	listingsSeeWrites, countLags, oldFunction, flushOfOthers, keysInTurn, flushShowsEarly, noFlushInScripts, watchSeesEffects,
+	olderVersion, anyOrder, streamFigures, noCachedCount,
 }
 
 // excusedOptions are never drawn, because their results differ.
 var excusedOptions = map[string]excuse{"~": streamFigures}
 
 func isExcusedOption(token string) bool { return excusedOptions[token] != "" }
+
+// waitsForSeveral reports whether keysInTurn holds for a call outside a transaction.
+func waitsForSeveral(args []string) bool {
+	isPop := strings.Contains(args[0], "POP") && args[0] != "BRPOPLPUSH" && hasFlag(args, command.Blocking)
+	return (isPop || slices.Contains(args, "BLOCK")) && len(keysOf(args)) > 1
+}
 
 // looselyWatched has the commands for which watchSeesEffects holds.
 var looselyWatched = strings.Fields(`XSETID XGROUP XACK XNACK XACKDEL XDELEX XCLAIM XAUTOCLAIM XREADGROUP LTRIM`)

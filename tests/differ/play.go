@@ -38,6 +38,20 @@ type request struct {
 
 func (r *request) isUnknown() bool { return r.Outcome <= linear.TimedOut }
 
+// firstLooks returns what a request may have done before it waited. On Redis too, XREADGROUP creates its consumer then.
+func (r *request) firstLooks() (looks []*request) {
+	args := r.calls[0]
+	if args[0] != "XREADGROUP" || !slices.Contains(args, "BLOCK") || spellings[r.spelling].several {
+		return nil
+	}
+	for _, name := range keysOf(args) {
+		look := &request{Op: r.Op, step: step{r.client, plain, [][]string{{"XGROUP", "CREATECONSUMER", name, args[2], args[3]}}}}
+		look.Outcome, look.Reply = linear.Abandoned, ""
+		looks = append(looks, look)
+	}
+	return looks
+}
+
 func (r *request) String() string {
 	return fmt.Sprintf("%8.2f to %8.2f ms at %s: %s: %.200s", r.Call.Seconds()*1000, r.Return.Seconds()*1000, r.Node, r.step, r.Reply)
 }
@@ -137,6 +151,7 @@ func (p *play) act(c client, number int) (sent []*request) {
 			time.Sleep(rand.N(time.Millisecond)) // each run has another interleaving
 		}
 		q := p.send(c, st)
+		sent = append(sent, q.firstLooks()...)
 		switch sent = append(sent, q); {
 		case st.spelling == multi:
 			q.watches, watches = watches, nil

@@ -33,7 +33,7 @@ func (t *tally) count(p *play, in condition) {
 	defer t.mu.Unlock()
 	t.stories[string(in)]++
 	for _, q := range p.requests {
-		if t.requests++; q.isUnknown() {
+		if t.requests++; q.isUnknown() && q.Reply != "" { // see firstLooks
 			t.unknown++
 		}
 		replies := q.reply.Items
