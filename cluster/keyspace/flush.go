@@ -67,11 +67,7 @@ func (k *Keyspace) flushHere(first, last uint8, at hlc.Timestamp) error {
 	if err := k.o.Commit(); err != nil {
 		return err
 	}
-	emptied := false
-	for db := first; db <= last; db++ {
-		emptied = k.o.Replica.Flush(db, at) || emptied
-	}
-	if emptied {
+	if k.o.Replica.FlushRange(first, last, at) {
 		if k.o.Replica.HoldsData() && k.o.Replica.Holds().Over(hold.Database(first)) == nil { // keys may be later than the flush
 			k.miscounted.Store(true)
 		}

@@ -27,6 +27,7 @@ func IsDatabase(db uint8) bool { return key.IsOfClients(db) || db == Journals }
 // The counts are complete when the keys from before the start are counted; see StartCount.
 type counts struct {
 	dbs      [Databases]atomic.Pointer[tables]
+	further  atomic.Bool // one of the further databases has had a table
 	complete atomic.Pointer[chan struct{}]
 	began    uint32        // second of New: keys that had expired by then are not counted
 	expired  atomic.Uint32 // second of the last call of Expire
@@ -97,8 +98,19 @@ func (c *counts) of(db uint8) *tables {
 	if t := p.Load(); t != nil {
 		return t
 	}
+	if db >= key.FirstDatabases {
+		c.further.Store(true)
+	}
 	p.CompareAndSwap(nil, new(tables))
 	return p.Load()
+}
+
+// used returns the part of dbs that may have tables. Work for each slot visits no more.
+func (c *counts) used() []atomic.Pointer[tables] {
+	if c.further.Load() {
+		return c.dbs[:]
+	}
+	return c.dbs[:key.FirstDatabases]
 }
 
 // deadlines returns the expiry times of a slot, allocated at first use. All slots take 640 KiB.
@@ -127,7 +139,7 @@ func (c *counts) clear(db uint8) { c.dbs[db%Databases].Store(nil) }
 
 // clearSlot resets the counts of a slot in all databases.
 func (c *counts) clearSlot(s ring.Slot) {
-	for db := range c.dbs {
+	for db := range c.used() {
 		t := c.dbs[db].Load()
 		if t == nil {
 			continue

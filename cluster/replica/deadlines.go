@@ -169,7 +169,7 @@ func (c *counts) firstDeadline(slot ring.Slot) expiry {
 		}
 	}
 	first := forever
-	for db := range c.dbs {
+	for db := range c.used() {
 		if t := c.dbs[db].Load(); t != nil && t.existing(slot) != nil {
 			e := t.existing(slot)
 			e.mu.Lock()

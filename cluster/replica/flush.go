@@ -31,14 +31,19 @@ func (r *Replica) Horizon(db uint8) hlc.Timestamp { return r.flushed.stored(db) 
 // Flush empties a database: versions at or before horizon are never returned again, even if other
 // nodes still send them. It briefly holds all locks, and does not touch records; Purge removes
 // those. It counts the database as empty. It reports whether the horizon was new.
-func (r *Replica) Flush(db uint8, horizon hlc.Timestamp) bool {
+func (r *Replica) Flush(db uint8, horizon hlc.Timestamp) bool { return r.FlushRange(db, db, horizon) }
+
+// FlushRange is Flush for the databases from first to last, which is below Databases.
+func (r *Replica) FlushRange(first, last uint8, horizon hlc.Timestamp) (news bool) {
 	r.lockAll()
-	news := horizon > r.Horizon(db)
-	if news {
-		r.flushed[db%Databases].Store(uint64(horizon))
-		r.counts.clear(db)
+	defer r.unlockAll()
+	for db := first; db <= last; db++ {
+		if horizon > r.Horizon(db) {
+			r.flushed[db].Store(uint64(horizon))
+			r.counts.clear(db)
+			news = true
+		}
 	}
-	r.unlockAll()
 	return news
 }
 
