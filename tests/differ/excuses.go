@@ -3,8 +3,10 @@ package main
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"kvstore/server/command"
+	"kvstore/tests/linear"
 )
 
 // excuse is a difference from Redis that docs/use/guarantees.md states. Its value is the beginning of its row.
@@ -14,6 +16,7 @@ type excuse string
 const (
 	listingsSeeWrites excuse = "`SCAN`, `KEYS`, `DBSIZE` and keyspace events are not linearizable"
 	countLags         excuse = "`DBSIZE` is wrong until the replicas have caught up"
+	flushMeetsFailure excuse = "`FLUSHDB` and `FLUSHALL` [fail](consistency.md#flushes), or leave old sums"
 	oldFunction       excuse = "The node runs the old code of a [function]"
 	flushOfOthers     excuse = "`EXEC` replies null after a flush of other keys"
 	keysInTurn        excuse = "A blocking command examines its keys"
@@ -27,8 +30,8 @@ const (
 )
 
 var excuses = []excuse{
-	listingsSeeWrites, countLags, oldFunction, flushOfOthers, keysInTurn, flushShowsEarly, noFlushInScripts, watchSeesEffects,
-	olderVersion, anyOrder, streamFigures, noCachedCount,
+	listingsSeeWrites, countLags, flushMeetsFailure, oldFunction, flushOfOthers, keysInTurn, flushShowsEarly,
+	noFlushInScripts, watchSeesEffects, olderVersion, anyOrder, streamFigures, noCachedCount,
 }
 
 // excusedOptions are never drawn, because their results differ.
@@ -49,6 +52,13 @@ var looselyWatched = strings.Fields(`XSETID XGROUP XACK XNACK XACKDEL XDELEX XCL
 func isLooselyWatched(args []string) bool {
 	at := max(slices.Index(args, "EXAT"), slices.Index(args, "PXAT"))
 	return slices.Contains(looselyWatched, args[0]) || at > 0 && args[at+1] == pastTime
+}
+
+// isFailedFlush reports whether flushMeetsFailure may hold for a request. After a pause of half a second a node counts
+// as failed, although the flush may still succeed.
+func (r *request) isFailedFlush() bool {
+	isLate := r.Outcome == linear.Acknowledged && r.Return-r.Call > 500*time.Millisecond
+	return r.has("FLUSHDB", "FLUSHALL") && (r.isUnknown() || isLate)
 }
 
 // overlaps reports whether a request may take effect between two others, or during them.

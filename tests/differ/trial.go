@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -21,6 +22,8 @@ const (
 	lanes, batch = 4, 11
 	// ripensIn is the time after which an expired key is gone under any leader, and DBSIZE knows it.
 	ripensIn = term.ExpiryMargin + time.Second
+	// flushEndsIn is the time after which a flush with an unknown outcome no longer begins.
+	flushEndsIn = 5 * time.Second
 	// flushShowsFor is how long after a flush flushOfOthers can hold.
 	flushShowsFor = 10 * time.Second
 )
@@ -195,6 +198,14 @@ func (t *trial) judge(p *play, repeats int) error {
 	}
 	t.tally.count(p, t.condition)
 	err = t.redis.check(p, false)
+	if i := slices.IndexFunc(p.requests, (*request).isFailedFlush); i >= 0 {
+		if p.requests[i].isUnknown() {
+			time.Sleep(flushEndsIn) // or it could meet the next story
+		}
+		if _, differs := err.(*linear.Mismatch); differs {
+			return errDisturbed
+		}
+	}
 	if _, differs := err.(*linear.Mismatch); differs && repeats > 0 && time.Since(time.Unix(0, t.lastFlush.Load())) < flushShowsFor {
 		if t.redis.check(p, true) == nil {
 			t.tally.skip("repeated")
