@@ -21,7 +21,7 @@ import (
 	"kvstore/tests/lab"
 )
 
-// attempts is how often an operation is measured. The cheapest attempt counts, because a busy machine only adds work.
+// attempts is how often an operation is measured. The least counts, because a busy machine only adds work.
 const attempts = 3
 
 func main() {
@@ -107,9 +107,10 @@ func compareIn(ctx context.Context, mode string, programs [2]string) (grown int,
 					if err != nil {
 						return 0, fmt.Errorf("%s: %w", o.NameIn(mode, down), err)
 					}
-					if attempt == 0 || p.executed() < cheapest[i].executed() {
-						cheapest[i] = p
+					if attempt > 0 {
+						p = p.orLess(cheapest[i])
 					}
+					cheapest[i] = p
 				}
 			}
 			line, hasGrown := compare(cheapest[0], cheapest[1])

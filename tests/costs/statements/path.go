@@ -70,6 +70,15 @@ func (p path) executed() (n float64) {
 	return n
 }
 
+// orLess returns the fewer distinct statements of two attempts, and the fewer executed ones.
+func (p path) orLess(other path) path {
+	if other.executed() < p.executed() {
+		p.files = other.files
+	}
+	p.distinct = min(p.distinct, other.distinct)
+	return p
+}
+
 // compare returns the figures of two paths. If the new one has grown too much, the files that execute more follow.
 func compare(was, is path) (text string, hasGrown bool) {
 	for _, pair := range [][2]float64{{was.distinct, is.distinct}, {was.executed(), is.executed()}} {

@@ -20,6 +20,10 @@ func TestGrowthOfAPath(t *testing.T) {
 	if was.distinct != 100 || was.executed() != 400 {
 		t.Errorf("%v distinct and %v executed statements", was.distinct, was.executed())
 	}
+	wider, longer := path{101, map[string]float64{"write.go": 399}}, path{99, map[string]float64{"write.go": 401}}
+	if least := longer.orLess(wider); least.distinct != 99 || least.executed() != 399 {
+		t.Errorf("the least of two attempts is %v", least)
+	}
 	for added, want := range map[string]string{
 		"kvstore/new.go:1.1,2.1 3 100":   "",
 		"kvstore/new.go:1.1,2.1 4 100":   "+4 new.go",
