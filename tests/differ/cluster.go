@@ -108,6 +108,9 @@ func (c *cluster) enter(next condition) error {
 		}
 		c.victim = c.nodes[rand.IntN(size)]
 	}
+	if next == filling {
+		_ = c.pushToDisk() // without data the fill only ends sooner
+	}
 	switch c.condition = next; next {
 	case busy:
 		c.beside(c.load, c.load)
@@ -171,7 +174,7 @@ func (c *cluster) load(ctx context.Context) {
 	}
 }
 
-// replaceDisk restarts the victim without its data. The others have enough to fill it slowly.
+// replaceDisk restarts the victim without its data. It is filled slowly.
 func (c *cluster) replaceDisk() error {
 	c.victim.Kill()
 	if err := os.RemoveAll(filepath.Join(c.victim.Dir, "data")); err != nil {
