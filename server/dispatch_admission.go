@@ -40,9 +40,12 @@ func newGates(o *Options) (g gates) {
 // runAdmitted is start for a command on keys. It returns false if the command has to wait for its turn.
 func (s *session) runAdmitted(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	w := s.workOf(cmd, args)
-	gate := s.gateFor(&w, cmd, args, levels)
+	gate := s.gateFor(w.lane, cmd, args, levels)
 	if !s.turns.ask(gate, &w) {
 		return false
+	}
+	if gate.IsBusy() {
+		w.isCounted, w.slot = true, s.firstSlot(cmd, args)
 	}
 	at := s.pipeline.tail
 	began := s.start(cmd, args, levels)
@@ -56,8 +59,10 @@ func (s *session) runAdmitted(cmd *command.Command, args [][]byte, levels op.Lev
 type work struct {
 	lane  lane
 	cost  int
-	ready int    // the commands of this size that the session has
-	key   []byte // the first one, or nil
+	ready int // the commands of this size that the session has
+
+	isCounted bool // for its slot
+	slot      int
 }
 
 // workOf describes the current command.
@@ -74,7 +79,7 @@ func (s *session) workOf(cmd *command.Command, args [][]byte) (w work) {
 	default:
 		keys, _, _ = cmd.Keys(args)
 	}
-	if w.key = s.firstKey(cmd, args); writes {
+	if writes {
 		w.lane = writeLane
 	}
 	w.cost, w.ready = admission.Cost(keys, len(args), bytes), 1+s.parser.rest/s.parser.size
@@ -95,16 +100,19 @@ func (s *session) eachKey(cmd *command.Command, args [][]byte, fn func(db uint8,
 	}
 }
 
-func (s *session) firstKey(cmd *command.Command, args [][]byte) (first []byte) {
+// firstSlot returns the slot of the first key of the current command, or that of the empty key.
+func (s *session) firstSlot(cmd *command.Command, args [][]byte) int {
+	var first []byte
 	if 0 < cmd.FirstKey && cmd.FirstKey < len(args) {
-		return args[cmd.FirstKey]
+		first = args[cmd.FirstKey]
+	} else {
+		s.eachKey(cmd, args, func(_ uint8, key []byte) {
+			if first == nil {
+				first = key
+			}
+		})
 	}
-	s.eachKey(cmd, args, func(_ uint8, key []byte) {
-		if first == nil {
-			first = key
-		}
-	})
-	return first
+	return int(ring.SlotOf(first))
 }
 
 // availability is an optional interface of the cluster; see cluster.Node.IsUnavailable.
@@ -114,15 +122,15 @@ type availability interface {
 }
 
 // gateFor returns the gate at which the current command asks.
-func (s *session) gateFor(w *work, cmd *command.Command, args [][]byte, levels op.Levels) *admission.Gate {
-	l := s.server.gates[w.lane]
+func (s *session) gateFor(in lane, cmd *command.Command, args [][]byte, levels op.Levels) *admission.Gate {
+	l := s.server.gates[in]
 	if a := s.server.availability; a != nil && a.HasUnavailableKeys() && s.needsUnavailableKey(cmd, args, levels) {
 		return l.Unavailable()
 	}
 	if common := l.Common(); common != nil {
 		return common
 	}
-	return l.GateOf(int(ring.SlotOf(w.key)))
+	return l.GateOf(s.firstSlot(cmd, args))
 }
 
 func (s *session) needsUnavailableKey(cmd *command.Command, args [][]byte, levels op.Levels) (needs bool) {

@@ -1,7 +1,8 @@
 package server
 
 import (
-	"kvstore/cluster/ring"
+	"sync/atomic"
+
 	"kvstore/server/admission"
 )
 
@@ -23,7 +24,7 @@ func (g *gates) isAnyShut() bool { return g[readLane].IsShut() || g[writeLane].I
 type pass struct {
 	gate   *admission.Gate
 	ticket admission.Ticket
-	slot   ring.Slot
+	count  *atomic.Int32 // of its slot, or nil
 	lane   lane
 }
 
@@ -51,9 +52,11 @@ func (t *turns) ask(g *admission.Gate, w *work) bool {
 }
 
 func (t *turns) begin(g *admission.Gate, w *work) pass {
-	slot := ring.SlotOf(w.key)
-	g.Count(int(slot), 1)
-	return pass{g, g.Begin(&t.clients[w.lane], w.cost, w.ready), slot, w.lane}
+	p := pass{gate: g, ticket: g.Begin(&t.clients[w.lane], w.cost, w.ready), lane: w.lane}
+	if w.isCounted {
+		p.count = g.Count(w.slot)
+	}
+	return p
 }
 
 // end takes a pass back, and empties it.
@@ -61,7 +64,9 @@ func (t *turns) end(p *pass) {
 	if p.gate == nil {
 		return
 	}
-	p.gate.Count(int(p.slot), -1)
+	if p.count != nil {
+		p.count.Add(-1)
+	}
 	if ended := &t.ended[p.lane]; p.gate != ended.gate || !ended.ticket.Add(p.ticket) {
 		t.report()
 		*ended = *p

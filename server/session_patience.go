@@ -46,11 +46,15 @@ func (p *patience) observe(received uint64, s *patienceWork) {
 	}
 }
 
-// endStep takes the state of the socket at the end of a step.
-func (p *patience) endStep(received uint64, peer resp.Peer) {
+// endStep asks the kernel at the end of a step, unless the session has had input since its beginning.
+func (p *patience) endStep(received uint64, socket resp.Prober) {
+	if p.state = unobserved; received > p.sent {
+		return
+	}
+	peer := socket.Probe()
 	sent := received + uint64(peer.Unread)
 	isSilent := sent == p.sent && peer.Unread < muchInput // behind much input, a close may wait in the client's kernel
-	if p.state, p.sent = unobserved, sent; isSilent && !peer.Closed {
+	if p.sent = sent; isSilent && !peer.Closed {
 		p.state = hasWaited
 	}
 }
@@ -78,7 +82,7 @@ type patienceWork session
 
 func (w *patienceWork) Run() {
 	if s := (*session)(w); !s.flow.isClosing() {
-		s.patience.endStep(s.input.received, s.presence.socket.Probe())
+		s.patience.endStep(s.input.received, s.presence.socket)
 		s.observeClient()
 	}
 }

@@ -13,6 +13,7 @@ const quantum = 32
 type Gate struct {
 	lane     *Lane
 	distance func() time.Duration
+	busy     atomic.Bool // see IsBusy; it changes under mu
 	shut     atomic.Bool // a client has to wait; it changes under mu
 
 	mu      sync.Mutex // guards the rest
@@ -127,6 +128,9 @@ func (g *Gate) grant() {
 		c := g.queue.next()
 		c.credit, g.waited = g.begin(c.wants), g.waited+time.Since(c.since)
 		c.Wake()
+	}
+	if busy := busyShare*g.window.used() >= g.window.size && g != &g.lane.unavailable; busy != g.busy.Load() {
+		g.busy.Store(busy)
 	}
 	switch full := isFull(); {
 	case full && !g.shut.Load():

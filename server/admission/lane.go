@@ -12,6 +12,8 @@ const (
 	Slots = 1 << 14
 	// maxHot bounds the slots with a gate of their own, because each gate admits at least its least window.
 	maxHot = 3
+	// busyShare is the part of the window from which a gate is busy.
+	busyShare = 4
 	// coolsAfter is the number of periods without waits or late work after which a slot is no longer hot.
 	coolsAfter = 12
 )
@@ -25,7 +27,7 @@ type Lane struct {
 	mu     sync.Mutex // orders the changes of routes
 	routes atomic.Pointer[routes]
 
-	underWay [Slots]atomic.Int32 // commands
+	underWay [Slots]atomic.Int32 // the commands that have begun at busy gates
 }
 
 // routes says which gate a slot has. It is immutable.
@@ -77,11 +79,14 @@ func (r *routes) gateOf(slot int) *Gate {
 // Unavailable returns the gate for commands that are known to wait for a failed node.
 func (l *Lane) Unavailable() *Gate { return &l.unavailable }
 
-// Count notes that a command on a slot has begun at a gate (1), or has ended (-1).
-func (g *Gate) Count(slot int, change int32) {
-	if g != &g.lane.unavailable {
-		g.lane.underWay[slot].Add(change)
-	}
+// IsBusy reports whether the commands that begin at a gate have to be counted. A quiet gate spares their slots.
+func (g *Gate) IsBusy() bool { return g.busy.Load() }
+
+// Count notes that a command on a slot has begun at a gate. The caller subtracts 1 from the result at its end.
+func (g *Gate) Count(slot int) *atomic.Int32 {
+	count := &g.lane.underWay[slot]
+	count.Add(1)
+	return count
 }
 
 // review follows each period of a gate.

@@ -15,12 +15,13 @@ func runOn(l *Lane, c *Client, slot int, work func()) (waited time.Duration) {
 	for ; !g.Ask(c, 1, 1); g = l.GateOf(slot) {
 		<-woken
 	}
+	if g.IsBusy() {
+		defer g.Count(slot).Add(-1)
+	}
 	ticket := g.Begin(c, 1, 1)
-	g.Count(slot, 1)
 	c.Pass()
 	waited = time.Since(began)
 	work()
-	g.Count(slot, -1)
 	g.End(ticket)
 	return waited
 }
