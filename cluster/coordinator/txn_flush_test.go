@@ -33,6 +33,19 @@ func TestFlushKeepsTheKeysOfItsTransaction(t *testing.T) {
 	})
 }
 
+// WATCH of a missing key asks for the writes that have vanished.
+func TestWriteBeforeItsOwnFlushIsRemembered(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		s.expect(s.run(s.a, "set A1 x; set B1 x; get B2; flush later"), "OK,OK,,")
+		vanished := func(n *testNode, key string) bool {
+			return n.node.Options.Replica.Vanished(ring.TokenOf(0, []byte(s.tags.Replace(key)))) != 0
+		}
+		if here, there, read := vanished(s.a, "A1"), vanished(s.b, "B1"), vanished(s.b, "B2"); !here || !there || read {
+			t.Errorf("vanished: the local write %v, the remote one %v, a key that was only read %v", here, there, read)
+		}
+	})
+}
+
 func TestPurgeAfterAFlushIsNoConflict(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
 		s.expect(s.plain(s.a, "incr A1"), "1")

@@ -27,5 +27,8 @@ func (r *Replica) Vanished(t ring.Token) hlc.Timestamp {
 	return hlc.Timestamp(max(r.vanished.of(t).Load(), r.vanished.floor.Load()))
 }
 
+// NoteDropped says that a transaction has written an object, and flushed it before it was stored.
+func (r *Replica) NoteDropped(t ring.Token, o *vclock.Object) { r.vanished.note(t, o) }
+
 // NoteVanished says that records of any keys, up to a time, were removed before the node started.
 func (r *Replica) NoteVanished(upTo hlc.Timestamp) { raise(&r.vanished.floor, upTo) }

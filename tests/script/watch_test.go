@@ -20,6 +20,7 @@ func TestFlushesAndCountsOverAllNodes(t *testing.T) {
 			{"SET # 1,DEL #", "SET # 2,DEL #,FLUSHDB", "(nil)"},
 			{"SET # 1,FLUSHDB", "SET # 2,FLUSHDB", "(nil)"},
 			{"SET # 1", "FLUSHDB", "(nil)"},
+			{"PING", "MULTI,SET # 1,FLUSHDB,EXEC", "(nil)"},
 			{"PING", "SET other 1,FLUSHALL", "[PONG]"},
 			{"SET # 1,DEL #", "FLUSHDB", "[PONG]"},
 			{"SET # 1,FLUSHDB", "FLUSHDB", "[PONG]"},

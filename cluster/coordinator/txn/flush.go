@@ -54,6 +54,9 @@ func (b *branch) forget(db int) error {
 		if db >= 0 && int(k.key.DB) != db {
 			continue
 		}
+		if k.wrote() {
+			b.c.node.Options.Replica.NoteDropped(k.key.Token, &k.s.Object)
+		}
 		b.written -= k.size
 		k.copyUse = copyUse{p: k.p, hasEvents: k.hasEvents, strict: k.strict}
 		if err := k.open(false); err != nil {
