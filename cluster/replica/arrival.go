@@ -117,7 +117,7 @@ func (a *Arrival) isPlain(k Key, record []byte) bool {
 	if o.Term != 0 && a.r.CheckFormat(o.Protocol(), false) != nil {
 		return false
 	}
-	return len(o.Siblings) > 0 && !a.r.Forget(k.DB, o) && !a.r.Gone(k, o)
+	return len(o.Siblings) > 0 && !a.r.Forget(k, o) && !a.r.Gone(k, o)
 }
 
 // Store stores the records that were taken if they fill a table, or if they are the last. It waits for the disk.

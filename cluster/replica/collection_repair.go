@@ -80,7 +80,7 @@ func (r *Replica) storePart(k Key, part []byte, rule MergeRule, ranges []collect
 			if err := s.Other.Decode(part); err != nil {
 				return nil, err
 			}
-			r.Forget(k.DB, &s.Other)
+			r.Forget(k, &s.Other)
 			write, left, err = r.mergePart(s, k, rule, ranges)
 			return write, err
 		})

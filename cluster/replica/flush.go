@@ -87,8 +87,16 @@ func (s *Scratch) Ignore() {
 }
 
 // Forget drops the flushed siblings of an object from another node. It reports whether there were
-// any.
-func (r *Replica) Forget(db uint8, o *vclock.Object) (dropped bool) {
+// any. A write that a flush has overtaken is never stored, so it vanishes here.
+func (r *Replica) Forget(k Key, o *vclock.Object) (dropped bool) {
+	if newest := o.Newest(); newest != nil && newest.Time <= r.flushed.of(k.DB) {
+		r.vanished.note(k.Token, o)
+	}
+	return r.trim(k.DB, o)
+}
+
+// trim is Forget for an object that this replica does not take.
+func (r *Replica) trim(db uint8, o *vclock.Object) (dropped bool) {
 	horizon := r.flushed.of(db)
 	newest := o.Newest()
 	switch {

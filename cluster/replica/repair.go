@@ -87,7 +87,7 @@ func (t *repairTask) Apply(s *Scratch) (write []byte, err error) {
 	if err := s.Other.Decode(t.object); err != nil {
 		return nil, err
 	}
-	t.r.Forget(t.key.DB, &s.Other)
+	t.r.Forget(t.key, &s.Other)
 	if s.Object.Collection.Used || s.Other.Collection.Used || s.Object.Term|s.Other.Term != 0 {
 		write, t.left, err = t.r.mergePart(s, t.key, MergeRule{Whole: true, ReplaceUpTo: t.replaceUpTo}, nil)
 		if err == ErrGap {
@@ -150,7 +150,7 @@ func (r *Replica) Seen(k, value []byte) (seen []byte, ok bool) {
 	if o.Decode(value) != nil {
 		return value, true
 	}
-	if !r.Forget(db, &o) {
+	if !r.trim(db, &o) {
 		return value, true
 	}
 	if o.Empty() {

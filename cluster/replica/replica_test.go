@@ -365,10 +365,10 @@ func TestFlush(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if !r.Forget(0, &o) || len(o.Siblings) != 1 || o.Siblings[0].Time != 25 {
+	if !r.Forget(Key{DB: 0}, &o) || len(o.Siblings) != 1 || o.Siblings[0].Time != 25 {
 		t.Errorf("of siblings at 15 and 25 remain %v", o.Siblings)
 	}
-	if r.Forget(1, &o) {
+	if r.Forget(Key{DB: 1}, &o) {
 		t.Error("another database was not flushed")
 	}
 	if removed, err := r.Purge(func() bool { return false }); removed != 2 || err != nil || len(d.records) != 1 {

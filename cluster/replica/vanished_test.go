@@ -38,3 +38,15 @@ func TestUpkeepVanishesUnnoticed(t *testing.T) {
 		t.Errorf("a write at 10, whose end was written at 20, has vanished at %d", v.of(1).Load())
 	}
 }
+
+func TestWriteThatAFlushOvertakesIsRemembered(t *testing.T) {
+	r, k := New(newDisk(), Options{Workers: 1}), named("a", 1)
+	defer r.Close()
+	var o vclock.Object
+	if _, err := o.Update(vclock.Dot{Node: 1, Time: 10}, nil, vclock.Sibling{Kind: vclock.String}); err != nil {
+		t.Fatal(err)
+	}
+	if r.Flush(0, 20); !r.Forget(k, &o) || r.Vanished(k.Token) != 10 {
+		t.Errorf("a write at 10 has vanished at %d", r.Vanished(k.Token))
+	}
+}

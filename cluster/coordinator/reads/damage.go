@@ -132,7 +132,7 @@ func (t *replaceTask) Apply(s *replica.Scratch) ([]byte, error) {
 	if err := s.Other.Decode(t.object); err != nil {
 		return nil, err
 	}
-	t.c.node.Options.Replica.Forget(t.key.DB, &s.Other)
+	t.c.node.Options.Replica.Forget(t.key, &s.Other)
 	vclock.Merge(&s.Merged, &s.Object, &s.Other)
 	if s.Merged.Empty() {
 		return nil, nil // there is nothing to store that would make the record whole

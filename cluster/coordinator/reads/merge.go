@@ -156,7 +156,7 @@ func (t *mergeTask) merge(s *replica.Scratch) ([]byte, error) {
 	if err := s.Other.Decode(t.object); err != nil {
 		return nil, err
 	}
-	trimmed := t.c.node.Options.Replica.Forget(t.key.DB, &s.Other)
+	trimmed := t.c.node.Options.Replica.Forget(t.key, &s.Other)
 	if s.Object.Omitted != 0 && !s.Other.Replaces(&s.Object) {
 		return nil, vclock.ErrOutline
 	}

@@ -44,7 +44,7 @@ func (o *readOp) merge() (behind uint64, err error) {
 		}
 		object = o.answered[bits.TrailingZeros64(set)].object
 	}
-	o.c.node.Options.Replica.Forget(o.key.DB, &o.merged)
+	o.c.node.Options.Replica.Forget(o.key, &o.merged)
 	if o.merged.Empty() {
 		return 0, nil
 	}

@@ -137,7 +137,7 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	}
 	o, merged := &s.Object, false
 	if w.seen != nil && !w.seen.Empty() {
-		w.c.node.Options.Replica.Forget(w.To.Key.DB, w.seen)
+		w.c.node.Options.Replica.Forget(w.To.Key, w.seen)
 		if merged = !o.Covers(w.seen); merged {
 			vclock.Merge(&s.Merged, o, w.seen)
 			o = &s.Merged

@@ -136,7 +136,7 @@ func (w *writeOp) base(s *replica.Scratch) (o *vclock.Object, replaces bool) {
 	if seen == nil || w.reconciled || held.Term == w.To.Grant.Tenure.Term {
 		return held, false
 	}
-	r.Forget(w.To.Key.DB, seen)
+	r.Forget(w.To.Key, seen)
 	filling := w.c.node.Owner.Lacks(w.To.Partition)&owner.LacksPast != 0
 	switch {
 	case held.Term|seen.Term == 0:
