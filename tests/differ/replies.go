@@ -36,6 +36,8 @@ func (c comparison) ofCall(args []string, got, want lab.Reply) bool {
 	case got.Error || want.Error:
 	case name == "DBSIZE", c.listingsDiffer && (name == "KEYS" || name == "SCAN"):
 		return true // see listingsSeeWrites; checkCount has the last DBSIZE
+	case name == "SCAN" && len(got.Items) == 2 && len(want.Items) == 2 && got.Items[0].Text != "0":
+		return isSubset(got.Items[1].Items, want.Items[1].Items) // COUNT is a hint, so a page may end early
 	case strings.HasSuffix(name, "PTTL"), strings.HasSuffix(name, "PEXPIRETIME"):
 		tolerance = 1000 * deadlineStep / 4
 	case strings.HasSuffix(name, "TTL"), strings.HasSuffix(name, "EXPIRETIME"):
@@ -63,6 +65,12 @@ func equal(a, b lab.Reply, tolerance float64) bool {
 		return errA == nil && errB == nil && (min(x, y) > 0 && math.Abs(x-y) < tolerance || isZero(a.Text) && isZero(b.Text))
 	}
 	return slices.EqualFunc(a.Items, b.Items, func(a, b lab.Reply) bool { return equal(a, b, tolerance) })
+}
+
+func isSubset(some, all []lab.Reply) bool {
+	return !slices.ContainsFunc(some, func(a lab.Reply) bool {
+		return !slices.ContainsFunc(all, func(b lab.Reply) bool { return a.Text == b.Text })
+	})
 }
 
 // isZero ignores the sign of a score, which Redis keeps only in large sorted sets.
