@@ -19,6 +19,16 @@ type Query struct {
 	Slots  []ring.SlotRange // only these, in order
 	Levels op.Levels
 	Type   op.Type // only keys of this type; None for all
+	// AnyType, if set, names the keys that are returned in spite of Type.
+	AnyType func(key []byte) bool
+}
+
+// Takes reports whether a key that is stored with a type belongs to the result.
+func (q *Query) Takes(key []byte, stored op.Type) bool {
+	if q.Type == op.None || q.Type == stored {
+		return true
+	}
+	return q.AnyType != nil && q.AnyType(key)
 }
 
 // Page is some keys, and where to go on. A zero Cursor is the end. A page may be empty without
@@ -68,9 +78,7 @@ func (k *Keyspace) Scan(ctx context.Context, q Query) (Page, error) {
 		}
 		from, _, ok = q.rest(from)
 	}
-	if q.Type != op.None {
-		page = slices.DeleteFunc(page, func(f found) bool { return f.shown != q.Type })
-	}
+	page = slices.DeleteFunc(page, func(f found) bool { return !q.Takes(f.name, f.shown) })
 	if !ok {
 		return Page{Keys: names(page)}, nil
 	}

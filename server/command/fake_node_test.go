@@ -122,7 +122,7 @@ func (n *fakeNode) Scan(_ context.Context, q ScanQuery) (ScanPage, error) {
 	var keys []string
 	for k, o := range n.objects {
 		t, deadline := o.Shown()
-		if k.db == q.DB && t != op.None && !vclock.Expired(deadline, n.now) && (q.Type == op.None || q.Type == t) {
+		if k.db == q.DB && t != op.None && !vclock.Expired(deadline, n.now) && q.Takes([]byte(k.key), t) {
 			keys = append(keys, k.key)
 		}
 	}

@@ -88,7 +88,10 @@ func runScan(ctx context.Context, c *Ctx) {
 }
 
 func (c *Ctx) scan(ctx context.Context, cursor uint64, count int, kind op.Type) (ScanPage, error) {
-	page, err := c.Env.Cluster.Scan(ctx, ScanQuery{DB: c.Session.DB, Cursor: cursor, Count: count, Type: kind, Slots: c.slots(), Levels: c.levels()})
+	page, err := c.Env.Cluster.Scan(ctx, ScanQuery{
+		DB: c.Session.DB, Cursor: cursor, Count: count, Slots: c.slots(), Levels: c.levels(),
+		Type: kind, AnyType: c.mayHaveWritten,
+	})
 	if err != nil {
 		return page, err
 	}

@@ -76,6 +76,15 @@ func (t *Tx) written() (map[storedKey]ownWrite, error) {
 	return o.keys, nil
 }
 
+// mayHaveWritten reports whether the command's transaction, if any, may have given a key another type than is stored.
+func (c *Ctx) mayHaveWritten(name []byte) bool {
+	if c.Tx == nil {
+		return false
+	}
+	_, found := c.Tx.own.keys[storedKey{c.Session.DB, string(name)}]
+	return found
+}
+
 // correctCount corrects the number of stored keys by the writes of the command's transaction, if any.
 func (c *Ctx) correctCount(n int64) (int64, error) {
 	written, err := c.Tx.written()

@@ -225,12 +225,31 @@ func raceForNewKeys(t *testing.T, nodes []*process.Node) {
 	}
 }
 
+// retypeAndScan writes the key a anew with a command, and returns all sets and all strings.
+const retypeAndScan = `
+local function scan(type)
+	local cursor, all = '0', {}
+	repeat
+		local page = redis.call('scan', cursor, 'type', type)
+		cursor, all[#all + 1] = page[1], page[2][1]
+	until cursor == '0'
+	return all
+end
+redis.call('del', 'a')
+redis.call(ARGV[1], 'a', 'x')
+return {scan('set'), scan('string')}`
+
 // listKeysInside checks that commands on all keys see the writes of their transaction, and leave it whole.
 func listKeysInside(t *testing.T, nodes []*process.Node) {
 	conn := dialNode(t, nodes[0])
 	expectLast(t, conn, "SELECT 7; QUORUM SET W all; SET old 1", "+OK")
 	expectLast(t, conn, "MULTI; RPUSH new x; DBSIZE; DEL old; KEYS *; RANDOMKEY; MOVE new 8; DBSIZE; RANDOMKEY; EXEC", `[:1 :2 :1 ["new"] "new" :1 :0 nil]`)
 	expectLast(t, conn, "EVAL redis.call('set','a',1)return(redis.call('keys','*')) 0", `["a"]`)
+	for _, change := range [][2]string{{"SADD", `[["a"] []]`}, {"SET", `[[] ["a"]]`}} {
+		if got, err := conn.Do(lab.Patience, "EVAL", retypeAndScan, "0", change[0]); got.String() != change[1] {
+			t.Errorf("sets and strings after %s: %v, %v; want %s", change[0], got, err, change[1])
+		}
+	}
 	inParallel(t, nodes, 4, func(i int, conn *lab.Conn) {
 		for round := range 15 {
 			between := []string{"DBSIZE", "KEYS x", "SCAN 0", "RANDOMKEY", "HELLO 2"}[(i+round)%5]
