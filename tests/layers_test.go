@@ -40,7 +40,7 @@ cluster/coordinator/guess cluster/coordinator/writes
 cluster/coordinator/reads cluster/coordinator/replicate
 cluster/coordinator/nodestate
 cluster/coordinator/backlog cluster/coordinator/inflight cluster/coordinator/outbox
-cluster/coordinator/hot cluster/coordinator/message
+cluster/coordinator/deadline cluster/coordinator/hot cluster/coordinator/message
 cluster/coordinator/lineage
 cluster/gossip/reach cluster/gossip/health
 cluster/gossip

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/backlog"
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
-	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
@@ -374,7 +374,7 @@ func (o *readOp) timer(why inflight.Reason, silent *quorum.NodeList) readState {
 	stillLoads := o.loading && left > -loadingWait
 	left = max(left, o.backlogEnd().Sub(o.clock()))
 	waits := left > inflight.Tick || o.arrives() || stillLoads
-	if waits && o.c.node.Timers.Set(o.id, inflight.WakeDeadline, max(left, message.ArrivingWait)) {
+	if waits && o.c.node.Timers.Set(o.id, inflight.WakeDeadline, max(left, deadline.ArrivingWait)) {
 		return o.state
 	}
 	if o.state == readAwaitingReach {

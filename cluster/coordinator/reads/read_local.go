@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/backlog"
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
@@ -121,7 +122,7 @@ func (o *readOp) take(pos int, s *replica.Scratch) {
 		o.unvouched = o.unvouched || !o.c.node.Vouches(o.key.Token, &s.Object)
 	}
 	// The other replicas have as much to read before they can say that theirs is the same.
-	if more := message.TransferTime(len(a.object)); more > 0 {
+	if more := deadline.TransferTime(len(a.object)); more > 0 {
 		o.now = time.Now() // reading it has taken some
 		if least := o.now.Add(more); o.deadline.Before(least) {
 			o.deadline = least

@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"slices"
 
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
@@ -66,7 +67,7 @@ func (o *readOp) repairAll(behind uint64) readState {
 	o.level = o.fresh
 	o.level.OK = o.tally.OK &^ behind
 	o.level.Bad = 0
-	if least := o.clock().Add(message.TransferTime(len(o.enc))); o.deadline.Before(least) {
+	if least := o.clock().Add(deadline.TransferTime(len(o.enc))); o.deadline.Before(least) {
 		o.deadline = least
 	}
 	m := o.repairMessage()

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/backlog"
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
-	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
@@ -201,7 +201,7 @@ func (r *Replication) distribute() error {
 	case r.tally.Hopeless():
 		return op.ErrTimeout
 	}
-	if wait := quorum.FallbackAfter + message.TransferTime(len(r.payload.Object)) + r.distance(); r.left > wait {
+	if wait := quorum.FallbackAfter + deadline.TransferTime(len(r.payload.Object)) + r.distance(); r.left > wait {
 		r.c.node.Timers.Set(r.id, inflight.WakeSilent, wait) // which sets the other one
 	} else {
 		r.c.node.Timers.Set(r.id, inflight.WakeDeadline, r.left)

@@ -3,7 +3,7 @@ package replicate
 import (
 	"time"
 
-	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/quorum"
@@ -72,7 +72,7 @@ func (t *Target) survey() (usable, unknown uint64) {
 
 // AllowTransfer gives a large object the time that it takes.
 func (t *Target) AllowTransfer(size int) {
-	if more := message.TransferTime(size); more > 0 && time.Until(t.Deadline) < more {
+	if more := deadline.TransferTime(size); more > 0 && time.Until(t.Deadline) < more {
 		t.Deadline = time.Now().Add(more)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
@@ -130,7 +131,7 @@ func (b *branch) timeout() time.Duration {
 
 // workTime is the part of timeout that grows with the size of the branch.
 func (b *branch) workTime() time.Duration {
-	return time.Duration(len(b.keys))*message.TimePerKey + message.TransferTime(b.loaded+b.written)
+	return time.Duration(len(b.keys))*deadline.TimePerKey + deadline.TransferTime(b.loaded+b.written)
 }
 
 // runLocked runs steps under the locks of their keys. It returns errDetach where it would have to wait.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/writes"
@@ -50,7 +51,7 @@ func (b *branch) refusal() error {
 // renew gives the claim time for a commit, after the last step. If the claim has ended, it takes the keys
 // again, provided that they are free. They must be unchanged in any case.
 func (b *branch) renew() error {
-	lease := writes.CommitLease + time.Duration(len(b.keys))*message.TimePerKey
+	lease := writes.CommitLease + time.Duration(len(b.keys))*deadline.TimePerKey
 	if !b.claim.Extend(lease) {
 		b.claim, b.reclaimed = b.newClaim(lease), true
 		b.claim.Extend(lease)
@@ -116,7 +117,7 @@ func (b *branch) editTime() time.Duration {
 			edits += c.Edits()
 		}
 	}
-	return message.ElementTime(edits)
+	return deadline.ElementTime(edits)
 }
 
 // validate checks that nothing has happened since the steps that would have changed their outcome. With

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/guess"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
@@ -113,7 +114,7 @@ func (r *remote) send(method uint8, payload []byte) {
 	}
 	r.requests++
 	r.sent, r.ended = time.Now(), endsBranch(method) || method == branchRelease
-	r.extra = message.TransferTime(len(payload))
+	r.extra = deadline.TransferTime(len(payload))
 	r.timeout = l.Timeout + l.Timeout/8 + r.extra
 	id := r.call.Expect(uint64(r.requests))
 	body := message.AppendNumber(message.AppendNumber(make([]byte, 0, 16+len(payload)), r.requests), int(d.lease/time.Microsecond))

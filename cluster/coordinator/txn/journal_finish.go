@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
@@ -240,7 +241,7 @@ func (j *openJournal) apply(id journal.ID) error {
 	j.change(func() {
 		e, _ = j.book.Find(id)
 		if isBusy = time.Now().Before(j.busy[id]); !isBusy {
-			j.busy[id] = time.Now().Add(message.TransferTime(len(e.Effects)))
+			j.busy[id] = time.Now().Add(deadline.TransferTime(len(e.Effects)))
 		}
 	})
 	if isBusy {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/backlog"
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
@@ -68,7 +69,7 @@ func (c *Coordinator) forward(r *op.Request, key []byte, args [][]byte, way rout
 	f.to, f.peer, f.req, f.way = to, v.Peers[index], r, way
 	f.way.refused |= 1 << uint(member) // if the write comes back, the member has refused it
 	size := inflight.SizeOf(key, args) // key and args may be in use for another request once the write is sent
-	extra := message.TransferTime(size) + message.ElementTime(len(args))
+	extra := deadline.TransferTime(size) + deadline.ElementTime(len(args))
 	f.since = way.now.Add(extra)
 	id, ok := c.node.Waiters.Add(f, size)
 	f.id = id
@@ -350,7 +351,7 @@ func (f *forwardOp) giveUpAt() time.Time {
 func (f *forwardOp) expired(id uint64) {
 	f.mu.Lock()
 	isSent := f.id == id && f.state == forwardSent
-	if isSent && f.c.node.IsArriving(f.to) && f.c.node.Timers.Set(id, inflight.WakeDeadline, message.ArrivingWait) {
+	if isSent && f.c.node.IsArriving(f.to) && f.c.node.Timers.Set(id, inflight.WakeDeadline, deadline.ArrivingWait) {
 		f.mu.Unlock()
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
@@ -25,7 +26,7 @@ func (c *Coordinator) Accept(v *quorum.View, from ring.NodeID, m *wire.Message) 
 		c.suspectSilent(v, v.Ring.PartitionOf(m.Token))
 	}
 	j, now := c.getJob(v, replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}, o, m.Args, levels), time.Now()
-	sending, age := c.node.SendingOf(c.node.PeerIn(v, from), m, now, message.TransferTime(inflight.SizeOf(m.Key, m.Args))+message.ElementTime(len(m.Args)))
+	sending, age := c.node.SendingOf(c.node.PeerIn(v, from), m, now, deadline.TransferTime(inflight.SizeOf(m.Key, m.Args))+deadline.ElementTime(len(m.Args)))
 	j.Cmd.Proto, j.Cmd.Kept, j.Cmd.Began, j.To.Deadline = m.Proto, m.Lasting, now, now.Add(m.Timeout-age)
 	j.To.Origin, j.To.OriginID, j.Sending, j.Cmd.Attempt = from, m.ID, sending, lineage.ReadAttempt(m.Lineage)
 	j.patient = m.Flags&wire.Patient != 0

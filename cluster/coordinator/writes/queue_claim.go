@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
@@ -67,7 +67,7 @@ func (l *Claim) Await(tokens []ring.Token, timeout time.Duration) error {
 		}
 	}
 	if l.lease == CommitLease {
-		l.lease += time.Duration(len(tokens)) * message.TimePerKey
+		l.lease += time.Duration(len(tokens)) * deadline.TimePerKey
 	}
 	l.Extend(l.lease)
 	return nil

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/backlog"
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
@@ -28,7 +29,7 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 	levels, timeout := c.node.LevelsAndTimeout(r.Effective, true)
 	size := inflight.SizeOf(r.Key, r.Args)
 	if r.Levels.Timeout == 0 {
-		timeout += message.TransferTime(size) + message.ElementTime(len(r.Args))
+		timeout += deadline.TransferTime(size) + deadline.ElementTime(len(r.Args))
 	}
 	if !v.Placements[partition].Allows(levels.W) {
 		c.node.Refuse(r, op.ErrLevel)

@@ -1,0 +1,2 @@
+// Package deadline says how much time a request has.
+package deadline
