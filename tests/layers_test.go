@@ -39,7 +39,7 @@ cluster/coordinator/txn cluster/coordinator/retry cluster/coordinator/snapshot
 cluster/coordinator/guess cluster/coordinator/writes
 cluster/coordinator/reads cluster/coordinator/replicate
 cluster/coordinator/nodestate
-cluster/coordinator/backlog cluster/coordinator/inflight cluster/coordinator/outbox
+cluster/coordinator/progress cluster/coordinator/inflight cluster/coordinator/outbox
 cluster/coordinator/deadline cluster/coordinator/hot cluster/coordinator/message
 cluster/coordinator/lineage
 cluster/gossip/reach cluster/gossip/health

@@ -40,7 +40,7 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 			c.writes.CompleteForwarded(m.ID, m.Body, m.Epoch)
 		} else if m.ID == wire.Everything {
 			if c.node.NoteBacklog(from); m.Flags&wire.Follows == 0 && c.writes.HoldsKeys() {
-				c.node.Backlog.Follow()
+				c.node.Progress.Follow()
 			}
 		} else if w := c.node.Waiters.Find(m.ID); w != nil {
 			w.Receive(m.ID, from, m)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/op"
@@ -41,7 +42,7 @@ func TestWriteSteps(t *testing.T) {
 		{"a replica that works by an older ring is asked again", op.Levels{W: op.All}, []string{"begin → B C", "ok C", "epoch B", "ring → B", "ok B → done"}},
 		{"replicas that work by an older ring get no fallbacks", sloppy, []string{"begin → B C", "epoch B", "epoch C", "ring → B C", "late", "ok B → done"}},
 		{"a silent replica gets one beside them", sloppy, []string{"begin → B C", "epoch B", "late → fallback", "ok fallback → done"}},
-		{"none is asked by a ring that is out of date", sloppy, []string{"begin → B C", "newer B", "late", "deadline → timeout"}},
+		{"none is asked by a ring that is out of date", sloppy, []string{"begin → B C", "newer B", "late", "deadline → B timeout"}},
 		{"a late refusal takes the position back", sloppy, []string{"begin → B C", "late → fallback fallback", "epoch B", "ok fallback", "ring → B", "ok B → done"}},
 		{"a replica that refuses and is lost gets one", sloppy, []string{"begin → B C", "epoch B", "epoch C", "late", "lost B → fallback", "ok fallback → done"}},
 		{"the client's timer comes late", op.Levels{W: op.One}, []string{"begin → B C done"}},
@@ -101,7 +102,7 @@ func playSteps(t *testing.T, levels op.Levels, steps []string) {
 			case "ring":
 				ws[0].Wake(ids[0], inflight.WakeRing)
 			case "deadline":
-				ws[0].Wake(ids[0], inflight.WakeDeadline)
+				time.Sleep(replicas[0].node.WriteTimeout() + 4*inflight.Tick)
 			default:
 				ws[0].Receive(ids[0], from.id, &answer)
 			}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"kvstore/cluster"
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/server/admin"
 )
 
@@ -63,6 +64,10 @@ func clusterSampler(n *cluster.Node) admin.Sampler {
 			{"spread_reads_total", "Reads of hot keys that were spread over the replicas.", m.SpreadReads.Load()},
 		} {
 			emit(admin.Sample{Name: "kvstore_" + c.name, Help: c.help, Value: float64(c.value)})
+		}
+		for reason := range deadline.Reasons {
+			emit(admin.Sample{Name: "kvstore_requests_extended_seconds_total", Help: "Time that did not count towards the timeouts of requests.",
+				Value: m.Deadlines.Added(reason).Seconds(), Labels: []string{"reason", reason.String()}})
 		}
 		hotGauges(n, gauge)
 		centreMetrics(n, emit)

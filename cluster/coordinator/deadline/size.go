@@ -28,6 +28,5 @@ func ElementTime(n int) time.Duration {
 	return time.Duration(max(n-few, 0)) * TimePerKey
 }
 
-// ArrivingWait is how long a request waits after its deadline for more of an answer that is
-// arriving.
-const ArrivingWait = 100 * time.Millisecond
+// SizeTime returns the additional time for a command with so many bytes and arguments.
+func SizeTime(size, args int) time.Duration { return TransferTime(size) + ElementTime(args) }

@@ -13,7 +13,7 @@
 //
 // The requests that wait, for other nodes or for the disk, are bounded in number and bytes; more are refused
 // with ErrOverloaded. Package admission keeps the requests of clients far below these bounds. Each request has a
-// deadline, which counts from its sending, and which package backlog may extend. It does nothing after that, or
+// deadline, which counts from its sending, and which only package deadline moves. It does nothing after that, or
 // once its sender may have given up (quorum/contact.go). Objects of
 // other nodes are merged however late they are: their writes may have been acknowledged. Buffers that have
 // grown beyond 64 KiB are not kept.

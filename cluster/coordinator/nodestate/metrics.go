@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync/atomic"
 
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 )
@@ -56,6 +57,8 @@ type Metrics struct {
 	JournalRecoveries    atomic.Uint64 // attempts to finish a run from its entries
 	TransactionConflicts atomic.Uint64 // runs that were repeated because a key was in use or had changed
 	ClaimsExpired        atomic.Uint64 // claims that have ended before their transaction
+
+	Deadlines deadline.Ledger // the time that requests have got beyond their timeouts
 }
 
 // Count counts the outcome of a request.

@@ -6,11 +6,12 @@ import (
 	"time"
 	"unsafe"
 
-	"kvstore/cluster/coordinator/backlog"
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/hot"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/outbox"
+	"kvstore/cluster/coordinator/progress"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/owner/journal"
@@ -23,15 +24,15 @@ import (
 // Node is this node as its requests see it. All methods may be called concurrently. The exported fields are
 // set by New.
 type Node struct {
-	Options Options
-	Owner   *owner.Table // the lead and the trust of the partitions; events with actions have to pass Step
-	Timers  *inflight.Timers
-	Tasks   *inflight.Tasks
-	Links   *lineage.Log // that other nodes have sent
-	Backlog *backlog.Announcer
-	Outbox  *outbox.Box
-	created time.Time
-	hot     *hot.Tracker // the keys that this node's clients request most
+	Options  Options
+	Owner    *owner.Table // the lead and the trust of the partitions; events with actions have to pass Step
+	Timers   *inflight.Timers
+	Tasks    *inflight.Tasks
+	Links    *lineage.Log // that other nodes have sent
+	Progress *progress.Ticker
+	Outbox   *outbox.Box
+	created  time.Time
+	hot      *hot.Tracker // the keys that this node's clients request most
 
 	view       atomic.Pointer[quorum.View]
 	copyStates quorum.PerPartition[copyState]
@@ -83,7 +84,7 @@ func New(o Options) *Node {
 	o.setDefaults()
 	n := &Node{Options: o, created: time.Now(), peers: make(map[ring.NodeID]*quorum.Peer), hot: hot.New(uint64(o.Self), o.HotReads)}
 	n.Owner = owner.New(owner.Options{Self: o.Self, Terms: o.Terms})
-	n.Links, n.Backlog = lineage.NewLog(o.LinkBytes), backlog.NewAnnouncer(n.tellBacklog)
+	n.Links, n.Progress = lineage.NewLog(o.LinkBytes), progress.New(tickerHost{n})
 	n.Outbox = outbox.New(outbox.Options{Hint: n.Hint, Lost: o.Unshipped})
 	n.SetDefaults(o.Defaults)
 	n.SetTimeouts(o.ReadTimeout, o.WriteTimeout)
@@ -94,7 +95,7 @@ func New(o Options) *Node {
 		o.Replica.OnBypass(n.storeBypass)
 		o.Replica.OnStrict(n.storedStrict)
 		o.Replica.OnLost(n.NoteLostRecord)
-		o.Replica.OnProgress(backlog.Long, n.Backlog.Moved)
+		o.Replica.OnProgress(deadline.Long, n.Progress.Moved)
 	}
 	return n
 }

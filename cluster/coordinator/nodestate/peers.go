@@ -74,7 +74,7 @@ func (n *Node) ReachOf(id ring.NodeID) quorum.Reach { return n.PeerOf(id).Reach(
 // NoteLost notes that the connection to a node broke. The node becomes Down, unless its reach is Unknown.
 func (n *Node) NoteLost(id ring.NodeID) {
 	n.PeerOf(id).EndContact(n.Uptime())
-	n.Backlog.Lost(id)
+	n.Progress.Lost(id)
 	n.Outbox.Disconnected(id)
 	n.bypassShared(id)
 	if n.ReachOf(id) != quorum.Unknown {

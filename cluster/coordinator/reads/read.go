@@ -4,7 +4,6 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/coordinator/backlog"
 	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/internal/invariant"
@@ -90,14 +89,14 @@ type readCommand struct {
 	key       replica.Key
 	args      [][]byte
 	levels    op.Levels
-	began     time.Time
+	submitted time.Time
+	began     time.Time // by the present ring
 	since     time.Time // when it began to wait for answers
-	deadline  time.Time
+	deadline  deadline.Deadline
 	kept      bool   // key and args are copies, in mem
 	mem       []byte // reused
 	saw       []byte // an object that is merged with the answers; empty for none
 	others    bool   // the local copy is known to be damaged and is not asked
-	extended  bool   // the deadline allows for a handover; see awaitRing
 	legacy    syncLegacy
 	rotation  rotation // of a hot key: which replica is asked
 }
@@ -182,9 +181,9 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 
 // start begins a read of so many replicas as t says.
 func (o *readOp) start(v *quorum.View, partition ring.Partition, key replica.Key, t quorum.Tally, l op.Levels, timeout time.Duration) {
-	o.key, o.partition, o.kept, o.extended, o.isWhole = key, partition, false, false, false
+	o.key, o.partition, o.kept, o.isWhole = key, partition, false, false
 	o.began = time.Now()
-	o.deadline = o.began.Add(timeout)
+	o.submitted, o.deadline = o.began, o.c.node.Deadline(o.began, timeout)
 	o.mu.Lock()
 	o.now = o.began
 	o.leave(o.choose(v, t, l))
@@ -259,7 +258,7 @@ func (o *readOp) clock() time.Time {
 }
 
 // left returns the time left for the read. The caller holds mu.
-func (o *readOp) left() time.Duration { return o.deadline.Sub(o.clock()) }
+func (o *readOp) left() time.Duration { return o.deadline.Left(o.clock()) }
 
 // end is what a step returns that ends the read.
 func (o *readOp) end(err error) readState {
@@ -333,13 +332,19 @@ func (o *readOp) Wake(id uint64, why inflight.Reason) {
 	}
 }
 
-// backlogEnd returns until when the read waits for nodes that work off a backlog. The caller holds mu.
-func (o *readOp) backlogEnd() time.Time {
+// allowProgress gives the read more time if anything that it waits for gets on. The caller holds mu.
+func (o *readOp) allowProgress() {
 	awaited := o.asked &^ o.tally.OK &^ o.tally.Bad
 	if o.state == readRepairing {
 		awaited = o.asked &^ o.level.OK &^ o.level.Bad
 	}
-	return backlog.Await(o.began, o.c.node.BacklogAmong(o.v, o.partition, awaited, &o.assigned))
+	o.deadline.HeardBacklog(o.submitted, o.c.node.BacklogAmong(o.v, o.partition, awaited, &o.assigned))
+	if o.arrives() {
+		o.deadline.AllowProgress(o.clock(), deadline.LookAgain)
+	}
+	if o.loading {
+		o.deadline.AllowLoad(o.clock())
+	}
 }
 
 // timer acts on a timer. It adds the nodes to be reported to silent. The caller holds mu.
@@ -370,11 +375,8 @@ func (o *readOp) timer(why inflight.Reason, silent *quorum.NodeList) readState {
 		}
 		return o.state
 	}
-	left := o.left()
-	stillLoads := o.loading && left > -loadingWait
-	left = max(left, o.backlogEnd().Sub(o.clock()))
-	waits := left > inflight.Tick || o.arrives() || stillLoads
-	if waits && o.c.node.Timers.Set(o.id, inflight.WakeDeadline, max(left, deadline.ArrivingWait)) {
+	o.allowProgress()
+	if left := o.left(); left > inflight.Tick && o.c.node.Timers.Set(o.id, inflight.WakeDeadline, left) {
 		return o.state
 	}
 	if o.state == readAwaitingReach {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/coordinator/backlog"
 	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
@@ -14,11 +13,6 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/storage/pieces"
 )
-
-// loadingWait is how long a request waits after its deadline for the local copy. The size of the
-// copy is known only once it is read. If the disk is slow, the other replicas have answered long
-// before.
-const loadingWait = 5 * time.Second
 
 // readHere answers a read for which the local copy suffices, if memory has it.
 func (c *Coordinator) readHere(v *quorum.View, partition ring.Partition, r *op.Request, key replica.Key) bool {
@@ -81,7 +75,7 @@ func (o *readOp) readLocal(pos int) readState {
 		return o.end(op.ErrOverloaded)
 	}
 	o.loading = true
-	o.then.load = &localRead{op: o, id: o.id, pos: pos, key: o.key, deadline: o.deadline}
+	o.then.load = &localRead{op: o, id: o.id, pos: pos, key: o.key, due: o.deadline.At()}
 	o.then.load.key.Name = slices.Clone(o.key.Name) // it may outlive the read
 	return readCollecting
 }
@@ -124,9 +118,7 @@ func (o *readOp) take(pos int, s *replica.Scratch) {
 	// The other replicas have as much to read before they can say that theirs is the same.
 	if more := deadline.TransferTime(len(a.object)); more > 0 {
 		o.now = time.Now() // reading it has taken some
-		if least := o.now.Add(more); o.deadline.Before(least) {
-			o.deadline = least
-		}
+		o.deadline.AllowWork(o.now, more)
 	}
 	o.tally.OK |= 1 << uint(pos)
 }
@@ -134,11 +126,11 @@ func (o *readOp) take(pos int, s *replica.Scratch) {
 // localRead reads the local copy from the disk. Its readOp may have ended, and serve another request,
 // before the disk answers.
 type localRead struct {
-	op       *readOp
-	id       uint64
-	pos      int
-	key      replica.Key
-	deadline time.Time
+	op  *readOp
+	id  uint64
+	pos int
+	key replica.Key
+	due time.Time
 }
 
 // Key implements replica.Reader.
@@ -151,13 +143,13 @@ func (t *localRead) Keep() {}
 func (t *localRead) Late() bool {
 	t.op.mu.Lock()
 	defer t.op.mu.Unlock()
-	return t.op.id != t.id || t.op.state == readRepairing || t.op.c.isLate(t.deadline)
+	return t.op.id != t.id || t.op.state == readRepairing || t.op.c.isLate(t.due)
 }
 
-// isLate reports whether nobody waits any more for a read of the disk with a deadline.
-func (c *Coordinator) isLate(deadline time.Time) bool {
+// isLate reports whether nobody waits any more for a read of the disk that was due at a time.
+func (c *Coordinator) isLate(due time.Time) bool {
 	now := time.Now()
-	return now.After(deadline) && now.After(backlog.Await(deadline, c.node.Backlog.Last(c.node.Options.Self)))
+	return now.After(due) && now.After(deadline.BacklogEnd(due, c.node.Progress.Told(c.node.Options.Self).Last()))
 }
 
 // Loaded implements replica.Reader.

@@ -67,9 +67,7 @@ func (o *readOp) repairAll(behind uint64) readState {
 	o.level = o.fresh
 	o.level.OK = o.tally.OK &^ behind
 	o.level.Bad = 0
-	if least := o.clock().Add(deadline.TransferTime(len(o.enc))); o.deadline.Before(least) {
-		o.deadline = least
-	}
+	o.deadline.AllowWork(o.clock(), deadline.TransferTime(len(o.enc)))
 	m := o.repairMessage()
 	o.relayed = 0
 	o.sendRepair(m, behind&^o.relayRepair(m, behind))

@@ -21,8 +21,8 @@ func (o *readOp) awaitRing() readState {
 		return o.end(op.ErrOverloaded)
 	}
 	// Replicas answer, and a handover is under way. The read waits for it as long as a write would.
-	if o.req != nil && o.req.Levels.Timeout == 0 && !o.extended {
-		o.extended, o.deadline = true, o.deadline.Add(o.c.node.WriteTimeout())
+	if o.req != nil && o.req.Levels.Timeout == 0 {
+		o.deadline.AllowHandover(o.clock(), o.c.node.WriteTimeout())
 	}
 	if o.c.node.View() != o.v {
 		return o.restart()
@@ -62,7 +62,7 @@ func (o *readOp) restart() readState {
 		t, possible = quorum.NewReadTally(o.levels.R, &v.Placements[o.partition])
 	}
 	switch o.began = o.clock(); {
-	case !o.began.Before(o.deadline):
+	case o.left() <= 0:
 		return o.end(op.ErrTimeout)
 	case !possible:
 		return o.end(op.ErrLevel)

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/coordinator/backlog"
 	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/internal/invariant"
@@ -74,19 +73,20 @@ type acks struct {
 
 // progress is what has happened to a replication since its start.
 type progress struct {
-	left     time.Duration // until the deadline, when the object was sent
-	relays   uint64        // positions whose nodes pass the object on within their data centre
-	behind   uint64        // positions whose nodes work by another ring, and have not been asked again
-	refusing uint64        // positions whose nodes have lately refused the object for a ring; they are not late
-	differs  uint64        // positions that hold another version of a key that was only read
-	stale    uint64        // positions that hold a version which the object does not cover
-	unseen   [][]byte      // their answers
-	handedAt hlc.Timestamp // of the request for the lead that got the object; 0 if none did
-	patience patience      // how long acknowledgements have been missing
-	outdated bool          // a node has a newer ring, in which the partition has changed
-	recounts bool          // it is counted by a later ring than it began with
-	final    bool          // a client may have seen the outcome already, so the operation does not run again
-	leadLost bool          // see Outcome
+	sent     time.Time         // of the object
+	waits    deadline.Deadline // for its acknowledgements. The write's own deadline says whether it may run again.
+	relays   uint64            // positions whose nodes pass the object on within their data centre
+	behind   uint64            // positions whose nodes work by another ring, and have not been asked again
+	refusing uint64            // positions whose nodes have lately refused the object for a ring; they are not late
+	differs  uint64            // positions that hold another version of a key that was only read
+	stale    uint64            // positions that hold a version which the object does not cover
+	unseen   [][]byte          // their answers
+	handedAt hlc.Timestamp     // of the request for the lead that got the object; 0 if none did
+	patience patience          // how long acknowledgements have been missing
+	outdated bool              // a node has a newer ring, in which the partition has changed
+	recounts bool              // it is counted by a later ring than it began with
+	final    bool              // a client may have seen the outcome already, so the operation does not run again
+	leadLost bool              // see Outcome
 }
 
 // patience says how long a write has missed acknowledgements, and what it does about that.
@@ -150,7 +150,7 @@ func (r *Replication) Start(p *Payload, now time.Time) {
 	if r.payload = *p; r.overtaken != nil {
 		r.payload.Links = append(r.overtaken, p.Links...)
 	}
-	r.left, r.patience, r.stale, r.unseen = r.to.Deadline.Sub(now), untilFallbacks, 0, nil
+	r.sent, r.waits, r.patience, r.stale, r.unseen = now, r.to.Deadline, untilFallbacks, 0, nil
 	if r.tally.OK = 0; r.local >= 0 {
 		r.tally.OK = 1 << uint(r.local)
 	}
@@ -201,10 +201,11 @@ func (r *Replication) distribute() error {
 	case r.tally.Hopeless():
 		return op.ErrTimeout
 	}
-	if wait := quorum.FallbackAfter + deadline.TransferTime(len(r.payload.Object)) + r.distance(); r.left > wait {
+	left := r.waits.Left(r.sent)
+	if wait := quorum.FallbackAfter + deadline.TransferTime(len(r.payload.Object)) + r.distance(); left > wait {
 		r.c.node.Timers.Set(r.id, inflight.WakeSilent, wait) // which sets the other one
 	} else {
-		r.c.node.Timers.Set(r.id, inflight.WakeDeadline, r.left)
+		r.c.node.Timers.Set(r.id, inflight.WakeDeadline, left)
 	}
 	return errWaits
 }
@@ -294,7 +295,7 @@ func (r *Replication) decide() error {
 // The caller holds mu.
 func (r *Replication) mayRunAgain() bool {
 	isAnswered := r.to.OriginPos >= 0 || r.final
-	return !isAnswered && !r.payload.IsList && time.Until(r.to.Deadline) > 0
+	return !isAnswered && !r.payload.IsList && r.to.Deadline.MayBegin(time.Now())
 }
 
 // awaitsAnswers reports whether entries that have met stale replicas need further answers, to know that
@@ -368,8 +369,8 @@ func (r *Replication) expired() error {
 		r.to.OriginPos = -1
 		return nil
 	}
-	heard := r.c.node.BacklogAmong(r.to.View, r.to.Partition, r.unanswered(), &r.assigned)
-	if left := time.Until(backlog.Await(r.to.Deadline.Add(-r.left), heard)); left > 0 && r.c.node.Timers.Set(r.id, inflight.WakeDeadline, left) {
+	r.waits.HeardBacklog(r.sent, r.c.node.BacklogAmong(r.to.View, r.to.Partition, r.unanswered(), &r.assigned))
+	if left := r.waits.Left(time.Now()); left > 0 && r.c.node.Timers.Set(r.id, inflight.WakeDeadline, left) {
 		return errWaits
 	}
 	for set := r.unanswered(); set != 0; set &= set - 1 {
@@ -383,7 +384,7 @@ func (r *Replication) expired() error {
 // late is called each time that acknowledgements have been missing for longer; see patience. It adds
 // the nodes to be reported to silent. The caller holds mu.
 func (r *Replication) late(silent *quorum.NodeList) error {
-	left, late := time.Until(r.to.Deadline), r.unanswered()&^r.refusing
+	left, late := r.waits.Left(time.Now()), r.unanswered()&^r.refusing
 	busy := r.busyAmong(late, left)
 	if r.patience == untilFallbacks && late != 0 && busy == late {
 		r.c.node.Timers.Set(r.id, inflight.WakeSilent, quorum.FallbackAfter)
@@ -425,7 +426,7 @@ func (r *Replication) busyAmong(positions uint64, left time.Duration) (busy uint
 	for set := positions; set != 0; set &= set - 1 {
 		pos := bits.TrailingZeros64(set)
 		p := r.to.View.NodeAt(r.to.Partition, pos, &r.assigned)
-		extended := time.Until(backlog.Await(r.to.Deadline.Add(-r.left), n.BacklogAt(p)))
+		extended := time.Until(deadline.BacklogEnd(r.sent, n.BacklogAt(p)))
 		if max(left, extended) > 2*quorum.FallbackAfter && n.IsOnlyBusy(p, quorum.FallbackAfter/2) {
 			busy |= 1 << uint(pos)
 		}

@@ -85,7 +85,7 @@ func (r *Replication) recount(v *quorum.View) error {
 	r.to.Follow(v)
 	r.recounts, r.relays, r.patience = true, 0, untilFallbacks
 	r.behind, r.refusing, r.outdated = 0, 0, false
-	r.left = time.Until(r.to.Deadline)
+	r.sent, r.waits = time.Now(), r.to.Deadline
 	r.Reassign()
 	for _, id := range holds.All() {
 		// A partner has acknowledged a strict write without knowing the promises of its position.

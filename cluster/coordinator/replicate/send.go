@@ -13,7 +13,7 @@ import (
 // unless the write waits. The caller holds mu, and calls PutMessage.
 func (r *Replication) message() *wire.Message {
 	m := r.c.node.GetMessage()
-	m.Kind, m.ID, m.Timeout, m.Lineage = wire.Replicate, r.id, r.left, r.payload.Links
+	m.Kind, m.ID, m.Timeout, m.Lineage = wire.Replicate, r.id, r.waits.Left(r.sent), r.payload.Links
 	m.Token, m.DB, m.Key, m.Object = r.to.Key.Token, r.to.Key.DB, r.to.Key.Name, r.payload.Object
 	if r.payload.IsList {
 		m.Kind = wire.ReplicateMany

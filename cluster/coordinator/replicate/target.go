@@ -17,7 +17,7 @@ type Target struct {
 	View     *quorum.View // a replication goes on by a newer one if the partition changes
 	Key      replica.Key
 	Levels   op.Levels
-	Deadline time.Time
+	Deadline deadline.Deadline
 	Grant    owner.Grant
 	Origin   ring.NodeID // the client's node; 0 for this one
 	OriginID uint64      // of the request there
@@ -72,8 +72,8 @@ func (t *Target) survey() (usable, unknown uint64) {
 
 // AllowTransfer gives a large object the time that it takes.
 func (t *Target) AllowTransfer(size int) {
-	if more := deadline.TransferTime(size); more > 0 && time.Until(t.Deadline) < more {
-		t.Deadline = time.Now().Add(more)
+	if more := deadline.TransferTime(size); more > 0 {
+		t.Deadline.AllowWork(time.Now(), more)
 	}
 }
 

@@ -83,7 +83,7 @@ func (b *branch) storeClaimed() error {
 		return err
 	}
 	// A write of this node between two claims would cover the effects, so they cannot be forced.
-	return b.store(b.now.Add(b.timeout()+b.editTime()), b.company != alone && b.wrote() && unbroken)
+	return b.store(b.commitDeadline(), b.company != alone && b.wrote() && unbroken)
 }
 
 // lockClaimed pins the claim and locks the keys. It claims them again if the lease is over.
@@ -108,6 +108,11 @@ func (b *branch) lockClaimed() (unbroken bool, err error) {
 }
 
 func (b *branch) tokenAt(i int) ring.Token { return b.keys[i].key.Token }
+
+// commitDeadline returns the deadline for the acknowledgements of the branch's effects.
+func (b *branch) commitDeadline() deadline.Deadline {
+	return b.c.node.Deadline(b.now, b.timeout()+b.editTime())
+}
 
 // editTime returns the time that replicas need for the edits of collections.
 func (b *branch) editTime() time.Duration {
@@ -152,8 +157,8 @@ func (b *branch) validate(force bool) error {
 	return nil
 }
 
-// store stores all effects in one batch, and unlocks the keys. They are to be acknowledged by deadline.
-func (b *branch) store(deadline time.Time, force bool) error {
+// store stores all effects in one batch, and unlocks the keys. They are to be acknowledged by d.
+func (b *branch) store(d deadline.Deadline, force bool) error {
 	defer b.group.Unlock()
 	if b.c.node.IsAbandoned(b.sending) {
 		return message.ErrExpired
@@ -161,13 +166,13 @@ func (b *branch) store(deadline time.Time, force bool) error {
 	if err := b.validate(force); err != nil {
 		return err
 	}
-	return b.storeEffects(deadline)
+	return b.storeEffects(d)
 }
 
 // storeEffects is store without its checks. The caller holds the locks.
-func (b *branch) storeEffects(deadline time.Time) (err error) {
+func (b *branch) storeEffects(d deadline.Deadline) (err error) {
 	for _, p := range b.partitions {
-		p.to.Deadline = deadline
+		p.to.Deadline = d
 	}
 	for _, k := range b.keys {
 		if err == nil && k.wrote() {

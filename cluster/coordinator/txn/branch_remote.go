@@ -11,7 +11,6 @@ import (
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
-	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
@@ -75,7 +74,7 @@ type remote struct {
 	requests int
 	rounds   int            // requests with steps
 	sent     time.Time      // when the last request left
-	timeout  time.Duration  // of that request, without a keepalive
+	timeout  time.Duration  // of that request, without a sign
 	extra    time.Duration  // what its size adds
 	part     ring.Partition // one that the branch uses
 	until    time.Time      // the claim lasts at least so long
@@ -115,7 +114,7 @@ func (r *remote) send(method uint8, payload []byte) {
 	r.requests++
 	r.sent, r.ended = time.Now(), endsBranch(method) || method == branchRelease
 	r.extra = deadline.TransferTime(len(payload))
-	r.timeout = l.Timeout + l.Timeout/8 + r.extra
+	r.timeout = deadline.ForAnswer(l.Timeout) + r.extra
 	id := r.call.Expect(uint64(r.requests))
 	body := message.AppendNumber(message.AppendNumber(make([]byte, 0, 16+len(payload)), r.requests), int(d.lease/time.Microsecond))
 	m := &wire.Message{
@@ -134,16 +133,15 @@ func (r *remote) send(method uint8, payload []byte) {
 // await returns the rest of the answer to the last request. It gives up on a silent node as early as a
 // forwarded write does, which leaves time for another run. The caller has ended the turn.
 func (r *remote) await() (codec.Reader, error) {
-	deadline := r.sent.Add(r.timeout)
 	node, awaited := r.d.c.node, nodestate.Awaited{To: r.node, Partition: r.part, Since: r.sent.Add(r.extra)}
+	waits := node.Deadline(r.sent, r.timeout)
 	answer, err := r.call.Await(time.Until(r.sent.Add(min(r.timeout, nodestate.OverdueAfter))), func() time.Duration {
-		left := time.Until(deadline)
 		if !r.call.IsRunning() && !node.IsArriving(r.node) {
-			return min(left, node.Overdue(awaited))
+			return min(waits.Left(time.Now()), node.Overdue(awaited))
 		}
-		deadline = time.Now().Add(max(left, quorum.AbandonAfter))
+		waits.HeardSign(time.Now())
 		node.Options.Ping(r.node)
-		return 2 * writes.KeepaliveEvery
+		return 2 * deadline.Every
 	})
 	if message.IsDiskRefusal(err) {
 		r.d.refusedBy(r.node, err)

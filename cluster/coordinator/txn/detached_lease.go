@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -59,7 +60,7 @@ type prolonger struct {
 
 func (c *Coordinator) startProlonger(local *writes.Claim, name uint64) *prolonger {
 	p := &prolonger{c: c, local: local, name: name}
-	p.update(func() { p.timer = time.AfterFunc(writes.KeepaliveEvery, func() { c.node.Tasks.Go(0, p.beat) }) })
+	p.update(func() { p.timer = time.AfterFunc(deadline.Every, func() { c.node.Tasks.Go(0, p.beat) }) })
 	return p
 }
 
@@ -91,7 +92,7 @@ func (p *prolonger) beat() {
 		return
 	}
 	p.used = true
-	p.timer.Reset(writes.KeepaliveEvery)
+	p.timer.Reset(deadline.Every)
 	p.local.Prolong()
 	for _, to := range p.nodes {
 		v, m := node.View(), &wire.Message{Kind: wire.Branch, Method: branchProlong, Digest: p.name}

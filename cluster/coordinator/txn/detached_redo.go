@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"slices"
+	"time"
 
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
@@ -55,7 +56,7 @@ func (d *detached) redo() error {
 		return op.ErrTimeout
 	}
 	d.programs, d.tokens = redoProgram{steps, bytes.Clone(d.job.Reply())}, nil
-	d.job.RestartTimeout()
+	d.job.To.Deadline.AllowWork(time.Now(), d.job.To.Levels.Timeout)
 	if d.runAll() != nil || d.discarded {
 		return op.ErrTimeout
 	}

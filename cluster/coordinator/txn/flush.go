@@ -21,7 +21,7 @@ func (t *txn) Flush(db int, repeatable bool, flush func() error) error {
 // flush empties a database while the run holds its keys. It cannot be undone, so it makes the checks of a
 // commit first.
 func (d *detached) flush(db int, repeatable bool, flush func() error) error {
-	if d.keepalive.missed() || d.c.node.IsAbandoned(d.job.Sending) {
+	if d.signs.IsGivenUp() || d.c.node.IsAbandoned(d.job.Sending) {
 		return op.ErrTimeout
 	}
 	if err := d.checkGuesses(); err != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/progress"
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
@@ -62,9 +63,9 @@ var errLeaves = errors.New("the transaction cannot share a run")
 
 // groupedTxn is a transaction in a group. It implements Tx for its part of the shared run.
 type groupedTxn struct {
-	*txn           // the shared one; nil while the transaction waits
-	own       *txn // answers the client
-	keepalive *keepalive
+	*txn                    // the shared one; nil while the transaction waits
+	own       *txn          // answers the client
+	signs     *progress.Run // nil for a client of this node
 	joined    time.Time
 	began     time.Time // of its part of the run
 	isSpread  bool      // it is a script, and has had steps at other nodes
@@ -118,7 +119,7 @@ func (t *txn) joinGroup() bool {
 	}
 	m := &groupedTxn{own: t, joined: time.Now()}
 	if !j.HasLocalClient() {
-		m.keepalive = c.startKeepalive(j.To.Origin, j.To.OriginID, j.To.Deadline)
+		m.signs = c.node.Progress.Keep(j.Sender(), j.To.Deadline)
 	}
 	t.dropRest()
 	t.after, t.discarded, g.waiting = nil, false, append(g.waiting, m)
@@ -309,7 +310,7 @@ func (p *sharedProgram) putBack(from int) {
 func (m *groupedTxn) isLate() bool {
 	j := m.own.job
 	if j.MayWait() {
-		return m.keepalive.missed() || m.own.c.node.IsAbandoned(j.Sending)
+		return m.signs.IsGivenUp() || m.own.c.node.IsAbandoned(j.Sending)
 	}
 	return j.IsGivenUp()
 }
@@ -318,12 +319,10 @@ func (m *groupedTxn) isLate() bool {
 func (p *sharedProgram) finish(err error) {
 	p.c.node.Metrics.Gathered.Add(uint64(len(p.txns)))
 	for _, m := range p.txns {
-		if m.keepalive != nil {
-			m.keepalive.stop()
-		}
+		m.signs.Stop()
 		t := m.own
 		t.job.Excuse(time.Since(m.joined) - p.lost)
-		isOver := m.keepalive.missed() || t.job.IsGivenUp() && !p.c.node.HasHandedOver(time.Since(t.job.Cmd.Began))
+		isOver := m.signs.IsGivenUp() || t.job.IsGivenUp() && !p.c.node.HasHandedOver(time.Since(t.job.Cmd.Began))
 		switch {
 		case !m.leaves && (err == nil || errors.Is(err, op.ErrTimeout)):
 			if m.isSpread {

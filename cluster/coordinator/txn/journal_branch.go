@@ -235,7 +235,7 @@ func (b *branch) storeDecided() bool {
 			return false
 		}
 	}
-	return b.storeEffects(b.now.Add(b.timeout()+b.editTime())) == nil
+	return b.storeEffects(b.commitDeadline()) == nil
 }
 
 // leaveEntries is called when a branch ends. It frees the keys if their effects are stored and sent.

@@ -88,15 +88,16 @@ type journalRequest struct {
 
 // askPatiently gives askLeader one timeout, and another while it waits for a moving backlog.
 func (c *Coordinator) askPatiently(r journalRequest, sent time.Time) (yes bool, err error) {
-	for began := sent; ; began = time.Now() {
-		if yes, err = c.askLeader(r, began.Add(c.journalTimeout())); err == nil || !c.node.MayTryAgain(sent, began) {
+	for d := c.node.Deadline(sent, c.journalTimeout()); ; {
+		a := deadline.Attempt{Sent: sent, Began: time.Now(), Timeout: c.journalTimeout()}
+		if yes, err = c.askLeader(r, d.At()); err == nil || !c.node.AllowRepeat(&d, a) {
 			return yes, err
 		}
 	}
 }
 
 // askLeader repeats a request until a leader answers it.
-func (c *Coordinator) askLeader(r journalRequest, deadline time.Time) (yes bool, err error) {
+func (c *Coordinator) askLeader(r journalRequest, end time.Time) (yes bool, err error) {
 	if int(r.partition) >= c.node.View().Ring.Q {
 		return false, wire.ErrMalformed
 	}
@@ -108,9 +109,9 @@ func (c *Coordinator) askLeader(r journalRequest, deadline time.Time) (yes bool,
 		case c.node.Options.Self:
 			yes, err = c.serveJournal(r)
 		default:
-			yes, err = c.callJournal(node, r, deadline)
+			yes, err = c.callJournal(node, r, end)
 		}
-		if c.node.Options.EndTurn(); err == nil || time.Until(deadline) < inflight.RingWait || c.node.Tasks.Context().Err() != nil {
+		if c.node.Options.EndTurn(); err == nil || time.Until(end) < inflight.RingWait || c.node.Tasks.Context().Err() != nil {
 			return yes, err
 		}
 		// A node that keeps the lead can answer at once, and its operations may be waiting for this very run.
@@ -145,7 +146,7 @@ func (c *Coordinator) leaderOf(r journalRequest) ring.NodeID {
 }
 
 // callJournal sends a request to another node. It waits while that node is the one to ask.
-func (c *Coordinator) callJournal(node ring.NodeID, r journalRequest, deadline time.Time) (yes bool, err error) {
+func (c *Coordinator) callJournal(node ring.NodeID, r journalRequest, end time.Time) (yes bool, err error) {
 	var call inflight.Call
 	call.Open(&c.node.Waiters, node, func(m *wire.Message) (uint64, []byte, error) { return 1, m.Body, message.BranchError(m) })
 	defer call.Close()
@@ -158,7 +159,7 @@ func (c *Coordinator) callJournal(node ring.NodeID, r journalRequest, deadline t
 		if c.leaderOf(r) != node {
 			return 0
 		}
-		return min(most, time.Until(deadline))
+		return min(most, time.Until(end))
 	}
 	wait := patience(quorum.SilentAfter)
 	if wait <= 0 {

@@ -57,7 +57,7 @@ func (b *branch) hasStrict() bool {
 func (d *detached) isOverdue() bool {
 	b := d.local
 	d.job.ExcuseBacklog(time.Now())
-	isLate := time.Since(d.job.To.Deadline) > d.ran+b.timeout()-b.levels.Timeout && d.c.node.KeepsRule(term.Deadline)
+	isLate := d.job.To.Deadline.IsOverBy(time.Now(), d.ran+b.timeout()-b.levels.Timeout) && d.c.node.KeepsRule(term.Deadline)
 	return isLate && !d.job.HasLocalClient() && b.hasStrict()
 }
 

@@ -4,7 +4,6 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/coordinator/backlog"
 	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/lineage"
@@ -39,15 +38,15 @@ type forwardOp struct {
 	peer *quorum.Peer // of to
 	req  *op.Request
 
-	state   forwardState
-	way     route
-	since   time.Time // see nodestate.Awaited
-	aliveAt time.Time // when a transaction was last known to run; see txn.keepalive
-	key     []byte    // nil if the write cannot be routed again; else kept, like args
-	args    [][]byte
-	mem     []byte // has the bytes of key and args
-	room    commandRoom
-	name    [lineage.NameSize]byte // memory for the message
+	state     forwardState
+	isPatient bool // it has had enough time left to hear of a backlog
+	way       route
+	since     time.Time // see nodestate.Awaited; or its last sign, if that is later
+	key       []byte    // nil if the write cannot be routed again; else kept, like args
+	args      [][]byte
+	mem       []byte // has the bytes of key and args
+	room      commandRoom
+	name      [lineage.NameSize]byte // memory for the message
 }
 
 func newForwardOp(c *Coordinator) *forwardOp {
@@ -69,7 +68,7 @@ func (c *Coordinator) forward(r *op.Request, key []byte, args [][]byte, way rout
 	f.to, f.peer, f.req, f.way = to, v.Peers[index], r, way
 	f.way.refused |= 1 << uint(member) // if the write comes back, the member has refused it
 	size := inflight.SizeOf(key, args) // key and args may be in use for another request once the write is sent
-	extra := deadline.TransferTime(size) + deadline.ElementTime(len(args))
+	extra := deadline.SizeTime(size, len(args))
 	f.since = way.now.Add(extra)
 	id, ok := c.node.Waiters.Add(f, size)
 	f.id = id
@@ -79,7 +78,7 @@ func (c *Coordinator) forward(r *op.Request, key []byte, args [][]byte, way rout
 		c.node.Refuse(r, op.ErrOverloaded)
 		return true
 	}
-	m, timeout, l := c.node.GetMessage(), way.deadline.Sub(way.now), way.levels
+	m, timeout, l := c.node.GetMessage(), way.deadline.Left(way.now), way.levels
 	m.Kind, m.ID, m.Timeout = wire.Write, id, timeout
 	c.node.Stamp(m, f.peer, way.now)
 	m.Token, m.DB, m.Key, m.Op, m.Args = way.token, r.DB, key, r.Op.WireName(), args
@@ -88,7 +87,7 @@ func (c *Coordinator) forward(r *op.Request, key []byte, args [][]byte, way rout
 	if v.Local[way.partition] >= 0 && c.node.ExpectsRefusal(way.now) {
 		m.Flags |= wire.Refuses
 	}
-	if way.isPatient() {
+	if f.isPatient = deadline.IsPatient(timeout); f.isPatient {
 		m.Flags |= wire.Patient
 	}
 	if member >= v.Placements[way.partition].N {
@@ -109,9 +108,9 @@ func (c *Coordinator) forward(r *op.Request, key []byte, args [][]byte, way rout
 	case err == nil:
 		c.node.Metrics.Forwards.Add(1)
 		if timeout > nodestate.OverdueAfter {
-			c.node.Timers.Set(id, inflight.WakeSilent, nodestate.OverdueAfter) // which sets the other one
+			c.node.Timers.Set(id, inflight.WakeSilent, nodestate.OverdueAfter)
 		} else {
-			c.node.Timers.Set(id, inflight.WakeDeadline, timeout+timeout/8) // see giveUpAt
+			c.node.Timers.Set(id, inflight.WakeDeadline, deadline.ForAnswer(timeout))
 		}
 		return true
 	case c.node.SendError(err) == op.ErrOverloaded:
@@ -156,7 +155,7 @@ func (f *forwardOp) complete(out []byte, err error) {
 		if err == message.ErrClockSkew && r.Rerun == nil {
 			c.noteRefused(&lost, err)
 		}
-		if err = c.retry(lost, f.way.deadline, err); err == nil {
+		if err = c.retry(lost, &f.way.deadline, err); err == nil {
 			c.putForward(f)
 			return
 		}
@@ -180,7 +179,6 @@ func (f *forwardOp) abandon() {
 // putForward returns a write for its next use. It must not be registered any more.
 func (c *Coordinator) putForward(f *forwardOp) {
 	f.req, f.peer, f.way, f.key, f.state = nil, nil, route{}, nil, forwardSent
-	f.aliveAt = time.Time{}
 	clear(f.args)
 	if cap(f.mem) <= inflight.MaxKept {
 		c.forwards.Put(f)
@@ -190,7 +188,7 @@ func (c *Coordinator) putForward(f *forwardOp) {
 // Receive implements inflight.Waiter: the soft primary has answered.
 func (f *forwardOp) Receive(id uint64, _ ring.NodeID, m *wire.Message) {
 	if m.Status == wire.Running {
-		f.noteKeepalive(id)
+		f.noteSign(id)
 		return
 	}
 	if m.Kind != wire.WriteReply {
@@ -214,7 +212,7 @@ func (f *forwardOp) Receive(id uint64, _ ring.NodeID, m *wire.Message) {
 	}
 	f.peer.NoteRefusal()
 	f.way.now = time.Now()
-	if f.key == nil || !f.way.now.Before(f.way.deadline) || f.req.Track.Leave() {
+	if f.key == nil || f.way.deadline.Left(f.way.now) <= 0 || f.req.Track.Leave() {
 		f.complete(m.Body, err)
 		return
 	}
@@ -243,7 +241,7 @@ func (f *forwardOp) awaitRing(id uint64) bool {
 	}
 	f.state, f.way.refused = forwardDelayed, 0
 	if f.req.Track.Leave(); f.req.Op == op.Transaction {
-		f.way.allowed.extend(&f.way.deadline, f.way.levels.Timeout)
+		f.way.deadline.AllowHandover(time.Now(), f.way.levels.Timeout)
 	}
 	wait := inflight.RingWait
 	if f.c.node.View() != f.way.v {
@@ -279,95 +277,73 @@ func (f *forwardOp) resume(id uint64) {
 
 // Wake implements inflight.Waiter.
 func (f *forwardOp) Wake(id uint64, why inflight.Reason) {
-	if why != inflight.WakeRing && f.postpone(id, why) {
-		return
-	}
-	if why != inflight.WakeRing && f.awaitsBacklog(id) && f.c.node.Timers.IsRunning() {
-		why = inflight.WakeSilent
-	}
-	switch why {
-	case inflight.WakeRing:
+	switch {
+	case why == inflight.WakeRing:
 		f.resume(id)
-	case inflight.WakeSilent:
-		f.silent(id)
+	case f.c.node.Timers.IsRunning():
+		f.overdue(id)
 	default:
 		f.expired(id)
 	}
 }
 
-// awaitsBacklog moves the deadline of a write whose replicas work off a backlog, and reports whether it has.
-func (f *forwardOp) awaitsBacklog(id uint64) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.id != id || f.state != forwardSent || !f.way.isPatient() {
-		return false
-	}
-	n, before := f.c.node, f.way.deadline
-	for _, heard := range []time.Time{n.BacklogAt(f.peer), n.BacklogIn(f.way.v, f.way.partition)} {
-		if until := backlog.Await(f.way.now, heard); until.After(f.way.deadline) {
-			f.way.deadline = until
-		}
-	}
-	return f.way.deadline != before
-}
-
-// silent acts on an overdue answer of the soft primary. It ends the request if that node shows no sign of life.
-func (f *forwardOp) silent(id uint64) {
+// overdue acts on a late answer. It ends the request if the soft primary shows no sign of life, or if time is over.
+func (f *forwardOp) overdue(id uint64) {
 	f.mu.Lock()
 	if f.id != id {
 		f.mu.Unlock()
 		return
 	}
 	awaited := nodestate.Awaited{To: f.to, Partition: f.c.node.View().Ring.PartitionOf(f.way.token), Since: f.since}
-	end, delayed := f.giveUpAt(), f.state == forwardDelayed
+	left, isSent := f.timeLeft(), f.state == forwardSent
 	f.mu.Unlock()
-	if delayed {
-		f.c.node.Timers.Set(id, inflight.WakeDeadline, time.Until(end))
-		return
+	again := left
+	if isSent {
+		again = f.c.node.Overdue(awaited)
 	}
-	switch again, left := f.c.node.Overdue(awaited), time.Until(end); {
-	case again == 0:
+	switch {
+	case isSent && again == 0:
 		if f.take(id) {
 			f.c.node.Metrics.AbandonedForwards.Add(1)
 			f.abandon()
 		}
-	case again < left:
-		f.c.node.Timers.Set(id, inflight.WakeSilent, again)
+	case left <= 0:
+		f.expired(id)
 	default:
-		f.c.node.Timers.Set(id, inflight.WakeDeadline, left)
+		f.c.node.Timers.Set(id, inflight.WakeSilent, min(again, left))
 	}
 }
 
-// giveUpAt returns when the write ends without an answer. A silent node will not report a timeout, so that is the
-// deadline. If the time is too short to tell silence, the soft primary's own answer gets some more. The caller holds mu.
-func (f *forwardOp) giveUpAt() time.Time {
-	if f.state == forwardSent && f.way.deadline.Sub(f.since) <= quorum.SilentAfter {
-		return f.way.deadline.Add(f.way.deadline.Sub(f.way.now) / 8)
+// timeLeft returns how much longer the write waits, given the progress of the nodes that it waits for. The caller
+// holds mu.
+func (f *forwardOp) timeLeft() time.Duration {
+	n, d, now := f.c.node, &f.way.deadline, time.Now()
+	if f.state == forwardDelayed {
+		return d.Left(now)
 	}
-	return f.way.deadline
+	if f.isPatient {
+		d.HeardBacklog(f.way.now, n.BacklogAt(f.peer))
+		d.HeardBacklog(f.way.now, n.BacklogIn(f.way.v, f.way.partition))
+	}
+	if n.IsArriving(f.to) {
+		d.AllowProgress(now, deadline.LookAgain)
+	}
+	return d.WaitsFor(now, f.way.now, f.since)
 }
 
-// expired ends the request at its deadline, unless a large answer is arriving.
+// expired ends the request, because its time is over.
 func (f *forwardOp) expired(id uint64) {
-	f.mu.Lock()
-	isSent := f.id == id && f.state == forwardSent
-	if isSent && f.c.node.IsArriving(f.to) && f.c.node.Timers.Set(id, inflight.WakeDeadline, deadline.ArrivingWait) {
-		f.mu.Unlock()
+	if !f.take(id) {
 		return
 	}
-	f.mu.Unlock()
-	if f.take(id) {
-		c, to := f.c, f.to
-		if f.state == forwardDelayed { // nothing was done
-			if f.way.unsure {
-				f.complete(nil, op.ErrNoQuorum)
-			} else {
-				f.complete(nil, op.ErrChanging)
-			}
-			return
-		}
+	switch c, to := f.c, f.to; {
+	case f.state == forwardSent:
 		f.complete(nil, op.ErrTimeout)
 		c.node.ReportSilent(to)
+	case f.way.unsure: // nothing was done
+		f.complete(nil, op.ErrNoQuorum)
+	default:
+		f.complete(nil, op.ErrChanging)
 	}
 }
 
@@ -386,11 +362,11 @@ func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
 		return false // package retry takes it, in the order of its pipeline
 	}
 	if f.mayReroute(id) && f.req.Op == op.Transaction {
-		f.way.allowed.extend(&f.way.deadline, f.way.levels.Timeout)
+		f.way.deadline.AllowHandover(time.Now(), f.way.levels.Timeout)
 	}
 	// The soft primary has to answer once more before the deadline. Without that answer, the
 	// outcome would be unknown.
-	if !f.mayReroute(id) || time.Until(f.way.deadline) < 4*inflight.RingWait || f.req.Track.Leave() {
+	if !f.mayReroute(id) || f.way.deadline.Left(time.Now()) < 4*inflight.RingWait || f.req.Track.Leave() {
 		return false
 	}
 	f.state, f.way.refused, f.way.unsure = forwardDelayed, 0, true
@@ -398,34 +374,20 @@ func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
 	return true
 }
 
-// noteKeepalive notes that the forwarded request still runs, or waits behind a transaction.
-func (f *forwardOp) noteKeepalive(id uint64) {
+// noteSign notes that the forwarded request still runs, or waits behind a transaction.
+func (f *forwardOp) noteSign(id uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.id == id {
-		f.aliveAt = time.Now()
-		// After a long wait the write may still have to go to another node.
-		if until := f.aliveAt.Add(min(f.way.levels.Timeout, quorum.AbandonAfter)); until.After(f.way.deadline) {
-			f.way.deadline = until
-		}
+	if f.id != id {
+		return
 	}
-}
-
-// postpone sets a timer again if the forwarded transaction has had a keepalive lately.
-func (f *forwardOp) postpone(id uint64, why inflight.Reason) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.id != id || f.aliveAt.IsZero() {
-		return false
+	now := time.Now()
+	if f.way.deadline.HeardSign(now); now.After(f.since) {
+		f.since = now
 	}
-	left := quorum.AbandonAfter - time.Since(f.aliveAt)
-	if f.state == forwardDelayed {
-		left = time.Until(f.way.deadline)
-	} else if why == inflight.WakeSilent {
-		f.c.node.Options.Ping(f.to)
-		left = min(left, quorum.SilentAgainAfter)
+	if d, ok := f.req.Owner.(*delegated); ok && !d.w.HasLocalClient() {
+		f.c.node.Progress.Relay(d.w.Sender())
 	}
-	return left > 0 && f.c.node.Timers.Set(id, why, left)
 }
 
 // CompleteForwarded answers the clients of writes that this node has forwarded, and passes riders to their calls.

@@ -7,6 +7,7 @@ import (
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/coordinator/progress"
 	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
@@ -88,6 +89,9 @@ func (j *Job) begin(hasArrived bool) {
 // HasLocalClient reports whether the client is connected to this node.
 func (j *Job) HasLocalClient() bool { return j.req != nil }
 
+// Sender returns the node that has forwarded the job.
+func (j *Job) Sender() progress.Sender { return progress.Sender{Node: j.To.Origin, ID: j.To.OriginID} }
+
 // isForwarded reports whether another node sent the job, and no run of it is stored.
 func (j *Job) isForwarded() bool { return j.req == nil && !j.wrote }
 
@@ -116,7 +120,7 @@ func (j *Job) Keep() {
 func (j *Job) IsGivenUp() bool {
 	now := time.Now()
 	j.ExcuseBacklog(now)
-	return now.After(j.To.Deadline) && j.c.node.KeepsRule(term.Deadline) || j.c.node.IsAbandoned(j.Sending)
+	return !j.To.Deadline.MayBegin(now) && j.c.node.KeepsRule(term.Deadline) || j.c.node.IsAbandoned(j.Sending)
 }
 
 // MayHaveLostClient reports whether the job was forwarded, and has waited so long during the pause of a peer that its

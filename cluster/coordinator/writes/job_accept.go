@@ -26,8 +26,8 @@ func (c *Coordinator) Accept(v *quorum.View, from ring.NodeID, m *wire.Message) 
 		c.suspectSilent(v, v.Ring.PartitionOf(m.Token))
 	}
 	j, now := c.getJob(v, replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}, o, m.Args, levels), time.Now()
-	sending, age := c.node.SendingOf(c.node.PeerIn(v, from), m, now, deadline.TransferTime(inflight.SizeOf(m.Key, m.Args))+deadline.ElementTime(len(m.Args)))
-	j.Cmd.Proto, j.Cmd.Kept, j.Cmd.Began, j.To.Deadline = m.Proto, m.Lasting, now, now.Add(m.Timeout-age)
+	sending, age := c.node.SendingOf(c.node.PeerIn(v, from), m, now, deadline.SizeTime(inflight.SizeOf(m.Key, m.Args), len(m.Args)))
+	j.Cmd.Proto, j.Cmd.Kept, j.Cmd.Began, j.To.Deadline = m.Proto, m.Lasting, now, c.node.Deadline(now, m.Timeout-age)
 	j.To.Origin, j.To.OriginID, j.Sending, j.Cmd.Attempt = from, m.ID, sending, lineage.ReadAttempt(m.Lineage)
 	j.patient = m.Flags&wire.Patient != 0
 	c.node.NoteForwarded(v, j.To.Partition)
@@ -46,7 +46,7 @@ func (c *Coordinator) Accept(v *quorum.View, from ring.NodeID, m *wire.Message) 
 func (j *Job) accept(m *wire.Message) (s wire.Status, text string) {
 	v, partition := j.To.View, j.To.Partition
 	switch {
-	case m.Timeout > 0 && (j.To.Deadline.Before(j.Cmd.Began) || j.c.node.IsAbandoned(j.Sending)):
+	case m.Timeout > 0 && (!j.To.Deadline.MayBegin(j.Cmd.Began) || j.c.node.IsAbandoned(j.Sending)):
 		return wire.Expired, ""
 	case v.Leaving:
 		return wire.WrongEpoch, ""

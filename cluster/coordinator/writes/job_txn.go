@@ -22,7 +22,7 @@ const (
 func (c *Coordinator) submitKeyless(v *quorum.View, r *op.Request) {
 	levels, timeout := c.node.LevelsAndTimeout(r.Effective, true)
 	j, now := c.getJob(v, replica.Key{}, r.Op, r.Args, levels), time.Now()
-	j.req, j.Cmd.Kept, j.Cmd.Began, j.To.Deadline = r, r.Lasting, now, now.Add(timeout)
+	j.req, j.Cmd.Kept, j.Cmd.Began, j.To.Deadline = r, r.Lasting, now, c.node.Deadline(now, timeout)
 	r.Submitted = c.node.UptimeAt(now)
 	j.Sending = nodestate.SendingOfClient(r)
 	j.Cmd.Attempt, j.home = c.attemptOf(v, r, levels, now), new(replica.Key)
@@ -45,7 +45,7 @@ func (j *Job) transact(from Arrival) {
 func (j *Job) ForGroup() *Job {
 	shared := j.c.getJob(j.To.View, j.To.Key, op.Transaction, nil, j.To.Levels)
 	shared.req, shared.isShared, shared.Cmd.Began = new(op.Request), true, time.Now()
-	shared.To.Deadline = shared.Cmd.Began.Add(j.To.Levels.Timeout / 2)
+	shared.To.Deadline = j.c.node.Deadline(shared.Cmd.Began, j.To.Levels.Timeout/2)
 	return shared
 }
 
@@ -62,20 +62,4 @@ func (j *Job) NoteReplySent() { j.replySent = true }
 // entries that a new leader inherits.
 func (j *Job) RaiseToStrict() {
 	j.To.Levels, j.To.OriginPos = quorum.RaiseToStrict(j.To.Levels, j.To.View.Placements[j.To.Partition].N), -1
-}
-
-// RestartTimeout gives the job its whole timeout from now.
-func (j *Job) RestartTimeout() { j.To.Deadline = time.Now().Add(j.To.Levels.Timeout) }
-
-// AllowForHandover extends the deadline of a transaction that has waited for a handover, and adds that to a.
-func (j *Job) AllowForHandover(a *Allowance) { a.extend(&j.To.Deadline, j.To.Levels.Timeout) }
-
-// Allowance is the time that a transaction has got beyond its timeout, because it has waited for handovers.
-type Allowance time.Duration
-
-// extend leaves a transaction that has waited for a handover half of its timeout to run in.
-func (a *Allowance) extend(deadline *time.Time, timeout time.Duration) {
-	if more := min(timeout/2-time.Until(*deadline), handoverTimeouts*timeout-time.Duration(*a)); more > 0 {
-		*deadline, *a = deadline.Add(more), *a+Allowance(more)
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
@@ -55,11 +56,11 @@ func (c *Coordinator) attemptOf(v *quorum.View, r *op.Request, l op.Levels, now 
 
 // retry hands a client's write that has failed to package retry, and returns nil. Otherwise it returns the error
 // of the request. The memory of w is borrowed.
-func (c *Coordinator) retry(w Lost, deadline time.Time, err error) error {
+func (c *Coordinator) retry(w Lost, d *deadline.Deadline, err error) error {
 	if c.hasWaitedInVain(&w, err) {
 		w.Refusal = err
 	}
-	if w.Name.IsSet() && (w.Refusal != nil || w.isFailover(deadline, err)) {
+	if w.Name.IsSet() && (w.Refusal != nil || w.isFailover(d, err)) {
 		isKeyless := w.Key == nil
 		_, w.Key, w.Args = inflight.Keep(nil, w.Key, slices.Clone(w.Args))
 		if w.Home.Name, w.Reply = bytes.Clone(w.Home.Name), append([]byte(nil), w.Reply...); isKeyless {
@@ -95,10 +96,10 @@ func (c *Coordinator) hasWaitedInVain(w *Lost, err error) bool {
 // isFailover reports whether an error comes from the failure of a node. A write that has used up its time is not
 // retried, because that would add work to a cluster that has too much. In the default mode, a timeout may also say
 // that a concurrent write has won.
-func (w *Lost) isFailover(deadline time.Time, err error) bool {
+func (w *Lost) isFailover(d *deadline.Deadline, err error) bool {
 	mayRunLong := w.Request.Op == op.Transaction && w.Request.Levels.Timeout == 0 || w.Request.Patience > 0
 	isUnknown := err == message.ErrLost || w.Levels.Mode == op.Strict && errors.Is(err, op.ErrTimeout)
-	return isUnknown && (mayRunLong || time.Now().Before(deadline))
+	return isUnknown && (mayRunLong || d.Left(time.Now()) > 0)
 }
 
 // retry is Coordinator.retry for the job of a client of this node.
@@ -112,7 +113,7 @@ func (j *Job) retry(err error) error {
 			w.Name = lineage.Name{}
 		}
 	}
-	return j.c.retry(w, j.To.Deadline, err)
+	return j.c.retry(w, &j.To.Deadline, err)
 }
 
 // suspectSilent follows the inquiry of another node, which has waited for a replica in vain. This node may have had

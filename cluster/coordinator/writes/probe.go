@@ -74,7 +74,7 @@ func (c *Coordinator) Cover(p Probe, by vclock.Dot, unseen *vclock.Object, done 
 func (c *Coordinator) getProbe(p Probe, o *op.Op, done ProbeDone) *writeOp {
 	w, now := c.getWrite(done), time.Now()
 	w.set(p.View, p.Key, o, nil, p.Levels)
-	w.To.Origin, w.To.Grant, w.To.Deadline = p.Client, p.Grant, now.Add(p.Timeout)
+	w.To.Origin, w.To.Grant, w.To.Deadline = p.Client, p.Grant, c.node.Deadline(now, p.Timeout)
 	w.Cmd.Began, w.nested, w.single = now, true, true
 	w.Keep()
 	return w

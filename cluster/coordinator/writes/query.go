@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/reads"
@@ -75,16 +76,17 @@ func (c *Coordinator) StartQuery(r *op.Request, read reads.Query) {
 	if read.Large || !strict {
 		timeout += queryWithin
 	}
-	c.runQuery(r, q, strict, time.Now(), timeout)
+	now := time.Now()
+	c.runQuery(r, q, strict, deadline.Attempt{Sent: now, Began: now, Timeout: timeout}, c.node.Deadline(now, timeout))
 }
 
-// runQuery gives a query that was sent at a time one timeout, and another while it waits for a moving backlog.
-func (c *Coordinator) runQuery(r *op.Request, q *wire.Message, strict bool, sent time.Time, timeout time.Duration) {
-	began, attempt := time.Now(), *q
-	c.node.Options.Collections.Go(began.Add(timeout), func(ctx context.Context) {
-		r.Err = c.queryWithMemory(ctx, r, &attempt, strict)
-		if isLate := errors.Is(r.Err, op.ErrTimeout) || errors.Is(r.Err, op.ErrNoQuorum); isLate && c.node.MayTryAgain(sent, began) {
-			c.runQuery(r, q, strict, sent, timeout)
+// runQuery gives a query one timeout, and another while it waits for a moving backlog.
+func (c *Coordinator) runQuery(r *op.Request, q *wire.Message, strict bool, a deadline.Attempt, d deadline.Deadline) {
+	c.node.Options.Collections.Go(d.At(), func(ctx context.Context) {
+		m := *q
+		r.Err = c.queryWithMemory(ctx, r, &m, strict)
+		if isLate := errors.Is(r.Err, op.ErrTimeout) || errors.Is(r.Err, op.ErrNoQuorum); isLate && c.node.AllowRepeat(&d, a) {
+			c.runQuery(r, q, strict, deadline.Attempt{Sent: a.Sent, Began: time.Now(), Timeout: a.Timeout}, d)
 			return
 		}
 		c.queries.count.Add(-1)
@@ -190,12 +192,12 @@ func (c *Coordinator) queryLeader(ctx context.Context, r *op.Request, q *wire.Me
 	if q.ID == 0 {
 		c.node.Metrics.StrictLeaderReads.Add(1)
 	}
-	for deadline := time.Now().Add(q.Timeout); ; time.Sleep(inflight.RingWait) {
+	for end := time.Now().Add(q.Timeout); ; time.Sleep(inflight.RingWait) {
 		err := c.query(ctx, r, q)
 		if errors.Is(err, op.ErrChanging) { // the last replica does not lead
 			err, q.Flags = op.ErrNoQuorum, q.Flags|queryInsists
 		}
-		if q.Timeout = time.Until(deadline); !errors.Is(err, op.ErrNoQuorum) || q.Timeout <= 2*inflight.RingWait || ctx.Err() != nil {
+		if q.Timeout = time.Until(end); !errors.Is(err, op.ErrNoQuorum) || q.Timeout <= 2*inflight.RingWait || ctx.Err() != nil {
 			return err
 		}
 	}

@@ -27,7 +27,7 @@ func (c *Coordinator) confirmView(v *quorum.View, r *reply, key replica.Key, q *
 	done, now := make(chan error, 1), time.Now()
 	w := c.getWrite(queryView(done))
 	w.set(v, key, operation, nil, l)
-	w.Cmd.Kept, w.Cmd.Began, w.To.Deadline = true, now, now.Add(l.Timeout)
+	w.Cmd.Kept, w.Cmd.Began, w.To.Deadline = true, now, c.node.Deadline(now, l.Timeout)
 	w.onlyReads, w.single, w.takesLead = true, true, q.Flags&queryInsists != 0
 	next := writeApplying
 	if q.Flags&queryPending != 0 {

@@ -234,7 +234,7 @@ func (j *Job) FitsBatchOf(o *Job) bool {
 	sameNodes := j.To.View == o.To.View && (j.To.Origin == o.To.Origin || !j.To.DependsOnOrigin())
 	// A failure has different consequences for the three kinds; see txn.txn.writeBatch.
 	sameKind := j.depends == o.depends && (j.Cmd.Op == op.Transaction) == (o.Cmd.Op == op.Transaction)
-	sameTime := j.To.Deadline.Sub(o.To.Deadline).Abs() <= o.To.Levels.Timeout/8
+	sameTime := j.To.Deadline.IsNear(&o.To.Deadline, o.To.Levels.Timeout)
 	sameQuorum := sameLevels && sameNodes && sameTime
 	return sameKey && sameKind && sameQuorum
 }
@@ -250,7 +250,7 @@ func (c *Coordinator) NoteBatch(t ring.Token, jobs []*Job) {
 		c.batcher.cool(t)
 	}
 	if len(jobs) > 0 && jobs[0].hasWaitedLong(time.Now()) {
-		c.node.Backlog.Moved()
+		c.node.Progress.Moved()
 	}
 	c.queues.uncount(jobs...)
 }

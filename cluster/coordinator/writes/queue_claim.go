@@ -20,8 +20,6 @@ const (
 	// CommitLease is the lease of other programs, and of one that has ended. Only a node that stands
 	// still uses it up.
 	CommitLease = owner.Patience
-	// handoverTimeouts is how many timeouts a transaction may wait for handovers. One can follow another.
-	handoverTimeouts = 2
 	// addWait is how long a run waits for the writes of a key that it has not claimed. They may need its grants.
 	addWait = 20 * time.Millisecond
 )
@@ -74,25 +72,25 @@ func (l *Claim) Await(tokens []ring.Token, timeout time.Duration) error {
 }
 
 // awaitGranted waits for the last key, for as long as all queues move. A handover delays each holder before it,
-// which no client should notice. So a queue may then stand for up to handoverTimeouts more timeouts.
+// which no client should notice. So a queue may then stand for longer.
 func (l *Claim) awaitGranted(tokens []ring.Token, timeout time.Duration) error {
 	stands := func(t ring.Token) bool { return !l.c.queues.isMoving(t, timeout) }
-	for more := handoverTimeouts; ; {
+	node, now := l.c.node, time.Now()
+	for d := node.Deadline(now, timeout); d.Left(now) > 0; {
 		select {
 		case <-l.granted:
 			return nil
-		case <-l.c.node.Tasks.Context().Done():
+		case <-node.Tasks.Context().Done():
 			return op.ErrChanging
-		case <-time.After(timeout):
+		case now = <-time.After(d.Left(now)):
 		}
-		switch {
-		case !slices.ContainsFunc(tokens, stands):
-		case more > 0 && l.c.node.HasHandedOver(timeout):
-			more--
-		default:
-			return op.ErrContended
+		if !slices.ContainsFunc(tokens, stands) {
+			d.AllowProgress(now, timeout)
+		} else if node.HasHandedOver(timeout) {
+			d.AllowHandover(now, timeout)
 		}
 	}
+	return op.ErrContended
 }
 
 // Add claims one more key if it is free, or if only writes use it and soon end. It never waits for another claim.

@@ -3,7 +3,6 @@ package writes
 import (
 	"time"
 
-	"kvstore/cluster/coordinator/backlog"
 	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/lineage"
@@ -29,7 +28,7 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 	levels, timeout := c.node.LevelsAndTimeout(r.Effective, true)
 	size := inflight.SizeOf(r.Key, r.Args)
 	if r.Levels.Timeout == 0 {
-		timeout += deadline.TransferTime(size) + deadline.ElementTime(len(r.Args))
+		timeout += deadline.SizeTime(size, len(r.Args))
 	}
 	if !v.Placements[partition].Allows(levels.W) {
 		c.node.Refuse(r, op.ErrLevel)
@@ -46,7 +45,7 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 		return
 	}
 	r.Submitted = c.node.UptimeAt(now)
-	way := route{v: v, token: token, partition: partition, levels: levels, now: now, deadline: now.Add(timeout), large: size > op.Large}
+	way := route{v: v, token: token, partition: partition, levels: levels, now: now, deadline: c.node.Deadline(now, timeout), large: size > op.Large}
 	way.attempt = c.attemptOf(v, r, levels, now)
 	c.route(r, r.Key, r.Args, way, op.ErrNoQuorum)
 }
@@ -58,8 +57,7 @@ type route struct {
 	partition ring.Partition
 	levels    op.Levels
 	now       time.Time
-	deadline  time.Time
-	allowed   Allowance
+	deadline  deadline.Deadline
 	attempt   lineage.Attempt
 	// refused are the members (see MemberAt) whose disks have refused the write. Nothing was written
 	// there, so the write may go to another member. It comes to each member once.
@@ -69,9 +67,6 @@ type route struct {
 	once    bool // the write goes to one node and no other
 	large   bool // its messages do not keep the order of others
 }
-
-// isPatient reports whether the write has enough time left to hear of a backlog at its soft primary.
-func (r *route) isPatient() bool { return r.deadline.Sub(r.now) >= backlog.LeastTimeout }
 
 // route brings a write to the first replica that can be reached and has not refused it. In sloppy mode
 // the first such fallback takes the write if there is no such replica. The client gets err when too few
@@ -131,7 +126,7 @@ func (c *Coordinator) route(r *op.Request, key []byte, args [][]byte, way route,
 func (c *Coordinator) holdRoute(r *op.Request, key []byte, args [][]byte, way route, gone, unknown, count uint64, err error) bool {
 	// The reach of a node whose connection has just broken is about to change.
 	mayChange := gone != way.refused || unknown != 0 || way.v.Undecided(way.partition, way.levels.Mode, way.levels.W)
-	if time.Until(way.deadline) <= 0 || !mayChange {
+	if way.deadline.Left(time.Now()) <= 0 || !mayChange {
 		return false
 	}
 	// The write is on no path, so later writes wait for it. It has to wait for the one before it,
@@ -144,7 +139,7 @@ func (c *Coordinator) holdRoute(r *op.Request, key []byte, args [][]byte, way ro
 	r.After = nil
 	r.Track.Take(op.NoPath)
 	_, key, args = inflight.Keep(nil, key, append([][]byte(nil), args...))
-	left := time.Until(way.deadline)
+	left := way.deadline.Left(time.Now())
 	id, ok := c.node.Waiters.Park(inflight.ResumeFunc(func(why inflight.Reason) {
 		if why == inflight.WakeDeadline {
 			c.node.Refuse(r, op.ErrNoQuorum)

@@ -61,5 +61,5 @@ func (c *Coordinator) reroute(r *op.Request, key []byte, args [][]byte, way rout
 	f.id, f.req, f.way, f.state = id, r, way, forwardDelayed
 	f.mem, f.key, f.args = inflight.Keep(f.mem, key, append(f.args[:0], args...))
 	c.node.Timers.Set(id, inflight.WakeRing, inflight.Tick)
-	c.node.Timers.Set(id, inflight.WakeDeadline, time.Until(way.deadline))
+	c.node.Timers.Set(id, inflight.WakeDeadline, way.deadline.Left(time.Now()))
 }

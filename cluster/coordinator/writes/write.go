@@ -236,7 +236,7 @@ func (w *writeOp) applied(err error) writeState {
 	}
 	c.node.NoteStored()
 	if advancesQueue := w.holds && w.outcome == runStored && !w.nested; advancesQueue && w.hasWaitedLong(time.Now()) {
-		c.node.Backlog.Moved()
+		c.node.Progress.Moved()
 	}
 	if w.shares {
 		w.shares = false
@@ -246,7 +246,7 @@ func (w *writeOp) applied(err error) writeState {
 	case w.To.IsAlone(), w.outcome == runConfirmed:
 		return w.end(nil)
 	case w.outcome == runNoEffect:
-		if time.Now().After(w.To.Deadline) {
+		if !w.To.Deadline.MayBegin(time.Now()) {
 			return w.end(op.ErrTimeout)
 		}
 		return writeConfirming

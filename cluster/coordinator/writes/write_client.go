@@ -64,7 +64,7 @@ func (d *delegated) Complete(r *op.Request) {
 		return
 	case errors.Is(r.Err, op.ErrChanging):
 		w.refused |= d.node
-		left := time.Until(w.To.Deadline)
+		left := w.To.Deadline.Left(time.Now())
 		if id, ok := w.park(); ok {
 			w.c.node.Timers.Set(id, inflight.WakeDeadline, left)
 			w.c.node.Timers.Set(id, inflight.WakeRing, inflight.RingWait)

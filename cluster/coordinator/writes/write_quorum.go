@@ -22,7 +22,7 @@ func (w *writeOp) readQuorum() {
 	if w.holds {
 		c.queues.noteRead(w.To.Key.Token)
 	}
-	c.reads.ReadForWrite(w, w.To.View, w.To.Key, w.enc, w.To.Levels.Mode, time.Until(w.To.Deadline))
+	c.reads.ReadForWrite(w, w.To.View, w.To.Key, w.enc, w.To.Levels.Mode, w.To.Deadline.Left(time.Now()))
 }
 
 // ReadsFor implements reads.WriteReader.

@@ -18,7 +18,7 @@ import (
 func (w *writeOp) Reconcile(with []reads.Holder) {
 	c := w.c
 	c.node.Metrics.Repairs.Add(uint64(len(with)))
-	c.node.Options.Collections.Go(w.To.Deadline, func(ctx context.Context) {
+	c.node.Options.Collections.Go(w.To.Deadline.At(), func(ctx context.Context) {
 		defer c.node.Options.EndTurn()
 		if err := w.exchange(ctx, with); err != nil && ctx.Err() == context.DeadlineExceeded && w.regainsTime() {
 			w.Reconcile(with)

@@ -33,7 +33,7 @@ func (w *writeOp) awaitsEntry() bool {
 // awaitTerm enters the state electing. With a term the write waits for its journal there.
 func (w *writeOp) awaitTerm() {
 	w.Keep()
-	c, partition, left := w.c, w.To.Partition, time.Until(w.To.Deadline)
+	c, partition, left := w.c, w.To.Partition, w.To.Deadline.RefusesIn(time.Now())
 	err := w.rep.FindMajority()
 	if err == nil && w.To.Grant.Tenure != nil { // a failed disk cannot finish its entries, but the next replica can
 		err = c.node.Options.Replica.WriteError(func() bool { return true })
@@ -49,7 +49,7 @@ func (w *writeOp) awaitTerm() {
 		w.enter(w.end(op.ErrChanging))
 		return
 	}
-	c.node.Timers.Set(id, inflight.WakeDeadline, left-left/8) // the refusal has to reach the client's node in time
+	c.node.Timers.Set(id, inflight.WakeDeadline, left)
 	if grant.Tenure != nil {
 		c.txns.AwaitJournal(v, partition, token, grant, id)
 		return
@@ -198,7 +198,7 @@ func (w *writeOp) strictError(err error) error {
 // that is because another node has ended the tenure, a majority may well be there. The job then ends like one that has
 // had an effect, so that package retry brings it to the next leader.
 func (j *Job) Unconfirmed(t *term.Tenure) error {
-	isRetried := j.Cmd.Attempt.Name.IsSet() && j.To.Levels.Mode == op.Strict && time.Now().Before(j.To.Deadline)
+	isRetried := j.Cmd.Attempt.Name.IsSet() && j.To.Levels.Mode == op.Strict && j.To.Deadline.MayBegin(time.Now())
 	if isRetried && t != nil && t.Term < j.c.node.Options.Terms.Of(j.To.Key.Token).Promised() {
 		return op.ErrTimeout
 	}

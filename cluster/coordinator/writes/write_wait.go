@@ -13,7 +13,7 @@ import (
 // awaitLead enters the state leading: it gets the lead, or has the node that leads run the write.
 func (w *writeOp) awaitLead() {
 	w.Keep()
-	c, lead, left := w.c, w.To.Lead(), time.Until(w.To.Deadline)
+	c, lead, left := w.c, w.To.Lead(), w.To.Deadline.Left(time.Now())
 	if c.node.View().Leaving {
 		w.enter(w.end(w.turnedAway()))
 		return
@@ -55,9 +55,9 @@ func (w *writeOp) Resume(why inflight.Reason) {
 
 // regainsTime reports whether a write whose time is over gets more, because it has waited behind a backlog.
 func (w *writeOp) regainsTime() bool {
-	before := w.To.Deadline
+	before := w.To.Deadline.At()
 	w.ExcuseBacklog(time.Now())
-	return w.To.Deadline.After(before)
+	return w.To.Deadline.At().After(before)
 }
 
 // leader returns the position of the node that is to run the write because it has the lead, -1 if this
@@ -90,7 +90,7 @@ func (w *writeOp) passedPrimary() (pos int) {
 // stay behind it.
 func (w *writeOp) awaitReach() {
 	w.Keep()
-	c, count, left := w.c, w.c.node.ReachChanges(), time.Until(w.To.Deadline)
+	c, count, left := w.c, w.c.node.ReachChanges(), w.To.Deadline.RefusesIn(time.Now())
 	err := w.rep.Choose()
 	if w.undecided = err == message.ErrUndecided; err == nil {
 		w.enter(writeApplying)
@@ -99,7 +99,7 @@ func (w *writeOp) awaitReach() {
 	if w.undecided {
 		if id, ok := w.park(); ok {
 			c.node.Metrics.Held.Add(1)
-			c.node.Timers.Set(id, inflight.WakeDeadline, left-left/8) // the refusal has to reach the client's node in time
+			c.node.Timers.Set(id, inflight.WakeDeadline, left)
 			c.node.AwaitReach(id, count)
 			return
 		}
@@ -117,7 +117,7 @@ func (w *writeOp) repairRecord() {
 		w.enter(writeApplying)
 		return
 	}
-	w.c.reads.RepairRecord(w.To.View, w.To.Key, time.Until(w.To.Deadline), func(err error) { w.enter(w.recordRepaired(err)) })
+	w.c.reads.RepairRecord(w.To.View, w.To.Key, w.To.Deadline.Left(time.Now()), func(err error) { w.enter(w.recordRepaired(err)) })
 }
 
 // recordRepaired is the step of the state repairing.

@@ -2,51 +2,63 @@ package nodestate
 
 import (
 	"math/bits"
-	"slices"
 	"time"
 
-	"kvstore/cluster/coordinator/backlog"
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
 
-// tellBacklog sends the message of package backlog, and returns the members that will get it.
-func (n *Node) tellBacklog(isOwn bool) (told []ring.NodeID) {
-	v := n.View()
-	if v == nil || n.Options.Stopped() {
-		return nil
-	}
-	m := &wire.Message{Kind: wire.WriteReply, ID: wire.Everything, Status: wire.Running}
-	if !isOwn {
-		m.Flags = wire.Follows
-	}
-	for _, p := range v.Peers {
-		if p.ID != v.Self && n.Send(p.ID, v, m) == nil {
-			told = append(told, p.ID)
-		}
-	}
-	if !n.Tasks.Go(0, func() {}) { // which ends the turn, unless the node has stopped
-		return nil
-	}
-	return append(told, v.Self)
+// Deadline returns the deadline of a request that has a timeout from now.
+func (n *Node) Deadline(now time.Time, timeout time.Duration) deadline.Deadline {
+	return n.Metrics.Deadlines.Start(now, timeout)
 }
 
-// NoteBacklog takes that message of another node.
+// tickerHost implements progress.Host.
+type tickerHost struct{ *Node }
+
+func (h tickerHost) Tell(to ring.NodeID, m *wire.Message) bool {
+	if h.Options.Stopped() {
+		return false
+	}
+	if m.ID != wire.Everything {
+		h.Options.Ping(to) // it may be waiting for another node first, and the request needs contact
+	}
+	return to == h.Options.Self || h.Send(to, h.View(), m) == nil
+}
+
+func (h tickerHost) Members() []*quorum.Peer {
+	if v := h.View(); v != nil {
+		return v.Peers
+	}
+	return nil
+}
+
+func (h tickerHost) RoundTripTo(id ring.NodeID) time.Duration {
+	return h.PeerIn(h.View(), id).RoundTrip()
+}
+
+func (h tickerHost) EndTick() bool {
+	h.Tasks.Go(0, func() {}) // which ends the turn; if too many tasks run, one of those does
+	return h.Tasks.Context().Err() == nil
+}
+
+// NoteBacklog takes the message by which another node tells of its backlog.
 func (n *Node) NoteBacklog(from ring.NodeID) { n.PeerOf(from).NoteBacklog(int64(n.Uptime())) }
 
 // ElectionAdvanced implements term.Host. Between distant nodes an election may outlast a timeout, although nothing has
 // failed. So the operations that wait for it are a moving backlog.
 func (n *Node) ElectionAdvanced() {
 	if quorum.RoundTrips*n.View().RoundTrip() > n.WriteTimeout() {
-		n.Backlog.Moved()
+		n.Progress.Moved()
 	}
 }
 
 // BacklogAt returns when a node has last told of a moving backlog, or the zero time.
 func (n *Node) BacklogAt(p *quorum.Peer) time.Time {
 	if p.ID == n.Options.Self {
-		return n.Backlog.Last(p.ID)
+		return n.Progress.Told(p.ID).Last()
 	}
 	if at := p.BacklogAt(); at != 0 {
 		return n.TimeAt(at)
@@ -69,12 +81,15 @@ func (n *Node) BacklogIn(v *quorum.View, p ring.Partition) time.Time {
 	return n.BacklogAmong(v, p, v.Placements[p].Writers(), &quorum.Assignment{})
 }
 
-// MayTryAgain reports whether an attempt without effect has failed because it has waited for a moving backlog, at any
-// node. Its request was sent at one time, and the attempt began at another.
-func (n *Node) MayTryAgain(sent, began time.Time) bool {
-	movesSince := func(p *quorum.Peer) bool { return n.BacklogAt(p).After(began) }
-	hasWaited := time.Since(began) > quorum.SilentAfter && time.Since(sent) < backlog.Limit
-	return hasWaited && slices.ContainsFunc(n.View().Peers, movesSince)
+// AllowRepeat is deadline.Deadline.AllowRepeat for the backlog of any node.
+func (n *Node) AllowRepeat(d *deadline.Deadline, a deadline.Attempt) bool {
+	var last time.Time
+	for _, p := range n.View().Peers {
+		if at := n.BacklogAt(p); at.After(last) {
+			last = at
+		}
+	}
+	return d.AllowRepeat(time.Now(), a, last)
 }
 
 // TimeAt reverses UptimeAt.

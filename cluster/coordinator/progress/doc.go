@@ -1,0 +1,12 @@
+// Package progress tells other nodes that this one gets on with their requests. It is the only sender of
+// wire.Running. Package deadline says what the messages mean for the two ends of a request.
+//
+// One Ticker sends two kinds of them, each once in deadline.Every:
+//
+//   - A sign names one request. It goes out while a transaction or a branch runs (Keep), and while a write waits
+//     behind a claim (Watch). A script may take any time, so signs have no limit.
+//   - A backlog is told to all members, and holds for all requests. A node has one while work ends there that has
+//     waited for deadline.Long, or while its store catches up (Moved).
+//
+// All methods may be called concurrently.
+package progress

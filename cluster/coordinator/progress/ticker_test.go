@@ -1,0 +1,164 @@
+package progress
+
+import (
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"kvstore/cluster/coordinator/deadline"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+)
+
+const (
+	peer      ring.NodeID = 2
+	roundTrip             = 40 * time.Millisecond
+)
+
+// host is a node with one peer, to which the function brings a message.
+type host func(m *wire.Message)
+
+func (h host) Tell(_ ring.NodeID, m *wire.Message) bool { h(m); return true }
+func (host) Members() []*quorum.Peer                    { return []*quorum.Peer{{ID: peer}} }
+func (host) RoundTripTo(ring.NodeID) time.Duration      { return roundTrip }
+func (host) EndTick() bool                              { return true }
+
+func TestEachRunHasSignsUntilItStops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var signs [20]atomic.Int32
+		var runs [len(signs)]*Run
+		ticker := New(host(func(m *wire.Message) { signs[m.ID].Add(1) }))
+		for i := range runs {
+			runs[i] = ticker.Keep(Sender{peer, uint64(i)}, new(deadline.Ledger).Start(time.Now(), time.Duration(1+i)*deadline.Every))
+			time.Sleep(7 * time.Millisecond)
+		}
+		for i, r := range runs {
+			if time.Sleep(time.Second); r.IsGivenUp() {
+				t.Errorf("run %d is given up", i)
+			}
+			r.Stop()
+			signs[i].Store(0)
+		}
+		time.Sleep(time.Second)
+		for i, r := range runs {
+			if n := signs[i].Load(); n > 0 || !r.IsGivenUp() {
+				t.Errorf("run %d has had %d signs after its end; given up: %v", i, n, r.IsGivenUp())
+			}
+		}
+	})
+}
+
+// pair is the two ends of a request, and the link between them.
+type pair struct {
+	ticker   *Ticker
+	sent     time.Time
+	receiver deadline.Deadline
+
+	mu     sync.Mutex // guards the rest
+	random *rand.Rand
+	sender deadline.Deadline
+	slow   time.Duration // the longest time of a message
+}
+
+const leastTimeout = deadline.Every + quorum.LapseAfter
+
+func newPair(seed uint64) *pair {
+	p := &pair{sent: time.Now(), random: rand.New(rand.NewPCG(seed, 0)), slow: quorum.LapseAfter}
+	p.sender = new(deadline.Ledger).Start(p.sent, leastTimeout+p.draw(time.Second))
+	p.receiver = p.sender
+	p.ticker = New(host(func(m *wire.Message) {
+		time.AfterFunc(p.slow-1-p.draw(p.slow)/time.Duration(1+seed%9), func() { p.arrive(m) })
+	}))
+	return p
+}
+
+func (p *pair) draw(most time.Duration) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Duration(p.random.Int64N(int64(most)))
+}
+
+func (p *pair) arrive(m *wire.Message) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch now := time.Now(); {
+	case p.sender.WaitsFor(now, p.sent, p.sent) <= 0:
+	case m.ID == wire.Everything:
+		p.sender.HeardBacklog(p.sent, now)
+	default:
+		p.sender.HeardSign(now)
+	}
+}
+
+func (p *pair) hasGivenUp() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.sender.WaitsFor(time.Now(), p.sent, p.sent) < 0
+}
+
+// taking returns a receiver whose run takes time without a message, as long as it has signs.
+func taking(p *pair, more func(now time.Time)) func() bool {
+	run := p.ticker.Keep(Sender{peer, 1}, p.receiver)
+	time.AfterFunc(p.draw(20*time.Second), run.Stop)
+	return func() bool {
+		more(time.Now())
+		return p.receiver.MayBegin(time.Now()) && !run.IsGivenUp()
+	}
+}
+
+// Whatever the reason for more time, and however the messages are delayed, no write may begin once its sender has
+// given up.
+func TestNoWriteBeginsAfterItsSenderGivesUp(t *testing.T) {
+	for name, start := range map[string]func(p *pair) (mayBegin func() bool){
+		"a backlog": func(p *pair) func() bool {
+			return func() bool {
+				p.ticker.Moved()
+				synctest.Wait()
+				p.receiver.SentBacklog(p.sent, p.ticker.Told(peer))
+				return p.receiver.MayBegin(time.Now())
+			}
+		},
+		"a claim that comes at any time": func(p *pair) func() bool {
+			p.slow = roundTrip / 2
+			return func() bool {
+				p.ticker.Sign(Sender{peer, 1}, &p.receiver, time.Now())
+				return p.receiver.MayBegin(time.Now())
+			}
+		},
+		"work": func(p *pair) func() bool {
+			return taking(p, func(now time.Time) { p.receiver.AllowWork(now, time.Second) })
+		},
+		"a queue": func(p *pair) func() bool {
+			return taking(p, func(time.Time) { p.receiver.Excuse(time.Second) })
+		},
+		"a handover": func(p *pair) func() bool {
+			return taking(p, func(now time.Time) { p.receiver.AllowHandover(now, time.Second) })
+		},
+	} {
+		extended := 0
+		for seed := range uint64(200) {
+			synctest.Test(t, func(t *testing.T) {
+				p := newPair(seed)
+				first, mayBegin, isExtended := p.receiver, start(p), false
+				for range 60 {
+					time.Sleep(p.draw(time.Duration(1+seed%4) * 450 * time.Millisecond))
+					begins := mayBegin()
+					if begins && p.hasGivenUp() {
+						t.Fatalf("%s, seed %d: the write may begin after its sender has given up", name, seed)
+					}
+					isExtended = isExtended || begins && !first.MayBegin(time.Now())
+				}
+				if time.Sleep(time.Minute); isExtended {
+					extended++
+				}
+			})
+		}
+		if extended < 50 {
+			t.Errorf("%s: only %d writes have got more time", name, extended)
+		}
+	}
+}
