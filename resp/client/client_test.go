@@ -2,6 +2,7 @@ package client
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -44,4 +45,16 @@ func FuzzReader(f *testing.F) {
 			t.Errorf("offset %d with %d bytes of memory", r.Offset, cap(r.rest))
 		}
 	})
+}
+
+func TestNamesOfCommands(t *testing.T) {
+	var c Commands
+	c.Begin("PING", 0).Begin("RESTORE", 11).Word("*1\r\n$3\r\nDEL\r\n")
+	for range 10 {
+		c.Word("")
+	}
+	c.Begin("UNLINK", 1).Int(7)
+	if got := strings.Join(slices.Collect(c.Names()), " "); got != "PING RESTORE UNLINK" {
+		t.Error(got)
+	}
 }

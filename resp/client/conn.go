@@ -1,10 +1,12 @@
 package client
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
+	"iter"
 	"net"
 	"strconv"
 	"strings"
@@ -22,6 +24,9 @@ const (
 // Conn is a connection to a server. After an error that is no Error, the caller must close it.
 type Conn struct {
 	Reader
+	// BeforeExchange, unless nil, sees the commands of Exchange. After its error they are not sent.
+	BeforeExchange func(*Commands) error
+
 	socket net.Conn
 	forget func() bool
 }
@@ -88,6 +93,12 @@ func (c *Conn) Do(args ...string) (Reply, error) {
 
 // Exchange sends commands while it reads their replies. After an error it closes the connection.
 func (c *Conn) Exchange(commands *Commands, fn func(i int, r Reply)) (err error) {
+	if c.BeforeExchange != nil {
+		if err := c.BeforeExchange(commands); err != nil {
+			c.Close()
+			return err
+		}
+	}
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
@@ -151,6 +162,28 @@ func (c *Commands) Begin(name string, more int) *Commands {
 	c.N++
 	c.header('*', 1+more)
 	return c.Word(name)
+}
+
+// Names yields the name of each command.
+func (c *Commands) Names() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		rest := c.Bytes
+		header := func() (n int) {
+			var line []byte
+			line, rest, _ = bytes.Cut(rest, []byte("\r\n"))
+			n, _ = strconv.Atoi(string(line[1:])) // this type has written it
+			return n
+		}
+		for len(rest) > 0 {
+			for i := range header() {
+				size := header()
+				if i == 0 && !yield(string(rest[:size])) {
+					return
+				}
+				rest = rest[size+len("\r\n"):]
+			}
+		}
+	}
 }
 
 func (c *Commands) header(kind byte, n int) {

@@ -58,8 +58,15 @@ func Back(ctx context.Context, o MoveOptions) error {
 
 // begin connects, and checks Redis before the first write.
 func (b *wayBack) begin(ctx context.Context, resumes bool) error {
-	c := b.copier
-	err := c.connect(ctx)
+	c, ledger := b.copier, b.path(ledgerFile)
+	if b.Scan {
+		ledger = ""
+	}
+	guard, err := openGuard(ledger, resumes, b.Ignore)
+	if c.guard = guard; err != nil {
+		return err
+	}
+	err = c.connect(ctx)
 	for giveUp := time.Now().Add(blindFor); errors.Is(err, errNotNow) && time.Now().Before(giveUp); err = c.connect(ctx) {
 		_ = sleep(ctx, retryPause) // connect fails too
 	}
@@ -77,6 +84,9 @@ func (b *wayBack) begin(ctx context.Context, resumes bool) error {
 			if want[name] == "" {
 				warnings[fmt.Sprintf("only Redis has the library %q, so the export deletes it; load it into kvstore to keep it", name)] = true
 			}
+		}
+		for _, w := range redis.blindSpots() {
+			warnings[w] = true
 		}
 		if cmp.Or(memory["maxmemory"], "0") != "0" && memory["maxmemory_policy"] != "noeviction" {
 			warnings[fmt.Sprintf("Redis evicts keys at %s, and the export cannot finish while it does", memory["maxmemory_human"])] = true

@@ -30,11 +30,12 @@ type copier struct {
 	from  *target
 	to    *source
 	notes io.Writer
+	guard *guard
 
 	kvstore  *tracker   // nil without a connection
 	redis    []*tracker // one for each master
 	dbs      []int      // that have had keys on either side since the trackers were opened
-	absent   error      // says which members are down
+	absent   error      // says which members are down, or that one is being filled
 	surveyed time.Time
 
 	noticed     notices
@@ -71,13 +72,31 @@ func (c *copier) connect(ctx context.Context) (err error) {
 			c.disconnect()
 		}
 	}()
+	if err := c.connectRedis(ctx); err != nil {
+		return err
+	}
 	conn, host, err := c.from.dial(ctx)
 	if err == nil {
 		c.kvstore, err = openTracker(ctx, conn, c.from.address.At(host), &c.noticed)
 	}
 	if err != nil {
 		return err
+	} else if c.kvstore.untracked != nil {
+		return fmt.Errorf("track the keys of %s: %w", c.from.address.At(host), c.kvstore.untracked)
 	}
+	if slices.ContainsFunc(c.redis, func(t *tracker) bool { return t.valkey }) {
+		c.kvstore.dump = "DUMP-VALKEY"
+	}
+	c.dbs, c.surveyed = nil, time.Time{}
+	if err := c.survey(); err != nil {
+		return err
+	}
+	c.beginPass()
+	return nil
+}
+
+// connectRedis comes before the connection to kvstore, so that the guard watches while all nodes are down.
+func (c *copier) connectRedis(ctx context.Context) error {
 	shards, err := c.to.layout(ctx)
 	if err != nil {
 		return err
@@ -93,16 +112,8 @@ func (c *copier) connect(ctx context.Context) (err error) {
 			return err
 		}
 		redis.shard, c.redis = shard, append(c.redis, redis)
-		if redis.valkey {
-			c.kvstore.dump = "DUMP-VALKEY"
-		}
 	}
-	c.dbs = nil
-	if err := c.survey(); err != nil {
-		return err
-	}
-	c.beginPass()
-	return nil
+	return c.guard.meet(ctx, c.to, c.redis)
 }
 
 func (c *copier) disconnect() {
@@ -122,9 +133,15 @@ func (c *copier) recoverFrom(err error) {
 }
 
 // survey looks at the members and the databases. Reads ask all replicas, because a write can be reported before a
-// majority has it. While a member is down they ask a majority, so its return needs a pass.
+// majority has it. While a member is down or is being filled they ask a majority, so its return needs a pass.
 func (c *copier) survey() error {
+	if err := c.guard.rest(c.redis); err != nil {
+		return err
+	}
 	absent, level := c.from.allUp(c.kvstore.Conn), "all"
+	if isInDoubt := c.surveyed.IsZero() || c.absent != nil; isInDoubt && absent == nil {
+		absent = allAnswer(c.kvstore.Conn)
+	}
 	switch {
 	case isReply(absent) && passes(absent):
 		level = "quorum"
@@ -190,6 +207,9 @@ func (c *copier) step(ctx context.Context) (busy bool, err error) {
 	if err == nil {
 		err = c.continuePass()
 	}
+	if err == nil && len(c.pass) == 0 {
+		err = c.guard.notePass()
+	}
 	return len(c.queue)+len(c.pass) > 0, err
 }
 
@@ -252,7 +272,7 @@ func (c *copier) copyPage(s *scan) (keys int, err error) {
 		err = c.copy(s.db, names)
 	}
 	if err != nil {
-		return 0, err
+		return 0, whileFilling(err)
 	}
 	if s.at == c.kvstore {
 		c.keys += int64(keys)
@@ -324,6 +344,9 @@ func (c *copier) copyTo(redis *tracker, db int, keys []dumped) error {
 			continue
 		}
 		same, err := held[i].resembles(want, redis.deadlines.tolerance())
+		if err == nil && !same && held[i].exists() {
+			err = c.guard.mayReplace(k)
+		}
 		if err != nil {
 			return err
 		}
@@ -331,7 +354,14 @@ func (c *copier) copyTo(redis *tracker, db int, keys []dumped) error {
 			c.changed.add(k)
 		}
 	}
-	refused, err := redis.restore(db, differ)
+	if len(differ) == 0 {
+		return nil
+	}
+	var refused map[string]error
+	err = c.guard.write(redis, func() (err error) {
+		refused, err = redis.restore(db, differ)
+		return err
+	})
 	if err != nil {
 		return err
 	}

@@ -77,6 +77,10 @@ type tracker struct {
 	databases int // that it can select
 	maxValue  int // 0 if it is unknown
 	shard     *shard
+	process   string // the ID of the server's process
+	// untracked is the reply with which the server has refused tracking. There is no listener then.
+	untracked  error
+	hidesCalls bool // the server shows no statistics of commands
 
 	listener *client.Conn
 	pongs    chan struct{} // the answers to awaitNotices
@@ -84,10 +88,19 @@ type tracker struct {
 	running  sync.WaitGroup
 }
 
-// openTracker turns a connection to an address into a tracker. After an error it closes the connection.
+// openTracker turns a connection to an address into a tracker. After an error it closes the connection. A server
+// may refuse tracking; see untracked.
 func openTracker(ctx context.Context, c *client.Conn, a client.Address, to *notices) (*tracker, error) {
 	t := &tracker{Conn: c, deadlines: deadlinesOf(c), dump: "DUMP", pongs: make(chan struct{}, 1), deaf: make(chan struct{})}
-	if err := t.track(ctx, a); err != nil {
+	err := t.describe(a)
+	if err == nil {
+		if err = t.track(ctx, a); isDenial(err) {
+			t.listener.Close()
+			t.untracked = err
+			return t, nil
+		}
+	}
+	if err != nil {
 		t.close()
 		return nil, fmt.Errorf("track the keys of %s: %w", a, err)
 	}
@@ -96,30 +109,55 @@ func openTracker(ctx context.Context, c *client.Conn, a client.Address, to *noti
 	return t, nil
 }
 
+// isDenial reports whether a server lacks a command, or does not let this user run it.
+func isDenial(err error) bool {
+	reply, _ := errors.AsType[client.Error](err)
+	return reply.Code() == "ERR" || reply.Code() == "NOPERM"
+}
+
+// describe learns what kind of server it is.
+func (t *tracker) describe(a client.Address) error {
+	info, err := t.Info("server")
+	if err != nil {
+		return err
+	}
+	limit, _ := t.Do("CONFIG", "GET", "proto-max-bulk-len") // a user may lack the right
+	t.maxValue, _ = strconv.Atoi(string(limit.Item(1).Text))
+	t.process, t.valkey = cmp.Or(info["run_id"], a.Host), info["valkey_version"] != ""
+	t.databases, err = countDatabases(t.Conn)
+	return err
+}
+
 func (t *tracker) track(ctx context.Context, a client.Address) (err error) {
 	if t.listener, err = client.Dial(ctx, a); err != nil {
 		return err
 	}
-	here, hereErr := t.Info("server")
 	there, thereErr := t.listener.Info("server")
 	id, err := t.listener.Do("CLIENT", "ID")
-	switch err := cmp.Or(hereErr, thereErr, err); {
+	switch err := cmp.Or(thereErr, err); {
 	case err != nil:
 		return err
-	case here["run_id"] != there["run_id"]:
+	case cmp.Or(there["run_id"], a.Host) != t.process:
 		return fmt.Errorf("two connections have reached different servers: %w", errNotNow)
-	}
-	limit, _ := t.Do("CONFIG", "GET", "proto-max-bulk-len") // a user may lack the right
-	t.maxValue, _ = strconv.Atoi(string(limit.Item(1).Text))
-	t.valkey = here["valkey_version"] != ""
-	if t.databases, err = countDatabases(t.Conn); err != nil {
-		return err
 	}
 	if _, err := t.listener.Do("SUBSCRIBE", "__redis__:invalidate"); err != nil {
 		return err
 	}
 	_, err = t.Do("CLIENT", "TRACKING", "ON", "BCAST", "NOLOOP", "REDIRECT", strconv.FormatInt(id.Int, 10))
 	return err
+}
+
+// blindSpots says what an export cannot watch at a Redis.
+func (t *tracker) blindSpots() (warnings []string) {
+	if t.untracked != nil {
+		warnings = append(warnings, fmt.Sprintf("Redis refuses CLIENT TRACKING (%v), so the export cannot see which keys it evicts or drops; "+
+			"the cut-over compares only the counts of keys without deadlines", t.untracked))
+	}
+	if t.hidesCalls {
+		warnings = append(warnings, "Redis shows no INFO commandstats, so the export cannot see the writes of other clients, and overwrites them; "+
+			"stop it before any client writes there")
+	}
+	return warnings
 }
 
 func (t *tracker) use(db int) error {
@@ -171,6 +209,9 @@ func (t *tracker) hears() error {
 
 // awaitNotices waits for the notices that the server has now. They precede the reply to a later command.
 func (t *tracker) awaitNotices() error {
+	if t.untracked != nil {
+		return nil
+	}
 	_ = t.listener.Send("PING", "notices") // listen fails too
 	select {
 	case <-t.pongs:

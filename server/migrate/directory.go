@@ -25,6 +25,7 @@ const (
 	requestFile = "finish.json"
 	usersFile   = "users.json"
 	misfitsFile = "lacking.json"
+	ledgerFile  = "writes.json"
 	spoolPrefix = "master."
 )
 

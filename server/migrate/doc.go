@@ -41,5 +41,7 @@
 // lost connection begins a pass over all keys (back_copy.go). Keyspace events cannot serve, because they are lost
 // with a node and nobody is told.
 //
+// A write of another client to Redis ends the export for good, because that may be the application (back_guard.go).
+//
 // The cut-over pauses all nodes, awaits their last notices, and copies those keys (back_finish.go).
 package migrate

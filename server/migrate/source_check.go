@@ -32,9 +32,13 @@ func callsOf(replies ...client.Reply) map[string]int64 {
 
 // isExcused reports whether kvstore may lack a command.
 func isExcused(name string, ignore []string) bool {
+	return isAmong(name, operatorCommands) || isAmong(name, ignore)
+}
+
+// isAmong reports whether a list names a command or its container.
+func isAmong(name string, list []string) bool {
 	container, _, _ := strings.Cut(name, "|")
-	excuses := func(word string) bool { return strings.EqualFold(word, name) || strings.EqualFold(word, container) }
-	return slices.ContainsFunc(operatorCommands, excuses) || slices.ContainsFunc(ignore, excuses)
+	return slices.ContainsFunc(list, func(word string) bool { return strings.EqualFold(word, name) || strings.EqualFold(word, container) })
 }
 
 func lacks(server, what string, lines, commands []string) error {

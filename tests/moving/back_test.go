@@ -96,7 +96,7 @@ func TestWayBackKeepsRedisEqual(t *testing.T) {
 	t.Parallel()
 	play(t, scenes{"changes on both sides": func(s *scene) {
 		s.target.do("SET", "k", "right")
-		s.followBack()
+		s.followBack("--ignore", "set,swapdb") // otherwise they end it
 		s.export("--follow").expect(s, 1, "another move")
 		s.source.do("SET", "k", "wrong")
 		s.awaitText(s.source.conn, "k", "right")
