@@ -6,6 +6,8 @@
 // other level the tables do not overlap. The newer records of a key are always in a lower-numbered
 // level than its older ones.
 //
+// Small tables of level 0 are merged with each other there, until a merge into the next level pays.
+//
 // The last level holds nearly all data. Each level above it has a tenth of the target size of the
 // next one. The level whose target falls to BaseBytes is the base level: level 0 is merged into it,
 // and the levels between them stay empty. At most about a ninth of the data is therefore stored

@@ -47,7 +47,7 @@ type Options struct {
 	TableBytes int64
 	Ratio      int64
 	// L0Most is the number of tables up to which level 0 may wait for a merge that pays; see level0Waits.
-	// With 0 it waits for nothing.
+	// With 0 it waits for nothing, and no tables are merged within it.
 	L0Most int
 }
 
@@ -68,7 +68,7 @@ func (o *Options) ensureDefaults() {
 
 // Plan is one compaction.
 type Plan struct {
-	// Level is the level of the inputs, and Output that of the outputs.
+	// Level is the level of the inputs, and Output that of the outputs. Both may be 0.
 	Level, Output int
 	// Inputs are files of Level. Overlaps are all files of Output that share keys with them. Both
 	// are subslices of the Levels passed to Pick.
@@ -116,10 +116,12 @@ func Pick(levels Levels, o Options) (Plan, bool) {
 	for _, c := range due {
 		var p Plan
 		var ok bool
-		if c.level == 0 {
-			p, ok = pickLevel0(levels, base)
-		} else {
+		if c.level > 0 {
 			p, ok = pickLevel(levels, c.level, c.score == onlyForDeletes)
+		} else if run := smallRun(levels, base, o); run != nil {
+			p, ok = pickWithinLevel0(levels[0], run, o)
+		} else {
+			p, ok = pickLevel0(levels, base)
 		}
 		if ok {
 			p.Score = c.score
@@ -287,6 +289,9 @@ func withTouching(files []File, i int) []File {
 
 // complete sets the fields of the plan that follow from its inputs.
 func (p *Plan) complete(levels Levels, o Options) {
+	if p.Output == 0 { // older tables of that level may have the keys, and its tables are not cut
+		return
+	}
 	lo, hi := bounds(append(slices.Clone(p.Inputs), p.Overlaps...))
 	p.Bottom = true
 	for _, files := range levels[p.Output+1:] {
