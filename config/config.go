@@ -123,7 +123,8 @@ type Config struct {
 		MaxAge                   time.Duration
 		S3Endpoint, S3Region     string
 		S3AccessKey, S3SecretKey string
-		S3UseRole                bool
+		S3CredentialsFile        string
+		S3UseRole, Scheduled     bool
 	}
 	Cache struct {
 		MaxSize     ByteSize

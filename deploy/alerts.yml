@@ -237,12 +237,12 @@ groups:
           guide: docs/failures.md#a-node-has-few-partitions
 
       - alert: KvstoreBackupOld
-        expr: time() - (kvstore_backup_last_success_seconds > 0) > (kvstore_backup_max_age_seconds > 0)
+        expr: (kvstore_backup_awaited_seconds or time() - (kvstore_backup_last_success_seconds > 0)) > (kvstore_backup_max_age_seconds > 0)
         labels:
           severity: warning
         annotations:
           summary: The last backup is old
-          description: "the last good backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} old"
+          description: "{{ $labels.instance }} has had no good backup for {{ $value | humanizeDuration }}"
           guide: docs/failures.md#the-last-backup-is-old
 
       - alert: KvstoreCertificateExpires

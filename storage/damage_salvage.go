@@ -75,6 +75,10 @@ func (d *DB) noticeDamage(err error) {
 	}
 }
 
+// NoteDamage has a table salvaged in which another reader of its file, such as a backup, has found damage. It ignores
+// other errors.
+func (d *DB) NoteDamage(err error) { d.noticeDamage(err) }
+
 // hasLeftTree reports whether a table is no longer in the tree. Readers of an older state can still
 // find its damage.
 func (d *DB) hasLeftTree(number uint64) bool {

@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/member"
 	"kvstore/cluster/node/backup"
@@ -41,6 +42,12 @@ type Backup struct {
 // ErrBackup says that a backup is under way already.
 var ErrBackup = errors.New("a backup is under way already")
 
+// The reasons for which a backup of the cluster leaves out a node. Other nodes, also of 0.4.0, know them by their texts.
+var (
+	errBeingFilled = errors.New("the node is being filled by the others")
+	errLostRecords = errors.New("the node has lost records to damage")
+)
+
 // backups writes backups of the node, one at a time. Package backup has their form, and Restore
 // makes a directory of one.
 type backups struct {
@@ -58,17 +65,15 @@ type backups struct {
 
 	// For repositories.
 	openBucket func(location string) (repository.Store, error) // may be nil
-	clients    func() bool                                     // reports whether clients need the node
-	lower      func()                                          // lowers the priority of a goroutine
-	rate       atomic.Int64                                    // see uploadRate
+	load       func() hints.Load
+	lower      func()       // lowers the priority of a goroutine
+	rate       atomic.Int64 // see uploadRate
 	pacer      backup.Pacer
 	sums       tableSums
 	leading    sync.Mutex // held while this node coordinates a backup to one
 
 	flushed *flushed.Keeper
-
-	noting   sync.Mutex // held while lastGood changes
-	lastGood atomic.Pointer[time.Time]
+	age     *backupAge
 
 	mu    sync.Mutex
 	last  *Backup      // guarded by mu; nil before the first
@@ -83,12 +88,11 @@ func (n *Node) openBackups() {
 	b := &backups{
 		dir: n.dir, id: &n.id, name: n.o.Name, cluster: n.o.ClusterName, ring: n.ring, db: n.db, lulls: n.coord.Lulls(),
 		filling: n.keeper.Metrics.Filling.Load, now: n.o.Now, work: n.work, log: n.log,
-		openBucket: n.o.OpenBucket, clients: n.load.Clients, lower: n.o.Storage.Nice,
-		sums: tableSums{dir: n.dir, incarnation: n.id.Incarnation, log: n.log},
+		openBucket: n.o.OpenBucket, load: n.load.Now, lower: n.o.Storage.Nice,
+		sums: tableSums{dir: n.dir, incarnation: n.id.Incarnation, log: n.log}, age: newBackupAge(n.dir, n.o.Now, n.log),
 	}
 	b.pacer.Rate = b.uploadRate
 	b.rate.Store(cmp.Or(n.o.Transfer.Rate, defaultUploadRate))
-	b.lastGood.Store(new(n.dir.BackedUp()))
 	b.discardStaged()
 	n.backups = b
 	n.calls.Handle(call.Backup, b.serve)
@@ -108,6 +112,7 @@ type backupJob struct {
 
 // start begins to write a backup to a new directory of the node's machine; see Node.StartBackup.
 func (b *backups) start(dir string) error {
+	b.age.expect()
 	dir, err := b.check(dir)
 	if err != nil {
 		return err
@@ -141,7 +146,7 @@ func (b *backups) begin(ctx context.Context, job backupJob) (state *Backup, writ
 		defer close(written)
 		m, err := b.write(ctx, job)
 		if err == nil && !job.isStaged {
-			b.succeeded(m.Ended)
+			b.age.succeeded(m.Ended)
 		}
 		if err == nil {
 			left := claim.Keep()
@@ -177,7 +182,7 @@ func (b *backups) check(dir string) (clean string, err error) {
 	if clean, err = b.checkPlace(dir); err != nil {
 		return "", err
 	}
-	return clean, b.checkNode()
+	return clean, b.checkWhole()
 }
 
 func (b *backups) checkPlace(dir string) (clean string, err error) {
@@ -200,9 +205,18 @@ func (b *backups) checkNode() error {
 	case b.ring.Load() == nil:
 		return errors.New("the node is in no ring yet, and has nothing to back up")
 	case filling > 0:
-		return fmt.Errorf("the node is being filled by the others, %d partitions are to go: back it up when kvstore status says nothing of that any more", filling)
+		return fmt.Errorf("%w, %d partitions are to go: back it up when kvstore status says nothing of that any more", errBeingFilled, filling)
 	}
 	return nil
+}
+
+// checkWhole is checkNode for a backup that is to be called good.
+func (b *backups) checkWhole() error {
+	err := b.checkNode()
+	if err == nil && len(b.db.Lost()) > 0 {
+		err = fmt.Errorf("%w: back it up when other replicas have filled them, or after kvstore repair --forget-lost", errLostRecords)
+	}
+	return err
 }
 
 func explainBackup(dir string, err error) error {
@@ -211,6 +225,8 @@ func explainBackup(dir string, err error) error {
 		return fmt.Errorf("the disk of %s is full: nothing is backed up", dir)
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("the node may not write to %s: %w", dir, err)
+	case errors.Is(err, backup.ErrCorrupt):
+		return fmt.Errorf("%w; the node salvages what it can, so do it again", err)
 	case errors.Is(err, context.Canceled):
 		return errors.New("the node was shut down meanwhile")
 	}
@@ -232,7 +248,12 @@ func (b *backups) write(ctx context.Context, job backupJob) (*backup.Manifest, e
 	if err := b.describe(job.dir, m, r); err != nil {
 		return nil, err
 	}
+	if err := m.CheckEngine(b.dir.FS, job.dir); err != nil {
+		return nil, err
+	}
+	b.lower()
 	if err := b.sum(ctx, job, m); err != nil {
+		b.db.NoteDamage(err)
 		return nil, err
 	}
 	b.mu.Lock()
@@ -255,17 +276,18 @@ func (b *backups) describe(dir string, m *backup.Manifest, r *ring.Ring) error {
 	return err
 }
 
-// sum reads the files once more, for their sums.
+// sum reads the files once more, for their sums, and checks the blocks of the tables.
 func (b *backups) sum(ctx context.Context, job backupJob, m *backup.Manifest) (err error) {
 	planned := func(total int64) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		b.last.Total = total
 	}
+	check := func(f backup.File) error { return f.CheckBlocks(ctx, b.dir.FS, job.dir) }
 	if job.isIncremental {
-		return b.sums.fill(ctx, job.dir, m.Files, planned, b.paced(&b.bytes))
+		return b.sums.fill(ctx, job.dir, m.Files, planned, b.paced(&b.bytes), check)
 	}
 	planned(m.Bytes())
-	m.Files, err = backup.Sum(ctx, b.dir.FS, job.dir, func(read int64) { b.bytes.Add(read) })
+	m.Files, err = backup.Sum(ctx, b.dir.FS, job.dir, func(read int64) { b.bytes.Add(read) }, check)
 	return err
 }

@@ -2,9 +2,11 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"kvstore/cluster/coordinator/txn"
 	"kvstore/cluster/ring"
@@ -14,7 +16,7 @@ import (
 func (b *backups) serveLull(q stagedRequest) (known bool, err error) {
 	switch q.Step {
 	case "flush": // what is flushed now does not lengthen the lull
-		if err = b.checkNode(); err == nil {
+		if err = b.checkWhole(); err == nil {
 			err = b.db.Flush()
 		}
 	case "lull":
@@ -43,23 +45,52 @@ type backupMembers struct {
 
 func (n *Node) isConnected(id ring.NodeID) bool { return id == n.id.Node || n.calls.Connected(id) }
 
-// chooseMembers returns the members that can be reached, if they are a majority of each partition. They then have
-// every write that a quorum has acknowledged. With a dc, only the replicas in that data centre count.
-func chooseMembers(r *ring.Ring, dc string, isReached func(ring.NodeID) bool) (c backupMembers, err error) {
-	reached, wanted := make([]bool, len(r.Members)), make([]bool, len(r.Members))
+// surveyMembers asks the members whether they can be backed up, and chooses among them. It does so by the step
+// "flush", which those that can have to do anyway.
+func (n *Node) surveyMembers(ctx context.Context, r *ring.Ring, dc string) (backupMembers, error) {
+	reader, refusals := backupReader{calls: n.calls}, make([]error, len(r.Members))
+	var asking sync.WaitGroup
+	for i, m := range r.Members {
+		if isWanted := dc == "" || m.DC == dc; isWanted && m.State != ring.Removed && n.isConnected(m.ID) {
+			asking.Go(func() { _, refusals[i] = reader.ask(ctx, m.ID, stagedRequest{Step: "flush"}) })
+		}
+	}
+	asking.Wait()
+	incomplete := make(map[ring.NodeID]bool)
+	for i, err := range refusals {
+		if incomplete[r.Members[i].ID] = says(err, errBeingFilled) || says(err, errLostRecords); err != nil && !incomplete[r.Members[i].ID] {
+			return backupMembers{}, err
+		}
+	}
+	c, err := chooseMembers(r, dc, n.isConnected, incomplete)
+	if err != nil {
+		err = errors.Join(err, errors.Join(refusals...))
+	}
+	return c, err
+}
+
+// says reports whether the error of a call, which travels as text, has a reason.
+func says(err, reason error) bool { return err != nil && strings.Contains(err.Error(), reason.Error()) }
+
+// chooseMembers returns the members that can be reached and have all their data, if they are a majority of each
+// partition. They then have every write that a quorum has acknowledged. With a dc, only the replicas in that data
+// centre count. An incomplete member still takes part in a lull, because it runs the transactions of its clients.
+func chooseMembers(r *ring.Ring, dc string, isReached func(ring.NodeID) bool, incomplete map[ring.NodeID]bool) (c backupMembers, err error) {
+	whole, wanted := make([]bool, len(r.Members)), make([]bool, len(r.Members))
 	var down []string
 	for i, m := range r.Members {
 		if wanted[i] = dc == "" || m.DC == dc; m.State == ring.Removed {
 			continue
 		}
-		if reached[i] = isReached(m.ID); reached[i] {
-			c.reached = append(c.reached, m.ID)
-		} else if wanted[i] {
-			down = append(down, m.Name)
+		if isReached(m.ID) {
+			c.reached, whole[i] = append(c.reached, m.ID), !incomplete[m.ID]
 		}
-		if reached[i] && wanted[i] {
+		switch {
+		case whole[i] && wanted[i]:
 			c.parts = append(c.parts, m.ID)
-		} else {
+		case wanted[i]:
+			c.absent, down = append(c.absent, m.Name), append(down, m.Name)
+		default:
 			c.absent = append(c.absent, m.Name)
 		}
 	}
@@ -68,13 +99,13 @@ func chooseMembers(r *ring.Ring, dc string, isReached func(ring.NodeID) bool) (c
 	for p := range ring.Partition(r.Q) {
 		var all, up, here, parts int
 		for _, i := range r.ReplicaIndexes(p) {
-			all, up, here, parts = all+1, up+one(reached[i]), here+one(wanted[i]), parts+one(reached[i] && wanted[i])
+			all, up, here, parts = all+1, up+one(whole[i]), here+one(wanted[i]), parts+one(whole[i] && wanted[i])
 		}
 		switch {
 		case here == 0:
 			return c, fmt.Errorf("data centre %q has no replica of partition %d; kvstore status has the data centres, and replication.per_dc gives each all keys", dc, p)
 		case 2*parts <= here && down != nil:
-			return c, fmt.Errorf("%s cannot be reached, and a backup of the cluster needs a majority of the replicas of each partition: start or remove the nodes that are down, or back up single nodes", strings.Join(down, ", "))
+			return c, fmt.Errorf("%s cannot be reached or lacks data, and a backup of the cluster needs a majority of the replicas of each partition: start or remove the nodes that are down, wait for those that are being filled, or back up single nodes", strings.Join(down, ", "))
 		case 2*up <= all && dc != "":
 			c.resting = nil // open transactions cannot end, and the check of a lull would prove nothing
 		}
@@ -98,19 +129,20 @@ func (n *Node) beginBackups(ctx context.Context, r *backupReader) (err error) {
 	}
 	const attempts = 3 // a late message of an earlier commit spoils a lull
 	for range attempts {
-		if err = r.beginInLull(ctx); err == nil || !strings.Contains(err.Error(), txn.ErrNoLull.Error()) {
+		if err = r.beginInLull(ctx); !says(err, txn.ErrNoLull) {
 			return err
 		}
-		_, _ = r.askAll(ctx, "end") // a backup that stays fails the next attempt
+		_, _ = r.askAll(ctx, "end")   // a backup that stays fails the next attempt
+		_, _ = r.askAll(ctx, "flush") // the next attempt reports its error
 	}
 	return fmt.Errorf("%w: do it again when kvstore status shows no slow or suspect node", txn.ErrNoLull)
 }
 
 func (r *backupReader) beginInLull(ctx context.Context) error {
 	defer func() { _, _ = r.askEach(context.WithoutCancel(ctx), r.resting, "resume") }() // otherwise the lull ends by itself
-	for _, step := range []string{"flush", "lull", "journals", "begin", "fixed", "check"} {
+	for _, step := range []string{"lull", "journals", "begin", "fixed", "check"} {
 		nodes := r.resting
-		if step == "flush" || step == "begin" || step == "fixed" {
+		if step == "begin" || step == "fixed" {
 			nodes = r.nodes
 		}
 		if _, err := r.askEach(ctx, nodes, step); err != nil {

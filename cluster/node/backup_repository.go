@@ -1,12 +1,14 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"time"
 
+	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
 	"kvstore/cluster/node/backup/repository"
@@ -24,19 +26,30 @@ type RepositoryBackup struct {
 	DC string
 	// Progress is told the bytes of all nodes, first with the step "sum" and then with "send".
 	Progress func(step string, bytes, total int64)
+	// Waiting, unless nil, is told again and again why the backup waits for the store. It may be called
+	// concurrently, also with Progress.
+	Waiting func(reason string)
+	// NewLineage lets the cluster use a repository that has the backups of another one with its name.
+	NewLineage bool
 }
 
 // BackUpTo has all members that are up send their backups to a repository. It returns the backup, and how
 // many bytes the repository lacked. If ctx ends, the nodes stop, and the next call continues their work.
 func (n *Node) BackUpTo(ctx context.Context, o RepositoryBackup) (_ *repository.Backup, sent int64, err error) {
-	if !n.backups.leading.TryLock() {
+	if n.backups.age.expect(); !n.backups.leading.TryLock() {
 		return nil, 0, ErrBackup
 	}
 	defer n.backups.leading.Unlock()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(n.work.Context(), cancel)()
-	b, sent, err := n.backUpTo(ctx, o)
+	tell, log := o.Waiting, n.log.Sample(&zerolog.BurstSampler{Burst: 1, Period: time.Minute})
+	o.Waiting = func(reason string) {
+		if log.Warn().Str("reason", reason).Msg("the backup waits for its store"); tell != nil {
+			tell(reason)
+		}
+	}
+	b, sent, err := n.backUpTo(repository.WithPatience(ctx, func(reason error) { o.Waiting(reason.Error()) }), o)
 	if err != nil {
 		n.log.Error().Err(err).Msg("the backup to a repository failed")
 		return nil, 0, err
@@ -50,35 +63,35 @@ func (n *Node) backUpTo(ctx context.Context, o RepositoryBackup) (_ *repository.
 	if members == nil {
 		return nil, 0, n.backups.checkNode()
 	}
-	choice, err := chooseMembers(members, o.DC, n.isConnected)
-	if err != nil {
-		return nil, 0, err
-	}
 	// A process of this node that held the lock before is dead. Copies of the cluster have other ids.
 	holder := fmt.Sprintf("%016x-%v", members.ClusterID, n.id.Node)
-	lock, err := n.lockRepository(ctx, o.Location, holder)
+	lock, err := n.lockRepository(ctx, o, holder, members)
 	if err != nil {
 		return nil, 0, err
 	}
 	defer lock.Release()
 	defer func() { err = lock.Explain(err) }()
 	ctx = lock.Context()
+	choice, err := n.surveyMembers(ctx, members, o.DC)
+	if err != nil {
+		return nil, 0, err
+	}
 	r := &backupReader{calls: n.calls, id: datadir.Random64(), nodes: choice.parts, resting: choice.resting, repository: o.Location}
-	if _, err := r.askUploads(ctx, backupsRequest{Step: "reach", Repository: o.Location, Holder: holder}); err != nil {
+	if err := r.reach(ctx, holder); err != nil {
 		return nil, 0, err
 	}
 	defer func() { _, _ = r.askAll(context.WithoutCancel(ctx), "end") }() // otherwise the lease ends it
 	if err := n.beginBackups(ctx, r); err != nil {
 		return nil, 0, err
 	}
-	if _, err := r.await(ctx, "sum", o.Progress); err != nil {
+	if _, err := r.await(ctx, "sum", o); err != nil {
 		return nil, 0, err
 	}
 	b := &repository.Backup{DC: o.DC, Absent: choice.absent, Minority: choice.isMinority}
 	if b.Parts, err = r.fitting(ctx, members); err != nil {
 		return nil, 0, err
 	}
-	if sent, err = r.await(ctx, "send", o.Progress); err != nil {
+	if sent, err = r.await(ctx, "send", o); err != nil {
 		return nil, 0, err
 	}
 	if err := lock.Commit(b); err != nil {
@@ -88,10 +101,10 @@ func (n *Node) backUpTo(ctx context.Context, o RepositoryBackup) (_ *repository.
 	return b, sent, nil
 }
 
-func (n *Node) lockRepository(ctx context.Context, location, holder string) (*repository.Lock, error) {
-	r, err := n.backups.openRepository(location)
-	if err == nil && filepath.IsAbs(location) {
-		err = vfs.OS{}.MkdirAll(location)
+func (n *Node) lockRepository(ctx context.Context, o RepositoryBackup, holder string, members *ring.Ring) (*repository.Lock, error) {
+	r, err := n.backups.openRepository(o.Location)
+	if err == nil && filepath.IsAbs(o.Location) {
+		err = vfs.OS{}.MkdirAll(o.Location)
 	}
 	if err != nil {
 		return nil, err
@@ -100,11 +113,23 @@ func (n *Node) lockRepository(ctx context.Context, location, holder string) (*re
 	if err != nil {
 		return nil, err
 	}
-	if err := r.Admits(lock.Context(), n.o.ClusterName); err != nil {
+	who := repository.Cluster{Name: n.o.ClusterName, Lineage: ring.NodeID(members.ClusterID).String(), IsNew: o.NewLineage}
+	for _, m := range members.Members {
+		who.Nodes = append(who.Nodes, m.ID.String())
+	}
+	if err := lock.Explain(r.Admits(lock.Context(), who)); err != nil {
 		lock.Release()
 		return nil, err
 	}
 	return lock, nil
+}
+
+// reach has all nodes look for the lock of a holder. They may have to wait for the store.
+func (r *backupReader) reach(ctx context.Context, holder string) error {
+	ctx, cancel := context.WithTimeout(ctx, repository.Patience+call.Patience)
+	defer cancel()
+	_, err := r.askUploads(ctx, backupsRequest{Step: "reach", Repository: r.repository, Holder: holder})
+	return err
 }
 
 // askUploads sends a step of call.Backups to all nodes at once. The first error ends it.
@@ -123,7 +148,7 @@ func (r *backupReader) askUploads(ctx context.Context, q backupsRequest) ([][]by
 }
 
 // await follows a step until all nodes have done it, and returns its bytes.
-func (r *backupReader) await(ctx context.Context, step string, progress func(step string, bytes, total int64)) (int64, error) {
+func (r *backupReader) await(ctx context.Context, step string, o RepositoryBackup) (int64, error) {
 	for {
 		answers, err := r.askUploads(ctx, backupsRequest{Step: step})
 		if err != nil {
@@ -135,9 +160,12 @@ func (r *backupReader) await(ctx context.Context, step string, progress func(ste
 			if err := json.Unmarshal(answer, &p); err != nil {
 				return 0, call.ErrMalformed
 			}
-			all = uploadProgress{all.Bytes + p.Bytes, all.Total + p.Total, all.Done && p.Done}
+			all = uploadProgress{all.Bytes + p.Bytes, all.Total + p.Total, all.Done && p.Done, cmp.Or(all.Waiting, p.Waiting)}
 		}
-		if progress(step, all.Bytes, all.Total); all.Done {
+		if all.Waiting != "" {
+			o.Waiting(all.Waiting)
+		}
+		if o.Progress(step, all.Bytes, all.Total); all.Done {
 			return all.Total, nil
 		}
 	}
@@ -155,6 +183,3 @@ func (n *Node) tellBackedUp(ctx context.Context, members []ring.NodeID, at time.
 	}
 	_ = group.Wait()
 }
-
-// BackedUp returns the time up to which the last good backup has the writes. It is zero if none is known.
-func (n *Node) BackedUp() time.Time { return *n.backups.lastGood.Load() }

@@ -9,7 +9,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"kvstore/cluster/hints"
 	"kvstore/cluster/node/backup/repository"
 	"kvstore/cluster/ring"
 	"kvstore/storage/key"
@@ -28,13 +30,19 @@ func TestMembersOfABackup(t *testing.T) {
 		{"", "", "6 parts, 6 rest, minority false"},
 		{"", "e1 w1", "4 parts, 4 rest, minority false"},
 		{"", "w1 w2 w3", "w1, w2, w3 cannot be reached"},
+		{"", "e1 filling:w1", "4 parts, 5 rest, minority false"},
+		{"", "w1 w2 filling:w3", "w1, w2, w3 cannot be reached or lacks data"},
 		{"e", "", "3 parts, 6 rest, minority false"},
 		{"e", "e1", "2 parts, 5 rest, minority true"},
 		{"e", "w1 w2 w3", "3 parts, 0 rest, minority true"},
 		{"e", "e1 e2 w1", "e1, e2 cannot be reached"},
 		{"north", "", `data centre "north" has no replica`},
 	} {
-		chosen, err := chooseMembers(r, c[0], func(id ring.NodeID) bool { return !slices.Contains(strings.Fields(c[1]), r.Member(id).Name) })
+		incomplete := map[ring.NodeID]bool{}
+		for _, m := range r.Members {
+			incomplete[m.ID] = strings.Contains(c[1], "filling:"+m.Name)
+		}
+		chosen, err := chooseMembers(r, c[0], func(id ring.NodeID) bool { return !slices.Contains(strings.Fields(c[1]), r.Member(id).Name) }, incomplete)
 		got := fmt.Sprintf("%d parts, %d rest, minority %v", len(chosen.parts), len(chosen.resting), chosen.isMinority)
 		if err != nil {
 			got = err.Error()
@@ -85,6 +93,23 @@ func TestRepositoryGetsOnlyNewTables(t *testing.T) {
 		}
 		if n.BackedUp().IsZero() == want.ends || !n.dir.BackedUp().Equal(n.BackedUp().Truncate(1e6)) {
 			t.Errorf("backup %d: the last good one is of %v, and on the disk %v", i, n.BackedUp(), n.dir.BackedUp())
+		}
+	}
+}
+
+func TestOnlyBusyClientsSlowABackup(t *testing.T) {
+	for _, c := range []struct {
+		load        hints.Load
+		least, most float64
+	}{
+		{hints.Load{}, 1, 1},
+		{hints.Load{Requests: 1000, Late: time.Second}, 0.8, 1},
+		{hints.Load{Requests: 100_000}, 0.1, 0.2},
+		{hints.Load{Requests: 100, Waiting: 1000}, 0.1, 0.2},
+		{hints.Load{Requests: 100, Pressed: true}, 0.1, 0.2},
+	} {
+		if share := uploadShare(c.load); share < c.least || share > c.most {
+			t.Errorf("beside %+v it has %.2f of its rate", c.load, share)
 		}
 	}
 }

@@ -87,7 +87,7 @@ func (b *backups) stage(id uint64, repository string) error {
 	if b.staged.Load() != nil {
 		return ErrBackup
 	}
-	if err := b.checkNode(); err != nil {
+	if err := b.checkWhole(); err != nil {
 		return err
 	}
 	claim, err := backup.NewClaim(b.dir.FS, b.stagedDir())
@@ -253,10 +253,10 @@ func (r *backupReader) fitting(ctx context.Context, members *ring.Ring) ([]*back
 // Once the parts are complete and fit together, it calls open for the writer.
 func (n *Node) StreamBackup(ctx context.Context, all bool, open func(parts []*backup.Manifest) io.Writer) (err error) {
 	r, members := backupReader{calls: n.calls, id: datadir.Random64(), nodes: []ring.NodeID{n.id.Node}}, n.ring.Load()
-	if !all {
+	if n.backups.age.expect(); !all {
 		members = nil
 	} else if members != nil {
-		choice, err := chooseMembers(members, "", n.isConnected)
+		choice, err := n.surveyMembers(ctx, members, "")
 		if err != nil {
 			return err
 		}

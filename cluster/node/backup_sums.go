@@ -25,23 +25,41 @@ type tableSums struct {
 	mu          sync.Mutex // held while the file is changed
 }
 
+// knownTable is a table with its sum. Release 0.4.0 has noted sums without a check of the blocks.
+type knownTable struct {
+	backup.File
+	IsChecked bool `json:"checked"`
+}
+
 func (s *tableSums) load() (files []backup.File) {
-	_ = json.Unmarshal(s.dir.Sums(s.incarnation), &files) // without the file, all tables are read
+	var known []knownTable
+	_ = json.Unmarshal(s.dir.Sums(s.incarnation), &known) // without the file, all tables are read
+	for _, t := range known {
+		if t.IsChecked {
+			files = append(files, t.File)
+		}
+	}
 	return files
 }
 
 // save stores those of the files that are tables with a sum.
 func (s *tableSums) save(files []backup.File) {
-	files = slices.DeleteFunc(slices.Clone(files), func(f backup.File) bool { return f.Sum == "" || !f.IsTable() })
-	b, _ := json.Marshal(files) // cannot fail for this type
+	var known []knownTable
+	for _, f := range files {
+		if f.Sum != "" && f.IsTable() {
+			known = append(known, knownTable{f, true})
+		}
+	}
+	b, _ := json.Marshal(known) // cannot fail for this type
 	if err := s.dir.SaveSums(s.incarnation, b); err != nil {
 		s.log.Warn().Err(err).Msg("cannot store the sums of tables: the next backup reads them again")
 	}
 }
 
-// fill sets the sums of the files in dir. It calls planned with the bytes that it has to read, and read after
-// each read.
-func (s *tableSums) fill(ctx context.Context, dir string, files []backup.File, planned func(int64), read func(context.Context, int) error) error {
+// fill sets the sums of the files in dir. It calls planned with the bytes that it has to read, read after each
+// read, and check after each file.
+func (s *tableSums) fill(ctx context.Context, dir string, files []backup.File, planned func(int64), read func(context.Context, int) error,
+	check func(backup.File) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	known, bytes := make(map[backup.File]string), int64(0)
@@ -59,10 +77,14 @@ func (s *tableSums) fill(ctx context.Context, dir string, files []backup.File, p
 		if files[i].Sum != "" {
 			continue
 		}
-		if err := files[i].Compute(s.dir.FS, dir, func(n int) error { return read(ctx, n) }); err != nil {
+		f := files[i]
+		if err := f.Compute(s.dir.FS, dir, func(n int) error { return read(ctx, n) }); err != nil {
 			return err
 		}
-		if time.Since(saved) >= saveSumsEvery {
+		if err := check(f); err != nil {
+			return err
+		}
+		if files[i] = f; time.Since(saved) >= saveSumsEvery {
 			s.save(files)
 			saved = time.Now()
 		}

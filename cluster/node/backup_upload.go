@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/hints"
 	"kvstore/cluster/node/backup/repository"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -22,8 +23,11 @@ const (
 	progressEvery = 500 * time.Millisecond
 	// roomPerUpload is the heap for each file that is under way. The buffer of one takes a tenth of it.
 	roomPerUpload = 64 << 20
-	// besideClients divides the rate of uploads while clients need the node.
-	besideClients = 16
+	// halvingRequests is the number of requests a second beside which uploads have half their rate. A node
+	// serves many times that.
+	halvingRequests = 5000
+	// besideClients divides the rate of uploads when clients need the whole node.
+	besideClients = 8
 	// defaultUploadRate applies without Options.Transfer.Rate.
 	defaultUploadRate = 256 << 20
 )
@@ -48,6 +52,8 @@ type uploadProgress struct {
 	Bytes int64 `json:"bytes"`
 	Total int64 `json:"total"`
 	Done  bool  `json:"done"`
+	// Waiting is the error of the store for which the node waits.
+	Waiting string `json:"waiting,omitempty"`
 }
 
 // upload is the part of a staged backup that sends it to a repository.
@@ -57,6 +63,7 @@ type upload struct {
 	begun, ended chan struct{} // closed
 	err          error         // set before ended is closed
 	bytes, total atomic.Int64
+	waiting      atomic.Pointer[string] // see uploadProgress; nil once it is reported
 }
 
 func newUpload(location string) *upload {
@@ -79,11 +86,16 @@ func (b *backups) openRepository(location string) (*repository.Repository, error
 }
 
 // uploadRate returns the bytes a second that a backup to a repository may read now.
-func (b *backups) uploadRate() int64 {
-	if b.clients() {
-		return b.rate.Load() / besideClients
+func (b *backups) uploadRate() int64 { return int64(float64(b.rate.Load()) * uploadShare(b.load())) }
+
+// uploadShare returns the part of its rate that a backup has beside a load. It falls with the requests, and at once if
+// they pile up. The delay of goroutines does not count: on a busy machine it is there without any client.
+func uploadShare(l hints.Load) float64 {
+	const least = 1.0 / besideClients
+	if l.Late = 0; l.Busy() {
+		return least
 	}
-	return b.rate.Load()
+	return max(1/(1+l.Requests/halvingRequests), least)
 }
 
 // paced returns a function that counts the bytes of a read, and waits for the rate.
@@ -111,6 +123,7 @@ func (b *backups) send(ctx context.Context, s *staged) error {
 	if err != nil {
 		return err
 	}
+	ctx = repository.WithPatience(ctx, func(reason error) { u.waiting.Store(new(reason.Error())) })
 	return r.Upload(ctx, repository.Upload{
 		FS: b.dir.FS, Dir: b.stagedDir(), Manifest: m, Workers: int(budget.Room() / roomPerUpload), Lower: b.lower,
 		Planned: u.total.Store, Read: b.paced(&u.bytes), Damaged: b.sums.forget,
@@ -136,7 +149,7 @@ func (b *backups) serveBackups(ctx context.Context, from ring.NodeID, body []byt
 		}
 		return json.Marshal(p)
 	case "succeeded":
-		b.succeeded(q.At)
+		b.age.succeeded(q.At)
 		return nil, nil
 	case "drop":
 		dropped, err := b.flushed.Drop()
@@ -152,6 +165,7 @@ func (b *backups) reach(ctx context.Context, location, holder string) error {
 	if err != nil {
 		return err
 	}
+	ctx = repository.WithPatience(ctx, func(reason error) { b.log.Warn().Err(reason).Msg("the backup waits for its store") })
 	if same, err := r.IsHeldBy(ctx, holder); err != nil {
 		return err
 	} else if !same {
@@ -188,19 +202,8 @@ func (b *backups) progress(ctx context.Context, q backupsRequest) (p uploadProgr
 		_, err = b.outcome(s)
 	} else if p.Bytes, p.Total = s.upload.bytes.Load(), s.upload.total.Load(); p.Done {
 		err = s.upload.err
+	} else if reason := s.upload.waiting.Swap(nil); reason != nil {
+		p.Waiting = "node " + b.name + ": " + *reason
 	}
 	return p, err
-}
-
-// succeeded notes a good backup that has the writes up to a time.
-func (b *backups) succeeded(at time.Time) {
-	b.noting.Lock()
-	defer b.noting.Unlock()
-	if !at.After(*b.lastGood.Load()) {
-		return
-	}
-	b.lastGood.Store(&at)
-	if err := b.dir.SaveBackedUp(at); err != nil {
-		b.log.Warn().Err(err).Msg("cannot store the time of the backup")
-	}
 }

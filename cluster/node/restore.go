@@ -21,7 +21,7 @@ import (
 type RestoreOptions struct {
 	FS     vfs.FS
 	Backup string // the directory of a backup; see also RestoreArchive
-	Dir    string // the directory that a node is to be started with; absent or empty
+	Dir    string // the directory that a node is to be started with; absent, empty, or left by a restore
 	// All, when set, restores a whole cluster: all its nodes are restored with the same word.
 	// Otherwise the node goes back to its cluster, which lives.
 	All string
@@ -33,8 +33,8 @@ type RestoreOptions struct {
 	Now  func() time.Time
 	// Check, when set, may refuse the directory with the files of the backup.
 	Check func(dir string) error
-
-	taken, existed bool // Dir was empty and is being filled; it was there before
+	// AcceptDamage restores a backup that has backup.ErrCorrupt.
+	AcceptDamage bool
 }
 
 // Restored is what became of a backup.
@@ -66,7 +66,18 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 	if err != nil {
 		return nil, err
 	}
-	return o.restore(m, func() error { return o.unpack(m, func() error { return backup.Copy(ctx, o.FS, m, o.Backup, o.Dir) }) })
+	p, err := o.plan(m)
+	if err != nil {
+		return nil, err
+	}
+	dir, err := takeDirectory(datadir.Dir{FS: o.FS, Path: o.Dir}, m)
+	if err != nil {
+		return nil, err
+	}
+	if err := backup.Copy(ctx, o.FS, m, o.Backup, o.Dir, o.blockCheck(ctx, m)); err != nil {
+		return nil, dir.giveUp(err, false)
+	}
+	return o.complete(dir, p)
 }
 
 // RestoreArchive is Restore for the part of an archive that belongs to a node. It needs no room besides
@@ -85,11 +96,19 @@ func RestoreSource(ctx context.Context, o RestoreOptions, a backup.Source, node 
 	if err != nil {
 		return nil, err
 	}
-	if err := o.unpack(m, func() error { return a.Extract(ctx, o.FS, m, o.Dir) }); err != nil {
-		return nil, o.undo(err)
+	dir, err := takeDirectory(datadir.Dir{FS: o.FS, Path: o.Dir}, m)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.Extract(ctx, o.FS, m, o.Dir, o.blockCheck(ctx, m)); err != nil {
+		return nil, dir.giveUp(err, a.IsRemote)
 	}
 	o.Backup = o.Dir
-	out, err := o.restore(m, func() error { return nil })
+	p, err := o.plan(m)
+	if err != nil {
+		return nil, dir.giveUp(err, a.IsRemote)
+	}
+	out, err := o.complete(dir, p)
 	if err == nil && len(a.Parts) > 1 {
 		out.Single, out.Absent = false, slices.DeleteFunc(slices.Clone(out.Members), func(name string) bool {
 			return slices.ContainsFunc(a.Parts, func(part *backup.Manifest) bool { return part.Node == name })
@@ -98,23 +117,20 @@ func RestoreSource(ctx context.Context, o RestoreOptions, a backup.Source, node 
 	return out, err
 }
 
-// restore checks the backup, calls unpack to bring its files to o.Dir, and completes that directory.
-func (o *RestoreOptions) restore(m *backup.Manifest, unpack func() error) (_ *Restored, err error) {
-	defer func() { err = o.undo(err) }()
-	p, err := o.plan(m)
-	if err != nil {
-		return nil, err
+// checksEngine reports whether a restore looks for backup.ErrCorrupt. That of a flush has to be quick, and its
+// tables are those of the node.
+func (o *RestoreOptions) checksEngine(m *backup.Manifest) bool {
+	return !o.AcceptDamage && m.Flush == nil
+}
+
+// blockCheck returns the check of each file in o.Dir.
+func (o *RestoreOptions) blockCheck(ctx context.Context, m *backup.Manifest) func(backup.File) error {
+	return func(f backup.File) error {
+		if !o.checksEngine(m) {
+			return nil
+		}
+		return f.CheckBlocks(ctx, o.FS, o.Dir)
 	}
-	if err := unpack(); err != nil {
-		return nil, err
-	}
-	if err := (datadir.Dir{FS: o.FS, Path: o.Dir}).SaveBackedUp(m.Ended); err != nil {
-		return nil, err
-	}
-	if err := o.complete(p.id, p.ring, p.out.Whole); err != nil {
-		return nil, err
-	}
-	return p.out, nil
 }
 
 // restorePlan is what a restored directory is to be.
@@ -173,29 +189,6 @@ func (o *RestoreOptions) plan(m *backup.Manifest) (*restorePlan, error) {
 	return &restorePlan{out, id, r}, nil
 }
 
-// unpack marks o.Dir as incomplete, and calls write to fill it.
-func (o *RestoreOptions) unpack(m *backup.Manifest, write func() error) (err error) {
-	if o.existed, err = makeRoom(o, m); err != nil {
-		return err
-	}
-	o.taken = true
-	if err := (datadir.Dir{FS: o.FS, Path: o.Dir}).BeginRestore(); err != nil {
-		return err
-	}
-	return write()
-}
-
-// undo removes what unpack has written, if there is an error.
-func (o *RestoreOptions) undo(err error) error {
-	if err == nil || !o.taken {
-		return err
-	}
-	if vfs.IsFull(err) {
-		err = fmt.Errorf("the disk of %s is full: nothing is restored", o.Dir)
-	}
-	return errors.Join(err, backup.Discard(o.FS, o.Dir, o.existed))
-}
-
 // joining returns the names of the members that hold no data yet.
 func joining(r *ring.Ring) (names []string) {
 	for i := range r.Members {
@@ -240,30 +233,22 @@ func rebirth(o *RestoreOptions, r *ring.Ring, id ring.NodeID, name string) (*rin
 	return ring.Restore(r, o.ClusterName, o.All)
 }
 
-// makeRoom makes the directory if it does not exist, and checks that it is empty and has room.
-func makeRoom(o *RestoreOptions, m *backup.Manifest) (existed bool, err error) {
-	if err := backup.Empty(o.FS, o.Dir); err != nil {
-		return false, err
-	}
-	if existed, err = vfs.Exists(o.FS, o.Dir); err != nil {
-		return false, err
-	}
-	if err := o.FS.MkdirAll(o.Dir); err != nil {
-		return false, err
-	}
-	if free, err := o.FS.Free(o.Dir); err == nil && free < m.Bytes() && m.Flush == nil { // its tables are linked
-		err := fmt.Errorf("the disk of %s has %d bytes free, and the backup takes %d", o.Dir, free, m.Bytes())
-		if !existed {
-			err = errors.Join(err, o.FS.Remove(o.Dir))
+// complete adapts the files of the backup, and lets a node start with them.
+func (o *RestoreOptions) complete(dir *restoreDirectory, p *restorePlan) (*Restored, error) {
+	m := p.out.Manifest
+	if o.checksEngine(m) {
+		if err := m.CheckEngine(o.FS, o.Dir); err != nil {
+			return nil, dir.giveUp(err, false)
 		}
-		return false, err
 	}
-	return existed, nil
+	if err := errors.Join(dir.SaveBackedUp(m.Ended), o.adapt(dir.Dir, p.id, p.ring, p.out.Whole)); err != nil {
+		return nil, dir.giveUp(err, false)
+	}
+	return p.out, dir.finish()
 }
 
-// complete adapts the files of the backup. A node can be started once EndRestore has removed the mark.
-func (o *RestoreOptions) complete(id datadir.Identity, r *ring.Ring, whole bool) error {
-	to := datadir.Dir{FS: o.FS, Path: o.Dir}
+// adapt gives a directory the identity and the ring of the restored node.
+func (o *RestoreOptions) adapt(to datadir.Dir, id datadir.Identity, r *ring.Ring, whole bool) error {
 	id.Boot, id.Location, id.Unproven, id.Clean, id.Restored = "", datadir.Location{}, 0, true, !whole
 	if whole {
 		id.Incarnation = r.Member(id.Node).Incarnation
@@ -280,8 +265,5 @@ func (o *RestoreOptions) complete(id datadir.Identity, r *ring.Ring, whole bool)
 			return err
 		}
 	}
-	if err := to.SaveIdentity(id); err != nil {
-		return err
-	}
-	return to.EndRestore()
+	return to.SaveIdentity(id)
 }

@@ -1,7 +1,9 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"path"
@@ -11,10 +13,7 @@ import (
 	"kvstore/storage/vfs"
 )
 
-// tableTail is how much of a table's end Verify keeps. The footer there has the format.
-const tableTail = 4 << 10
-
-// Verify is a restore of all parts that discards their tables. It reads every file, and needs no disk.
+// Verify is a restore of all parts that discards their tables. It reads every file, and checks each block.
 func Verify(ctx context.Context, s backup.Source) error {
 	small, dirs := vfs.NewMem(), make(map[*backup.Manifest]string)
 	for i, m := range s.Parts {
@@ -23,29 +22,24 @@ func Verify(ctx context.Context, s backup.Source) error {
 			return err
 		}
 	}
-	err := s.Read(ctx, nil, func(m *backup.Manifest, f backup.File, content io.Reader) error {
-		if f.IsTable() {
-			return verifyTable(f, content)
+	err := s.Read(ctx, backup.AllFiles, func(m *backup.Manifest, f backup.File, content io.Reader) error {
+		if !f.IsTable() {
+			return f.Save(small, dirs[m], content)
 		}
-		return f.Save(small, dirs[m], content)
+		err := f.CheckStream(ctx, content)
+		if errors.Is(err, backup.ErrCorrupt) {
+			err = fmt.Errorf("node %s: %w", m.Node, err)
+		}
+		return err
 	})
 	for i := 0; err == nil && i < len(s.Parts); i++ {
 		m := s.Parts[i]
-		o := RestoreOptions{FS: small, Backup: dirs[m], All: "verify", ClusterName: m.Cluster, Check: func(dir string) error { return offline.CheckVersions(small, dir) }}
+		o := RestoreOptions{FS: small, Backup: dirs[m], All: "verify", ClusterName: m.Cluster, Check: func(dir string) error {
+			return cmp.Or(offline.CheckVersions(small, dir), m.CheckEngine(small, dir))
+		}}
 		if _, err = o.plan(m); err != nil {
 			err = fmt.Errorf("node %s: %w", m.Node, err)
 		}
 	}
 	return err
-}
-
-func verifyTable(f backup.File, content io.Reader) error {
-	if _, err := io.CopyN(io.Discard, content, max(f.Size-tableTail, 0)); err != nil {
-		return err
-	}
-	tail := vfs.NewMem()
-	if err := f.Save(tail, "/", content); err != nil {
-		return err
-	}
-	return offline.CheckVersions(tail, "/")
 }

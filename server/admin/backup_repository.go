@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Uploader backs up the cluster to a repository. It calls progress from its own goroutine, and stops when
-// ctx ends.
+// Uploader backs up the cluster to a repository. Its calls of progress do not overlap, and end before it
+// returns. It stops when ctx ends.
 type Uploader func(ctx context.Context, q UploadRequest, progress func(Upload)) (Upload, error)
 
 // UploadRequest is the body of POST /v1/backup/repository. The server and the keys of S3 are settings of the
@@ -17,13 +17,16 @@ type Uploader func(ctx context.Context, q UploadRequest, progress func(Upload)) 
 type UploadRequest struct {
 	Repository string `json:"repository"`   // s3://BUCKET/PREFIX, or an absolute path
 	DC         string `json:"dc,omitempty"` // only the nodes of this data centre
+	// NewLineage lets the cluster use a repository that has the backups of another one with its name.
+	NewLineage bool `json:"new_lineage,omitempty"`
 }
 
 // Upload is a line of the response of POST /v1/backup/repository.
 type Upload struct {
-	Step       string  `json:"step,omitempty"` // "sum" or "send"
-	Bytes      int64   `json:"bytes"`          // of the step; in the last line, those that were sent
-	TotalBytes int64   `json:"total_bytes"`    // of the step; in the last line, those of the backup
+	Step       string  `json:"step,omitempty"`    // "sum" or "send"
+	Bytes      int64   `json:"bytes"`             // of the step; in the last line, those that were sent
+	TotalBytes int64   `json:"total_bytes"`       // of the step; in the last line, those of the backup
+	Waiting    string  `json:"waiting,omitempty"` // the error of the store, for which the backup waits
 	Error      string  `json:"error,omitempty"`
 	Done       bool    `json:"done,omitempty"`
 	Seconds    float64 `json:"seconds,omitempty"`
@@ -35,9 +38,13 @@ type Upload struct {
 type StoredBackup struct {
 	Time    time.Time `json:"time"` // no later write is in it
 	Cluster string    `json:"cluster"`
-	DC      string    `json:"dc,omitempty"`
-	Nodes   []string  `json:"nodes"`
-	Absent  []string  `json:"absent,omitempty"`
+	// Lineage is the id of the cluster. Sequence counts the backups of the repository; it is absent from one of 0.4.0
+	// until the next backup or prune.
+	Lineage  string   `json:"lineage,omitempty"`
+	Sequence uint64   `json:"sequence,omitempty"`
+	DC       string   `json:"dc,omitempty"`
+	Nodes    []string `json:"nodes"`
+	Absent   []string `json:"absent,omitempty"`
 	// Minority says that it may lack strict writes, or have half of a transaction.
 	Minority bool  `json:"minority,omitempty"`
 	Files    int   `json:"files"`

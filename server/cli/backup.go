@@ -14,6 +14,7 @@ import (
 
 	"kvstore/cluster"
 	"kvstore/cluster/node/backup"
+	"kvstore/cluster/node/backup/repository"
 	"kvstore/cluster/ring"
 	"kvstore/config"
 	"kvstore/server/admin"
@@ -30,7 +31,7 @@ func runBackup(s *shell, args []string) error {
 	}
 	v := newInvocation("backup")
 	file, asJSON, all := v.String("config", "", ""), v.Bool("json", false, ""), v.Bool("cluster", false, "")
-	dc := v.String("dc", "", "")
+	dc, isNew := v.String("dc", "", ""), v.Bool("new-lineage", false, "")
 	if err := v.parseUpTo(s, args, 1); err != nil {
 		return err
 	}
@@ -40,8 +41,8 @@ func runBackup(s *shell, args []string) error {
 	dir := v.Arg(0)
 	if out, isFile := s.stdout.(*os.File); dir == "-" && isFile && isTerminal(out) {
 		return usageError("backup: standard output is a terminal: redirect it, and use docker compose exec -T or kubectl exec without -t")
-	} else if (isBucket(dir) || *dc != "") && (!*all || dir == "-") {
-		return usageError("backup: s3:// and --dc are for a repository: kvstore backup --cluster [--dc=NAME] REPOSITORY")
+	} else if needsRepository := isBucket(dir) || *dc != "" || *isNew; needsRepository && (!*all || dir == "-") {
+		return usageError("backup: s3://, --dc and --new-lineage are for a repository: kvstore backup --cluster [--dc=NAME] REPOSITORY")
 	} else if dir != "-" && !filepath.IsAbs(dir) && !isBucket(dir) {
 		whole, err := filepath.Abs(dir)
 		if err != nil {
@@ -55,7 +56,7 @@ func runBackup(s *shell, args []string) error {
 	}
 	ctx := context.Background()
 	if *all && dir != "-" {
-		return s.upload(client, addr, admin.UploadRequest{Repository: dir, DC: *dc}, *asJSON)
+		return s.upload(client, addr, admin.UploadRequest{Repository: dir, DC: *dc, NewLineage: *isNew}, *asJSON)
 	}
 	if dir == "-" {
 		b, err := client.Archive(ctx, *all, s.stdout)
@@ -121,7 +122,7 @@ func (s *shell) noteSingle(isSingle bool) {
 func runRestore(s *shell, args []string) error {
 	v := newInvocation("restore")
 	file, word, other := v.String("config", "", ""), v.String("all", "", ""), v.String("ring", "", "")
-	which := chooseFlags(v)
+	which, accept := chooseFlags(v), v.Bool("accept-damage", false, "")
 	if err := v.parseUpTo(s, args, 1); err != nil {
 		return err
 	}
@@ -137,14 +138,19 @@ func runRestore(s *shell, args []string) error {
 	}
 	out, err := s.restoreFrom(c, which, cluster.RestoreOptions{
 		FS: vfs.OS{}, Backup: v.Arg(0), Dir: c.Storage.Dir, All: *word, ClusterName: c.Cluster.Name, Ring: *other, Now: time.Now,
-		Check: refuseNewer,
+		Check: refuseNewer, AcceptDamage: *accept,
 	})
-	if err != nil {
+	if errors.Is(err, backup.ErrCorrupt) {
+		return fmt.Errorf("%w\ntake another backup, or add --accept-damage: the damaged keys then answer CORRUPT, unless other replicas have them", err)
+	} else if err != nil {
 		return explainNewer(err)
 	}
-	m := out.Manifest
+	m, verdict := out.Manifest, verdictOf(out.Manifest)
+	if *accept {
+		verdict = ", not checked for damage from before the backup"
+	}
 	fmt.Fprintf(s.stdout, "%s: node %s of cluster %s as it was at %s, %v in %s%s\n", c.Storage.Dir, m.Node, m.Cluster,
-		m.Ended.Format(time.RFC3339), approxSize(m.Bytes()), plural(len(m.Files), "file"), verdictOf(m))
+		m.Ended.Format(time.RFC3339), approxSize(m.Bytes()), plural(len(m.Files), "file"), verdict)
 	switch {
 	case !out.Whole:
 		fmt.Fprintf(s.stdout, "start it with the name %s: the cluster accepts it and repairs its data before it serves reads\n", m.Node)
@@ -182,11 +188,11 @@ func refuseNewer(dir string) error {
 }
 
 // restoreFrom restores from a repository, a directory, an archive or standard input.
-func (s *shell) restoreFrom(c *config.Config, which *choice, o cluster.RestoreOptions) (*cluster.Restored, error) {
+func (s *shell) restoreFrom(c *config.Config, which *repository.Choice, o cluster.RestoreOptions) (*cluster.Restored, error) {
 	ctx, node := context.Background(), c.Node.Name
 	if isRepository(o.Backup) {
 		return s.restoreRepository(c, which, o)
-	} else if which.isSet() {
+	} else if isChosen(which) {
 		return nil, notRepository(o.Backup)
 	}
 	if in, isFile := s.stdin.(*os.File); o.Backup == "-" && isFile && isTerminal(in) {

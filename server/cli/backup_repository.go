@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"text/tabwriter"
@@ -45,12 +46,19 @@ func notRepository(location string) error {
 	return fmt.Errorf("%s is no repository: want s3://BUCKET/PREFIX, or a directory of kvstore backup --cluster", location)
 }
 
-func openBucket(location string, c *config.Config, getenv func(string) string) (repository.Store, error) {
+// openBucket opens a store, which asks for the present settings whenever it needs keys.
+func openBucket(location string, settings func() *config.Config, getenv func(string) string) (repository.Store, error) {
 	if !isBucket(location) {
 		return nil, errors.New("a repository is s3://BUCKET/PREFIX, or the whole path of a directory")
 	}
-	b := &c.Backup
-	return s3.Open(location, s3.Options{Endpoint: b.S3Endpoint, Region: b.S3Region, AccessKey: b.S3AccessKey, SecretKey: b.S3SecretKey, UseRole: b.S3UseRole, Getenv: getenv})
+	b := &settings().Backup
+	return s3.Open(location, s3.Options{
+		Endpoint: b.S3Endpoint, Region: b.S3Region, CredentialsFile: b.S3CredentialsFile, UseRole: b.S3UseRole, Getenv: getenv,
+		Keys: func() (access, secret string) {
+			now := &settings().Backup
+			return now.S3AccessKey, now.S3SecretKey
+		},
+	})
 }
 
 func (s *shell) openRepository(location string, c *config.Config) (*repository.Repository, error) {
@@ -59,7 +67,7 @@ func (s *shell) openRepository(location string, c *config.Config) (*repository.R
 	} else if !isBucket(location) {
 		return repository.New(repository.Dir(location)), nil
 	}
-	store, err := openBucket(location, c, s.getenv)
+	store, err := openBucket(location, func() *config.Config { return c }, s.getenv)
 	return repository.New(store), err
 }
 
@@ -76,23 +84,25 @@ func (s *shell) parseWithBackup(v *invocation, args []string, usage string) (*co
 	return c, err
 }
 
-// choice is the flags that choose a backup of a repository.
-type choice struct {
-	before time.Time
-	dc     string
-}
-
-func chooseFlags(v *invocation) *choice {
-	c := new(choice)
-	v.StringVar(&c.dc, "dc", "", "")
+// chooseFlags declares the flags that choose a backup of a repository.
+func chooseFlags(v *invocation) *repository.Choice {
+	c := new(repository.Choice)
+	v.StringVar(&c.DC, "dc", "", "")
+	v.StringVar(&c.Lineage, "lineage", "", "")
+	v.Func("backup", "", func(text string) (err error) {
+		if c.Sequence, err = strconv.ParseUint(text, 10, 64); err != nil || c.Sequence == 0 {
+			return errors.New("want a number of the column SEQUENCE of kvstore backup list")
+		}
+		return nil
+	})
 	v.Func("before", "", func(text string) (err error) {
-		c.before, err = parseTime(text, time.Now())
+		c.Before, err = parseTime(text, time.Now())
 		return err
 	})
 	return c
 }
 
-func (c *choice) isSet() bool { return *c != choice{} }
+func isChosen(c *repository.Choice) bool { return *c != repository.Choice{} }
 
 // parseTime parses a time as people write it. Without a zone it has that of now, and without a date its day.
 func parseTime(text string, now time.Time) (time.Time, error) {
@@ -112,19 +122,22 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 	return time.Time{}, errors.New(`want 14:03, "2030-01-31 14:03" or 2030-01-31T14:03:00Z`)
 }
 
-func (s *shell) restoreRepository(c *config.Config, which *choice, o cluster.RestoreOptions) (*cluster.Restored, error) {
+func (s *shell) restoreRepository(c *config.Config, which *repository.Choice, o cluster.RestoreOptions) (*cluster.Restored, error) {
 	r, err := s.openRepository(o.Backup, c)
 	if err != nil {
 		return nil, err
 	}
 	ctx, stop := interruptible()
 	defer stop()
-	entry, b, err := r.Last(ctx, which.before, which.dc)
+	p := s.newMeter()
+	defer p.clear()
+	ctx = p.patient(ctx)
+	entry, b, err := r.Choose(ctx, *which)
 	if err != nil {
 		return nil, err
 	}
-	source, p := r.Source(b), s.newMeter()
-	defer p.clear()
+	fmt.Fprintf(s.stderr, "restoring the backup of %s%s\n", entry.Time.Format(repository.TimeFormat), placeText(entry.Sequence, entry.Lineage))
+	source := r.Source(b)
 	part, err := source.Part(c.Node.Name)
 	if err != nil {
 		return nil, err
@@ -166,7 +179,7 @@ func runBackupList(s *shell, args []string) error {
 		p.showCount("read backups", i, len(entries))
 		if b, err := r.Load(context.Background(), e); err == nil {
 			list = append(list, storedOf(b))
-		} else if failures = errors.Join(failures, err); !errors.Is(err, backup.ErrDamaged) {
+		} else if failures = errors.Join(failures, err); !repository.IsUnreadable(err) {
 			break
 		}
 	}
@@ -174,26 +187,34 @@ func runBackupList(s *shell, args []string) error {
 		return errors.Join(failures, writeJSON(s.stdout, list))
 	}
 	table := tabwriter.NewWriter(s.stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "TIME\tAGE\tCLUSTER\tDC\tSIZE\tNODES\tLACKS")
+	fmt.Fprintln(table, "TIME\tAGE\tCLUSTER\tDC\tSIZE\tNODES\tLACKS\tLINEAGE\tSEQUENCE")
 	for _, b := range list {
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%d\t%s\n", b.Time.Format(time.RFC3339), age(time.Since(b.Time)), b.Cluster, cmp.Or(b.DC, "all"),
-			approxSize(b.Bytes), len(b.Nodes), cmp.Or(strings.Join(b.Absent, ","), "-"))
+		sequence := "-"
+		if b.Sequence > 0 {
+			sequence = fmt.Sprint(b.Sequence)
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", b.Time.Format(repository.TimeFormat), age(time.Since(b.Time)), b.Cluster, cmp.Or(b.DC, repository.AllDCs),
+			approxSize(b.Bytes), len(b.Nodes), cmp.Or(strings.Join(b.Absent, ","), "-"), b.Lineage, sequence)
 	}
 	return errors.Join(failures, table.Flush())
 }
 
 func runBackupPrune(s *shell, args []string) error {
 	const usage = "prune REPOSITORY --keep=14d"
-	v, keep := newInvocation("backup"), time.Duration(-1)
+	v, rule := newInvocation("backup"), repository.Retention{Keep: -1}
 	asJSON := v.Bool("json", false, "")
 	v.Func("keep", "", func(text string) (err error) {
-		keep, err = config.ParseDuration(text)
+		rule.Keep, err = config.ParseDuration(text)
 		return err
+	})
+	v.Func("forget", "", func(lineage string) error {
+		rule.Forget = append(rule.Forget, lineage)
+		return nil
 	})
 	c, err := s.parseWithBackup(v, args, usage)
 	if err != nil {
 		return err
-	} else if keep < 0 {
+	} else if rule.Keep < 0 {
 		return usageError("backup: want the age of the backups to keep: kvstore backup " + usage)
 	}
 	r, err := s.openRepository(v.Arg(0), c)
@@ -203,13 +224,13 @@ func runBackupPrune(s *shell, args []string) error {
 	ctx, stop := interruptible()
 	defer stop()
 	host, _ := os.Hostname() // it is only for people
-	lock, err := r.Lock(ctx, rand.Text(), fmt.Sprintf("a prune that process %d on %s began at %s", os.Getpid(), host, time.Now().UTC().Format(time.RFC3339)))
+	p := s.newMeter()
+	lock, err := r.Lock(p.patient(ctx), rand.Text(), fmt.Sprintf("a prune that process %d on %s began at %s", os.Getpid(), host, time.Now().UTC().Format(time.RFC3339)))
 	if err != nil {
 		return err
 	}
 	defer lock.Release()
-	p := s.newMeter()
-	done, err := lock.Prune(time.Now().Add(-keep), p.showCount)
+	done, err := lock.Prune(rule, p.showCount)
 	if p.clear(); err != nil {
 		return err
 	} else if *asJSON {

@@ -45,23 +45,27 @@ func age(d time.Duration) string {
 	return fmt.Sprintf("%ds", max(d, 0)/time.Second)
 }
 
-// isOverdue reports whether there was a backup, and it is older than backup.max_age.
-func isOverdue(backedUp time.Time, live *config.Live) bool {
+// isOverdue reports whether a time, unless it is zero, is older than backup.max_age.
+func isOverdue(since time.Time, live *config.Live) bool {
 	most := live.Config().Backup.MaxAge
-	return !backedUp.IsZero() && most > 0 && time.Since(backedUp) > most
+	return !since.IsZero() && most > 0 && time.Since(since) > most
 }
 
 // backupSampler emits the metrics of backups.
-func backupSampler(backedUp func() time.Time, live *config.Live) admin.Sampler {
+func backupSampler(backedUp, awaited func() time.Time, live *config.Live) admin.Sampler {
 	return func(emit func(admin.Sample)) {
 		gauge := func(name, help string, v float64) {
 			emit(admin.Sample{Name: "kvstore_backup_" + name, Help: help, Kind: admin.Gauge, Value: v})
 		}
-		at, last := backedUp(), 0.0
+		at, last, waited := backedUp(), 0.0, 0.0
 		if !at.IsZero() {
 			last = float64(at.Unix())
 			gauge("age_seconds", "Age of the last good backup. It is absent before the first one.", time.Since(at).Seconds())
 		}
+		if since := cmp.Or(at, awaited()); !since.IsZero() {
+			waited = time.Since(since).Seconds()
+		}
+		gauge("awaited_seconds", "Time since the last good backup, or before it since the first one was attempted or scheduled. Otherwise 0.", waited)
 		gauge("last_success_seconds", "Unix time of the last good backup, or 0.", last)
 		gauge("max_age_seconds", "The setting backup.max_age.", live.Config().Backup.MaxAge.Seconds())
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"strings"
-	"time"
 
 	"kvstore/cluster"
 	"kvstore/cluster/node/backup"
@@ -21,29 +20,30 @@ func runBackupVerify(s *shell, args []string) error {
 	if err != nil {
 		return err
 	}
-	if !isRepository(v.Arg(0)) && !*quick && !which.isSet() {
+	if !isRepository(v.Arg(0)) && !*quick && !isChosen(which) {
 		return s.verifyPlain(v.Arg(0))
 	}
 	r, err := s.openRepository(v.Arg(0), c)
 	if err != nil {
 		return err
 	}
-	ctx := context.Background()
+	progress := s.newMeter()
+	ctx := progress.patient(context.Background())
 	entries, err := r.Entries(ctx)
-	if err == nil && which.isSet() {
+	if err == nil && isChosen(which) {
 		entries = entries[:1]
-		entries[0], _, err = r.Last(ctx, which.before, which.dc)
+		entries[0], _, err = r.Choose(ctx, *which)
 	}
 	if err != nil {
 		return err
 	}
-	check, failed := repositoryCheck{r: r, quick: *quick, progress: s.newMeter(), whole: repository.FileSet{}}, 0
+	check, failed := repositoryCheck{r: r, quick: *quick, progress: progress, whole: repository.FileSet{}}, 0
 	for _, e := range entries {
 		verdict, err := check.backup(ctx, e)
 		if check.progress.clear(); err != nil {
 			verdict, failed = "FAILED: "+explainNewer(err).Error(), failed+1
 		}
-		fmt.Fprintf(s.stdout, "%s: %s\n", e.Time.Format(time.RFC3339), verdict)
+		fmt.Fprintf(s.stdout, "%s: %s\n", e.Time.Format(repository.TimeFormat), verdict)
 	}
 	if failed > 0 {
 		return fmt.Errorf("%d of %s cannot be restored", failed, plural(len(entries), "backup"))
@@ -67,8 +67,8 @@ func (c *repositoryCheck) backup(ctx context.Context, e repository.Entry) (verdi
 	if c.quick {
 		return describeParts(b.Parts) + ", all listed", c.r.Check(ctx, b)
 	}
-	rest := c.whole.Rest(b)
-	if err := cluster.Verify(ctx, c.r.Source(rest).Counting(c.progress.counter("verified "+e.Time.Format(time.RFC3339), rest.Bytes()))); err != nil {
+	rest, bytes := c.whole.Rest(b)
+	if err := cluster.Verify(ctx, c.r.Source(b).Only(rest).Counting(c.progress.counter("verified "+e.Time.Format(repository.TimeFormat), bytes))); err != nil {
 		return "", err
 	}
 	c.whole.Add(b)

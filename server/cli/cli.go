@@ -48,7 +48,7 @@ func commands() []subcommand {
 		{"repair", "[--partition P] [--forget-lost] [--json]", "compare and repair replicas now", runRepair},
 		{"cluster", "status | plan | commit | abort | decommission NODE | remove NODE | replace OLD NEW | weight NODE W | replication N|DC=N,... | prefer NODE,...|none | double | move-pause | move-resume | recover --force | finalize [flags]", "manage the members and the placement of data", runCluster},
 		{"backup", "DIR | - | --cluster - | --cluster REPOSITORY [--dc=NAME] | list | verify | prune | drop-flushed [flags]", "back up a running node or cluster, and manage backups", runBackup},
-		{"restore", "BACKUP | - | REPOSITORY [--before=TIME] [--all=WORD [--ring=BACKUP]] [--storage.dir=DIR]", "restore a node's directory from a backup", runRestore},
+		{"restore", "BACKUP | - | REPOSITORY [--backup=N | --before=TIME] [--all=WORD [--ring=BACKUP]] [--storage.dir=DIR]", "restore a node's directory from a backup", runRestore},
 		{"import", "PATH --to HOST:PORT [--check] [--replace] [--skip]", "load an RDB file or an append-only file of Redis", runImport},
 		{"move", "--from URL --to HOST:PORT [--check | --scan] [flags] | finish [--pause 1m]", "follow a running Redis, and take its place", runMove},
 		{"export", "FILE [--valkey] | --to URL [--follow] [--from HOST:PORT] [flags]", "write all keys to an RDB file, or to a running Redis", runExport},

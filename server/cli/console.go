@@ -126,6 +126,8 @@ func (w watched) Sample() console.Sample {
 	s.Unsettled, s.Expiring = n.Unsettled(), w.creds.expiring(time.Now())
 	if at := n.BackedUp(); isOverdue(at, w.live) {
 		s.OldBackup = age(time.Since(at))
+	} else if since := n.AwaitsBackup(); isOverdue(since, w.live) {
+		s.NoBackup = age(time.Since(since))
 	}
 	memory := w.env.Memory()
 	s.MemoryBudget, s.MemoryShort, s.Memory = memory.Budget, memory.IsShort, map[string]int64{}

@@ -68,7 +68,8 @@ prints "safe to switch". --to may name a Sentinel.
   --follow         keeps that server current while the application writes, until
                    kvstore move finish. After an interruption the same command
                    continues
-  --replace        accepts a target with keys, and overwrites or deletes them
+  --replace        accepts a target with keys, and overwrites or deletes them.
+                   A later write of another client there ends the export
   --skip           leaves out the keys that the target cannot take
 --master, --ignore, --dir and --json are those of kvstore move.
 ` + addressHelp + `For Redis these are KVSTORE_TO_USER and KVSTORE_TO_PASSWORD, and for a Sentinel
@@ -170,27 +171,35 @@ settings backup.s3_* name the server and the keys.
   --cluster REPOSITORY  each node uploads the files that the repository lacks.
                         After an interruption the same command sends the rest
     --dc=NAME           only the nodes of this data centre
+    --new-lineage       accepts a repository that has backups of another cluster
+                        with the same name
   drop-flushed          deletes what all nodes keep to undo FLUSHALL and FLUSHDB
 These need no running node:
   list REPOSITORY       prints the backups; --json prints JSON
   verify BACKUP         reads a repository, a directory, an archive or - (standard
-                        input), and fails if a restore would
-    --before=TIME, --dc=NAME  only the backup that restore would choose
+                        input), and fails if a restore would fail or give CORRUPT
+    --backup, --before, --lineage, --dc  only the backup that restore would choose
     --quick             only compares the names and sizes in a repository
-  prune REPOSITORY --keep=14d  deletes older backups, but never the newest one
+  prune REPOSITORY --keep=14d  deletes older backups, but not the newest one of
+                        each lineage
+    --forget=ID         also that of a former lineage
 `
 	case "restore":
 		return `Copies a backup to storage.dir, which must be new or empty, and verifies all
 files. Without --all the node returns to its running cluster, which repairs its
 data. BACKUP is a directory or an archive, and - reads an archive from standard
 input. From an archive of several nodes it takes the part of node.name.
-From a REPOSITORY, s3://BUCKET/PREFIX or a directory, it takes the newest backup.
-  --before=TIME  the last backup before 14:03 (today), "2030-01-31 14:03" (both
+From a REPOSITORY, s3://BUCKET/PREFIX or a directory, it takes the newest backup,
+and asks if that is unclear. After an interruption the same command continues.
+  --backup=N     the backup with this sequence in kvstore backup list
+  --lineage=ID   the last backup of this lineage
+  --before=TIME  the last backup up to 14:03 (today), "2030-01-31 14:03" (both
                  local time), or 2030-01-31T14:03:00Z
   --dc=NAME      the last backup of this data centre alone
   --all=WORD     restores a cluster without any running node, from backups of all
                  nodes. Use the same word for all nodes, and another one for each
                  restore
+  --accept-damage  takes a backup whose tables were damaged before it was made
   --ring=BACKUP  for --all, if the backups have different rings: the backup of
                  another node with the latest ring
 storage.dir and cluster.name are those of the configuration (--config FILE, or

@@ -1,12 +1,15 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"os"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"kvstore/cluster/node/backup/repository"
 )
 
 // The time between two lines of progress, at a terminal and in a log.
@@ -17,9 +20,10 @@ type meter struct {
 	out        io.Writer
 	isTerminal bool
 
-	mu    sync.Mutex // guards the rest
-	step  string
-	shown time.Time
+	mu     sync.Mutex // guards the rest
+	step   string
+	shown  time.Time
+	waited time.Time // when showWait has last printed
 }
 
 func (s *shell) newMeter() *meter {
@@ -47,6 +51,23 @@ func (p *meter) showCount(step string, done, total int) {
 
 func (p *meter) showBytes(step string, done, total int64) {
 	p.show(step, func() string { return approxSize(done) + " of " + approxSize(total) })
+}
+
+// showWait says that a command waits for the store of a repository, on a line that stays.
+func (p *meter) showWait(reason string) {
+	const every = 30 * time.Second
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if time.Since(p.waited) >= every {
+		p.waited = time.Now()
+		p.clear()
+		fmt.Fprintf(p.out, "waiting for the store, for up to %s: %s\n", age(repository.Patience), reason)
+	}
+}
+
+// patient returns a context whose requests wait for the store of a repository, and say so.
+func (p *meter) patient(ctx context.Context) context.Context {
+	return repository.WithPatience(ctx, func(reason error) { p.showWait(reason.Error()) })
 }
 
 // counter returns a function that adds bytes to a step.

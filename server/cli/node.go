@@ -63,6 +63,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 		return nil, err
 	}
 	options := clusterOptions(c, table, creds, log.Logger)
+	options.OpenBucket = func(location string) (repository.Store, error) { return openBucket(location, live.Config, os.Getenv) }
 	protect := followProtection(live, creds)
 	options.RejectUnauthenticated = protect.rejectsNode
 	options.Logins = func(store *cluster.Users) func() ([]string, bool) {
@@ -129,6 +130,11 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	for _, key := range []string{"replication.read_timeout", "replication.write_timeout"} {
 		live.Subscribe(key, func(c *config.Config) { n.cluster.SetTimeouts(c.Replication.ReadTimeout, c.Replication.WriteTimeout) })
 	}
+	live.Subscribe("backup.scheduled", func(c *config.Config) {
+		if c.Backup.Scheduled {
+			n.cluster.ExpectBackups()
+		}
+	})
 	for _, key := range []string{"hints.max_bytes", "hints.max_age"} {
 		live.Subscribe(key, func(c *config.Config) { n.cluster.SetHintLimits(int64(c.Hints.MaxBytes), c.Hints.MaxAge) })
 	}
@@ -233,7 +239,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 			cacheSampler(n.cluster.Cache()),
 			repairSampler(n.cluster),
 			transferSampler(n.cluster),
-			backupSampler(n.cluster.BackedUp, live),
+			backupSampler(n.cluster.BackedUp, n.cluster.AwaitsBackup, live),
 			scriptSampler(env.Scripts.Stats),
 			usersSampler(env.Users),
 			tlsSampler(protect.creds, n.server.FailedHandshakes),
@@ -270,7 +276,6 @@ func clusterOptions(c *config.Config, table *command.Table, creds *credentials, 
 		RemoveAfter: c.Cluster.RemoveAfter, Cache: cacheLimit(c),
 		AdoptTLS:  c.Cluster.TLSMode == "adopt",
 		HintBytes: int64(c.Hints.MaxBytes), HintAge: c.Hints.MaxAge,
-		OpenBucket:  func(location string) (repository.Store, error) { return openBucket(location, c, os.Getenv) },
 		KeepFlushed: c.Storage.KeepFlushed,
 		MaxValue:    int(c.Server.MaxValue), Ops: ops, Logger: log,
 	}

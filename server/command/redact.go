@@ -59,5 +59,5 @@ func redact(name string, all [][]byte) [][]byte {
 
 // isSecret reports whether a setting may hold a password, by its name.
 func isSecret(setting string) bool {
-	return strings.Contains(setting, "pass") || strings.Contains(setting, "secret") || slices.Contains([]string{"masterauth", "primaryauth", "server.users"}, setting)
+	return strings.Contains(setting, "pass") || strings.Contains(setting, "secret") || slices.Contains([]string{"masterauth", "primaryauth", "server.users", "backup.s3_access_key"}, setting)
 }

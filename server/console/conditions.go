@@ -123,6 +123,7 @@ func nodeFindings(name string, s *Sample, before Counters) (f findings) {
 	f.addIf(s.SlowDisk, diskSlow, "%s waits for its disk, so other nodes use it last", name)
 	f.addIf(s.DiskFree < s.DiskStored, diskLow, "%s has less free space than data", name)
 	f.addIf(s.OldBackup != "", backupOld, "the last good backup of %s is %s old", name, s.OldBackup)
+	f.addIf(s.NoBackup != "", backupOld, "no backup of %s has succeeded in %s", name, s.NoBackup)
 	f.addIf(s.Expiring != "", expiring, "at %s, %s", name, s.Expiring)
 	rose := func(now, then uint64, c Condition, format, thing string) {
 		f.addIf(now > then, c, format+" in the last minute", name, plural(now-then, thing))

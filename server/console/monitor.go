@@ -41,6 +41,7 @@ type Sample struct {
 	Strained, SlowDisk     bool
 	CacheFull, MemoryShort bool
 	OldBackup              string // the age of the last backup, if that is beyond backup.max_age
+	NoBackup               string // likewise, for how long the node has waited for its first one
 	Expiring               string // names a certificate whose renewal is overdue, or is ""
 	ToPrefer               string // the best member to prefer as primary; "" if one is preferred
 }

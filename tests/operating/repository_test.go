@@ -7,9 +7,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"kvstore/server/admin"
 	"kvstore/tests/process"
@@ -49,9 +49,10 @@ func TestRepositoryInADirectory(t *testing.T) {
 	nodes, dir := process.Cluster(t, 3, fewPartitions...), filepath.Join(t.TempDir(), "repository")
 	c := process.Dial(t, nodes[1].Client)
 	c.Expect("SET k old", "OK")
-	first := upload(t, nodes[0], dir)
+	process.Dial(t, nodes[2].Client).Expect("CONFIG SET backup.scheduled true backup.max_age 1ms", "OK")
+	awaitStatus(t, nodes[0], "no backup of n3 has succeeded in ")
+	upload(t, nodes[0], dir)
 	awaitStatus(t, nodes[2], "\nlast backup: ")
-	process.Dial(t, nodes[2].Client).Expect("CONFIG SET backup.max_age 1ms", "OK")
 	awaitStatus(t, nodes[0], "the last good backup of n3 is ")
 
 	c.Expect("SET k new", "OK")
@@ -78,15 +79,16 @@ func TestRepositoryInADirectory(t *testing.T) {
 	if said := mustRun(t, "backup", "--cluster", dir, "--admin.listen="+nodes[0].Admin); !strings.Contains(said, ": n1, n2, n3 at ") {
 		t.Errorf("the next backup says %s", said)
 	}
-	if said := mustRun(t, "backup", "list", dir); strings.Count(said, " kvstore ") != 2 {
-		t.Errorf("the list:\n%s", said)
+	list := mustRun(t, "backup", "list", dir)
+	first := regexp.MustCompile(`(?m)^(\S+) .* kvstore .* [0-9a-f]{16} +1$`).FindStringSubmatch(list)
+	if strings.Count(list, " kvstore ") != 2 || first == nil {
+		t.Fatalf("the list:\n%s", list)
 	}
 	mustRun(t, "backup", "verify", dir)
 
-	before := "--before=" + first.Backup.Time.Add(time.Millisecond).Format(time.RFC3339Nano)
-	for _, n := range nodes {
+	for i, n := range nodes {
 		destroy(t, n)
-		mustRun(t, "restore", dir, before, "--all=monday", "--node.name="+n.Name, "--storage.dir="+n.Data())
+		mustRun(t, "restore", dir, []string{"--before=" + first[1], "--backup=1"}[i%2], "--all=monday", "--node.name="+n.Name, "--storage.dir="+n.Data())
 	}
 	for _, n := range nodes {
 		n.Launch()
@@ -98,6 +100,10 @@ func TestRepositoryInADirectory(t *testing.T) {
 		t.Errorf("prune says %s", said)
 	}
 	mustRun(t, "backup", "verify", dir)
+	stranger := "--admin.listen=" + process.Single(t).Admin
+	expectFailure(t, "another cluster with the name", "backup", "--cluster", dir, stranger)
+	mustRun(t, "backup", "--cluster", dir, "--new-lineage", stranger)
+	expectFailure(t, "--backup=2 takes the backup of", "restore", dir, "--node.name=n1", "--storage.dir=new")
 	tables, _ := filepath.Glob(dir + "/files/*/*.sst-*")
 	for _, name := range tables {
 		content, _ := os.ReadFile(name)
@@ -107,9 +113,22 @@ func TestRepositoryInADirectory(t *testing.T) {
 	mustRun(t, "backup", "verify", "--quick", dir)
 	expectFailure(t, "is damaged", "backup", "verify", dir)
 	target := filepath.Join(t.TempDir(), "new")
-	expectFailure(t, "is damaged", "restore", dir, "--node.name=n1", "--storage.dir="+target)
+	expectFailure(t, "is damaged", "restore", dir, "--backup=2", "--node.name=n1", "--storage.dir="+target)
 	if _, err := os.Stat(target); err == nil {
 		t.Error("a failed restore leaves its directory")
+	}
+}
+
+// A node that is being filled is left out, even if it leads the backup.
+func TestBackupBesideANodeThatIsFilled(t *testing.T) {
+	t.Parallel()
+	nodes := process.Cluster(t, 3, fewPartitions...)
+	process.BeginLongFill(t, nodes[2])
+	if b := upload(t, nodes[2], t.TempDir()).Backup; fmt.Sprint(b.Nodes, b.Absent, b.Minority) != "[n1 n2] [n3] false" {
+		t.Errorf("in the repository: %+v", b)
+	}
+	if _, said, err := piped(t, nil, "backup", "--cluster", "-", "--admin.listen="+nodes[0].Admin); err != nil || !strings.Contains(said, "lacks n3") {
+		t.Errorf("the archive: %v, %s", err, said)
 	}
 }
 

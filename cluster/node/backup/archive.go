@@ -104,14 +104,14 @@ func explainEnd(err error) error {
 
 // read implements Source.Read. It reads the other parts too, so that the writer of a pipe can finish, and an
 // incomplete archive fails at every node.
-func (a *Archive) read(ctx context.Context, only *Manifest, sink Sink) error {
+func (a *Archive) read(ctx context.Context, wanted Filter, sink Sink) error {
 	for _, m := range a.Parts {
 		for _, f := range m.Files {
 			if a.next == nil || a.next.Name != m.Node+"/"+f.Name {
 				return fmt.Errorf("the archive is cut short or damaged: it lacks %s/%s", m.Node, f.Name)
 			}
 			var err error
-			if content := f.Checked(ctx, a.in); only == nil || m == only {
+			if content := f.Checked(ctx, a.in); wanted(m, f) {
 				err = sink(m, f, content)
 			} else {
 				_, err = io.Copy(io.Discard, content)

@@ -12,6 +12,9 @@ import (
 	"kvstore/storage/vfs"
 )
 
+// passes is the check of files that are no real tables.
+func passes(File) error { return nil }
+
 // newBackup writes a backup of two files and returns its directory.
 func newBackup(t *testing.T) (string, *Manifest) {
 	t.Helper()
@@ -22,7 +25,7 @@ func newBackup(t *testing.T) (string, *Manifest) {
 		}
 	}
 	read := int64(0)
-	files, err := Sum(t.Context(), vfs.OS{}, dir, func(n int64) { read += n })
+	files, err := Sum(t.Context(), vfs.OS{}, dir, func(n int64) { read += n }, passes)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +64,7 @@ func TestCopyVerifies(t *testing.T) {
 				if !reflect.DeepEqual(m, want) {
 					t.Errorf("the manifest is %+v, want %+v", m, want)
 				}
-				err = Copy(context.Background(), vfs.OS{}, m, dir, to)
+				err = Copy(context.Background(), vfs.OS{}, m, dir, to, passes)
 			}
 			switch {
 			case tc.want == "" && err != nil:
@@ -85,7 +88,7 @@ func TestFullDisk(t *testing.T) {
 		}
 		return nil
 	}}
-	if err := Copy(t.Context(), disk, m, dir, t.TempDir()); !vfs.IsFull(err) {
+	if err := Copy(t.Context(), disk, m, dir, t.TempDir(), passes); !vfs.IsFull(err) {
 		t.Errorf("a copy to a full disk: %v", err)
 	}
 }

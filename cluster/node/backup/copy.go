@@ -20,8 +20,8 @@ const chunk = 1 << 20
 
 // Sum returns the files of dir with their checksums, except the lock file of a Claim. It pauses as
 // long as it reads, so that other users of the disk get at least half of it. Progress, if not nil,
-// is called with the number of bytes read.
-func Sum(ctx context.Context, fsys vfs.FS, dir string, progress func(n int64)) ([]File, error) {
+// is called with the number of bytes read. check is called after each file.
+func Sum(ctx context.Context, fsys vfs.FS, dir string, progress func(n int64), check func(File) error) ([]File, error) {
 	files, err := List(fsys, dir)
 	for i := 0; err == nil && i < len(files); i++ {
 		began := time.Now()
@@ -33,6 +33,9 @@ func Sum(ctx context.Context, fsys vfs.FS, dir string, progress func(n int64)) (
 			began = time.Now()
 			return ctx.Err()
 		})
+		if err == nil {
+			err = check(files[i])
+		}
 	}
 	return files, err
 }
@@ -71,8 +74,8 @@ func (f *File) Compute(fsys vfs.FS, dir string, after func(n int) error) error {
 
 // Copy copies the files of a backup to a directory, syncs them, and verifies their checksums. It
 // stops at the first missing or damaged file. It links the tables from before a flush if it can, because
-// their disk may have no room for a copy.
-func Copy(ctx context.Context, fsys vfs.FS, m *Manifest, from, to string) error {
+// their disk may have no room for a copy. check is as in Source.Extract.
+func Copy(ctx context.Context, fsys vfs.FS, m *Manifest, from, to string, check func(File) error) error {
 	rest := &Manifest{Files: slices.DeleteFunc(slices.Clone(m.Files), func(f File) bool {
 		if m.Flush == nil || !f.IsTable() {
 			return false
@@ -80,7 +83,7 @@ func Copy(ctx context.Context, fsys vfs.FS, m *Manifest, from, to string) error 
 		info, err := fsys.Stat(filepath.Join(from, f.Name))
 		return err == nil && info.Size == f.Size && fsys.Link(filepath.Join(from, f.Name), filepath.Join(to, f.Name)) == nil
 	})}
-	return Directory(fsys, rest, from).Extract(ctx, fsys, rest, to)
+	return Directory(fsys, rest, from).Extract(ctx, fsys, rest, to, check)
 }
 
 // listOwn lists a directory without the one that a new file system has in its root.

@@ -11,7 +11,8 @@
 //
 // The manifest is a Manifest as JSON, for people and programs. Checksums are the XXH64 of a whole
 // file, as 16 hexadecimal digits. They detect damage by disks and copying, and do not protect
-// against tampering. The checkpoint from before a flush has none; see Flush.
+// against tampering. The checkpoint from before a flush has none; see Flush. Damage from before the
+// backup shows only in the checksums of the engine; see ErrCorrupt.
 //
 // An archive is a tar file with the backups of one or more nodes, each in a directory with the node's
 // name. All manifests come first, and then the files in the order of the manifests.

@@ -47,7 +47,7 @@ func TestPinned020Archive(t *testing.T) {
 	}
 	part, err := a.Part("b")
 	disk := vfs.NewMem()
-	if err := errors.Join(err, disk.MkdirAll("b"), a.Extract(t.Context(), disk, part, "b")); err != nil {
+	if err := errors.Join(err, disk.MkdirAll("b"), a.Extract(t.Context(), disk, part, "b", passes)); err != nil {
 		t.Fatal(err)
 	}
 	if b, err := vfs.ReadFile(disk, "b/ring"); string(b) != "abc" || part.NodeID != "3" {

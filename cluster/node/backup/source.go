@@ -18,12 +18,22 @@ import (
 // A sink may be called concurrently.
 type Sink func(part *Manifest, f File, content io.Reader) error
 
+// Filter chooses files of a source.
+type Filter func(part *Manifest, f File) bool
+
+// AllFiles is a Filter.
+func AllFiles(*Manifest, File) bool { return true }
+
 // Source is the backups of some nodes with one ring, wherever they are stored.
 type Source struct {
 	Kind  string // "archive", for messages
 	Parts []*Manifest
-	// Read passes the files of a part to a sink, or those of all parts for nil.
-	Read func(ctx context.Context, only *Manifest, sink Sink) error
+	// IsRemote says that a read is dear, and may fail for some time.
+	IsRemote bool
+	// Read passes some files to a sink.
+	Read func(ctx context.Context, wanted Filter, sink Sink) error
+
+	progress func(n int64) // may be nil
 }
 
 // Part returns the only backup of the source, or else that of a node.
@@ -37,30 +47,79 @@ func (s Source) Part(node string) (*Manifest, error) {
 	return nil, fmt.Errorf("the %s has the nodes %s, but not %s: choose one with --node.name=NAME", s.Kind, strings.Join(names, ", "), node)
 }
 
-// Extract writes the files of a part to a directory, syncs them, and verifies them.
-func (s Source) Extract(ctx context.Context, fsys vfs.FS, part *Manifest, dir string) error {
-	err := s.Read(ctx, part, func(_ *Manifest, f File, content io.Reader) error { return f.Save(fsys, dir, content) })
+// Extract writes the files of a part to a directory, syncs them, and verifies them. It does not read those that the
+// directory has already, with their checksums. check is called for each file once it is there, also concurrently.
+func (s Source) Extract(ctx context.Context, fsys vfs.FS, part *Manifest, dir string, check func(File) error) error {
+	isThere := make(map[string]bool)
+	for _, f := range part.Files {
+		isWhole, err := f.keepIfWhole(ctx, fsys, dir)
+		if err == nil && isWhole {
+			err = check(f)
+		}
+		if err != nil {
+			return err
+		}
+		if isThere[f.Name] = isWhole; isWhole && s.progress != nil {
+			s.progress(f.Size)
+		}
+	}
+	err := s.Read(ctx, func(m *Manifest, f File) bool { return m == part && !isThere[f.Name] }, func(_ *Manifest, f File, content io.Reader) error {
+		if err := f.Save(fsys, dir, content); err != nil {
+			return err
+		}
+		return check(f)
+	})
 	if err != nil {
 		return err
 	}
 	return fsys.SyncDir(dir)
 }
 
-// Counting returns the same source, which tells progress of all bytes that its sinks read.
+// keepIfWhole syncs the file in dir if it has the checksum, and removes it otherwise.
+func (f File) keepIfWhole(ctx context.Context, fsys vfs.FS, dir string) (isWhole bool, err error) {
+	name, found := filepath.Join(dir, f.Name), f
+	switch err := found.Compute(fsys, dir, func(int) error { return ctx.Err() }); {
+	case errors.Is(err, fs.ErrNotExist):
+		return false, nil
+	case err != nil:
+		return false, err
+	case found != f:
+		return false, fsys.Remove(name)
+	}
+	file, err := fsys.OpenAppend(name) // its writer may have died before the sync
+	if err != nil {
+		return false, err
+	}
+	return true, errors.Join(file.Sync(), file.Close())
+}
+
+// Counting returns the same source, which tells progress of all bytes that its sinks read, or that Extract finds.
 func (s Source) Counting(progress func(n int64)) Source {
 	read := s.Read
-	s.Read = func(ctx context.Context, only *Manifest, sink Sink) error {
-		return read(ctx, only, func(m *Manifest, f File, content io.Reader) error {
+	s.progress, s.Read = progress, func(ctx context.Context, wanted Filter, sink Sink) error {
+		return read(ctx, wanted, func(m *Manifest, f File, content io.Reader) error {
 			return sink(m, f, Metered(content, func(n int) error { progress(int64(n)); return nil }))
 		})
 	}
 	return s
 }
 
+// Only returns the same source, which passes on only some files.
+func (s Source) Only(some Filter) Source {
+	read := s.Read
+	s.Read = func(ctx context.Context, wanted Filter, sink Sink) error {
+		return read(ctx, func(m *Manifest, f File) bool { return some(m, f) && wanted(m, f) }, sink)
+	}
+	return s
+}
+
 // Directory returns the backup in dir, whose manifest is m.
 func Directory(fsys vfs.FS, m *Manifest, dir string) Source {
-	return Source{Kind: "backup", Parts: []*Manifest{m}, Read: func(ctx context.Context, _ *Manifest, sink Sink) error {
+	return Source{Kind: "backup", Parts: []*Manifest{m}, Read: func(ctx context.Context, wanted Filter, sink Sink) error {
 		for _, f := range m.Files {
+			if !wanted(m, f) {
+				continue
+			}
 			file, err := fsys.Open(filepath.Join(dir, f.Name))
 			if errors.Is(err, fs.ErrNotExist) {
 				return fmt.Errorf("the backup lacks its file %s", f.Name)

@@ -18,6 +18,7 @@
 //	unrestored  there while an empty node in the place of a restored member is being filled
 //	sums        the checksums of tables, for backups
 //	backedup    the time of the last good backup
+//	expected    since when a first backup is expected
 //	restoring   there while Restore fills the directory
 //
 // A crash at any time leaves the old or the new content of a file. Numbers in the binary files are
@@ -51,7 +52,7 @@ const (
 	frozenName    = "frozen"
 	PlannedName   = "planned"
 	receiptsName  = "receipts"
-	restoringName = "restoring"
+	RestoringName = "restoring"
 )
 
 // Dir is a node's data directory.
@@ -240,12 +241,23 @@ func (d Dir) ForgetNode() error {
 	return nil
 }
 
-// BeginRestore marks the directory as incomplete.
-func (d Dir) BeginRestore() error { return d.write(restoringName, nil) }
+// BeginRestore marks the directory as incomplete. A crash leaves the mark or nothing.
+func (d Dir) BeginRestore() error {
+	mark, err := d.FS.Create(filepath.Join(d.Path, RestoringName))
+	if err != nil {
+		return err
+	}
+	return errors.Join(mark.Sync(), mark.Close(), d.FS.SyncDir(d.Path))
+}
+
+// IsRestoring reports whether the directory has that mark.
+func (d Dir) IsRestoring() (bool, error) {
+	return vfs.Exists(d.FS, filepath.Join(d.Path, RestoringName))
+}
 
 // EndRestore removes the mark.
 func (d Dir) EndRestore() error {
-	if err := d.FS.Remove(filepath.Join(d.Path, restoringName)); err != nil {
+	if err := d.FS.Remove(filepath.Join(d.Path, RestoringName)); err != nil {
 		return err
 	}
 	return d.FS.SyncDir(d.Path)
@@ -253,9 +265,9 @@ func (d Dir) EndRestore() error {
 
 // CheckRestored refuses a directory that BeginRestore has marked.
 func (d Dir) CheckRestored() error {
-	half, err := vfs.Exists(d.FS, filepath.Join(d.Path, restoringName))
+	half, err := d.IsRestoring()
 	if err == nil && half {
-		err = fmt.Errorf("%s was not restored to the end: empty it, and run kvstore restore again", d.Path)
+		err = fmt.Errorf("%s was not restored to the end: run kvstore restore again, which continues", d.Path)
 	}
 	return err
 }

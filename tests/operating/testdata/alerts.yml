@@ -84,6 +84,24 @@ tests:
         exp_samples:
           - {labels: '{alertname="KvstoreBackupOld", job="kvstore", severity="warning"}', value: 1}
 
+  - name: the schedule of one node has never succeeded, and the other has no schedule
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kvstore", instance="n1"}', values: 1+0x20}
+      - {series: 'kvstore_ready{job="kvstore", instance="n1"}', values: 1+0x20}
+      - {series: 'kvstore_nodes{job="kvstore", instance="n1", state="alive"}', values: 3+0x20}
+      - {series: 'kvstore_backup_awaited_seconds{job="kvstore", instance="n1"}', values: 0+60x20}
+      - {series: 'kvstore_backup_awaited_seconds{job="kvstore", instance="n2"}', values: 0+0x20}
+      - {series: 'kvstore_backup_last_success_seconds{job="kvstore", instance="n1"}', values: 0+0x20}
+      - {series: 'kvstore_backup_max_age_seconds{job="kvstore", instance="n1"}', values: 600+0x20}
+      - {series: 'kvstore_backup_max_age_seconds{job="kvstore", instance="n2"}', values: 600+0x20}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 10m, exp_samples: []}
+      - expr: *firing
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="KvstoreBackupOld", job="kvstore", severity="warning"}', value: 1}
+
   - name: one certificate is not renewed in time, and one port has none
     interval: 1m
     input_series:

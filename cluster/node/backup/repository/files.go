@@ -32,9 +32,9 @@ type Upload struct {
 	Damaged func(backup.File)
 }
 
-// Upload sends the files that the store lacks, or has with another size.
+// Upload sends the files that the store lacks, has with another size, or may have archived.
 func (r *Repository) Upload(ctx context.Context, u Upload) error {
-	lacking, err := r.lacking(ctx, &Backup{Parts: []*backup.Manifest{u.Manifest}})
+	lacking, err := r.lacking(ctx, &Backup{Parts: []*backup.Manifest{u.Manifest}}, Readable)
 	if err != nil {
 		return err
 	}
@@ -58,6 +58,15 @@ func (r *Repository) send(ctx context.Context, u *Upload, f backup.File) error {
 		return err
 	}
 	u.Lower()
+	const attempts = 3 // each follows a restart of the store
+	err := r.put(ctx, u, f)
+	for attempt := 1; errors.Is(err, ErrBeginAgain) && attempt < attempts; attempt++ {
+		err = r.put(ctx, u, f)
+	}
+	return err
+}
+
+func (r *Repository) put(ctx context.Context, u *Upload, f backup.File) error {
 	file, err := u.FS.Open(filepath.Join(u.Dir, f.Name))
 	if err != nil {
 		return err
@@ -70,12 +79,12 @@ func (r *Repository) send(ctx context.Context, u *Upload, f backup.File) error {
 	return err
 }
 
-// lacking returns those of Backup.files that the store lacks, or has with another size.
-func (r *Repository) lacking(ctx context.Context, b *Backup) (map[string]int64, error) {
+// lacking returns those of Backup.files that the store lacks, has with another size, or has in a tier beyond worst.
+func (r *Repository) lacking(ctx context.Context, b *Backup, worst Tier) (map[string]int64, error) {
 	lacking := b.files()
 	for _, m := range b.Parts {
 		err := r.store.List(ctx, folderOf(m), func(o Object) {
-			if lacking[o.Name] == o.Size {
+			if lacking[o.Name] == o.Size && o.Tier <= worst {
 				delete(lacking, o.Name)
 			}
 		})
@@ -86,23 +95,25 @@ func (r *Repository) lacking(ctx context.Context, b *Backup) (map[string]int64, 
 	return lacking, nil
 }
 
-// Check returns an error unless the store lists all files of a backup with their sizes.
+// Check returns an error unless the store lists all files of a backup with their sizes, and none as archived.
 func (r *Repository) Check(ctx context.Context, b *Backup) error {
-	lacking, err := r.lacking(ctx, b)
+	lacking, err := r.lacking(ctx, b, MayBeArchived)
 	if err != nil || len(lacking) == 0 {
 		return err
 	}
-	return fmt.Errorf("%d of the backup's files are missing or have another size, such as %s", len(lacking), slices.Min(slices.Collect(maps.Keys(lacking))))
+	return fmt.Errorf("%d of the backup's files are missing, archived or of another size, such as %s", len(lacking), slices.Min(slices.Collect(maps.Keys(lacking))))
 }
 
 // Source returns a backup for reading.
 func (r *Repository) Source(b *Backup) backup.Source {
-	return backup.Source{Kind: "backup", Parts: b.Parts, Read: func(ctx context.Context, only *backup.Manifest, sink backup.Sink) error {
+	return backup.Source{Kind: "backup", Parts: b.Parts, IsRemote: true, Read: func(ctx context.Context, wanted backup.Filter, sink backup.Sink) error {
 		group, ctx := errgroup.WithContext(ctx)
 		group.SetLimit(workers)
 		for _, m := range b.Parts {
-			for i := 0; i < len(m.Files) && (only == nil || m == only); i++ {
-				group.Go(func() error { return r.fetch(ctx, m, m.Files[i], sink) })
+			for _, f := range m.Files {
+				if wanted(m, f) {
+					group.Go(func() error { return r.fetch(ctx, m, f, sink) })
+				}
 			}
 		}
 		return group.Wait()
@@ -132,16 +143,19 @@ type FileSet map[string]int64
 // Add adds the files of a backup.
 func (s FileSet) Add(b *Backup) { maps.Copy(s, b.files()) }
 
-// Rest returns a backup without the tables of the set, which a check need not read again.
-func (s FileSet) Rest(b *Backup) *Backup {
-	rest := new(Backup)
-	for _, m := range b.Parts {
-		part := *m
-		part.Files = slices.DeleteFunc(slices.Clone(m.Files), func(f backup.File) bool {
-			_, known := s[nameOf(m, f)]
-			return known && f.IsTable()
-		})
-		rest.Parts = append(rest.Parts, &part)
+// Rest returns a filter for the files that a check has to read: all but the tables of the set. bytes is their size
+// in a backup.
+func (s FileSet) Rest(b *Backup) (wanted backup.Filter, bytes int64) {
+	wanted = func(m *backup.Manifest, f backup.File) bool {
+		_, known := s[nameOf(m, f)]
+		return !known || !f.IsTable()
 	}
-	return rest
+	for _, m := range b.Parts {
+		for _, f := range m.Files {
+			if wanted(m, f) {
+				bytes += f.Size
+			}
+		}
+	}
+	return wanted, bytes
 }

@@ -1,6 +1,7 @@
 package repository
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,8 @@ const (
 	staleAfter = time.Minute
 	// lockAttempts and lockJitter let one of two processes win that begin at the same moment.
 	lockAttempts, lockJitter = 4, 200 * time.Millisecond
+	// maxLapses lets a change wait for Patience.
+	maxLapses = int(Patience / holdFor)
 	// releaseWithin bounds the deletion of a lock, which otherwise becomes stale.
 	releaseWithin = 5 * time.Second
 	// maxPurpose bounds the content of a lock.
@@ -30,7 +33,7 @@ const (
 var (
 	// ErrLocked says that another process holds the lock.
 	ErrLocked = errors.New("the repository is in use")
-	// ErrLockLost says that a lock was deleted, or could not be renewed in time.
+	// ErrLockLost says that a lock was deleted, or could not be taken again after it had lapsed.
 	ErrLockLost = errors.New("the lock of the repository is lost")
 )
 
@@ -39,6 +42,9 @@ var (
 // A process writes an object of its own and then lists those of all. It holds the lock if it finds no other
 // fresh one. Of two processes at least one sees the other, so the store needs no conditional writes. Ages
 // are differences of the store's times, so the clocks of the machines do not matter.
+//
+// While the store is away the lock lapses, and its holder takes it again afterwards. Others may have held it in
+// between. So each change runs within one tenure, together with the reads that it relies on.
 type Lock struct {
 	r       *Repository
 	name    string
@@ -47,26 +53,17 @@ type Lock struct {
 	end     context.CancelCauseFunc
 	renewer sync.WaitGroup
 
-	mu      sync.Mutex
-	expiry  *time.Timer // guarded by mu; ends ctx
-	expires time.Time   // guarded by mu
+	taking chan struct{} // holds a token while tenure is used, which can last as long as an outage
+	tenure *tenure
 }
 
 // Lock takes the lock. holder is a name that no other living process uses. A process that follows a dead one
 // under its name gets the lock at once. purpose tells others what they wait for.
 func (r *Repository) Lock(ctx context.Context, holder, purpose string) (*Lock, error) {
-	l := &Lock{r: r, name: lockName(holder), purpose: purpose}
+	l := &Lock{r: r, name: lockName(holder), purpose: purpose, taking: make(chan struct{}, 1)}
 	l.ctx, l.end = context.WithCancelCause(ctx)
-	l.expires = time.Now().Add(holdFor)
-	l.expiry = time.AfterFunc(holdFor, func() { l.end(fmt.Errorf("%w: the store has taken no write for %v", ErrLockLost, holdFor)) })
-	err := l.try()
-	for attempt := 1; errors.Is(err, ErrLocked) && attempt < lockAttempts; attempt++ {
-		l.delete()
-		time.Sleep(rand.N(lockJitter))
-		err = l.try()
-	}
-	if err != nil {
-		err = l.Explain(err)
+	var err error
+	if l.tenure, err = l.take(); err != nil {
 		l.Release()
 		return nil, err
 	}
@@ -74,23 +71,75 @@ func (r *Repository) Lock(ctx context.Context, holder, purpose string) (*Lock, e
 	return l, nil
 }
 
-func (l *Lock) try() error {
-	if err := l.write(); err != nil {
-		return err
+// take begins a tenure.
+func (l *Lock) take() (*tenure, error) {
+	for contests, lapses := 1, 0; ; {
+		t, err := l.try()
+		switch {
+		case errors.Is(err, ErrLocked) && contests < lockAttempts:
+			contests++
+			l.delete()
+			time.Sleep(rand.N(lockJitter))
+		case errors.Is(err, errLapsed) && lapses < maxLapses:
+			lapses++
+		default:
+			return t, err
+		}
 	}
-	own, others, err := l.r.locks(l.ctx, l.name)
+}
+
+func (l *Lock) try() (_ *tenure, err error) {
+	began := time.Now()
+	if err := l.r.write(l.ctx, l.name, []byte(l.purpose)); err != nil {
+		return nil, err
+	}
+	t := newTenure(l.ctx, began)
+	defer func() {
+		if err = t.explain(err); err != nil {
+			t.end(err)
+		}
+	}()
+	own, others, err := l.r.locks(t.ctx, l.name)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, o := range others {
 		if age := max(own.Modified.Sub(o.Modified), 0); age < staleAfter {
-			return fmt.Errorf("%w by %s; if that process is dead, its lock ends in %v", ErrLocked, l.r.purposeOf(l.ctx, o), (staleAfter - age).Round(time.Second))
+			return nil, fmt.Errorf("%w by %s; if that process is dead, its lock ends in %v", ErrLocked, l.r.purposeOf(t.ctx, o), (staleAfter - age).Round(time.Second))
 		}
-		if err := l.r.store.Delete(l.ctx, o.Name); err != nil {
+		if err := l.r.store.Delete(t.ctx, o.Name); err != nil {
+			return nil, err
+		}
+	}
+	t.ahead = began.Sub(own.Modified)
+	return t, t.check()
+}
+
+// present returns a tenure that has not lapsed, or ends the lock.
+func (l *Lock) present() (*tenure, error) {
+	l.taking <- struct{}{}
+	defer func() { <-l.taking }()
+	if l.ctx.Err() == nil && l.tenure.check() != nil {
+		if t, err := l.take(); err == nil {
+			l.tenure = t
+		} else {
+			l.end(fmt.Errorf("%w: %w", ErrLockLost, err))
+		}
+	}
+	return l.tenure, context.Cause(l.ctx)
+}
+
+// during runs a change within one tenure. It begins the change again if that lapses.
+func (l *Lock) during(change func(*tenure) error) error {
+	for lapses := 0; ; lapses++ {
+		t, err := l.present()
+		if err == nil {
+			err = t.explain(change(t))
+		}
+		if err = l.Explain(err); !errors.Is(err, errLapsed) || lapses == maxLapses {
 			return err
 		}
 	}
-	return nil
 }
 
 // locks lists the locks. It returns ErrLockLost if the one with a name is missing.
@@ -131,52 +180,29 @@ const lockSuffix = ".kvstore-lock"
 
 func lockName(holder string) string { return locksFolder + holder + lockSuffix }
 
-// write writes the lock, and trusts it for longer.
-func (l *Lock) write() error {
-	began := time.Now()
-	if err := l.check(); err != nil {
-		return err
-	}
-	if err := l.r.write(l.ctx, l.name, []byte(l.purpose)); err != nil {
-		return err
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.expiry.Stop() {
-		l.expires = began.Add(holdFor)
-		l.expiry.Reset(time.Until(l.expires))
-	}
-	return nil
-}
-
-// check returns an error once the lock cannot be trusted. After a pause of the process it does so before the
-// timer has run.
-func (l *Lock) check() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if time.Now().After(l.expires) {
-		l.end(fmt.Errorf("%w: it was not renewed for %v", ErrLockLost, holdFor))
-	}
-	return context.Cause(l.ctx)
-}
-
-// renew writes the lock again, unless another process has deleted it.
-func (l *Lock) renew() error {
-	_, _, err := l.r.locks(l.ctx, l.name)
+// renew writes the lock again and prolongs a tenure, unless another process has deleted the lock.
+func (l *Lock) renew(t *tenure) error {
+	_, _, err := l.r.locks(t.ctx, l.name)
 	if errors.Is(err, ErrLockLost) {
 		l.end(err)
 	}
-	if err != nil {
+	began := time.Now()
+	if err := cmp.Or(err, t.check()); err != nil {
 		return err
 	}
-	return l.write()
+	if err := l.r.write(t.ctx, l.name, []byte(l.purpose)); err != nil {
+		return err
+	}
+	return t.prolong(began)
 }
 
 func (l *Lock) keep() {
 	for {
 		select {
 		case <-time.After(renewEvery):
-			_ = l.renew() // the lock expires if all attempts fail
+			if t, err := l.present(); err == nil {
+				_ = l.renew(t) // the tenure lapses if all attempts fail
+			}
 		case <-l.ctx.Done():
 			return
 		}
@@ -198,9 +224,6 @@ func (l *Lock) Explain(err error) error {
 func (l *Lock) Release() {
 	l.end(nil)
 	l.renewer.Wait()
-	l.mu.Lock()
-	l.expiry.Stop()
-	l.mu.Unlock()
 	l.delete()
 }
 

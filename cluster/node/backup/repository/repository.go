@@ -9,10 +9,7 @@ import (
 	"io"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
-
-	"github.com/cespare/xxhash/v2"
 
 	"kvstore/cluster/node/backup"
 	"kvstore/storage/corrupt"
@@ -47,7 +44,11 @@ type Backup struct {
 	// Minority says that the nodes without a part could commit strict writes by themselves.
 	Minority bool               `json:"minority,omitempty"`
 	Parts    []*backup.Manifest `json:"parts"`
+	Sequence uint64             `json:"-"` // the catalog has it; see Place
 }
+
+// Lineage returns the id of the cluster; see Place.
+func (b *Backup) Lineage() string { return b.Parts[0].ClusterID }
 
 // Time returns the time after which no write is in the backup.
 func (b *Backup) Time() time.Time {
@@ -84,29 +85,8 @@ func fileNames() *regexp.Regexp {
 	return regexp.MustCompile(`^files/[0-9a-f]+/[^/]+-\d+-[0-9a-f]{16}$`)
 }
 
-// Entry names a backup.
-type Entry struct {
-	Object
-	Time time.Time // Backup.Time, in whole milliseconds
-}
-
 func entryName(at time.Time, content []byte) string {
-	return fmt.Sprintf("%s%s-%016x.json", backupsFolder, at.UTC().Format(timeLayout), xxhash.Sum64(content))
-}
-
-// Entries lists the backups, the oldest first. It returns ErrNoBackup if there is none.
-func (r *Repository) Entries(ctx context.Context) (list []Entry, err error) {
-	err = r.store.List(ctx, backupsFolder, func(o Object) {
-		stamp, _, _ := strings.Cut(strings.TrimPrefix(o.Name, backupsFolder), "-")
-		if at, err := time.Parse(timeLayout, stamp); err == nil && strings.HasSuffix(o.Name, ".json") {
-			list = append(list, Entry{o, at})
-		}
-	})
-	if err == nil && len(list) == 0 {
-		err = ErrNoBackup
-	}
-	slices.SortFunc(list, func(a, b Entry) int { return strings.Compare(a.Name, b.Name) })
-	return list, err
+	return fmt.Sprintf("%s%s-%s.json", backupsFolder, at.UTC().Format(timeLayout), sumOf(content))
 }
 
 // Load reads a backup. If it is damaged, the error wraps backup.ErrDamaged.
@@ -130,6 +110,7 @@ func (r *Repository) Load(ctx context.Context, e Entry) (*Backup, error) {
 		return nil, damaged
 	}
 	b := &stored.Backup
+	b.Sequence = e.Sequence
 	for _, part := range stored.Parts {
 		m, err := backup.Decode(part, e.Name)
 		if err != nil {
@@ -157,57 +138,4 @@ func (r *Repository) read(ctx context.Context, name string, most int64) ([]byte,
 
 func (r *Repository) write(ctx context.Context, name string, content []byte) error {
 	return r.store.Put(ctx, name, bytes.NewReader(content), int64(len(content)))
-}
-
-// Last returns the last backup before a time, which is zero for the newest one. A dc that is not empty limits
-// it to the backups of that data centre alone. Last never passes over a backup that it cannot read.
-func (r *Repository) Last(ctx context.Context, before time.Time, dc string) (Entry, *Backup, error) {
-	list, err := r.Entries(ctx)
-	if err != nil {
-		return Entry{}, nil, err
-	}
-	for _, e := range slices.Backward(list) {
-		if !before.IsZero() && !e.Time.Before(before) {
-			continue
-		}
-		if b, err := r.Load(ctx, e); err != nil || dc == "" || b.DC == dc {
-			return e, b, err
-		}
-	}
-	which := ""
-	if dc != "" {
-		which = " of data centre " + dc
-	}
-	if !before.IsZero() {
-		which += " before " + before.Format(time.RFC3339)
-	}
-	return Entry{}, nil, fmt.Errorf("%w%s; see kvstore backup list", ErrNoBackup, which)
-}
-
-// Admits returns an error if the newest backup is of another cluster. A restore would take it for its own.
-func (r *Repository) Admits(ctx context.Context, cluster string) error {
-	_, b, err := r.Last(ctx, time.Time{}, "")
-	switch {
-	case errors.Is(err, ErrNoBackup), errors.Is(err, backup.ErrDamaged):
-		return nil
-	case err == nil && b.Parts[0].Cluster != cluster:
-		return fmt.Errorf("the repository has backups of cluster %q, and this is cluster %q: give each cluster its own", b.Parts[0].Cluster, cluster)
-	}
-	return err
-}
-
-// Commit completes a backup whose files are uploaded.
-func (l *Lock) Commit(b *Backup) error {
-	b.Format = format
-	content, err := json.Marshal(b)
-	if err == nil {
-		err = l.r.Check(l.ctx, b)
-	}
-	if err == nil {
-		err = l.renew()
-	}
-	if err == nil {
-		err = l.r.write(l.ctx, entryName(b.Time(), content), content)
-	}
-	return l.Explain(err)
 }

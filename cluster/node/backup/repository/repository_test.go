@@ -26,12 +26,14 @@ var errGone = errors.New("the store is gone")
 type memory struct {
 	mu      sync.Mutex
 	objects map[string]stored
-	changes int // that are left; negative for any number
+	changes int           // that are left; negative for any number
+	behind  time.Duration // how far its clock is
 }
 
 type stored struct {
 	content  []byte
 	modified time.Time
+	tier     Tier
 }
 
 func newMemory() *memory { return &memory{objects: map[string]stored{}, changes: -1} }
@@ -58,7 +60,7 @@ func (m *memory) Put(_ context.Context, name string, content io.Reader, size int
 	if _, err := io.ReadFull(content, b); err != nil {
 		return err
 	}
-	return m.change(func() { m.objects[name] = stored{b, time.Now()} })
+	return m.change(func() { m.objects[name] = stored{content: b, modified: time.Now().Add(-m.behind)} })
 }
 
 func (m *memory) Get(_ context.Context, name string) (io.ReadCloser, error) {
@@ -75,7 +77,7 @@ func (m *memory) List(_ context.Context, folder string, each func(Object)) error
 	defer m.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(m.objects)) {
 		if o := m.objects[name]; strings.HasPrefix(name, folder) {
-			each(Object{name, int64(len(o.content)), o.modified})
+			each(Object{name, int64(len(o.content)), o.modified, o.tier})
 		}
 	}
 	return nil
@@ -99,6 +101,9 @@ func must(t *testing.T, err error) {
 	}
 }
 
+// passes is the check of files that are no real tables.
+func passes(backup.File) error { return nil }
+
 // uploadOf returns the backup of a node with a table of 100 bytes for each letter.
 func uploadOf(t *testing.T, tables string) Upload {
 	u := Upload{FS: vfs.NewMem(), Dir: "/", Workers: 1, Lower: func() {}, Planned: func(int64) {}, Damaged: func(backup.File) {},
@@ -106,9 +111,9 @@ func uploadOf(t *testing.T, tables string) Upload {
 	for _, c := range tables {
 		must(t, vfs.WriteFile(u.FS, fmt.Sprintf("/%c.sst", c), bytes.Repeat([]byte{byte(c)}, 100)))
 	}
-	files, err := backup.Sum(t.Context(), u.FS, "/", nil)
+	files, err := backup.Sum(t.Context(), u.FS, "/", nil, passes)
 	must(t, err)
-	u.Manifest = &backup.Manifest{Format: 1, Cluster: "c", Node: "n1", NodeID: "0a", Ended: time.Now(), Files: files}
+	u.Manifest = &backup.Manifest{Format: 1, Cluster: "c", ClusterID: "A", Node: "n1", NodeID: "0a", Ended: time.Now(), Files: files}
 	return u
 }
 
@@ -139,19 +144,19 @@ func backUpHourly(t *testing.T, r *Repository, backups ...string) {
 	}
 }
 
-func prune(t *testing.T, r *Repository, keep time.Duration) error {
+func prune(t *testing.T, r *Repository, keep time.Duration, forget ...string) error {
 	l, err := r.Lock(t.Context(), "pruner", "a prune")
 	if err != nil {
 		return err
 	}
 	defer l.Release()
-	_, err = l.Prune(time.Now().Add(-keep), func(string, int, int) {})
+	_, err = l.Prune(Retention{keep, forget}, func(string, int, int) {})
 	return err
 }
 
 func restore(t *testing.T, r *Repository, b *Backup) (tables string, err error) {
 	to := vfs.NewMem()
-	err = r.Source(b).Extract(t.Context(), to, b.Parts[0], "/")
+	err = r.Source(b).Extract(t.Context(), to, b.Parts[0], "/", passes)
 	names, _ := to.List("/")
 	return strings.ReplaceAll(strings.Join(names, ""), ".sst", ""), err
 }
@@ -210,7 +215,7 @@ func TestPruneThatIsKilledAtAnyStepHarmsNoBackup(t *testing.T) {
 			store.failAfter(-1)
 			contents(t, r)
 			must(t, prune(t, r, 150*time.Minute))
-			if got, left := contents(t, r), store.names(""); got != "y cd de" || len(left) != 3+4+2 {
+			if got, left := contents(t, r), store.names(""); got != "y cd de" || len(left) != 3+4+2+1 {
 				t.Fatalf("after %d steps: %q in %q", steps, got, left)
 			}
 			if must(t, prune(t, r, 0)); contents(t, r) != "y de" {
@@ -227,18 +232,16 @@ func TestLastBackupBeforeATime(t *testing.T) {
 		for _, c := range []struct {
 			before   time.Time
 			dc, want string
-		}{{time.Time{}, "", "c"}, {start.Add(2 * time.Hour), "", "b"}, {start.Add(time.Minute), "", "a"}, {start, "", ""}, {time.Time{}, "east", "b"}, {time.Time{}, "west", ""}} {
+		}{{time.Time{}, "", "c"}, {start.Add(119 * time.Minute), "", "b"}, {start.Add(119 * time.Minute), AllDCs, "a"}, {start, "", "a"}, {start.Add(-1), "", ""},
+			{time.Time{}, "east", "b"}, {time.Time{}, "west", ""}} {
 			got := ""
-			if _, b, err := r.Last(t.Context(), c.before, c.dc); !errors.Is(err, ErrNoBackup) {
+			if _, b, err := r.Choose(t.Context(), Choice{Before: c.before, DC: c.dc}); !errors.Is(err, ErrNoBackup) {
 				must(t, err)
 				got, _ = restore(t, r, b)
 			}
 			if got != c.want {
 				t.Errorf("%+v: %q", c, got)
 			}
-		}
-		if r.Admits(t.Context(), "c") != nil || r.Admits(t.Context(), "another") == nil {
-			t.Error("the repository does not tell its cluster from another")
 		}
 	})
 }
@@ -262,7 +265,7 @@ func TestDamageIsFound(t *testing.T) {
 		if store.objects[file] = (stored{content: c.harm(store.objects[file].content)}); name == "missing" {
 			delete(store.objects, file)
 		}
-		_, b, err := r.Last(t.Context(), time.Time{}, "")
+		_, b, err := r.Choose(t.Context(), Choice{})
 		must(t, err)
 		if _, err := restore(t, r, b); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: the restore says %v", name, err)
@@ -283,10 +286,10 @@ func TestDamagedBackupStopsPruneAndIsNotPassedOver(t *testing.T) {
 		backUpHourly(t, r, "a", "b")
 		content := store.objects[store.names(backupsFolder)[1]].content
 		content[bytes.Index(content, []byte("b.sst"))]++
-		if err := prune(t, r, 0); !errors.Is(err, backup.ErrDamaged) || len(store.names("")) != 4 {
+		if err := prune(t, r, 0); !errors.Is(err, backup.ErrDamaged) || len(store.names("")) != 5 {
 			t.Errorf("prune says %v, and leaves %q", err, store.names(""))
 		}
-		if _, _, err := r.Last(t.Context(), time.Time{}, ""); !errors.Is(err, backup.ErrDamaged) {
+		if _, _, err := r.Choose(t.Context(), Choice{}); !errors.Is(err, backup.ErrDamaged) {
 			t.Errorf("the last backup: %v", err)
 		}
 	})
@@ -326,7 +329,7 @@ func TestLock(t *testing.T) {
 		}
 
 		store.failAfter(0) // the holder is cut off, and gives up before others take over
-		time.Sleep(holdFor + time.Second)
+		time.Sleep(holdFor + renewEvery + time.Second)
 		store.failAfter(-1)
 		if err := l.Commit(&Backup{Parts: []*backup.Manifest{uploadOf(t, "a").Manifest}}); !errors.Is(err, ErrLockLost) {
 			t.Errorf("a backup with a lost lock: %v", err)
@@ -334,7 +337,7 @@ func TestLock(t *testing.T) {
 		if err := prune(t, r, 0); !errors.Is(err, ErrLocked) {
 			t.Errorf("a prune before the lock is stale: %v", err)
 		}
-		time.Sleep(staleAfter - holdFor)
+		time.Sleep(staleAfter - holdFor - renewEvery)
 		must(t, prune(t, r, 0))
 		if left := store.names(locksFolder); left != nil || contents(t, r) != "a" {
 			t.Errorf("at the end: %q, %q", left, contents(t, r))

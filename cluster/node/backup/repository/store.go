@@ -18,9 +18,9 @@ import (
 // Store holds objects under names with slashes. A listing shows every change that has ended before it.
 type Store interface {
 	// Put stores size bytes under a name, durably. After an error or a crash the name has its old content,
-	// or all of the new one.
+	// or all of the new one. The error may wrap ErrBeginAgain.
 	Put(ctx context.Context, name string, content io.Reader, size int64) error
-	// Get reads an object. The error wraps fs.ErrNotExist if there is none.
+	// Get reads an object. The error wraps fs.ErrNotExist if there is none, or ErrArchived.
 	Get(ctx context.Context, name string) (io.ReadCloser, error)
 	// List calls each for all objects below a folder such as "files/". After nil it has left out none.
 	List(ctx context.Context, folder string, each func(Object)) error
@@ -35,7 +35,25 @@ type Object struct {
 	Name     string
 	Size     int64
 	Modified time.Time // by the clock of the store
+	Tier     Tier
 }
+
+// Tier says whether an object can be read at once.
+type Tier int
+
+// The tiers. A store may move an object of MayBeArchived to its archive, and its listing does not show that.
+const (
+	Readable Tier = iota
+	MayBeArchived
+	Archived
+)
+
+var (
+	// ErrArchived says that an object cannot be read until the store has brought it back from its archive.
+	ErrArchived = errors.New("the store has archived it")
+	// ErrBeginAgain says that the store has forgotten a Put that was under way.
+	ErrBeginAgain = errors.New("the store has lost the upload")
+)
 
 // Dir is a Store in a directory, which must exist. It is never created again, because a directory that has
 // vanished is likely a lost mount.
@@ -122,7 +140,7 @@ func (d Dir) walk(ctx context.Context, folder string, each func(Object) error) e
 		case info.IsDir():
 			return ctx.Err()
 		}
-		return each(Object{name, info.Size(), info.ModTime()})
+		return each(Object{Name: name, Size: info.Size(), Modified: info.ModTime()})
 	})
 	if err == nil {
 		_, err = os.Stat(string(d))

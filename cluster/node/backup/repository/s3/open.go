@@ -23,6 +23,8 @@ const (
 	amazon = "https://s3.amazonaws.com"
 	// maxPrefix leaves room for the longest name in a key of 1,024 bytes.
 	maxPrefix = 800
+	// attempts lets the client follow a bucket to its region. Store.do makes all further ones.
+	attempts = 2
 	// stalledAfter is how long a connection may pass no byte.
 	stalledAfter = 20 * time.Second
 )
@@ -30,8 +32,10 @@ const (
 // Options say where the server is, and how to log in. Empty fields are taken from the variables that Amazon's
 // tools use.
 type Options struct {
-	Endpoint, Region     string
-	AccessKey, SecretKey string
+	Endpoint, Region string
+	// Keys returns the present keys of the settings. It may be called concurrently.
+	Keys            func() (access, secret string)
+	CredentialsFile string
 	// UseRole takes the keys from the role of the machine or the pod, which asks a metadata address.
 	UseRole bool
 	Getenv  func(name string) string
@@ -55,7 +59,8 @@ func Open(location string, o Options) (*Store, error) {
 	if err != nil || !isPlainServer(endpoint) {
 		return nil, errors.New("backup.s3_endpoint: want https://HOST[:PORT] or http://HOST[:PORT]")
 	}
-	keys, secrets, err := o.keys()
+	keys := &keyring{o: o, secrets: map[string]bool{}}
+	provider, err := keys.provider()
 	if err != nil {
 		return nil, err
 	}
@@ -66,12 +71,13 @@ func Open(location string, o Options) (*Store, error) {
 	}
 	transport.DialContext = dial
 	core, err := minio.NewCore(endpoint.Host, &minio.Options{
-		Creds: credentials.New(keys), Secure: secure, Transport: transport, Region: cmp.Or(o.Region, o.Getenv("AWS_REGION"), o.Getenv("AWS_DEFAULT_REGION")),
+		Creds: credentials.New(provider), Secure: secure, Transport: transport, MaxRetries: attempts,
+		Region: cmp.Or(o.Region, o.Getenv("AWS_REGION"), o.Getenv("AWS_DEFAULT_REGION")),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("backup.s3_endpoint: %w", err)
 	}
-	return &Store{core: *core, bucket: bucket, prefix: prefix, secrets: secrets}, nil
+	return &Store{core: *core, bucket: bucket, prefix: prefix, keys: keys}, nil
 }
 
 func isPlainServer(u *url.URL) bool {
@@ -79,20 +85,13 @@ func isPlainServer(u *url.URL) bool {
 	return isHTTP && u.Host != "" && strings.TrimSuffix(u.String(), "/") == u.Scheme+"://"+u.Host
 }
 
-// keys returns the source of the keys, and the texts that no error may contain.
-func (o *Options) keys() (credentials.Provider, []string, error) {
-	if o.UseRole {
-		return &credentials.IAM{}, nil, nil
+// provider returns the source of the keys.
+func (k *keyring) provider() (credentials.Provider, error) {
+	if k.o.UseRole {
+		return &credentials.IAM{}, nil
 	}
-	v := credentials.Value{AccessKeyID: o.AccessKey, SecretAccessKey: o.SecretKey, SignerType: credentials.SignatureV4}
-	if o.AccessKey == "" && o.SecretKey == "" {
-		v.AccessKeyID, v.SecretAccessKey, v.SessionToken = o.Getenv("AWS_ACCESS_KEY_ID"), o.Getenv("AWS_SECRET_ACCESS_KEY"), o.Getenv("AWS_SESSION_TOKEN")
-	}
-	if v.AccessKeyID == "" || v.SecretAccessKey == "" {
-		return nil, nil, errors.New("S3 needs keys: set backup.s3_access_key and backup.s3_secret_key, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or backup.s3_use_role")
-	}
-	secrets := []string{v.SessionToken, v.SecretAccessKey, v.AccessKeyID}
-	return &credentials.Static{Value: v}, slices.DeleteFunc(secrets, func(s string) bool { return s == "" }), nil
+	_, err := k.Retrieve()
+	return k, err
 }
 
 func dial(ctx context.Context, network, address string) (net.Conn, error) {

@@ -1,14 +1,15 @@
 // Package s3 is a repository.Store in a bucket of Amazon S3, or of a server with its protocol.
 //
 // It keeps to the documented limits of S3: parts of 5 MiB to 5 GiB, 10,000 parts of an object, keys of 1,024
-// bytes, and pages of 1,000 entries. Requests are repeated with growing pauses after a broken connection, a
-// server error or SlowDown. Each part has a Content-MD5, so the server refuses one that was damaged on its way.
+// bytes, and pages of 1,000 entries. Requests are repeated after a broken connection, a server error or SlowDown;
+// see repository.Retry. Each part has a Content-MD5, so the server refuses one that was damaged on its way.
 //
 // No error contains a key. A Store may be used concurrently.
 package s3
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/base64"
@@ -16,8 +17,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net/http"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -32,15 +33,17 @@ const (
 	maxParts         = 10_000
 	// abortWithin bounds the end of a failed upload. Sweep removes what stays.
 	abortWithin = 5 * time.Second
-	// resumes is how often in a row a download is continued without having got a byte.
-	resumes = 3
+	// tieredFor is the age up to which a new backup uses an object of Intelligent-Tiering. That may archive it after
+	// 90 days, so the backup stays readable for 30.
+	tieredFor = 60 * 24 * time.Hour
 )
 
 // Store implements repository.Store.
 type Store struct {
 	core           minio.Core
 	bucket, prefix string
-	secrets        []string
+	keys           *keyring
+	wasAccepted    atomic.Bool // a request has succeeded
 }
 
 // partSize returns the size of the parts of an object.
@@ -62,15 +65,20 @@ func (s *Store) Put(ctx context.Context, name string, content io.Reader, size in
 	if _, err := io.ReadFull(content, buffer); err != nil {
 		return err
 	}
-	_, err := s.core.PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(buffer), size, md5Of(buffer), "", minio.PutObjectOptions{DisableContentSha256: true})
-	return s.explain("write", name, err)
+	return s.do(ctx, "write", name, func() error {
+		_, err := s.core.PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(buffer), size, md5Of(buffer), "", minio.PutObjectOptions{DisableContentSha256: true})
+		return err
+	})
 }
 
 func (s *Store) putParts(ctx context.Context, name string, content io.Reader, size int64, buffer []byte) (err error) {
-	key := s.prefix + name
-	id, err := s.core.NewMultipartUpload(ctx, s.bucket, key, minio.PutObjectOptions{})
+	key, id := s.prefix+name, ""
+	err = s.do(ctx, "write", name, func() (err error) {
+		id, err = s.core.NewMultipartUpload(ctx, s.bucket, key, minio.PutObjectOptions{})
+		return err
+	})
 	if err != nil {
-		return s.explain("write", name, err)
+		return err
 	}
 	defer func() {
 		if err != nil {
@@ -85,15 +93,21 @@ func (s *Store) putParts(ctx context.Context, name string, content io.Reader, si
 		if _, err := io.ReadFull(content, buffer); err != nil {
 			return err
 		}
-		part, err := s.core.PutObjectPart(ctx, s.bucket, key, id, len(parts)+1, bytes.NewReader(buffer), int64(len(buffer)),
-			minio.PutObjectPartOptions{Md5Base64: md5Of(buffer), DisableContentSha256: true})
+		var part minio.ObjectPart
+		err := s.do(ctx, "write", name, func() (err error) {
+			part, err = s.core.PutObjectPart(ctx, s.bucket, key, id, len(parts)+1, bytes.NewReader(buffer), int64(len(buffer)),
+				minio.PutObjectPartOptions{Md5Base64: md5Of(buffer), DisableContentSha256: true})
+			return err
+		})
 		if err != nil {
-			return s.explain("write", name, err)
+			return err
 		}
 		parts = append(parts, minio.CompletePart{PartNumber: len(parts) + 1, ETag: part.ETag})
 	}
-	_, err = s.core.CompleteMultipartUpload(ctx, s.bucket, key, id, parts, minio.PutObjectOptions{})
-	return s.explain("write", name, err)
+	return s.do(ctx, "write", name, func() error {
+		_, err := s.core.CompleteMultipartUpload(ctx, s.bucket, key, id, parts, minio.PutObjectOptions{})
+		return err
+	})
 }
 
 func md5Of(b []byte) string {
@@ -104,7 +118,7 @@ func md5Of(b []byte) string {
 // Get implements repository.Store.
 func (s *Store) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	d := &download{ctx: ctx, s: s, name: name}
-	if err := d.open(); err != nil {
+	if err := s.do(ctx, "read", name, d.open); err != nil {
 		return nil, err
 	}
 	return d, nil
@@ -115,7 +129,7 @@ type download struct {
 	ctx    context.Context
 	s      *Store
 	name   string
-	body   io.ReadCloser
+	body   io.ReadCloser // nil after it has broken
 	offset int64
 }
 
@@ -128,43 +142,66 @@ func (d *download) open() error {
 	if err == nil {
 		d.body = body
 	}
-	return d.s.explain("read", d.name, err)
+	return err
 }
 
-func (d *download) Read(p []byte) (int, error) {
-	for attempt := 0; ; attempt++ {
-		n, err := d.body.Read(p)
-		switch d.offset += int64(n); {
-		case err == nil || err == io.EOF:
-			return n, err
-		case n > 0:
-			return n, nil // the next read has the error again
-		case attempt == resumes:
-			return 0, d.s.explain("read", d.name, err)
+func (d *download) Read(p []byte) (n int, end error) {
+	err := d.s.do(d.ctx, "read", d.name, func() (err error) {
+		if d.body == nil {
+			if err := d.open(); err != nil {
+				return err
+			}
+		}
+		n, err = d.body.Read(p)
+		if d.offset += int64(n); err == nil || err == io.EOF {
+			end = err
+			return nil
 		}
 		d.body.Close()
-		if err := d.open(); err != nil {
-			return 0, err
+		if d.body = nil; n > 0 {
+			return nil // the next read continues
 		}
-	}
+		return fmt.Errorf("%w: %w", io.ErrUnexpectedEOF, err)
+	})
+	return n, cmp.Or(err, end)
 }
 
-func (d *download) Close() error { return d.body.Close() }
+func (d *download) Close() error {
+	if d.body == nil {
+		return nil
+	}
+	return d.body.Close()
+}
 
 // List implements repository.Store.
 func (s *Store) List(ctx context.Context, folder string, each func(repository.Object)) error {
-	for o := range s.core.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix + folder, Recursive: true}) {
-		if o.Err != nil {
-			return s.explain("list", folder, o.Err)
+	last := ""
+	return s.do(ctx, "list", folder, func() error {
+		for o := range s.core.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix + folder, Recursive: true, StartAfter: last}) {
+			if o.Err != nil {
+				return o.Err
+			}
+			last = o.Key
+			each(repository.Object{Name: strings.TrimPrefix(o.Key, s.prefix), Size: o.Size, Modified: o.LastModified, Tier: tierOf(o.StorageClass, time.Since(o.LastModified))})
 		}
-		each(repository.Object{Name: strings.TrimPrefix(o.Key, s.prefix), Size: o.Size, Modified: o.LastModified})
+		return ctx.Err() // the iterator ends silently then
+	})
+}
+
+// tierOf returns the tier of an object of a storage class and an age.
+func tierOf(class string, age time.Duration) repository.Tier {
+	switch {
+	case class == "GLACIER" || class == "DEEP_ARCHIVE":
+		return repository.Archived
+	case class == "INTELLIGENT_TIERING" && age > tieredFor:
+		return repository.MayBeArchived
 	}
-	return ctx.Err() // the iterator ends silently then
+	return repository.Readable
 }
 
 // Delete implements repository.Store.
 func (s *Store) Delete(ctx context.Context, name string) error {
-	err := s.explain("delete", name, s.core.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{}))
+	err := s.do(ctx, "delete", name, func() error { return s.core.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{}) })
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -174,41 +211,18 @@ func (s *Store) Delete(ctx context.Context, name string) error {
 // Sweep implements repository.Store. S3 charges for the parts of an upload that was never completed.
 func (s *Store) Sweep(ctx context.Context, folder string) error {
 	const pageSize = 1000
-	for page := (minio.ListMultipartUploadsResult{IsTruncated: true}); page.IsTruncated; {
-		var err error
-		if page, err = s.core.ListMultipartUploads(ctx, s.bucket, s.prefix+folder, page.NextKeyMarker, page.NextUploadIDMarker, "", pageSize); err != nil {
-			return s.explain("list the uploads of", folder, err)
-		}
-		for _, u := range page.Uploads {
-			err := s.core.AbortMultipartUpload(ctx, s.bucket, u.Key, u.UploadID)
-			if err != nil && minio.ToErrorResponse(err).Code != minio.NoSuchUpload {
-				return s.explain("end an upload of", folder, err)
+	return s.do(ctx, "end the uploads of", folder, func() (err error) {
+		for page := (minio.ListMultipartUploadsResult{IsTruncated: true}); page.IsTruncated; {
+			if page, err = s.core.ListMultipartUploads(ctx, s.bucket, s.prefix+folder, page.NextKeyMarker, page.NextUploadIDMarker, "", pageSize); err != nil {
+				return err
+			}
+			for _, u := range page.Uploads {
+				err := s.core.AbortMultipartUpload(ctx, s.bucket, u.Key, u.UploadID)
+				if err != nil && minio.ToErrorResponse(err).Code != minio.NoSuchUpload {
+					return err
+				}
 			}
 		}
-	}
-	return nil
-}
-
-// explain says what was attempted, and what to do about it.
-func (s *Store) explain(verb, name string, err error) error {
-	if err == nil {
 		return nil
-	}
-	what, text := fmt.Sprintf("%s s3://%s/%s%s", verb, s.bucket, s.prefix, name), err.Error()
-	switch answer := minio.ToErrorResponse(err); {
-	case errors.Is(err, context.Canceled):
-		return context.Canceled
-	case answer.Code == minio.NoSuchKey:
-		return fmt.Errorf("%s: %w", what, fs.ErrNotExist)
-	case answer.Code == minio.NoSuchBucket:
-		text = "the bucket does not exist"
-	case answer.StatusCode == http.StatusForbidden || answer.StatusCode == http.StatusUnauthorized:
-		text = fmt.Sprintf("the store refuses the keys (%s); check backup.s3_access_key and backup.s3_secret_key, their rights, and the clock", answer.Code)
-	case answer.Code != "":
-		text = fmt.Sprintf("the store answers %d %s: %s", answer.StatusCode, answer.Code, text)
-	}
-	for _, secret := range s.secrets {
-		text = strings.ReplaceAll(text, secret, "********")
-	}
-	return fmt.Errorf("%s: %s", what, text)
+	})
 }

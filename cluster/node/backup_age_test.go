@@ -1,0 +1,43 @@
+package node
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"kvstore/cluster/replica/datadir"
+	"kvstore/storage/vfs"
+)
+
+func TestNoWrongClockHidesTheAgeOfABackup(t *testing.T) {
+	const month = 30 * 24 * time.Hour
+	dir, start := datadir.Dir{FS: vfs.NewMem(), Path: "/"}, time.Unix(1e9, 0).UTC()
+	now := start
+	open := func() *backupAge { return newBackupAge(dir, func() time.Time { return now }, zerolog.Nop()) }
+	expect := func(when string, lastGood, expected time.Time) {
+		t.Helper()
+		if good, since := open().times(); !good.Equal(lastGood) || !since.Equal(expected) {
+			t.Errorf("%s: the last good one is of %v, and one is expected since %v", when, good, since)
+		}
+	}
+	expect("at first", time.Time{}, time.Time{})
+	for range 2 {
+		open().expect()
+		now = now.Add(time.Hour)
+	}
+	expect("after two failures", time.Time{}, start)
+
+	open().succeeded(now.Add(month))
+	noted := now
+	now = now.Add(time.Hour)
+	expect("another clock was ahead", noted, start)
+
+	now = now.Add(month)
+	open().succeeded(now)
+	now = now.Add(-month)
+	noted = now
+	expect("its own clock was ahead", noted, start)
+	now = now.Add(time.Hour)
+	expect("later", noted, start)
+}

@@ -1,0 +1,167 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"kvstore/cluster/node/backup"
+	"kvstore/storage/key"
+	"kvstore/storage/vfs"
+)
+
+// withTables returns a node with two tables.
+func withTables(t *testing.T) *Node {
+	n := openAlone(t)
+	for i := range 300 {
+		_, err := n.db.Set(key.AppendUser(nil, uint64(i), 0, []byte("k")), make([]byte, 1000))
+		if i%150 == 149 {
+			err = errors.Join(err, n.db.Flush())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return n
+}
+
+func (n *Node) backUp(t *testing.T, dir string) (*backup.Manifest, error) {
+	if err := n.StartBackup(dir); err != nil {
+		return nil, err
+	}
+	soon(t, "the backup to end", func() bool { return !n.LastBackup().Ended.IsZero() })
+	return n.LastBackup().Manifest, n.LastBackup().Err
+}
+
+// damageTable changes some bytes of the largest table in a directory, and returns its name.
+func damageTable(t *testing.T, disk vfs.FS, dir string) string {
+	files, err := backup.List(disk, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	files = slices.DeleteFunc(files, func(f backup.File) bool { return !f.IsTable() })
+	table := slices.MaxFunc(files, func(a, b backup.File) int { return int(a.Size - b.Size) })
+	f, err := disk.OpenAppend(filepath.Join(dir, table.Name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := f.WriteAt([]byte("damage"), table.Size/2); errors.Join(err, f.Close()) != nil {
+		t.Fatal(err)
+	}
+	return table.Name
+}
+
+func TestDamagedTableIsNotBackedUp(t *testing.T) {
+	t.Parallel()
+	for name, backUp := range map[string]func(*Node) error{
+		"directory": func(n *Node) error { _, err := n.backUp(t, "/backup"); return err },
+		"repository": func(n *Node) error {
+			_, _, err := n.BackUpTo(t.Context(), RepositoryBackup{Location: t.TempDir(), Progress: func(string, int64, int64) {}})
+			return err
+		},
+	} {
+		n := withTables(t)
+		table := backup.File{Name: damageTable(t, n.dir.FS, n.dir.Path), Size: 1 << 20}
+		err := table.Compute(n.dir.FS, n.dir.Path, func(int) error { return nil })
+		sumOf040, _ := json.Marshal([]backup.File{table})
+		if err := errors.Join(err, n.dir.SaveSums(n.id.Incarnation, sumOf040)); err != nil {
+			t.Fatal(err)
+		}
+		if err := backUp(n); !says(err, backup.ErrCorrupt) {
+			t.Errorf("%s: %v", name, err)
+		}
+		soon(t, "the salvage", func() bool { return len(n.db.Lost()) > 0 })
+		if err := backUp(n); !says(err, errLostRecords) && !says(err, errBeingFilled) || !n.BackedUp().IsZero() || n.AwaitsBackup().IsZero() {
+			t.Errorf("%s, after the salvage: %v; backed up %v, awaited since %v", name, err, n.BackedUp(), n.AwaitsBackup())
+		}
+	}
+}
+
+// Release 0.4.0 has written such backups: all their sums are right.
+func TestDamageFromBeforeABackupIsFound(t *testing.T) {
+	t.Parallel()
+	const dir = "/backup"
+	for name, harm := range map[string]func(*Node, *backup.Manifest) error{
+		"a damaged block": func(n *Node, _ *backup.Manifest) error { damageTable(t, n.dir.FS, dir); return nil },
+		"a missing table": func(n *Node, _ *backup.Manifest) error {
+			return n.dir.FS.Remove(filepath.Join(dir, damageTable(t, n.dir.FS, dir)))
+		},
+		"lost records": func(n *Node, m *backup.Manifest) error {
+			damageTable(t, n.dir.FS, n.dir.Path)
+			return errors.Join(n.db.Scrub(t.Context()), backup.Discard(n.dir.FS, dir, true), n.db.Checkpoint(t.Context(), dir), n.backups.describe(dir, m, n.Ring()))
+		},
+	} {
+		n := withTables(t)
+		disk := n.dir.FS
+		m, err := n.backUp(t, dir)
+		if err := errors.Join(err, Verify(t.Context(), backup.Directory(disk, m, dir)), disk.Remove(filepath.Join(dir, backup.Name)), harm(n, m)); err != nil {
+			t.Fatal(name, err)
+		}
+		m.Files, err = backup.Sum(t.Context(), disk, dir, nil, func(backup.File) error { return nil })
+		if err := errors.Join(err, m.Save(disk, dir)); err != nil {
+			t.Fatal(name, err)
+		}
+		if err := Verify(t.Context(), backup.Directory(disk, m, dir)); !errors.Is(err, backup.ErrCorrupt) {
+			t.Errorf("%s: verify says %v", name, err)
+		}
+		o := RestoreOptions{FS: disk, Backup: dir, Dir: "/restored", Now: time.Now}
+		if _, err := Restore(t.Context(), o); !errors.Is(err, backup.ErrCorrupt) {
+			t.Errorf("%s: restore says %v", name, err)
+		}
+		o.AcceptDamage = true
+		if _, err := Restore(t.Context(), o); err != nil {
+			t.Errorf("%s: a restore that accepts it says %v", name, err)
+		}
+	}
+}
+
+func TestInterruptedRestoreContinues(t *testing.T) {
+	t.Parallel()
+	n := withTables(t)
+	m, err := n.backUp(t, "/backup")
+	if err != nil {
+		t.Fatal(err)
+	}
+	o, errAway := RestoreOptions{FS: n.dir.FS, Dir: "/restored", Now: time.Now}, errors.New("the store is away")
+	whole, fetched := backup.Directory(o.FS, m, "/backup"), map[string]int{}
+	source := backup.Source{Parts: whole.Parts, IsRemote: true, Read: func(ctx context.Context, wanted backup.Filter, sink backup.Sink) error {
+		return whole.Read(ctx, wanted, func(m *backup.Manifest, f backup.File, content io.Reader) error {
+			if fetched[f.Name]++; fetched[f.Name] > 1 {
+				return sink(m, f, content)
+			}
+			if _, err := RestoreSource(ctx, o, whole, m.Node); err == nil || !strings.Contains(err.Error(), "is restoring") {
+				t.Errorf("a second restore beside it: %v", err)
+			}
+			return errors.Join(f.Save(o.FS, o.Dir, io.LimitReader(content, f.Size/2)), vfs.WriteFile(o.FS, o.Dir+"/other.sst", nil), errAway)
+		})
+	}}
+	for range m.Files { // each is interrupted once
+		if _, err := RestoreSource(t.Context(), o, source, m.Node); !errors.Is(err, errAway) {
+			t.Fatal(err)
+		}
+	}
+	if _, err := RestoreSource(t.Context(), o, source, m.Node); err != nil {
+		t.Fatal(err)
+	}
+	for name, times := range fetched {
+		if times != 2 {
+			t.Errorf("%s is fetched %d times", name, times)
+		}
+	}
+	if isLeft, _ := vfs.Exists(o.FS, o.Dir+"/other.sst"); isLeft {
+		t.Error("a file of another backup is left")
+	}
+	if _, err := RestoreSource(t.Context(), o, source, m.Node); err == nil || !strings.Contains(err.Error(), "is not empty") {
+		t.Errorf("a restore over a complete one: %v", err)
+	}
+	restored := openAloneOn(t, o.FS, func(to *Options) { to.Dir = o.Dir })
+	if _, found, err := restored.db.Get(nil, key.AppendUser(nil, 299, 0, []byte("k"))); !found || err != nil {
+		t.Errorf("the last key: %v, %v", found, err)
+	}
+}
