@@ -76,7 +76,8 @@ func backUp(t *testing.T, n *process.Node) (u admin.Upload) {
 }
 
 // Three nodes are backed up three times under strict transfers, with 1 % of the values changed in between. Then
-// the repository is pruned, and the cluster destroyed and restored.
+// the repository is pruned, and the cluster destroyed and restored. The store is killed in a backup and in a restore,
+// and so is that restore.
 func TestBackUpPruneAndRestore(t *testing.T) {
 	seaweed, client := startSeaweed(t)
 	nodes := process.Cluster(t, 3, "cluster.partitions=32", "replication.strict_prefixes=bank:", fmt.Sprint("server.memory_budget=", budget>>20, "MiB"),
@@ -90,7 +91,11 @@ func TestBackUpPruneAndRestore(t *testing.T) {
 		}
 		bank.await(t, 50)
 		acknowledged = bank.done.Load()
-		backUp(t, n)
+		if i == 0 {
+			backUpThroughAKill(t, n, seaweed, client)
+		} else {
+			backUp(t, n)
+		}
 	}
 	bank.stop()
 
@@ -120,7 +125,8 @@ func TestBackUpPruneAndRestore(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, n := range nodes {
+	restoreThroughKills(t, nodes[0], seaweed)
+	for _, n := range nodes[1:] {
 		mustRun(t, "restore", location, "--all=monday", "--node.name="+n.Name, "--storage.dir="+n.Data())
 	}
 	seaweed.Kill()
