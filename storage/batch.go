@@ -17,6 +17,7 @@ type Batch struct {
 	count int
 	// ranges counts the range deletions in the batch. They need a new read state.
 	ranges int
+	sums   int // operations that change a sum
 	err    error
 	// patched is memory for Apply; see patcher.prepare.
 	patched []patchedOp
@@ -95,6 +96,7 @@ func (b *Batch) add(kind wal.OpKind, key, value []byte, delta uint64) {
 		b.ops = wal.AppendOp(b.ops, kind, key, value)
 	} else {
 		leafOf(key)
+		b.sums++
 		b.ops = wal.AppendSumOp(b.ops, kind, key, value, delta)
 	}
 	b.count++

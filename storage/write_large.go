@@ -2,6 +2,7 @@ package storage
 
 import (
 	"kvstore/storage/entry"
+	"kvstore/storage/memtable"
 	"kvstore/storage/wal"
 )
 
@@ -14,16 +15,19 @@ const (
 	// defaultStageFrom is the size from which a write is staged. Such a write would soon replace a
 	// memtable of the default size anyway.
 	defaultStageFrom = 32 << 20
-	// maxStagedOps bounds the work under DB.mu. A batch of more operations also holds so many of its
-	// caller's locks that it should not wait for flushes.
-	maxStagedOps = 2048
+	// opCost is the number of bytes that take as long to copy as an operation takes to insert.
+	opCost = 1 << 10
+	// maxStagedSums bounds the operations that change a sum. Each is on a key of the caller, who holds so many
+	// locks for more that it should not wait for flushes.
+	maxStagedSums = 2048
 	// provisional is the first sequence number in a staged memtable. It is above all real ones.
 	provisional = 1 << 55
 )
 
 // isLarge reports whether a batch is staged.
 func (d *DB) isLarge(b *Batch) bool {
-	return len(b.ops) >= d.options.stageFrom && b.count <= maxStagedOps && b.ranges == 0
+	isLong := max(len(b.ops), b.count*opCost) >= d.options.stageFrom && len(b.ops) > wal.LeastStaged
+	return isLong && b.sums <= maxStagedSums && b.ranges == 0
 }
 
 // mayRotate reports whether the next log and memtable are there and free. The caller holds mu.
@@ -72,7 +76,7 @@ func (d *DB) applyLarge(b *Batch) (_ LSN, ok bool) {
 	defer d.endStaging()
 	next := d.next[0]
 	d.mu.Unlock()
-	record, err := d.stage(next, b.ops)
+	s, err := d.stage(next, b.ops)
 	d.mu.Lock()
 	// The write adds two immutable memtables. With more, all writers would have to wait.
 	if err != nil || !d.awaitStaging(func() bool { return len(d.state.Load().immutable) == 0 }) {
@@ -80,7 +84,7 @@ func (d *DB) applyLarge(b *Batch) (_ LSN, ok bool) {
 		d.preparer.notify()
 		return 0, false
 	}
-	return LSN(d.publishStaged(record, b.ops)), true
+	return LSN(d.publishStaged(&s)), true
 }
 
 // awaitStaging waits until ready reports true, and returns false if writes are in trouble. The
@@ -102,52 +106,61 @@ func (d *DB) endStaging() {
 	d.cleaner.notify() // a range deletion may be waiting for a rotation
 }
 
-// stage puts operations into a prepared log and memtable. It returns what remains to be logged.
-func (d *DB) stage(p prepared, ops []byte) (record []byte, err error) {
-	if record, err = p.log.Stage(ops); err == nil && d.options.Fsync == SyncAlways {
+// staged is what remains to be done for a staged batch. That is little, because it happens under DB.mu.
+type staged struct {
+	record   []byte // to be logged
+	ops      uint64
+	versions []stagedVersion
+	changes  []sumChange
+	tallies  []byte
+}
+
+type stagedVersion struct {
+	memtable.Version
+	op uint32 // its number in the batch, from 1
+}
+
+// stage puts operations into a prepared log and memtable.
+func (d *DB) stage(p prepared, ops []byte) (s staged, err error) {
+	if s.record, err = p.log.Stage(ops); err == nil && d.options.Fsync == SyncAlways {
 		err = p.log.Sync() // or the commits of all writers would wait for it
 	}
-	for seq := uint64(provisional); len(ops) > 0 && err == nil; seq++ {
+	for len(ops) > 0 && err == nil {
 		var op wal.Op
 		op, ops, _ = wal.NextOp(ops) // Batch.add has encoded them
-		if op.Kind == wal.OpTally {
+		if s.ops++; op.Kind == wal.OpTally {
+			s.tallies = append(s.tallies, op.Value...)
 			continue
 		}
 		kind := entry.KindDelete
 		if op.IsSet() {
 			kind = entry.KindSet
 		}
-		p.table.Set(op.Key, seq, kind, op.Value)
+		p.table.Set(op.Key, provisional+s.ops, kind, op.Value)
+		if s.versions = append(s.versions, stagedVersion{p.table.Newest(op.Key), uint32(s.ops)}); op.Delta != 0 {
+			s.changes = append(s.changes, sumChange{op.Delta, leafOf(op.Key)})
+		}
 	}
-	return record, err
+	return s, err
 }
 
 // publishStaged makes staged operations visible, and returns the last sequence number. The caller
 // holds mu.
-func (d *DB) publishStaged(record, ops []byte) uint64 {
-	table, seq := d.next[0].table, d.seq
-	var changes []sumChange
-	var tallies []byte
-	for was := uint64(provisional); len(ops) > 0; was++ {
-		var op wal.Op
-		op, ops, _ = wal.NextOp(ops)
-		seq++
-		if op.Kind == wal.OpTally {
-			tallies = append(tallies, op.Value...)
-		} else if table.Renumber(op.Key, was, seq); op.Delta != 0 {
-			changes = append(changes, sumChange{op.Delta, leafOf(op.Key)})
-		}
+func (d *DB) publishStaged(s *staged) uint64 {
+	seq := d.seq + s.ops
+	for _, v := range s.versions {
+		d.next[0].table.Renumber(v.Version, d.seq+uint64(v.op))
 	}
 	if d.active.last == 0 { // no commit has used its log, so none closes it
 		d.active.last = d.seq
 		d.closeLogs([]*wal.Writer{d.pending.log})
 	}
 	d.rotate()
-	for _, c := range changes {
+	for _, c := range s.changes {
 		d.active.sums.add(c.leaf, c.delta)
 	}
-	d.active.sums.tallies.Apply(tallies)
-	d.pending.record = record
+	d.active.sums.tallies.Apply(s.tallies)
+	d.pending.record = s.record
 	d.publishWrites(seq)
 	if d.sealPending(); len(d.next) > 0 {
 		d.rotate()

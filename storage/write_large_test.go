@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,6 +11,29 @@ import (
 
 	"kvstore/storage/vfs"
 )
+
+// A batch of many small records holds up other writers as long as a large value would.
+func TestBatchOfManyRecordsIsStaged(t *testing.T) {
+	db, err := Open("/db", Options{FS: vfs.NewMem()})
+	must(t, err)
+	var pages, keys Batch
+	for i := range defaultStageFrom / opCost {
+		k := binary.BigEndian.AppendUint64(nil, uint64(i))
+		pages.Set(k, []byte("page"))
+		keys.SetSum(k, nil, 1)
+	}
+	if !db.isLarge(&pages) || db.isLarge(&keys) {
+		t.Errorf("staged: pages %v, keys of clients %v", db.isLarge(&pages), db.isLarge(&keys))
+	}
+	first := make([]byte, 8)
+	pages.Set(first, []byte("later"))
+	_, err = db.Apply(&pages)
+	must(t, err)
+	if got, _, err := db.Get(nil, first); err != nil || string(got) != "later" {
+		t.Errorf("the key with two records has %q, %v", got, err)
+	}
+	must(t, db.Close())
+}
 
 // While the disk works on a large value, others write and commit more than a memtable takes. The
 // large value then is the newest of its key.

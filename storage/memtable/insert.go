@@ -55,13 +55,16 @@ func (t *Table) Set(key []byte, seq uint64, kind entry.Kind, value []byte) {
 	}
 }
 
+// Version names a record of a table.
+type Version ref
+
+// Newest returns the last record that was set for a key, which must have one.
+func (t *Table) Newest(key []byte) Version { return Version(*field(t.find(key), 4)) }
+
 // Renumber changes the sequence number of a record of a table that has no reader yet. In the end, the
 // numbers of each key must again ascend in the order of Set.
-func (t *Table) Renumber(key []byte, from, to uint64) {
-	v := t.arena.at(*field(t.find(key), 4))
-	for versionSeq(v) != from {
-		v = t.arena.at(olderVersion(v))
-	}
+func (t *Table) Renumber(record Version, to uint64) {
+	v := t.arena.at(ref(record))
 	*(*uint64)(v) = to<<8 | uint64(versionKind(v))
 }
 

@@ -14,9 +14,12 @@ type staged struct {
 	sum    uint32 // CRC-32C
 }
 
+// LeastStaged is the length that a payload of Stage must exceed.
+const LeastStaged = page
+
 // Stage writes the first record of a log except for the part in the file's first page, and returns
 // that part for the next Write. So the long write needs no sequence number. Until that Write the
-// first page ends in zeros, and the log counts as torn. The payload must be longer than a page.
+// first page ends in zeros, and the log counts as torn.
 //
 // After an error, and instead of the Write, the caller must call Unstage.
 func (w *Writer) Stage(payload []byte) (record []byte, err error) {
