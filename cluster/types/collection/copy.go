@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/budget"
+	"kvstore/storage/pieces"
 )
 
 // Writer issues the dots of a node's events on one key.
@@ -69,6 +70,7 @@ type Copy struct {
 	elements page           // root of the elements
 	scores   page           // root of the index
 	indexed  bool           // scores is up to date; a small collection builds it on demand
+	bulk     bulk
 
 	kind   vclock.Type // the type that commands see
 	fresh  bool        // the key does not exist for clients, so the first edit clears what is left
@@ -82,6 +84,7 @@ type Copy struct {
 	edits    []int           // their offsets in log
 	largest  int             // the size of the largest
 	work     int             // of all edits and merges since Open, in bytes; see Payer
+	stores   int             // calls of store since Open
 	reported int             // the length of log at the last result of EditMemory
 
 	one, other, merged       vclock.Object // memory for elements
@@ -93,7 +96,7 @@ type Copy struct {
 // Open makes c a working copy of o, which it changes in place. All slices that c has returned or
 // put into an object before become invalid.
 func (c *Copy) Open(o *vclock.Object, env Env) {
-	c.object, c.env, c.source, c.now, c.work = o, env, env.Pages, 0, 0
+	c.object, c.env, c.source, c.now, c.work, c.stores = o, env, env.Pages, 0, 0, 0
 	c.used, c.arena, c.elements.lent, c.scores.lent = 0, c.arena[:0], false, false
 	c.ends[0].lent, c.ends[1].lent, c.repeated = false, false, 0
 	c.Reload()
@@ -103,11 +106,14 @@ func (c *Copy) Open(o *vclock.Object, env Env) {
 func (c *Copy) Reload() {
 	c.loaded, c.edited, c.fresh, c.superseded = false, false, false, vclock.Dot{}
 	c.dirty, c.log, c.edits, c.largest, c.reported = c.dirty[:0], c.log[:0], c.edits[:0], 0, 0
+	c.bulk.reset()
 }
 
 // Oversized reports whether the copy holds too much memory to be kept for another use.
 func (c *Copy) Oversized() bool {
-	return len(c.held) > keptPages || max(cap(c.log), cap(c.arena), cap(c.buf), cap(c.key), cap(c.elements.items), cap(c.ends[0].items), cap(c.ends[1].items)) > maxKept
+	pages := max(cap(c.elements.items), cap(c.ends[0].items), cap(c.ends[1].items))
+	queues := max(cap(c.bulk.elements.items), cap(c.bulk.scores.items))
+	return len(c.held) > keptPages || max(cap(c.log), cap(c.arena), cap(c.buf), cap(c.key), pages, queues) > maxKept
 }
 
 // IsFilling reports whether a few more edits may make the copy Oversized.
@@ -239,37 +245,48 @@ func contextHash(cleared *vclock.Context) uint64 {
 	return h
 }
 
+// pay adds to the work of the copy; see Payer.
+func (c *Copy) pay(bytes int) {
+	if c.work += bytes; c.IsLong() {
+		c.Pay(c.work)
+	}
+}
+
 // store replaces an element, or deletes it if object is nil. Neither argument may be part of a page.
 func (c *Copy) store(key, object []byte) {
 	const editCost = 128 // the bytes of pages that take as long to read as an edit takes
-	if c.work += editCost + len(key) + len(object); c.work > budget.Large {
-		c.Pay(c.work)
-	}
-	switch t := vclock.Type(key[0]); {
-	case t == vclock.TypeSortedSet && c.indexed:
-		c.index(key, c.find(&c.elements, key), nil)
-		c.index(key, object, []byte{})
-	case t == vclock.TypeHash && (c.summary.Deadlines.Count > 0 || vclock.FieldDeadline(object) != 0):
-		held := c.find(&c.elements, key)
-		before, after := vclock.FieldDeadline(held), vclock.FieldDeadline(object)
-		if c.noteDeadline(before, after); c.indexed && before != after {
-			c.index(key, held, nil)
-			c.index(key, object, []byte{})
+	c.stores++
+	if c.pay(editCost + len(key) + len(object)); c.bulk.queues() {
+		if c.bulk.elements.add(key, object); c.bulk.elements.isFull() {
+			c.storeQueued()
 		}
+		return
+	}
+	if c.mayChangeIndex(key, object) {
+		c.reindex(key, c.find(&c.elements, key), object, c.changeIndex)
 	}
 	ch := change{key: key, value: object}
+	c.applyToElements(&ch)
+	c.count(&ch)
+}
+
+func (c *Copy) applyToElements(ch *change) {
 	switch root := &c.elements; {
 	case root.hasEnds():
-		c.applyWithEnds(root, &ch)
-	case root.level > 0 && growsAtEnds(key):
+		c.applyWithEnds(root, ch)
+	case root.level > 0 && growsAtEnds(ch.key):
 		c.attachEnds(root)
-		c.applyWithEnds(root, &ch)
+		c.applyWithEnds(root, ch)
 	default:
-		c.apply(root, &ch)
+		c.apply(root, ch)
 	}
+}
+
+// count adds the change of one element to the summary.
+func (c *Copy) count(ch *change) {
 	s := &c.summary
-	s.Counts[key[0]] += ch.after.living - ch.before.living
-	s.Bytes += ch.after.living*(len(key)+len(object)) - ch.before.living*ch.size
+	s.Counts[ch.key[0]] += ch.after.living - ch.before.living
+	s.Bytes += ch.after.living*(len(ch.key)+len(ch.value)) - ch.before.living*ch.size
 	s.Living ^= uint64(ch.after.living)*ch.after.digest ^ uint64(ch.before.living)*ch.before.digest
 }
 
@@ -297,8 +314,14 @@ func (c *Copy) Flush() {
 	h.Tree, h.Elements = c.head, nil
 }
 
-// Edits returns the number of elements that were written since Open.
-func (c *Copy) Edits() int { return len(c.edits) }
+// Edits returns the number of elements that were written or removed since Open.
+func (c *Copy) Edits() int { return c.stores }
+
+// EditBytes returns about the size of the elements in AppendPart.
+func (c *Copy) EditBytes() int { return len(c.log) }
+
+// IsLong reports whether storing the edits may take too long for an event loop, here or at other replicas.
+func (c *Copy) IsLong() bool { return c.work > budget.Large }
 
 // Tree returns the id of the tree that Changes belong to, or 0 if there is none.
 func (c *Copy) Tree() uint64 { return c.tree }
@@ -309,7 +332,12 @@ func (c *Copy) AppendPart(dst []byte) []byte {
 	if !c.object.Paged() {
 		return c.object.Append(dst)
 	}
+	const lookUpsPerEdit = 64 // take about as long as one
+	lookUps := 0
 	keyAt := func(offset int) []byte {
+		if lookUps++; lookUps%lookUpsPerEdit == 0 {
+			c.pay(0)
+		}
 		key, _, _ := c.log[offset:].Cut()
 		return key
 	}
@@ -319,7 +347,7 @@ func (c *Copy) AppendPart(dst []byte) []byte {
 		}
 		return b - a // the last edit of an element first
 	})
-	part := vclock.Elements(slices.Grow(c.object.AppendPart(dst, nil), len(c.log)))
+	part := vclock.Elements(pieces.Grow(c.object.AppendPart(dst, nil), len(c.log)))
 	var last []byte
 	for _, offset := range c.edits {
 		if key, object, _ := c.log[offset:].Cut(); !bytes.Equal(key, last) {

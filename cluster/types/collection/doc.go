@@ -24,6 +24,8 @@
 //	Changes     the pages to store in one batch with the object
 //	AppendPart  what the other replicas merge: the head and the edited elements
 //
+// Between BeginBulk and EndBulk, edits enter the trees a leaf at a time.
+//
 // Methods that read pages return no error. They abort the function given to Try, which returns the
 // error. The working copy and its object are unusable then, and nothing was stored.
 //

@@ -122,7 +122,7 @@ func (c *Copy) replaceValues(key, held []byte, dot vclock.Dot, s vclock.Sibling,
 		c.Pay(len(c.log)) // the reservation may sleep
 		Require(budget.Reserve(editCopies*max(budget.Large, len(c.enc)) + len(c.log)/4))
 	}
-	if len(c.log)-c.largest > MaxEdit || c.elements.living == MaxLen && !lives(held) {
+	if len(c.log)-c.largest > MaxEdit || c.elements.living+len(c.bulk.elements.order) >= MaxLen && !lives(held) {
 		abort(ErrTooLarge)
 	}
 	if s.Kind == vclock.Tombstone && c.object.Term != 0 {
@@ -189,6 +189,10 @@ const maxCleared = 2 * vclock.MaxEntries
 // that has missed the successor would show neither.
 func (c *Copy) mayClear(dot vclock.Dot) bool {
 	h := &c.object.Collection
-	known := h.Cleared.Covers(vclock.Dot{Node: dot.Node, Time: h.Cleared.Floor + 1})
-	return dot.Time == c.elements.oldest && dot.Time >= h.Replaced && (known || len(h.Cleared.Entries) < maxCleared)
+	return dot.Time == c.elements.oldest && dot.Time >= h.Replaced && hasRoomFor(&h.Cleared, dot)
+}
+
+// hasRoomFor reports whether a context that removes elements may get a dot.
+func hasRoomFor(removed *vclock.Context, dot vclock.Dot) bool {
+	return removed.Covers(vclock.Dot{Node: dot.Node, Time: removed.Floor + 1}) || len(removed.Entries) < maxCleared
 }

@@ -36,11 +36,36 @@ func (c *Copy) indexKey(place uint64, name []byte) []byte {
 	return c.scoreKey
 }
 
+// indexer changes an item of the index. The value is empty, or nil to delete the item.
+type indexer func(key, value []byte)
+
+func (c *Copy) changeIndex(key, value []byte) { c.apply(&c.scores, &change{key: key, value: value}) }
+
 // index enters an element into the index with an empty value, or deletes it there with nil.
-func (c *Copy) index(key, object, value []byte) {
+func (c *Copy) index(key, object, value []byte, to indexer) {
 	if place, ok := c.placeOf(key, object); ok {
-		c.apply(&c.scores, &change{key: c.indexKey(place, nameOf(key)), value: value})
+		to(c.indexKey(place, nameOf(key)), value)
 	}
+}
+
+// mayChangeIndex reports whether storing an element needs reindex.
+func (c *Copy) mayChangeIndex(key, object []byte) bool {
+	if vclock.Type(key[0]) == vclock.TypeHash {
+		return c.summary.Deadlines.Count > 0 || vclock.FieldDeadline(object) != 0
+	}
+	return vclock.Type(key[0]) == vclock.TypeSortedSet && c.indexed
+}
+
+// reindex keeps the index and the deadlines up to date while an element changes from held to object.
+func (c *Copy) reindex(key, held, object []byte, to indexer) {
+	if vclock.Type(key[0]) == vclock.TypeHash {
+		before, after := vclock.FieldDeadline(held), vclock.FieldDeadline(object)
+		if c.noteDeadline(before, after); !c.indexed || before == after {
+			return
+		}
+	}
+	c.index(key, held, nil, to)
+	c.index(key, object, []byte{}, to)
 }
 
 // eachIndexed visits all living elements of the types of which some have a place.
@@ -58,12 +83,19 @@ func (c *Copy) eachIndexed(visit func(key, object []byte) bool) {
 
 // buildIndex builds the index of a collection that was small when it was opened.
 func (c *Copy) buildIndex() {
-	if !c.indexed {
-		c.eachIndexed(func(key, object []byte) bool {
-			c.index(key, object, []byte{})
-			return true
-		})
+	if c.indexed {
+		return
 	}
+	if n := c.summary.Counts[vclock.TypeSortedSet]; n > fewEdits {
+		c.bulk.scores.grow(n, c.summary.Bytes)
+	}
+	c.eachIndexed(func(key, object []byte) bool {
+		if c.index(key, object, []byte{}, c.bulk.scores.add); c.bulk.scores.isFull() {
+			c.indexQueued()
+		}
+		return true
+	})
+	c.indexQueued()
 	c.indexed = true
 }
 
@@ -81,14 +113,14 @@ func (c *Copy) matchIndex() {
 		return true
 	})
 	for _, key := range stray {
-		c.apply(&c.scores, &change{key: key})
+		c.changeIndex(key, nil)
 	}
 	if c.scores.living == c.summary.Counts[vclock.TypeSortedSet]+c.summary.Deadlines.Count {
 		return
 	}
 	c.eachIndexed(func(key, object []byte) bool {
 		if place, ok := c.placeOf(key, object); ok && c.find(&c.scores, c.indexKey(place, nameOf(key))) == nil {
-			c.index(key, object, []byte{})
+			c.index(key, object, []byte{}, c.changeIndex)
 		}
 		return true
 	})

@@ -3,8 +3,10 @@ package collection
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 
 	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // The key of an item is its position, which never changes and is never used again:
@@ -84,6 +86,13 @@ func (c *Copy) between(before, after []byte, dot vclock.Dot) []byte {
 // removeItems removes items from the older end of a range, where they may need no tombstones.
 func (c *Copy) removeItems(from, n int) {
 	backward := n > 1 && c.At(from).Written > c.At(from+n-1).Written
+	for items := vclock.Elements(nil); n > fewEdits; {
+		var taken int
+		if items, taken = c.outerItems(items[:0], from, n, backward); !c.clearItems(items) {
+			c.eachInBulk(items, c.remove)
+		}
+		n -= taken
+	}
 	for ; n > 0; n-- {
 		if backward {
 			c.remove(c.item(from + n - 1))
@@ -91,4 +100,44 @@ func (c *Copy) removeItems(from, n int) {
 			c.remove(c.item(from))
 		}
 	}
+}
+
+// outerItems appends some of n items from an index on to dst: the first ones, or the last ones.
+func (c *Copy) outerItems(dst vclock.Elements, from, n int, last bool) (items vclock.Elements, taken int) {
+	c.walkFrom(&c.elements, c.countBefore(vclock.TypeList)+from, walk{left: n, reverse: last}, func(key, object []byte) bool {
+		dst, taken = dst.Append(key, object), taken+1
+		return len(dst) < PartSize
+	})
+	return dst, taken
+}
+
+// clearItems removes items by the cleared context, and reports whether that is right; see mayClear. They have to be
+// older than all other elements, and this copy must have held all earlier values of their incarnations.
+func (c *Copy) clearItems(items vclock.Elements) bool {
+	c.beginEdit()
+	h := &c.object.Collection
+	var latest vclock.Context
+	var oldest hlc.Timestamp
+	for rest := items; len(rest) > 0; {
+		var object []byte
+		_, object, rest = rest.Cut()
+		dot, _, isPlain := vclock.PeekString(object)
+		if !isPlain {
+			return false
+		}
+		latest.Add(dot)
+		oldest = vclock.Earlier(oldest, dot.Time)
+	}
+	if oldest != c.elements.oldest || oldest < h.Replaced || c.env.Writer.Alone() {
+		return false
+	}
+	if slices.ContainsFunc(latest.Entries, func(dot vclock.Dot) bool { return !c.IsComplete(dot) || !hasRoomFor(&h.Cleared, dot) }) {
+		return false
+	}
+	c.eachInBulk(items, func(key, _ []byte) { c.store(key, nil) }) // only then the weights tell of the others
+	if next := c.elements.oldest; next != 0 && next <= latest.Newest() {
+		return false
+	}
+	h.Cleared.Join(&latest)
+	return true
 }

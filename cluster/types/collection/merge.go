@@ -16,11 +16,10 @@ func (c *Copy) Merge(theirs vclock.Elements, outdated hlc.Timestamp) {
 	if c.elements.level == 0 && len(theirs) > 0 && len(c.elements.items) <= pageSize {
 		mine = c.keep(c.elements.items)
 	}
-	for len(theirs) > 0 {
-		var key, object, known []byte
-		key, object, theirs = theirs.Cut()
+	c.eachInBulk(theirs, func(key, object []byte) {
+		var known []byte
 		if known, mine = mine.Seek(key); bytes.Equal(known, object) {
-			continue
+			return
 		}
 		held := c.find(&c.elements, key)
 		c.decode(&c.one, held)
@@ -31,7 +30,7 @@ func (c *Copy) Merge(theirs vclock.Elements, outdated hlc.Timestamp) {
 			vclock.Merge(&c.merged, &c.one, &c.other)
 			c.replace(key, held, &c.merged)
 		}
-	}
+	})
 }
 
 // replace stores what is left of an element after pruning, if that differs from held.
@@ -67,6 +66,7 @@ func (c *Copy) revise(r Range, matches func(weight) bool, edit func(key []byte, 
 		}
 		return next == nil
 	})
+	c.bulk.isOpen = true
 	for _, key := range keys {
 		held := c.find(&c.elements, key)
 		if c.decode(&c.merged, held); edit != nil {
@@ -74,13 +74,17 @@ func (c *Copy) revise(r Range, matches func(weight) bool, edit func(key []byte, 
 		}
 		c.replace(key, held, &c.merged)
 	}
+	c.EndBulk()
 	return next
+}
+
+func hasValueUpTo(t hlc.Timestamp) func(weight) bool {
+	return func(w weight) bool { return w.oldest != 0 && w.oldest <= t }
 }
 
 // prune removes the values that the cleared context covers.
 func (c *Copy) prune() {
-	newest := c.object.Collection.Cleared.Newest()
-	matches := func(w weight) bool { return w.oldest != 0 && w.oldest <= newest }
+	matches := hasValueUpTo(c.object.Collection.Cleared.Newest())
 	for next := []byte{}; next != nil; {
 		next = c.revise(Range{From: next}, matches, nil)
 	}

@@ -41,6 +41,18 @@ func InStoredOrder(elements []Element) iter.Seq[Element] {
 	}
 }
 
+// Stored is Range in the order of the keys, whatever the type and the size. It includes expired fields.
+func (c *Copy) Stored(from, n int) iter.Seq[Element] {
+	return func(yield func(Element) bool) {
+		if w := (walk{left: min(n, c.summary.Counts[c.kind]-from), lend: true}); w.left > 0 && !c.fresh {
+			c.walkFrom(&c.elements, c.countBefore(c.kind)+from, w, func(key, object []byte) bool { return yield(c.element(key, object)) })
+		}
+	}
+}
+
+// IndexAfter returns the index for Stored of what follows a name, which need not exist.
+func (c *Copy) IndexAfter(name []byte) int { return c.RankOfKey(successor(c.keyOf(name))) }
+
 // lookUp returns the key of a name and its element, which is nil if there is none. Both are valid
 // until the next call or change.
 func (c *Copy) lookUp(name []byte) (key, object []byte) {

@@ -199,6 +199,14 @@ func (p *page) weightOf(it item) weight {
 	return weigh(it.key, it.value)
 }
 
+// agesOf is weightOf, but the digest may be missing.
+func (p *page) agesOf(it item) weight {
+	if p.level > 0 {
+		return reference(it.value).weight()
+	}
+	return weighAges(it.value)
+}
+
 // livingIn returns the number of living elements that the value of an item stands for.
 func (p *page) livingIn(value []byte) int {
 	if p.level > 0 {

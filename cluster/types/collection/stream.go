@@ -99,10 +99,15 @@ func (c *Copy) pruneEntries() {
 	if c.object.Collection.Trimmed.Empty() {
 		return
 	}
+	all := c.elements.living
 	c.eachFirstEntry(func(key, object []byte) bool {
 		before := c.elements.living
-		c.decode(&c.merged, object)
-		c.replace(key, object, &c.merged)
+		if all-before < fewEdits {
+			c.decode(&c.merged, object)
+			c.replace(key, object, &c.merged)
+		} else {
+			c.revise(Range{From: key}, hasValueUpTo(c.object.Collection.Trimmed.Newest()), nil)
+		}
 		return c.elements.living < before
 	})
 }

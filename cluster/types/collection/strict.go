@@ -8,14 +8,13 @@ import "kvstore/cluster/vclock"
 // Replay applies the edits that a leader's part has.
 func (c *Copy) Replay(edits vclock.Elements) {
 	c.load()
-	for len(edits) > 0 {
-		var key, object []byte
-		if key, object, edits = edits.Cut(); lives(object) && !c.isPruned(key, object) {
+	c.eachInBulk(edits, func(key, object []byte) {
+		if lives(object) && !c.isPruned(key, object) {
 			c.store(key, object)
 		} else if c.find(&c.elements, key) != nil {
 			c.store(key, nil)
 		}
-	}
+	})
 }
 
 // isPruned reports whether a context of the head has removed an element. A part has such an edit if one
@@ -36,9 +35,5 @@ func (c *Copy) Overwrite(ranges []Range, theirs vclock.Elements) {
 			}
 		}
 	}
-	for len(theirs) > 0 {
-		var key, object []byte
-		key, object, theirs = theirs.Cut()
-		c.store(key, object)
-	}
+	c.eachInBulk(theirs, c.store)
 }

@@ -10,6 +10,11 @@ type change struct {
 	before, after weight
 	size          int  // of the item that was replaced
 	edge          edge // where the last changed page has got or lost an item
+
+	// With many, the change stands for as many of a queue as one leaf takes. value is nil if the leaf has shrunk.
+	many  *queue
+	each  func(one *change, held []byte) // follows each of those; may be nil
+	below []byte                         // the lowest key of the next leaf, or nil
 }
 
 // edge says whether a page has changed at one of its ends. Such a page is split at that end, so that
@@ -21,6 +26,15 @@ const (
 	atStart
 	atEnd
 )
+
+// childIn returns the item of p below which the change begins.
+func (ch *change) childIn(p *page) item {
+	it := p.childFor(ch.key)
+	if ch.many != nil && it.end < len(p.items) {
+		ch.below = p.itemAt(it.end).key
+	}
+	return it
+}
 
 // apply makes a change in the tree below root.
 func (g *pager) apply(root *page, ch *change) {
@@ -38,11 +52,13 @@ func (g *pager) apply(root *page, ch *change) {
 }
 
 func (g *pager) descend(p *page, ch *change) {
-	g.touch(p)
-	if p.level == 0 {
+	switch g.touch(p); {
+	case p.level == 0 && ch.many != nil:
+		g.changeMany(p, ch)
+	case p.level == 0:
 		g.changeLeaf(p, ch)
-	} else {
-		it := p.childFor(ch.key)
+	default:
+		it := ch.childIn(p)
 		child := g.child(p, it.value)
 		g.descend(child, ch)
 		g.adopt(p, it, child, ch)
@@ -123,10 +139,11 @@ func (g *pager) split(p *page, e edge) (low []byte, right *page) {
 	if low = right.itemAt(0).key; p.level == 0 {
 		low = separator(p.itemAt(starts[i-1]).key, low)
 	}
-	if p.splice(starts[i], len(p.items), nil); g.used == keptPages { // a long edit holds all its pages
+	p.splice(starts[i], len(p.items), nil)
+	if isWasteful := cap(p.items) > len(p.items)*5/4; isWasteful && g.used == keptPages { // a long edit holds all its pages
 		p.items = append(make([]byte, 0, len(p.items)+trailerSize), p.items...)
 	}
-	p.reweigh()
+	p.exchange(right.weight, weight{})
 	return low, right
 }
 

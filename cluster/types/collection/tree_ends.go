@@ -65,7 +65,7 @@ func (g *pager) detachEnds(root *page) {
 
 // applyWithEnds is apply for a root with ends.
 func (g *pager) applyWithEnds(root *page, ch *change) {
-	it := root.childFor(ch.key)
+	it := ch.childIn(root)
 	child := g.child(root, it.value)
 	if reference(it.value).isEnd() {
 		g.descend(child, ch)

@@ -103,7 +103,7 @@ func (g *pager) step(p *page, key, value []byte, w *walk, visit func(key, value 
 }
 
 // search visits the elements from a key on, removed ones too, until visit returns false. It skips
-// pages and elements whose weight does not match; a nil function matches all.
+// pages and elements whose weight does not match; a nil function matches all. It must not look at the digest.
 func (g *pager) search(p *page, from []byte, matches func(weight) bool, visit func(key, value []byte) bool) bool {
 	first := 0
 	if p.level > 0 {
@@ -111,7 +111,7 @@ func (g *pager) search(p *page, from []byte, matches func(weight) bool, visit fu
 	}
 	for it := range p.all {
 		switch {
-		case it.start < first || matches != nil && !matches(p.weightOf(it)):
+		case it.start < first || matches != nil && !matches(p.agesOf(it)):
 		case p.level > 0:
 			if !g.search(g.child(p, it.value), from, matches, visit) {
 				return false

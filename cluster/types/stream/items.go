@@ -197,6 +197,11 @@ func (s Stream) Load(items iter.Seq2[[]byte, []byte]) error {
 	}
 	for name, value := range items {
 		it, _ := DecodeItem(name, value)
+		if it.Kind == EntryItem {
+			s.c.BeginBulk()
+		} else {
+			s.c.EndBulk()
+		}
 		switch g := (&Group{s: s, Name: it.Group}); it.Kind {
 		case HeadItem:
 			head = new(it)
@@ -214,6 +219,7 @@ func (s Stream) Load(items iter.Seq2[[]byte, []byte]) error {
 			g.loadPending(it, s.withID(writers, it.ID))
 		}
 	}
+	s.c.EndBulk()
 	own.Last = later(own.Last, last)
 	if s.writeTip(own); head != nil {
 		s.SetTip(Tip{later(head.ID, s.Tip().Last), head.Deleted, head.Count})

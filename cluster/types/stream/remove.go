@@ -7,6 +7,7 @@ import (
 
 // remove removes entries that a cursor has yielded from the writers, in ascending order.
 func (s Stream) remove(writers []writer, entries []Entry) {
+	s.c.BeginBulk()
 	for _, e := range entries {
 		i := slices.IndexFunc(writers, func(w writer) bool { return w.name == e.writer })
 		w := &writers[i]
@@ -18,6 +19,7 @@ func (s Stream) remove(writers []writer, entries []Entry) {
 			s.c.Delete(e.key)
 		}
 	}
+	s.c.EndBulk()
 }
 
 // Delete removes the entries with some IDs, and returns how many of the IDs it has found.
