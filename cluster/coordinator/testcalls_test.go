@@ -164,9 +164,11 @@ func (termHost) Epoch(r *ring.Ring) ring.Epoch { return quorum.EpochOf(r) }
 
 func (h termHost) Ring() *ring.Ring                       { return h.n.node.View().Ring }
 func (h termHost) NewerRing(id ring.NodeID, _ ring.Epoch) { h.n.cluster.noteNewerRing(h.n.id, id) }
-func (h termHost) AwaitWrites()                           { h.n.node.Options.Replica.Exclusively(func() {}) }
-func (h termHost) Complete(p ring.Partition) bool         { return h.n.node.Owner.Lacks(p) == 0 }
-func (h termHost) Lead(p ring.Partition) (uint32, bool)   { return h.n.node.Owner.Lead(p) }
+func (h termHost) AwaitWrites(func(ring.Partition) bool) {
+	h.n.node.Options.Replica.Exclusively(func() {})
+}
+func (h termHost) Complete(p ring.Partition) bool       { return h.n.node.Owner.Lacks(p) == 0 }
+func (h termHost) Lead(p ring.Partition) (uint32, bool) { return h.n.node.Owner.Lead(p) }
 
 func (h termHost) ChangedSince(p ring.Partition, e ring.Epoch) bool {
 	return h.n.node.ChangedSince(p, e)

@@ -143,6 +143,8 @@ type Options struct {
 	WayBack time.Duration
 	// Without is a rule of strict keys that the node leaves out.
 	Without term.Rule
+	// Yield is replica.Options.Yield.
+	Yield func()
 	// HotReads is how many reads a second make a key hot; 0 is hot.EnterRate.
 	HotReads float64
 	// GatherFor is coordinator.Options.BatchFor. Simulations set it.

@@ -73,7 +73,12 @@ func (h termHost) Lead(p ring.Partition) (count uint32, held bool) { return h.Ow
 
 func (h termHost) Complete(p ring.Partition) bool { return h.Owner.Lacks(p) == 0 }
 
-func (h termHost) AwaitWrites() { h.n.replica.Exclusively(func() {}) }
+func (h termHost) AwaitWrites(isIn func(ring.Partition) bool) {
+	h.n.replica.AwaitKeys(func(t ring.Token) bool {
+		r := h.n.ring.Load()
+		return r == nil || isIn(r.PartitionOf(t))
+	})
+}
 
 func (h termHost) Compare(ctx context.Context, p ring.Partition, with ring.NodeID) error {
 	return h.n.keeper.Compare(ctx, p, with)

@@ -26,6 +26,9 @@ type Op struct {
 	// the default mode too, and has to write even an element that has its value; see collection.Copy.Repeats. Nil
 	// means never.
 	Repeats func(args [][]byte) bool
+	// Writes returns the least number of bytes that the effect has; nil means 0. It spares a transaction a run that
+	// is too large for its way to commit.
+	Writes func(args [][]byte) int
 	// Protocol is the first protocol version whose nodes know this write; 0 means all. It is refused
 	// with ErrOldMember until the upgrade to it is final.
 	Protocol uint16

@@ -197,7 +197,7 @@ func (g *Group) tryLockSlots(first, last ring.Slot) bool {
 			return false
 		}
 		word, bit := g.locked.place(ring.Token(s) << slotShift)
-		if *word |= bit; l.lent != nil {
+		if *word |= bit; len(l.loans) > 0 {
 			g.Unlock()
 			return false
 		}

@@ -45,7 +45,7 @@ func (r *Replica) do(t Task, size, need int) {
 	st := r.stripeOf(k.Token)
 	st.mu.lockUnparked()
 	queued := len(st.parked) > 0 && st.parked[k.Token] != nil
-	prompt := !queued && size <= huge // a huge task waits for the store on a worker of its own
+	prompt := !queued && !st.mu.isLentBy(k.Token) && size <= huge // a huge task waits for the store on a worker of its own
 	delayed := prompt && r.mustWait()
 	ready, err := false, error(nil)
 	if prompt && !delayed && need == 0 {

@@ -55,6 +55,6 @@
 //   - Tombstones and expired values at or before the death horizon of their partition count as
 //     absent, whether or not they are removed yet. They are not stored again (death.go).
 //
-// Locks are striped by token. A task that reads many pages holds only its own key meanwhile. All
-// methods may be called concurrently.
+// Locks are striped by token. A task that reads many pages holds only its own key meanwhile, and so
+// does a Group after LockLong. Both report their progress (OnProgress). All methods may be called concurrently.
 package replica

@@ -45,8 +45,8 @@ func (r *Replica) lockAll() {
 		var lent chan struct{}
 		for i := range r.stripes {
 			l := &r.stripes[i].mu
-			if l.lockUnparked(); l.lent != nil {
-				lent = l.lent
+			if l.lockUnparked(); len(l.loans) > 0 {
+				lent = l.loans[0].over
 			}
 		}
 		if lent == nil {

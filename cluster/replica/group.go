@@ -13,6 +13,7 @@ import (
 type Group struct {
 	r       *Replica
 	locked  stripeSet
+	lent    chan struct{} // see LockLong; nil while the group has its locks
 	staged  []staged
 	changes []Change   // one for each of staged
 	tokens  [32]uint64 // memory for Prefetch
@@ -48,17 +49,43 @@ func (r *Replica) NewGroup() *Group { return &Group{r: r} }
 // Lock takes the locks of n keys, in an order that excludes deadlocks. The group must have none. If a long task
 // has one of the keys, Lock waits for it without locks, or returns false unless block is set.
 func (g *Group) Lock(n int, token func(i int) ring.Token, block bool) bool {
-	return g.lock(n, token, block, (*stripeLock).isLentBy)
+	return g.lock(n, token, block, (*stripeLock).loanOf)
 }
 
-// LockSlot is Lock for all keys in the slot of a token.
-func (g *Group) LockSlot(t ring.Token, block bool) bool {
-	return g.lock(1, func(int) ring.Token { return t }, block, func(l *stripeLock, t ring.Token) bool {
-		return l.lent != nil && l.lender.Slot() == t.Slot()
-	})
+// TryLockSlot is Lock for all keys in the slot of a token. It does not wait for long work.
+func (g *Group) TryLockSlot(t ring.Token) bool {
+	return g.lock(1, func(int) ring.Token { return t }, false, (*stripeLock).loanInSlot)
 }
 
-func (g *Group) lock(n int, token func(i int) ring.Token, block bool, isTaken func(*stripeLock, ring.Token) bool) bool {
+// LockLong is Lock for work that may take seconds. Until Store or Unlock, the group keeps only its own keys, and
+// lends their locks to the other keys of their stripes.
+func (g *Group) LockLong(n int, token func(i int) ring.Token) {
+	g.r.turnstile <- struct{}{}
+	<-g.r.turnstile
+	g.Lock(n, token, true)
+	g.lent = make(chan struct{})
+	for i := range n {
+		l := &g.r.stripeOf(token(i)).mu
+		l.loans = append(l.loans, loan{token(i), g.lent})
+	}
+	for i := range g.locked.all {
+		g.r.stripes[i].mu.Unlock()
+	}
+}
+
+// takeBack ends the loans of LockLong, if there are any.
+func (g *Group) takeBack() {
+	if g.lent == nil {
+		return
+	}
+	for i := range g.locked.all {
+		g.r.stripes[i].mu.takeBack(g.lent)
+	}
+	close(g.lent)
+	g.lent = nil
+}
+
+func (g *Group) lock(n int, token func(i int) ring.Token, block bool, loanOf func(*stripeLock, ring.Token) chan struct{}) bool {
 	for {
 		for i := range n {
 			word, bit := g.locked.place(token(i))
@@ -69,9 +96,7 @@ func (g *Group) lock(n int, token func(i int) ring.Token, block bool, isTaken fu
 		}
 		var lent chan struct{}
 		for i := 0; i < n && lent == nil; i++ {
-			if l := &g.r.stripeOf(token(i)).mu; isTaken(l, token(i)) {
-				lent = l.lent
-			}
+			lent = loanOf(&g.r.stripeOf(token(i)).mu, token(i))
 		}
 		if lent == nil {
 			return true
@@ -95,9 +120,10 @@ func (g *Group) Prefetch(n int, token func(i int) ring.Token) {
 	g.r.Prefetch(tokens)
 }
 
-// TryLock adds the lock of a key. It returns false if tasks are parked on the key, or if it would have
+// TryLock adds the lock of a key. It returns false if the key is busy, or if it would have
 // to wait while it holds another lock.
 func (g *Group) TryLock(t ring.Token) bool {
+	g.takeBack()
 	st := g.r.stripeOf(t)
 	if word, bit := g.locked.place(t); *word&bit == 0 {
 		if g.locked == (stripeSet{}) {
@@ -107,11 +133,12 @@ func (g *Group) TryLock(t ring.Token) bool {
 		}
 		*word |= bit
 	}
-	return len(st.parked) == 0 || st.parked[t] == nil
+	return !st.isBusy(t)
 }
 
 // Unlock releases all locks, and forgets what was staged.
 func (g *Group) Unlock() {
+	g.takeBack()
 	for i := range g.locked.all {
 		g.r.stripes[i].mu.Unlock()
 	}
@@ -174,7 +201,8 @@ func (g *Group) Store() error {
 			defer r.onBypass(e.key.Token)()
 		}
 	}
-	if err := r.store.Apply(&g.changes[0]); err != nil {
+	err := r.store.Apply(&g.changes[0])
+	if g.takeBack(); err != nil {
 		return err
 	}
 	if !r.wrote.Load() {

@@ -1,55 +1,81 @@
 package replica
 
 import (
+	"slices"
 	"sync"
 
 	"kvstore/cluster/ring"
 )
 
-// stripeLock is the lock of a stripe. A parked task that reads many pages, or has a huge object, lends
-// it out meanwhile, so that event loops can go on with the stripe's other keys. Such a long task can take
-// seconds. An event loop never waits for it, and no other goroutine does while it holds a lock.
+// stripeLock is the lock of a stripe. Long work lends it out, and keeps only its own keys, so that event loops can go
+// on with the stripe's other keys. That is a parked task that reads many pages or has a huge object, or a Group after
+// LockLong. Such work can take seconds. An event loop never waits for it, and no other goroutine does while it holds a lock.
 type stripeLock struct {
 	sync.Mutex
-	lent   chan struct{} // guarded by Mutex; closed and removed when the task has the lock back
-	lender ring.Token    // guarded by Mutex; of that task's key
+	loans []loan // guarded by Mutex
+}
+
+// loan is a key that long work keeps.
+type loan struct {
+	token ring.Token
+	over  chan struct{} // is closed when that work has the lock back
 }
 
 // Lock returns when no task of the stripe is between reading and storing.
 func (l *stripeLock) Lock() {
-	for l.Mutex.Lock(); l.lent != nil; l.Mutex.Lock() {
-		l.unlockAndAwait()
+	for l.Mutex.Lock(); len(l.loans) > 0; l.Mutex.Lock() {
+		l.unlockAndAwait(l.loans[0].over)
 	}
 }
 
 // lockKey returns when no task of one key is between reading and storing.
 func (l *stripeLock) lockKey(t ring.Token) {
 	for l.Mutex.Lock(); l.isLentBy(t); l.Mutex.Lock() {
-		l.unlockAndAwait()
+		l.unlockAndAwait(l.loanOf(t))
 	}
 }
 
-func (l *stripeLock) isLentBy(t ring.Token) bool { return l.lent != nil && l.lender == t }
+func (l *stripeLock) isLentBy(t ring.Token) bool { return l.loanOf(t) != nil }
 
-func (l *stripeLock) unlockAndAwait() {
-	lent := l.lent
-	l.Unlock()
-	<-lent
+// loanOf returns the end of the long work on a key, or nil if there is none.
+func (l *stripeLock) loanOf(t ring.Token) chan struct{} {
+	for _, loan := range l.loans {
+		if loan.token == t {
+			return loan.over
+		}
+	}
+	return nil
 }
 
-// lockUnparked is Lock for a caller that leaves keys with parked tasks alone. Like TryLock, it also takes
+// loanInSlot is loanOf for all keys in the slot of a token.
+func (l *stripeLock) loanInSlot(t ring.Token) chan struct{} {
+	for _, loan := range l.loans {
+		if loan.token.Slot() == t.Slot() {
+			return loan.over
+		}
+	}
+	return nil
+}
+
+func (l *stripeLock) unlockAndAwait(over chan struct{}) {
+	l.Unlock()
+	<-over
+}
+
+// lockUnparked is Lock for a caller that leaves busy keys alone; see stripe.isBusy. Like TryLock, it also takes
 // a lock that is lent out.
 func (l *stripeLock) lockUnparked() { l.Mutex.Lock() }
 
-// lend lets other keys use the lock, which the task of a key has got by Lock.
-func (l *stripeLock) lend(t ring.Token) {
-	l.lent, l.lender = make(chan struct{}), t
+// lend lets other keys use the lock, which the task of a key has got by lockKey.
+func (l *stripeLock) lend(t ring.Token) (over chan struct{}) {
+	over = make(chan struct{})
+	l.loans = append(l.loans, loan{t, over})
 	l.Unlock()
+	return over
 }
 
-// takeBack reverses lend.
-func (l *stripeLock) takeBack() {
+// takeBack locks, and removes some loans. The caller closes their channel.
+func (l *stripeLock) takeBack(over chan struct{}) {
 	l.lockUnparked()
-	close(l.lent)
-	l.lent = nil
+	l.loans = slices.DeleteFunc(l.loans, func(loan loan) bool { return loan.over == over })
 }

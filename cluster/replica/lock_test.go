@@ -42,7 +42,7 @@ func TestLongTaskHoldsOnlyItsKey(t *testing.T) {
 		}
 		group.Unlock()
 		both := func(i int) ring.Token { return theKey.Token ^ ring.Token(1-i) }
-		if group.Lock(2, both, false) || group.LockSlot(both(0), false) || n.AwaitKey(theKey.Token, false) {
+		if group.Lock(2, both, false) || group.TryLockSlot(both(0)) || n.AwaitKey(theKey.Token, false) {
 			t.Error("an event loop must not get the key of the long task")
 		}
 		go func() {
@@ -173,4 +173,35 @@ func TestTaskAfterAHugeOneRunsOnce(t *testing.T) {
 			t.Fatalf("the task has run %d times", attempts.Load()-1)
 		}
 	}
+}
+
+func TestLongGroupHoldsOnlyItsKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, awaited := openNode(t, vfs.NewMem(), 1), make(chan bool, 2)
+		quick := func() step {
+			return step{func(*replica.Scratch) ([]byte, error) { return nil, nil }, make(chan error, 1)}
+		}
+		same, other, long, beside := quick(), quick(), n.NewGroup(), n.NewGroup()
+		long.LockLong(1, func(int) ring.Token { return theKey.Token })
+		beside.LockLong(1, func(int) ring.Token { return neighbour{}.Key().Token })
+		beside.Unlock()
+		n.Do(same)
+		n.Do(neighbour{other})
+		for _, isOfGroup := range []bool{false, true} {
+			go func() {
+				n.AwaitKeys(func(t ring.Token) bool { return isOfGroup == (t == theKey.Token) })
+				awaited <- isOfGroup
+			}()
+		}
+		if beside.TryLock(theKey.Token) {
+			t.Error("a transaction gets the key of the group")
+		}
+		beside.Unlock()
+		if synctest.Wait(); len(other.done) != 1 || len(same.done) != 0 || len(awaited) != 1 || <-awaited {
+			t.Errorf("during the long work, %d tasks of another key have run, and %d of its own", len(other.done), len(same.done))
+		}
+		long.Unlock()
+		n.must(<-same.done)
+		<-awaited
+	})
 }

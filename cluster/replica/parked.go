@@ -34,6 +34,11 @@ func (s *stripe) park(t ring.Token, task Task) {
 	q.tasks = append(q.tasks, task)
 }
 
+// isBusy reports whether tasks are parked on a token, or long work has it. The caller holds mu.
+func (s *stripe) isBusy(t ring.Token) bool {
+	return len(s.parked) > 0 && s.parked[t] != nil || s.mu.isLentBy(t)
+}
+
 // first returns the first task parked on a token. The caller is the job of the queue, and holds mu.
 func (s *stripe) first(t ring.Token) Task {
 	q := s.parked[t]
@@ -182,7 +187,7 @@ func (r *Replica) runParked(j *job) {
 		if j.isLong {
 			r.turnstile <- struct{}{}
 			<-r.turnstile
-			j.stripe.mu.Lock()
+			j.stripe.mu.lockKey(j.token)
 		} else {
 			j.stripe.mu.lockUnparked()
 		}
@@ -192,8 +197,8 @@ func (r *Replica) runParked(j *job) {
 		if stored = max(stored, size); block == blockForPages || stored > huge || isCostly(t, stored) {
 			lent = &j.stripe.mu
 		}
-		if lent != nil && !j.isLong {
-			lent.Unlock()
+		if waitsLong := lent != nil || j.stripe.mu.isLentBy(j.token); waitsLong && !j.isLong {
+			j.stripe.mu.Unlock()
 			r.goOnLong(j, block)
 			return
 		}

@@ -36,8 +36,9 @@ func (x *exchange) runStrict(after hlc.Timestamp) error {
 	if o.Term == 0 {
 		return ErrGap // the key has just changed
 	}
-	// The head alone suffices if the target has the elements, or a later version.
-	for _, op := range [...]byte{0, opStage, opBuild} {
+	// The head alone suffices if the target has the elements, or a later version. If many differ, they may have come
+	// meanwhile, in a large part.
+	for _, op := range [...]byte{0, opStage, 0, opBuild} {
 		step := exchange{key: x.key, source: source, target: target}
 		if err := step.install(op, head); err != ErrGap {
 			return err

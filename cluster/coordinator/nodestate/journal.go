@@ -103,15 +103,17 @@ func entriesOf(record *vclock.Object) ([]journal.Entry, error) {
 	return nil, nil
 }
 
-// HasOldEffects reports whether the journal of a partition has effects that its horizon could pass. Replicas
+// HasOldEffects reports whether a run or the journal of a partition has effects that its horizon could pass. Replicas
 // would then take them for deleted values. It may wait for the disk.
 func (n *Node) HasOldEffects(p ring.Partition) bool {
-	const old = 500 * time.Millisecond // half of the least age of tombstones
 	v := n.View()
 	if v == nil || int(p) >= v.Ring.Q {
 		return false
 	}
+	if n.Unstored.hasOld(v.Ring, p) { // first, because its effects may be on their way into the journal
+		return true
+	}
 	entries, err := n.StoredEntries(v, p)
-	limit := hlc.FromMillis(n.Millis(time.Now().Add(-old)))
+	limit := hlc.FromMillis(n.Millis(time.Now().Add(-oldEffect)))
 	return err != nil || slices.ContainsFunc(entries, func(e journal.Entry) bool { return e.Made != 0 && e.Made < limit })
 }

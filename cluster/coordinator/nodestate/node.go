@@ -30,6 +30,7 @@ type Node struct {
 	Tasks    *inflight.Tasks
 	Links    *lineage.Log // that other nodes have sent
 	Progress *progress.Ticker
+	Unstored Unstored
 	Outbox   *outbox.Box
 	created  time.Time
 	hot      *hot.Tracker // the keys that this node's clients request most

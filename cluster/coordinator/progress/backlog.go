@@ -39,6 +39,16 @@ func (b *backlog) note(at *time.Time) {
 	}
 }
 
+// lastProgress returns the time of the last Moved or Follow.
+func (b *backlog) lastProgress() time.Time {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.heardAt.After(b.movedAt) {
+		return b.heardAt
+	}
+	return b.movedAt
+}
+
 func (b *backlog) beat(began time.Time) bool {
 	b.mu.Lock()
 	var flags wire.Flags

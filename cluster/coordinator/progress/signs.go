@@ -42,22 +42,62 @@ type Run struct {
 	source source
 
 	mu      sync.Mutex
-	waits   deadline.Deadline // guarded by mu: the sender waits at least so long
-	stopped bool              // guarded by mu
+	waits   deadline.Deadline  // guarded by mu: the sender waits at least so long
+	works   *deadline.Deadline // guarded by mu: the signs end then; nil for never
+	stopped bool               // guarded by mu
 }
 
 // Keep sends signs for a request with a deadline, until Stop.
-func (t *Ticker) Keep(to Sender, d deadline.Deadline) *Run {
-	r, now := &Run{t: t, to: to, waits: d}, time.Now()
-	r.source.of = r
-	t.add(&r.source, now.Add(min(deadline.Every, d.Left(now)/2)))
+func (t *Ticker) Keep(to Sender, d deadline.Deadline) *Run { return t.start(&Run{to: to, waits: d}) }
+
+// KeepWorking is Keep for long work that may hang on a disk. Beyond the deadline, its signs need a backlog that
+// moves, or time from AllowWork.
+func (t *Ticker) KeepWorking(to Sender, d deadline.Deadline) *Run {
+	return t.start(&Run{to: to, waits: d, works: &d})
+}
+
+func (t *Ticker) start(r *Run) *Run {
+	now := time.Now()
+	r.t, r.source.of = t, r
+	t.add(&r.source, now.Add(min(deadline.Every, r.waits.Left(now)/2)))
 	return r
+}
+
+// AllowWork leaves a run of KeepWorking the time of a step that tells of no progress.
+func (r *Run) AllowWork(now time.Time, needs time.Duration) {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.works != nil {
+		r.works.AllowWork(now, needs)
+	}
+}
+
+// KeepOn makes a run of KeepWorking one of Keep, because what is left of it cannot hang.
+func (r *Run) KeepOn() {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.works = nil
+}
+
+// isWorking reports whether signs are due. The caller holds mu.
+func (r *Run) isWorking(now time.Time) bool {
+	if r.works == nil {
+		return true
+	}
+	r.works.AllowProgress(r.t.backlog.lastProgress(), deadline.Allowance)
+	return r.works.MayBegin(now)
 }
 
 func (r *Run) beat(now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.stopped {
+	if !r.stopped && r.isWorking(now) {
 		r.t.Sign(r.to, &r.waits, now)
 	}
 	return r.waits.MayBegin(now)

@@ -162,3 +162,26 @@ func TestNoWriteBeginsAfterItsSenderGivesUp(t *testing.T) {
 		}
 	}
 }
+
+func TestSignsOfWorkNeedProgress(t *testing.T) {
+	for name, c := range map[string]struct {
+		happens   func(*Ticker, *Run)
+		isGivenUp bool
+	}{
+		"it hangs":         {func(a *Ticker, _ *Run) { move(a, time.Second); time.Sleep(2 * time.Second) }, true},
+		"it gets on":       {func(a *Ticker, _ *Run) { move(a, 2*deadline.Limit) }, false},
+		"it has a step":    {func(_ *Ticker, r *Run) { r.AllowWork(time.Now(), time.Minute); time.Sleep(time.Minute) }, false},
+		"that step hangs":  {func(_ *Ticker, r *Run) { r.AllowWork(time.Now(), time.Second); time.Sleep(time.Minute) }, true},
+		"it can only wait": {func(_ *Ticker, r *Run) { r.KeepOn(); time.Sleep(time.Minute) }, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			a := New(host(func(*wire.Message) {}))
+			r := a.KeepWorking(Sender{peer, 1}, new(deadline.Ledger).Start(time.Now(), time.Second))
+			if c.happens(a, r); r.IsGivenUp() != c.isGivenUp {
+				t.Errorf("%s: the run is given up: %v", name, !c.isGivenUp)
+			}
+			r.Stop()
+			time.Sleep(time.Second)
+		})
+	}
+}

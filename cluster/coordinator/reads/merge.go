@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"time"
 
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/progress"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
@@ -35,16 +38,17 @@ type mergeTask struct {
 	kept      bool
 	mem       []byte
 	stale     bool
-	differs   bool         // see wire.Differs
-	uncounted bool         // the answer to a strict object does not count toward a majority
-	decided   bool         // the object is an effect of a committed entry; its message has the term to obey
-	many      bool         // the object is a list of entries
-	pulls     uint8        // how often it has waited; see awaitGap
-	repaired  bool         // the local copy was damaged, and the other replicas were asked
-	msg       wire.Message // the answer; here, because it would escape to the heap
-	enc       []byte       // the object after the merge, when stale
-	target    ring.NodeID  // the replica that this node is a fallback for; 0 if it is a replica
-	finished  func(error)  // takes the outcome of a merge that this node has begun; else nil
+	differs   bool          // see wire.Differs
+	uncounted bool          // the answer to a strict object does not count toward a majority
+	decided   bool          // the object is an effect of a committed entry; its message has the term to obey
+	many      bool          // the object is a list of entries
+	pulls     uint8         // how often it has waited; see awaitGap
+	repaired  bool          // the local copy was damaged, and the other replicas were asked
+	msg       wire.Message  // the answer; here, because it would escape to the heap
+	enc       []byte        // the object after the merge, when stale
+	target    ring.NodeID   // the replica that this node is a fallback for; 0 if it is a replica
+	signs     *progress.Run // while a long merge gets on, else nil
+	finished  func(error)   // takes the outcome of a merge that this node has begun; else nil
 }
 
 // AcceptReplicate merges an object of another node.
@@ -132,7 +136,9 @@ func (t *mergeTask) Apply(s *replica.Scratch) ([]byte, error) {
 	if p := t.v.Ring.PartitionOf(t.key.Token); t.target != 0 && t.c.node.IgnoreForeign(t.v, p, s) {
 		t.c.node.NoteLostRecord(t.key.Token)
 	}
-	s.Reported = t.reported()
+	if s.Reported = t.reported(); s.MayBlock {
+		t.beginSigns()
+	}
 	write, err := t.merge(s)
 	if err == nil && t.target != 0 && !s.Other.Empty() {
 		var ok bool
@@ -141,6 +147,14 @@ func (t *mergeTask) Apply(s *replica.Scratch) ([]byte, error) {
 		}
 	}
 	return write, err
+}
+
+// beginSigns keeps the writer waiting while a long merge gets on.
+func (t *mergeTask) beginSigns() {
+	isAwaited := t.id != 0 && t.finished == nil && t.flags&wire.Repair == 0
+	if n := t.c.node; isAwaited && t.signs == nil {
+		t.signs = n.Progress.KeepWorking(progress.Sender{Node: t.from, ID: t.id}, n.Deadline(time.Now(), deadline.Allowance))
+	}
 }
 
 // moved reports whether the partition has changed while the object waited, so that the sender would
@@ -224,7 +238,8 @@ func hasUnseenSibling(held, sent *vclock.Object) bool {
 // it also completes the client's request.
 func (t *mergeTask) Done(err error) {
 	c := t.c
-	if message.IsDamage(err) && !t.repaired {
+	t.signs.Stop()
+	if t.signs = nil; message.IsDamage(err) && !t.repaired {
 		t.repairRecord(err)
 		return
 	}

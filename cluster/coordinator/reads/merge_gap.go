@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -85,6 +86,7 @@ func (c *Coordinator) closeGap(ctx context.Context, key replica.Key, name messag
 	for t := c.gaps.next(name); t != nil; t = c.gaps.next(name) {
 		if t.pulls > pulls {
 			pulls = t.pulls
+			c.awaitArriving(t.from)
 			c.node.Metrics.Repairs.Add(1)
 			if err := c.Pull(ctx, key, t.from, replica.MergeRule{}); err != nil {
 				c.node.Options.Logger.Debug().Bytes("key", key.Name).Err(err).Msg("a strict collection cannot be fetched from its leader")
@@ -96,6 +98,13 @@ func (c *Coordinator) closeGap(ctx context.Context, key replica.Key, name messag
 			c.node.Options.Replica.Do(t)
 		}
 		c.node.Options.EndTurn()
+	}
+}
+
+// awaitArriving waits while a large message of a node arrives. It may be the missing part, which small ones overtake.
+func (c *Coordinator) awaitArriving(from ring.NodeID) {
+	for until := time.Now().Add(pullStepWithin); c.node.IsArriving(from) && time.Now().Before(until); {
+		time.Sleep(inflight.Tick)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
 
@@ -32,9 +33,10 @@ type BarrierPass uint64
 
 // EnterBarrier is called under the key's lock, before a write stores what it will send to all replicas.
 // It reports whether the write is in order: this node is the first replica, by its current ring. The
-// write calls LeaveBarrier after its last message, or after it has failed.
-func (c *Coordinator) EnterBarrier(v *quorum.View, p ring.Partition, pass *BarrierPass) (inOrder bool) {
-	if v.Local[p] != 0 || v != c.node.View() {
+// write calls LeaveBarrier after its last message, or after it has failed. A long edit is never in order, because it
+// would hold up the reads of all keys.
+func (c *Coordinator) EnterBarrier(s *replica.Scratch, v *quorum.View, p ring.Partition, pass *BarrierPass) (inOrder bool) {
+	if v.Local[p] != 0 || v != c.node.View() || s.IsLong() {
 		return false
 	}
 	if len(v.Lists[p]) > 1 && *pass == 0 {

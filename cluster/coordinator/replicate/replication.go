@@ -218,6 +218,9 @@ func (r *Replication) Receive(id uint64, from ring.NodeID, m *wire.Message) {
 // acknowledged notes the answer of a node. The caller holds mu.
 func (r *Replication) acknowledged(from ring.NodeID, m *wire.Message) error {
 	pos := r.to.View.PositionOf(r.to.Partition, from, &r.assigned)
+	if m.Status == wire.Running {
+		r.waits.HeardSign(time.Now())
+	}
 	if pos < 0 || m.Kind != wire.ReplicateAck {
 		return errWaits
 	}

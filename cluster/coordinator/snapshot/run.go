@@ -80,11 +80,11 @@ func (c *Coordinator) readSnapshot(q *snapshotQuery, out []byte, block bool) (_ 
 	if r.query, r.block = *q, block; block {
 		r.run(programs, out) // fills the cache, without the lock
 	}
-	if r.group.LockSlot(q.token, block) {
+	if r.group.TryLockSlot(q.token) {
 		out = r.run(programs, out)
 		r.group.Unlock()
 	} else {
-		r.err = errWouldWait
+		r.err = op.ErrNoSnapshot // a transaction waits only for its own keys
 	}
 	if digest, err = r.digest, r.err; c.node.View() != q.v {
 		err = op.ErrNoSnapshot

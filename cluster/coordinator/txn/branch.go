@@ -55,6 +55,7 @@ type branchUse struct {
 	counted     int64 // in Coordinator.copies
 	loaded      int   // bytes of records
 	written     int   // bytes of effects
+	edits       int   // of elements
 	replied     int   // bytes of replies: to the present steps under a claim, else to all
 	state       branchState
 	effect      effect
@@ -64,6 +65,7 @@ type branchUse struct {
 	replies     []replicate.ReplyList // of a batch, if they may travel with the effects
 	rider       inflight.Rider        // answers the present request of another node
 	reclaimed   bool                  // its first claim has ended, so other writes may have run
+	isShared    bool                  // other clients wait for its steps, so these must be brief; see errLeaves
 	metHeldKey  bool                  // a write or a claim holds a key that the branch would lock
 	large       bool                  // set by end; see isSmall
 	longestKey  int                   // of those that were written
@@ -131,7 +133,7 @@ func (b *branch) timeout() time.Duration {
 
 // workTime is the part of timeout that grows with the size of the branch.
 func (b *branch) workTime() time.Duration {
-	return time.Duration(len(b.keys))*deadline.TimePerKey + deadline.TransferTime(b.loaded+b.written)
+	return time.Duration(len(b.keys))*deadline.TimePerKey + deadline.TransferTime(b.loaded+b.written) + deadline.ElementTime(b.edits)
 }
 
 // runLocked runs steps under the locks of their keys. It returns errDetach where it would have to wait.

@@ -103,7 +103,11 @@ func (b *branch) lockClaimed() (unbroken bool, err error) {
 		b.c.node.Options.Replica.AwaitStore()
 	}
 	b.now = time.Now()
-	b.group.Lock(len(b.keys), b.tokenAt, true)
+	if b.isLong() {
+		b.group.LockLong(len(b.keys), b.tokenAt)
+	} else {
+		b.group.Lock(len(b.keys), b.tokenAt, true)
+	}
 	return unbroken, nil
 }
 
@@ -111,18 +115,15 @@ func (b *branch) tokenAt(i int) ring.Token { return b.keys[i].key.Token }
 
 // commitDeadline returns the deadline for the acknowledgements of the branch's effects.
 func (b *branch) commitDeadline() deadline.Deadline {
-	return b.c.node.Deadline(b.now, b.timeout()+b.editTime())
+	return b.c.node.Deadline(b.now, b.timeout())
 }
 
-// editTime returns the time that replicas need for the edits of collections.
-func (b *branch) editTime() time.Duration {
-	edits := 0
-	for _, k := range b.keys {
-		if c := k.s.Opened(); c != nil {
-			edits += c.Edits()
-		}
+// isLong reports whether storing the effects may take too long for an event loop. Only a branch with a claim can be long.
+func (b *branch) isLong() bool {
+	if b.claim == nil || b.edits == 0 {
+		return false
 	}
-	return deadline.ElementTime(edits)
+	return b.written > op.Large || slices.ContainsFunc(b.keys, func(k *workingCopy) bool { return k.s.IsLong() })
 }
 
 // validate checks that nothing has happened since the steps that would have changed their outcome. With
@@ -182,7 +183,7 @@ func (b *branch) storeEffects(d deadline.Deadline) (err error) {
 	if err == nil {
 		b.noteExpired()
 		for _, k := range b.keys { // only now, because staging may wait for the disk
-			k.s.InOrder = k.wrote() && b.c.reads.EnterBarrier(k.p.to.View, k.p.to.Partition, &b.pass)
+			k.s.InOrder = k.wrote() && b.c.reads.EnterBarrier(&k.s, k.p.to.View, k.p.to.Partition, &b.pass)
 		}
 		err = b.group.Store()
 	}
@@ -205,7 +206,12 @@ func (b *branch) storeEffects(d deadline.Deadline) (err error) {
 			}
 		}
 	}
-	b.beginChanges()
+	if b.beginChanges(); b.isLong() { // the replicas need as long again
+		b.now = time.Now()
+		for _, p := range b.partitions {
+			p.to.Deadline.AllowWork(b.now, b.timeout())
+		}
+	}
 	return nil
 }
 

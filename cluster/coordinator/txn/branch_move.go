@@ -58,7 +58,7 @@ func (b *branch) splitOff() (o *branch, err error) {
 	o = newBranch(b.c)
 	o.begin(b.v, b.levels, b.client, b.now, writes.CommitLease)
 	o.txn, o.writer, o.effect, o.loaded, o.written = b.txn, b.writer, b.effect, b.loaded, b.written
-	o.sending, o.ranAt = b.sending, b.ranAt
+	o.sending, o.ranAt, o.edits = b.sending, b.ranAt, b.edits
 	b.index, b.byPartition = nil, nil
 	b.keys, o.keys = divide(b.keys, (*workingCopy).isSource)
 	b.events, o.events = divide(b.events, func(e stepEvents) bool { return e.key.isSource() })

@@ -66,7 +66,11 @@ func (p *partitionWrite) begin(b *branch, token ring.Token) error {
 	if err := b.checkPlace(b.v, p.partition); err != nil {
 		return err
 	}
-	return p.rep.Choose()
+	err := p.rep.Choose()
+	if err == nil && b.claim != nil {
+		b.c.node.Unstored.Begin(p, token, b.now)
+	}
+	return err
 }
 
 // Keep implements replicate.Write. The entries are a copy already.
@@ -76,7 +80,9 @@ func (p *partitionWrite) Keep() {}
 func (p *partitionWrite) Size() int { return 0 }
 
 func (p *partitionWrite) end() {
-	p.unpin()
+	if p.unpin(); p.b.claim != nil {
+		p.c.node.Unstored.End(p)
+	}
 	if p.runner.Reset(); cap(p.call.Out)+cap(p.call.Buf) > inflight.MaxKept {
 		p.call = op.Run{}
 	}

@@ -121,6 +121,9 @@ func (r *remote) send(method uint8, payload []byte) {
 		Kind: wire.Branch, Method: method, ID: id, Timeout: l.Timeout, Digest: r.name,
 		Origin: uint64(d.client()), R: int16(l.R), W: int16(l.W), Mode: d.c.node.ModeOf(l), Body: pieces.Append(message.AppendNumber(body, int(d.trust(method))), payload),
 	}
+	if d.local.isShared {
+		m.Flags = wire.Shared
+	}
 	d.c.node.Stamp(m, d.c.node.PeerIn(d.local.v, r.node), r.sent)
 	switch {
 	case len(payload) > op.MaxTxnBytes:

@@ -43,6 +43,7 @@ type copyUse struct {
 	isDead   bool          // the base shows nothing, so it may be collected at any time
 	changed  bool          // the stored record is not the base any more
 	size     int           // about the bytes of the effect
+	edits    int           // of its elements
 	newest   vclock.Dot    // of the base
 	read     bool          // a step has depended on the base
 	replaced bool          // a step has replaced the base
@@ -156,6 +157,7 @@ func (k *workingCopy) open(replaces bool) error {
 	if err := k.load(&k.s, needsDigest || !replaces); err != nil {
 		return err
 	}
+	k.s.IsBrief = b.isShared
 	k.loaded, b.loaded = true, b.loaded+len(k.key.Name)+len(k.s.Stored())
 	if b.claim != nil {
 		k.stamp, k.isDead = b.group.Stamp(&k.s, k.key), replica.Dead(&k.s.Object, hlc.FromTime(b.now))
@@ -235,7 +237,9 @@ func (k *workingCopy) isCostly(s *op.Step) bool {
 // failure returns the error of a run in which the key could not be read or edited.
 func (k *workingCopy) failure(err error) error {
 	b := k.p.b
-	if _, waits := err.(*replica.Wait); waits || err == vclock.ErrOutline {
+	if _, waits := err.(*replica.Wait); waits && k.s.IsBrief {
+		return errLeaves
+	} else if waits || err == vclock.ErrOutline {
 		return errDetach
 	}
 	if b.claim != nil && errors.Is(err, collection.ErrPage) { // pages are read without the lock
@@ -257,7 +261,9 @@ func (k *workingCopy) takeEffect(inherited int64) (err error) {
 		if err := b.c.node.Options.Replica.CheckFormat(k.s.Object.Protocol(), b.claim != nil); err != nil {
 			return err
 		}
-		size += inflight.SizeOf(nil, c.Args)
+		edits := c.Opened().Edits()
+		size = max(size+inflight.SizeOf(nil, c.Args), c.Opened().EditBytes())
+		k.edits, b.edits = edits, b.edits+edits-k.edits
 	case c.Does() != op.Puts:
 		size = max(size, len(c.Value))
 	case c.Context() != nil: // earlier values may remain

@@ -177,7 +177,8 @@ func (b *branch) confirmVote(then committer) {
 	b.expectAll(then)
 	for i, p := range b.partitions {
 		c := confirmation{then: p.voteConfirmed, within: b.timeout(), rider: b.rider.For(i, len(b.partitions))}
-		if len(b.run.Partitions) == 1 && p.to.Levels.W == op.Quorum && len(p.entry.Effects) <= op.Large {
+		isBrief := len(p.entry.Effects) <= op.Large && !b.isLong() // or replicas would hold the journal for long
+		if len(b.run.Partitions) == 1 && p.to.Levels.W == op.Quorum && isBrief {
 			c.early = p.entry.Effects
 		}
 		if b.expect(); !b.c.node.KeepsRule(term.ConfirmYes) {
@@ -199,6 +200,15 @@ func (p *partitionWrite) voteConfirmed(stored bool, err error) {
 // apply stores and replicates the effects of a committed run, and ends the branch. It does not wait. After
 // ErrTimeout, the only error, the entries have to be finished.
 func (b *branch) apply(then committer) {
+	if !b.isLong() {
+		b.applyNow(then)
+	} else if !b.c.node.Tasks.Go(0, func() { b.applyNow(then) }) {
+		b.end()
+		then.committed(op.ErrTimeout)
+	}
+}
+
+func (b *branch) applyNow(then committer) {
 	if !b.storeDecided() {
 		b.end()
 		then.committed(op.ErrTimeout)
@@ -219,7 +229,9 @@ func (b *branch) apply(then committer) {
 // ring or a term has changed.
 func (b *branch) storeDecided() bool {
 	b.now = time.Now()
-	if !b.group.Lock(len(b.keys), b.tokenAt, false) {
+	if b.isLong() {
+		b.group.LockLong(len(b.keys), b.tokenAt)
+	} else if !b.group.Lock(len(b.keys), b.tokenAt, false) {
 		return false
 	}
 	defer b.group.Unlock()

@@ -84,6 +84,7 @@ func (t *txn) reset(v *quorum.View, now time.Time, lease time.Duration) {
 	t.aborted = false
 	t.local.begin(v, t.job.To.Levels, t.client(), now, lease)
 	t.local.txn, t.local.sending = t, t.job.Sending
+	_, t.local.isShared = t.programs.(*sharedProgram)
 }
 
 // client returns the node to which the client is connected.

@@ -69,6 +69,8 @@
 //   - A write whose quorum has other heads asks further replicas. If those differ too, it exchanges the
 //     elements that differ (write_reconcile.go), within the state reading or confirming.
 //
+// A run on many elements gets the time that it needs (write_long.go).
+//
 // An edit never runs again after it was stored. If stale replicas leave it too few acknowledgements, it
 // ends with ErrTimeout.
 //

@@ -36,18 +36,20 @@ type Job struct {
 
 // jobState is the state of a job that is not reused.
 type jobState struct {
-	req       *op.Request  // of a client of this node, or nil
-	home      *replica.Key // of a keyless transaction, else nil; see SetHome
-	refused   uint64       // members whose disks have refused the job before; see MemberAt
-	patient   bool         // the node that has forwarded it waits while the backlog of this one moves
-	depends   bool         // the reply or the effect depends on the value
-	undecided bool         // it is not known yet which nodes can acknowledge
-	repeats   bool         // the key was written lately
-	isShared  bool         // it stands for the transactions of a group; see ForGroup
-	single    bool         // no batch takes the job
-	wrote     bool         // a run before this one is stored, here and maybe elsewhere
-	holds     bool         // later jobs of the key wait for this one; see queues
-	replySent bool         // with an object, unless To.OriginPos is -1
+	req       *op.Request   // of a client of this node, or nil
+	home      *replica.Key  // of a keyless transaction, else nil; see SetHome
+	signs     *progress.Run // of a forwarded write with a long run, else nil; see write_long.go
+	refused   uint64        // members whose disks have refused the job before; see MemberAt
+	isLong    bool          // it has had a run that may block
+	patient   bool          // the node that has forwarded it waits while the backlog of this one moves
+	depends   bool          // the reply or the effect depends on the value
+	undecided bool          // it is not known yet which nodes can acknowledge
+	repeats   bool          // the key was written lately
+	isShared  bool          // it stands for the transactions of a group; see ForGroup
+	single    bool          // no batch takes the job
+	wrote     bool          // a run before this one is stored, here and maybe elsewhere
+	holds     bool          // later jobs of the key wait for this one; see queues
+	replySent bool          // with an object, unless To.OriginPos is -1
 }
 
 // getJob returns the job of a client's command.
@@ -120,7 +122,8 @@ func (j *Job) Keep() {
 func (j *Job) IsGivenUp() bool {
 	now := time.Now()
 	j.ExcuseBacklog(now)
-	return !j.To.Deadline.MayBegin(now) && j.c.node.KeepsRule(term.Deadline) || j.c.node.IsAbandoned(j.Sending)
+	isLate := !j.To.Deadline.MayBegin(now) || j.signs.IsGivenUp()
+	return isLate && j.c.node.KeepsRule(term.Deadline) || j.c.node.IsAbandoned(j.Sending)
 }
 
 // MayHaveLostClient reports whether the job was forwarded, and has waited so long during the pause of a peer that its
@@ -222,6 +225,7 @@ func (j *Job) Release() {
 	}
 	c := j.c
 	c.node.Owner.Release(&j.To.Grant)
+	j.releaseLongRun()
 	if j.holds {
 		j.holds = false
 		defer c.release(j.To.Key.Token)

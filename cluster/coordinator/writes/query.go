@@ -195,10 +195,19 @@ func (c *Coordinator) queryLeader(ctx context.Context, r *op.Request, q *wire.Me
 	for end := time.Now().Add(q.Timeout); ; time.Sleep(inflight.RingWait) {
 		err := c.query(ctx, r, q)
 		if errors.Is(err, op.ErrChanging) { // the last replica does not lead
-			err, q.Flags = op.ErrNoQuorum, q.Flags|queryInsists
+			if err = op.ErrNoQuorum; !c.isBusyWith(q.Token) {
+				q.Flags |= queryInsists
+			}
 		}
 		if q.Timeout = time.Until(end); !errors.Is(err, op.ErrNoQuorum) || q.Timeout <= 2*inflight.RingWait || ctx.Err() != nil {
 			return err
 		}
 	}
+}
+
+// isBusyWith reports whether a replica of a key works off a backlog. A leader that has refused a query may then only be
+// waiting for that work, which would fail if it lost its lead.
+func (c *Coordinator) isBusyWith(t ring.Token) bool {
+	v := c.node.View()
+	return time.Since(c.node.BacklogIn(v, v.Ring.PartitionOf(t))) < deadline.Allowance
 }

@@ -53,6 +53,9 @@ func (l *Claim) SetLease(d time.Duration) { l.lease = d }
 // one after the other. So any two have the same order in all queues, and never wait for each other.
 func (l *Claim) Await(tokens []ring.Token, timeout time.Duration) error {
 	l.missing = len(tokens)
+	for _, t := range tokens { // or the claims of all other keys would wait too
+		l.c.node.Options.Replica.AwaitKey(t, true)
+	}
 	l.c.claiming.Lock()
 	for _, t := range tokens {
 		l.join(t, func(*keyQueue) bool { return true })

@@ -120,6 +120,7 @@ type writeRun struct {
 	change    *nodestate.Change // to be reported when the write ends; may be nil
 	before    []byte            // the object before the last run, if increments may have been added to it
 	pass      reads.BarrierPass // from storing the object to sending it
+	stepTime  time.Duration     // that each step after a long run may take, else 0
 	outcome   runOutcome
 	record    recordState // of the local record
 	leadWaits uint8       // see givesWay
@@ -235,6 +236,7 @@ func (w *writeOp) applied(err error) writeState {
 		return w.end(err)
 	}
 	c.node.NoteStored()
+	w.afterLongRun()
 	if advancesQueue := w.holds && w.outcome == runStored && !w.nested; advancesQueue && w.hasWaitedLong(time.Now()) {
 		c.node.Progress.Moved()
 	}
@@ -268,8 +270,9 @@ func (w *writeOp) replicate() {
 	if w.req == nil || w.req.Levels.Timeout == 0 {
 		w.To.AllowTransfer(len(w.enc))
 	}
+	w.signs.KeepOn() // the replication has a deadline of its own
 	now := w.Cmd.Began
-	if w.seen != nil || w.read {
+	if w.seen != nil || w.read || w.isLong {
 		now = time.Now()
 	}
 	w.rep.Start(&replicate.Payload{Object: w.enc, Links: w.link, Reply: w.call.Out, Covering: w.call.Covers(), Fenced: w.To.Strict, Depends: w.depends}, now)

@@ -153,9 +153,11 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 		return nil, err
 	}
 	w.beginLink(o)
+	w.beginLongRun(s)
 	if err := w.runner.Run(s, o); err != nil {
 		return nil, err
 	}
+	w.endLongRun(s)
 	if w.Cmd.Op == lineage.Inquire {
 		w.answerInquiry(o)
 	}
@@ -181,7 +183,7 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	if err == nil {
 		w.rep.OfferLink(w.To.Key.Token, w.link)
 	}
-	s.InOrder = err == nil && !merged && w.c.reads.EnterBarrier(w.To.View, w.To.Partition, &w.pass)
+	s.InOrder = err == nil && !merged && w.c.reads.EnterBarrier(s, w.To.View, w.To.Partition, &w.pass)
 	return write, err
 }
 
@@ -280,7 +282,7 @@ func (w *writeOp) isEventLate() bool {
 	if w.req != nil && !w.Cmd.Kept {
 		return w.c.node.HasLeft(w.Sending, w.Cmd.Began)
 	}
-	return w.c.node.IsAbandoned(w.Sending)
+	return w.c.node.IsAbandoned(w.Sending) || w.signs.IsGivenUp()
 }
 
 // noteChange prepares the report of a run that has an effect. expired is Change.Expired. The caller holds

@@ -76,10 +76,12 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 		return nil, err
 	}
 	w.beginLink(o)
+	w.beginLongRun(s)
 	inherited, err := w.runner.RunStrict(s, o, replaces)
 	if err != nil {
 		return nil, err
 	}
+	w.endLongRun(s)
 	inquires := w.Cmd.Op == lineage.Inquire
 	if inquires {
 		w.answerInquiry(o)
@@ -125,7 +127,7 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 		w.rep.BeginUnacked(w.To.Key)
 		w.rep.OfferLink(w.To.Key.Token, w.link)
 	}
-	s.InOrder = err == nil && w.c.reads.EnterBarrier(w.To.View, w.To.Partition, &w.pass)
+	s.InOrder = err == nil && w.c.reads.EnterBarrier(s, w.To.View, w.To.Partition, &w.pass)
 	return write, err
 }
 

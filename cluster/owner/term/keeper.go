@@ -33,8 +33,8 @@ type Host interface {
 	Complete(p ring.Partition) bool
 	// Compare returns nil once the local copy has all that another one had at the call.
 	Compare(ctx context.Context, p ring.Partition, with ring.NodeID) error
-	// AwaitWrites returns when the lock of every key has been free.
-	AwaitWrites()
+	// AwaitWrites returns when the lock of every key in some partitions has been free.
+	AwaitWrites(isIn func(ring.Partition) bool)
 	// Resume continues the operations that were passed to Keeper.Want.
 	Resume(waiters []uint64)
 	// ElectionAdvanced says that those operations have got a lead or a term. It must not block.

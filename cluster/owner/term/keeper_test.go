@@ -38,7 +38,7 @@ func (n *node) ChangedSince(_ ring.Partition, e ring.Epoch) bool { return n.ring
 func (n *node) NewerRing(ring.NodeID, ring.Epoch)                {}
 func (n *node) Lead(ring.Partition) (uint32, bool)               { return 0, true }
 func (n *node) Complete(ring.Partition) bool                     { return true }
-func (n *node) AwaitWrites()                                     {}
+func (n *node) AwaitWrites(func(ring.Partition) bool)            {}
 func (n *node) Resume([]uint64)                                  {}
 func (n *node) ElectionAdvanced()                                { n.advances++ }
 func (n *node) Load(ring.Partition) ([]byte, error)              { return n.record, nil }

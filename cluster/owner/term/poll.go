@@ -79,7 +79,9 @@ func (k *Keeper) hear(r *ring.Ring, from ring.NodeID, h header) error {
 
 // answer makes the promises. When it returns, all writes of lower terms are stored or refused.
 func (k *Keeper) answer(epoch ring.Epoch, questions []question) []answer {
-	defer k.host.AwaitWrites()
+	defer k.host.AwaitWrites(func(p ring.Partition) bool {
+		return k.changed(p, epoch) || slices.ContainsFunc(questions, func(q question) bool { return q.Partition == p })
+	})
 	answers := make([]answer, len(questions))
 	for i, q := range questions {
 		s, a := k.table.At(q.Partition), &answers[i]

@@ -212,6 +212,8 @@ const (
 	Pending Flags = 1 << 2
 	// Patient on a Write: its sender waits while the receiver tells of a moving backlog.
 	Patient Flags = 1 << 1
+	// Shared on a Branch: the run is that of several clients, so a step with long work on a collection fails.
+	Shared Flags = 1 << 1
 	// Follows on a WriteReply for Everything: the backlog that moves is that of a third node.
 	Follows Flags = 1 << 1
 	// Repair on a Replicate: it repairs a replica that a read found outdated.
