@@ -64,13 +64,17 @@ func packBatch(c *op.Call) {
 	from, n := parseIntPair(c.Args[0])
 	col := c.Collection(kind)
 	col.SetTime(0) // a field that expires between two batches must not shift the others
-	p := packedFor(kind, col)
-	for e := range copied(kind, col, from, min(n, batchElements), c.Args[len(c.Args)-1]) {
+	c.Out = fillBatch(packedFor(kind, col), copied(kind, col, from, min(n, batchElements), c.Args[len(c.Args)-1]))
+}
+
+// fillBatch adds elements until the batch has batchBytes.
+func fillBatch(p packed, elements iter.Seq[collection.Element]) packed {
+	for e := range elements {
 		if p = p.add(e); len(p) >= batchBytes {
 			break
 		}
 	}
-	c.Out = p
+	return p
 }
 
 // batches yields n elements of a key from an index on. The loop may change a batch, and keep its elements.

@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
+	"kvstore/storage/pieces"
 )
 
 // keysCall is a call of a command on several collections. The keys may have different soft
@@ -109,7 +110,10 @@ func packedFor(kind op.Type, col *collection.Copy) packed {
 func (p packed) hasDeadlines() bool { return len(p) > 0 && p[0]&packedDeadlines != 0 }
 
 func pack(kind op.Type, elements iter.Seq[collection.Element]) packed {
-	p := packed{byte(kind)}
+	return packed{byte(kind)}.addAll(elements)
+}
+
+func (p packed) addAll(elements iter.Seq[collection.Element]) packed {
 	for e := range elements {
 		p = p.add(e)
 	}
@@ -130,6 +134,13 @@ func (p packed) add(e collection.Element) packed {
 		e.Value = append(binary.BigEndian.AppendUint64(make([]byte, 0, 8+len(e.Value)), uint64(e.Deadline)), e.Value...)
 	}
 	return packed(vclock.Elements(p).Append(e.Name, e.Value))
+}
+
+func (p packed) count() (n int) {
+	for rest := vclock.Elements(p[min(len(p), 1):]); len(rest) > 0; n++ {
+		_, _, rest = rest.Cut()
+	}
+	return n
 }
 
 // all yields the elements. Those without a score have the score 1.
@@ -156,13 +167,12 @@ func (p packed) replace(c *op.Call) int {
 
 // addTo adds the elements to a collection of their type, and returns its length.
 func (p packed) addTo(col *collection.Copy) int {
+	col.Grow(p.count(), len(p))
 	if load := typeOf(p.kind()).load; load != nil {
 		_ = load(col, p.all()) // they come from a key of the type
 		return col.Len()
 	}
-	for e := range p.all() {
-		typeOf(p.kind()).put(col, e)
-	}
+	typeOf(p.kind()).putAll(col, p.all())
 	return col.Len()
 }
 
@@ -174,11 +184,14 @@ func packRange(c *op.Call, kind op.Type, from, n int) {
 		replyError(c, textResultTooLarge)
 		return
 	}
-	c.ReserveElements(n)
-	for e := range copied(kind, col, from, n, nil) {
-		p = p.add(e)
+	if c.ReserveElements(n); n > batchElements {
+		p = pieces.Grow(p, n*(col.Bytes()/col.Len()))
 	}
-	c.Out = p
+	elements := copied(kind, col, from, n, nil)
+	if kind == op.SortedSet && n == col.Len() {
+		elements = col.Stored(0, n)
+	}
+	c.Out = p.addAll(elements)
 }
 
 // copied yields n elements from an index on. Of a stream it yields all items that follow the
@@ -215,8 +228,17 @@ var opPackFound = &op.Op{Name: "elements-found", Run: func(c *op.Call) {
 	c.Out = found
 }}
 
+// packedSize is op.Op.Writes for the packed elements in args[1]. A fourth argument makes the write conditional.
+func packedSize(args [][]byte) int {
+	p := packed(args[1])
+	if len(args) > 3 || p.hasDeadlines() { // fields may expire on their way
+		return 0
+	}
+	return len(p) + p.count()*memberOverhead
+}
+
 // opStorePacked replaces the key by the elements in Args[1]. Args[0] is the keyspace event.
-var opStorePacked = &op.Op{Name: "elements-store", Write: true, Run: func(c *op.Call) {
+var opStorePacked = &op.Op{Name: "elements-store", Write: true, Writes: packedSize, Run: func(c *op.Call) {
 	n := 0
 	if p := packed(c.Args[1]); len(p) > 1 && p.kind().IsCollection() {
 		n = p.replace(c)

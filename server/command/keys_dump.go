@@ -201,12 +201,11 @@ func restoreCollection(c *op.Call, dump rdb.Type, elements []collection.Element)
 		return
 	}
 	if t.named {
-		for e := range collection.InStoredOrder(elements) {
-			t.put(col, e)
-		}
+		t.putAll(col, collection.InStoredOrder(elements))
 		return
 	}
-	for _, e := range elements {
-		t.put(col, collection.Element{Value: e.Name})
+	for i, e := range elements {
+		elements[i] = collection.Element{Value: e.Name}
 	}
+	t.putAll(col, slices.Values(elements))
 }

@@ -39,7 +39,7 @@ func newMover() *mover {
 		fetch: &op.Op{Name: "move-fetch", Write: true, Run: runFetch},
 		store: &op.Op{Name: "move-store", Write: true, Run: storeWith((*op.Call).Put),
 			Depends: func(args [][]byte) bool { return len(args) > 3 }},
-		storeElements: &op.Op{Name: "move-store-elements", Write: true, Run: storeWith(putElements)},
+		storeElements: &op.Op{Name: "move-store-elements", Write: true, Run: storeWith(putElements), Writes: packedSize},
 		drop:          &op.Op{Name: "move-drop", Write: true, Run: runDrop},
 		announce:      &op.Op{Name: "move-announce", Write: true, Run: runAnnounce, Protocol: 9},
 	}
@@ -53,7 +53,7 @@ func (m *mover) ops() []*op.Op {
 //
 //	deadline, 8 bytes big endian ‖ value
 //
-// For a collection the deadline has the bit fetchedElements. Its value is the key's digest, 8 bytes,
+// For a collection the deadline has the bit fetchedElements. Its value is its versionOf, 8 bytes,
 // and the packed elements or an error reply.
 func appendFetched(dst []byte, c *op.Call) []byte {
 	if !c.Exists {
@@ -66,7 +66,7 @@ func appendFetched(dst []byte, c *op.Call) []byte {
 		} else {
 			packRange(c, t, 0, c.Collection(t).Len())
 		}
-		return pieces.Append(binary.BigEndian.AppendUint64(head, c.Digest()), c.Out)
+		return pieces.Append(binary.BigEndian.AppendUint64(head, versionOf(c)), c.Out)
 	}
 	dst = binary.BigEndian.AppendUint64(dst, uint64(c.Deadline))
 	return pieces.Append(dst, c.Text())
@@ -140,7 +140,7 @@ func runDrop(c *op.Call) {
 	value, deadline, exists := parseFetched(c.Args[1])
 	same := exists && c.Type() == op.String && c.Deadline == deadline
 	if hasElements(c.Args[1]) {
-		same = c.Digest() == binary.BigEndian.Uint64(value)
+		same = hasVersion(c, value[:8])
 	} else {
 		same = same && bytes.Equal(c.Text(), value)
 	}

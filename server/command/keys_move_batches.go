@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -52,13 +51,29 @@ func isTooLarge(fetched []byte) bool {
 	return hasElements(fetched) && !packed(fetched[fetchedHead:]).kind().IsCollection()
 }
 
-// opFetchBatch is opPackBatch for a key whose digest is still Args[1]. Otherwise it replies with nothing.
+// opFetchBatch is opPackBatch for a key whose version is still Args[1]. Otherwise it replies with nothing.
 // Like mover.fetch it runs at the soft primary.
 var opFetchBatch = &op.Op{Name: "move-fetch-batch", Write: true, Run: func(c *op.Call) {
-	if c.Exists && bytes.Equal(binary.BigEndian.AppendUint64(nil, c.Digest()), c.Args[1]) {
+	switch {
+	case !hasVersion(c, c.Args[1]):
+	case c.Type() == op.Hash:
+		packFields(c)
+	default:
 		packBatch(c)
 	}
 }}
+
+// packFields is packBatch for a hash whose expired fields may be removed between two batches. That shifts the
+// indexes, so the batch begins after the name in the last argument.
+func packFields(c *op.Call) {
+	col := c.Collection(op.Hash)
+	col.SetTime(0)
+	from, n := parseIntPair(c.Args[0])
+	if from > 0 {
+		from = col.IndexAfter(c.Args[len(c.Args)-1])
+	}
+	c.Out = fillBatch(packedFor(op.Hash, col), col.Stored(from, min(n, batchElements)))
+}
 
 // opStoreBatch adds the packed elements in Args[1], and replies whether it has. Args[2] is a pair: the
 // length that the key must have, and its deadline. An empty batch is the last, and has the event Args[0].
@@ -80,15 +95,19 @@ var opStoreBatch = &op.Op{Name: "move-store-batch", Write: true, Run: func(c *op
 	replyBool(c, true)
 }}
 
-// putBatches is mover.put for the collection Args[1], of which only deadline and digest were fetched.
+// putBatches is mover.put for the collection Args[1], of which only deadline and version were fetched.
 func putBatches(ctx context.Context, c *Ctx, event string, db uint8, key, fetched []byte, nx bool) (bool, error) {
-	digest, deadline, _ := parseFetched(fetched[:fetchedHead])
+	version, deadline, _ := parseFetched(fetched[:fetchedHead])
 	var last []byte // the name of the last element
-	for copied := 0; ; {
-		batch, err := c.Do(ctx, opFetchBatch, c.Session.DB, c.Args[1], appendIntPair(nil, copied, batchElements), digest, last)
+	for copied, mayShrink := 0, false; ; {
+		batch, err := c.Do(ctx, opFetchBatch, c.Session.DB, c.Args[1], appendIntPair(nil, copied, batchElements), version, last)
 		if err != nil || len(batch) == 0 {
 			return false, unfinishedCopy(err)
 		}
+		if mayShrink && !packed(batch).hasDeadlines() { // the source has lost its last such field, but that has been counted
+			batch = packed{batch[0] | packedDeadlines}.addAll(packed(batch).all())
+		}
+		mayShrink = packed(batch).hasDeadlines()
 		reply, err := c.Do(ctx, opStoreBatch, db, key, []byte(event), batch, appendIntPair(nil, copied, int(deadline)))
 		switch stored, _ := replyNumber(reply); {
 		case err != nil || stored == 0 && copied > 0:

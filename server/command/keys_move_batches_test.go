@@ -38,25 +38,30 @@ func TestCopyInBatches(t *testing.T) {
 	}
 }
 
-// Fields that expire between two batches must neither shift the others nor count as a disturbance.
+// Fields that expire between two batches, or are removed then, must neither shift the others nor count as a disturbance.
 func TestCopyInBatchesWhileFieldsExpire(t *testing.T) {
-	c, steps := newFakeClient(t), 0
-	lasting, brief := []string{"HSET", "from"}, []string{"HSETEX", "from", "PX", "5", "FIELDS", strconv.Itoa(batchElements)}
-	for i := range batchElements {
-		lasting, brief = append(lasting, strconv.Itoa(i), "v"), append(brief, "brief"+strconv.Itoa(i), "v")
-	}
-	c.do(lasting...)
-	c.do(brief...)
-	ctx := &Ctx{Session: c.session, Env: c.env, Args: [][]byte{nil, []byte("from")}}
-	fetched, _ := ctx.Do(t.Context(), newMover().fetch, 0, ctx.Args[1], []byte("move-fetch"))
-	c.node.fail = func(*op.Request) error {
-		if steps++; steps == 3 {
-			c.node.now += 5
+	for _, event := range []string{"wait", "wait; drop"} {
+		c, steps, m := newFakeClient(t), 0, newMover()
+		lasting, brief := []string{"HSET", "k"}, []string{"HSETEX", "k", "PX", "5", "FIELDS", strconv.Itoa(batchElements)}
+		for i := range batchElements {
+			lasting, brief = append(lasting, strconv.Itoa(i), "v"), append(brief, "brief"+strconv.Itoa(i), "v")
 		}
-		return nil
-	}
-	if copied, err := putBatches(t.Context(), ctx, "copy_to", 0, []byte("to"), fetched, false); !copied || c.do("HGETALL", "to") != c.do("HGETALL", "from") {
-		t.Errorf("copied: %v, %v; %s fields", copied, err, c.do("HLEN", "to"))
+		c.do(lasting...)
+		c.do(brief...)
+		ctx := &Ctx{Session: c.session, Env: c.env, Args: [][]byte{nil, []byte("k")}}
+		fetched, _ := ctx.Do(t.Context(), m.fetch, 0, ctx.Args[1], []byte("move-fetch"))
+		c.node.fail = func(*op.Request) error {
+			if steps++; steps == 3 {
+				c.happen(t, event)
+			}
+			return nil
+		}
+		if copied, err := putBatches(t.Context(), ctx, "copy_to", 0, []byte("to"), fetched, false); !copied || c.do("HGETALL", "to") != c.do("HGETALL", "k") {
+			t.Errorf("after %q: copied %v, %v; %s fields", event, copied, err, c.do("HLEN", "to"))
+		}
+		if dropped, _ := ctx.Do(t.Context(), m.drop, 0, ctx.Args[1], dropArgs("rename_from", fetched)...); string(dropped) != ":1\r\n" {
+			t.Errorf("after %q: the removal of the source replies %q", event, dropped)
+		}
 	}
 }
 

@@ -92,6 +92,15 @@ func typeCommands() []*Command {
 		bitCommands(), hyperLogLogCommands(), geoCommands(), streamCommands(), jsonCommands())
 }
 
+// putAll adds copies of elements.
+func (t *valueType) putAll(col *collection.Copy, elements iter.Seq[collection.Element]) {
+	for e := range elements {
+		col.BeginBulk()
+		t.put(col, e)
+	}
+	col.EndBulk()
+}
+
 func putNamed(col *collection.Copy, e collection.Element)  { col.Put(e.Name, e.Value) }
 func putScored(col *collection.Copy, e collection.Element) { col.SetScore(e.Name, e.Score) }
 func putLast(col *collection.Copy, e collection.Element)   { col.Push(false, e.Value) }
