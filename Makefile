@@ -19,7 +19,7 @@ SIDE_BY_SIDE := -timeout 30m -p $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 # The profile makes a build take much longer, so it has a name that go does not find by itself.
 PROFILE := benchmarks/cpu.pgo
 
-.PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-helm manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos differ soak fuzz lint costs bench bench-results bench-scale bench-big bench-datacenters bench-moving bench-once profile cover check help
+.PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-helm manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos differ soak test-large fuzz lint costs bench bench-results bench-scale bench-big bench-datacenters bench-moving bench-once profile cover check help
 
 build: ## build ./kvstore, optimised by a profile
 	go build -pgo=$(PROFILE) -o kvstore .
@@ -147,6 +147,9 @@ differ: ## look for replies of a strict cluster that Redis could not give, FOR=1
 # The directory keeps all samples, and two profiles of the heap for `go tool pprof -diff_base`.
 soak: ## keep three nodes under load and restarts for FOR=1h; check the data, and that nothing grows
 	$(TEST) ./tests/soak -run Soak -count=1 -v -timeout 0 -artifacts -outputdir "$$(mktemp -d)" -for=$(or $(FOR),1h)
+
+test-large: ## run each command on a large collection in all arrangements, on slow simulated processors
+	$(TEST) ./tests/sim -run '^TestSizeAloneFailsNothing$$' -count=1 -timeout 0 -large=12
 
 fuzz: ## run every fuzz target for FUZZTIME=10s
 	grep -rno --include='*_test.go' '^func Fuzz[A-Za-z0-9_]*' . | sort | while IFS=: read -r file _ func; do \

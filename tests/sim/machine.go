@@ -29,6 +29,7 @@ type machine struct {
 	boots      int                      // number of power losses; part of the boot ID
 	offset     atomic.Int64             // see skew
 	slowSyncs  atomic.Pointer[slowness] // nil while the disk has never been ill
+	slowWork   atomic.Int64             // the time that long work on a collection takes between two yields
 	normalSkew time.Duration            // the skew while no fault affects the clock
 	rand       *rand.Rand               // draws the unsynced writes that a power loss destroys
 
@@ -102,6 +103,7 @@ func (m *machine) options(p *process) cluster.Options {
 		BootID:          fmt.Sprintf("boot-%d", m.boots),
 		PageCache:       &m.cache,
 		Now:             func() time.Time { return time.Now().Add(m.skew()) },
+		Yield:           func() { time.Sleep(time.Duration(m.slowWork.Load())) },
 		Cache:           w.c.Cache,
 		OnEvicted:       w.recordEviction,
 		OnAbandoned:     w.recordAbandoned,
