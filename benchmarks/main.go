@@ -35,7 +35,7 @@ import (
 )
 
 // allParts are the values of -only.
-const allParts = "headline, types, one, three, copies, tail, strict, programs, jobs, json, loops, tls, client, fsync, hot, pipeline, suite, steady, memory, overload, scale"
+const allParts = "headline, types, one, three, copies, tail, strict, programs, jobs, json, loops, tls, client, fsync, hot, pipeline, suite, steady, large, memory, overload, scale"
 
 const usualRounds = 5
 
@@ -216,6 +216,8 @@ func (b *bench) all(ctx context.Context) (err error) {
 			err = b.suite(ctx)
 		case part == "steady":
 			err = b.steady(ctx)
+		case part == "large":
+			err = b.large(ctx)
 		case part == "overload":
 			err = b.overload(ctx)
 		case part == "one" && b.against == "":
