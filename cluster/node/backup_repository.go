@@ -124,12 +124,12 @@ func (n *Node) lockRepository(ctx context.Context, o RepositoryBackup, holder st
 	return lock, nil
 }
 
-// reach has all nodes look for the lock of a holder. They may have to wait for the store.
+// reach has all nodes look for the lock of a holder. It waits for one that finds the store away, which may be silent.
 func (r *backupReader) reach(ctx context.Context, holder string) error {
-	ctx, cancel := context.WithTimeout(ctx, repository.Patience+call.Patience)
-	defer cancel()
-	_, err := r.askUploads(ctx, backupsRequest{Step: "reach", Repository: r.repository, Holder: holder})
-	return err
+	return repository.Retry(ctx, func() (mayPass bool, err error) {
+		_, err = r.askUploads(ctx, backupsRequest{Step: "reach", Repository: r.repository, Holder: holder})
+		return says(err, repository.ErrAway) || says(err, context.DeadlineExceeded), err
+	})
 }
 
 // askUploads sends a step of call.Backups to all nodes at once. The first error ends it.

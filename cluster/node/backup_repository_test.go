@@ -113,3 +113,26 @@ func TestOnlyBusyClientsSlowABackup(t *testing.T) {
 		}
 	}
 }
+
+// awayOnce is a store that one listing of the locks finds away.
+type awayOnce struct {
+	repository.Store
+	lists atomic.Int64
+}
+
+func (s *awayOnce) List(ctx context.Context, folder string, each func(repository.Object)) error {
+	const ofReach = 2 // the first one takes the lock
+	if folder == "locks/" && s.lists.Add(1) == ofReach {
+		return repository.ErrAway
+	}
+	return s.Store.List(ctx, folder, each)
+}
+
+func TestBackupWaitsForANodeWhoseStoreIsAway(t *testing.T) {
+	t.Parallel()
+	n, store := openAlone(t), &awayOnce{Store: repository.Dir(t.TempDir())}
+	n.backups.openBucket = func(string) (repository.Store, error) { return store, nil }
+	if _, _, err := n.BackUpTo(t.Context(), RepositoryBackup{Location: "bucket", Progress: func(string, int64, int64) {}}); err != nil {
+		t.Error(err)
+	}
+}

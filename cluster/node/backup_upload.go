@@ -165,7 +165,6 @@ func (b *backups) reach(ctx context.Context, location, holder string) error {
 	if err != nil {
 		return err
 	}
-	ctx = repository.WithPatience(ctx, func(reason error) { b.log.Warn().Err(reason).Msg("the backup waits for its store") })
 	if same, err := r.IsHeldBy(ctx, holder); err != nil {
 		return err
 	} else if !same {

@@ -2,6 +2,8 @@ package repository
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 )
 
@@ -15,6 +17,9 @@ const (
 	firstPause, lastPause = 100 * time.Millisecond, 5 * time.Second
 )
 
+// ErrAway says that a request was given up with an error that may pass.
+var ErrAway = errors.New("the store is away")
+
 type patienceKey struct{}
 
 // WithPatience returns a context whose requests wait for a store that is away. They call waiting with the error of
@@ -23,7 +28,7 @@ func WithPatience(ctx context.Context, waiting func(reason error)) context.Conte
 	return context.WithValue(ctx, patienceKey{}, waiting)
 }
 
-// Retry is for stores. It repeats a request while that says that its error may pass, for as long as ctx allows.
+// Retry repeats a request while that says that its error may pass, for as long as ctx allows.
 func Retry(ctx context.Context, request func() (mayPass bool, err error)) error {
 	waiting, isPatient := ctx.Value(patienceKey{}).(func(error))
 	var since time.Time // of the first failure, because a request may take long on a slow line
@@ -37,7 +42,7 @@ func Retry(ctx context.Context, request func() (mayPass bool, err error)) error 
 		}
 		if waited := time.Since(since); waited >= impatience {
 			if !isPatient || waited >= Patience {
-				return err
+				return fmt.Errorf("%w: %w", ErrAway, err)
 			}
 			waiting(err)
 		}

@@ -2,6 +2,7 @@ package repository
 
 import (
 	"context"
+	"errors"
 	"io"
 	"strings"
 	"sync/atomic"
@@ -77,7 +78,7 @@ func TestBackupWaitsOutFiveMinutesAtAnyStep(t *testing.T) {
 func TestOnlyPatientRequestsWaitLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		if err := Retry(t.Context(), func() (bool, error) { return true, errGone }); err != errGone || time.Since(began) > 2*impatience {
+		if err := Retry(t.Context(), func() (bool, error) { return true, errGone }); !errors.Is(err, ErrAway) || time.Since(began) > 2*impatience {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}
 	})
