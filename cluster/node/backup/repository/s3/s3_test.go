@@ -151,7 +151,7 @@ func TestArchivedObjects(t *testing.T) {
 			return
 		}
 		fmt.Fprint(w, "<ListBucketResult>")
-		for _, class := range strings.Fields("STANDARD GLACIER_IR INTELLIGENT_TIERING GLACIER DEEP_ARCHIVE") {
+		for class := range strings.FieldsSeq("STANDARD GLACIER_IR INTELLIGENT_TIERING GLACIER DEEP_ARCHIVE") {
 			fmt.Fprintf(w, "<Contents><Key>k</Key><LastModified>2001-01-01T00:00:00Z</LastModified><StorageClass>%s</StorageClass></Contents>", class)
 		}
 		fmt.Fprint(w, "</ListBucketResult>")
