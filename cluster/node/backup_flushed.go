@@ -60,6 +60,20 @@ func (b *backups) cut() (write func(dir string) (*backup.Manifest, error), err e
 	}, nil
 }
 
+// undoFlush is Restore for a checkpoint within o.Dir.
+func undoFlush(ctx context.Context, o RestoreOptions) (out *Restored, err error) {
+	replaced, err := flushed.Undo(o.FS, o.Dir, o.Now(), func(to string) (err error) {
+		o.Dir = to
+		out, err = Restore(ctx, o)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	out.Replaced = replaced
+	return out, nil
+}
+
 // Flushed returns the checkpoints that this node keeps of the data before flushes.
 func (n *Node) Flushed() []flushed.Checkpoint { return n.backups.flushed.List() }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"kvstore/cluster/node/backup"
+	"kvstore/cluster/node/flushed"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/ring/consensus"
@@ -30,6 +32,11 @@ type RestoreOptions struct {
 	// Ring, when set, is the directory of the backup of another node, with whose ring the restored
 	// cluster begins.
 	Ring string
+	// StatefulSet, when set, is the name of the Kubernetes object whose pods are restored together. A pod that the
+	// backup lacks stays empty. The first pod takes a backup of one node that has no pod's name.
+	StatefulSet string
+	// Node, when set, is the name of the node that a directory is restored for.
+	Node string
 	Now  func() time.Time
 	// Check, when set, may refuse the directory with the files of the backup.
 	Check func(dir string) error
@@ -39,9 +46,10 @@ type RestoreOptions struct {
 
 // Restored is what became of a backup.
 type Restored struct {
-	Manifest  *backup.Manifest
-	Whole     bool   // the whole cluster is restored
-	ClusterID uint64 // of the restored cluster: the same at every node that belongs to it
+	Manifest  *backup.Manifest // nil if the node starts empty
+	Replaced  string           // the directory with the former data, after a flush was undone in place
+	Whole     bool             // the whole cluster is restored
+	ClusterID uint64           // of the restored cluster: the same at every node that belongs to it
 	Cluster   string
 	Members   []string // of a cluster that is restored as a whole
 	// Absent are the members that an archive of the cluster lacks. Single says that the backup is of one node.
@@ -65,6 +73,14 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 	m, err := backup.Load(o.FS, o.Backup)
 	if err != nil {
 		return nil, err
+	}
+	if part, err := o.choosePart(backup.Directory(o.FS, m, o.Backup), cmp.Or(o.Node, m.Node)); err != nil {
+		return nil, err
+	} else if part == nil {
+		return o.leaveEmpty(o.Node)
+	}
+	if flushed.IsWithin(o.Backup, o.Dir) {
+		return undoFlush(ctx, o)
 	}
 	p, err := o.plan(m)
 	if err != nil {
@@ -92,9 +108,11 @@ func RestoreArchive(ctx context.Context, o RestoreOptions, archive io.Reader, no
 
 // RestoreSource is RestoreArchive for any source.
 func RestoreSource(ctx context.Context, o RestoreOptions, a backup.Source, node string) (*Restored, error) {
-	m, err := a.Part(node)
+	m, err := o.choosePart(a, node)
 	if err != nil {
 		return nil, err
+	} else if m == nil {
+		return o.leaveEmpty(node)
 	}
 	dir, err := takeDirectory(datadir.Dir{FS: o.FS, Path: o.Dir}, m)
 	if err != nil {

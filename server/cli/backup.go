@@ -122,7 +122,7 @@ func (s *shell) noteSingle(isSingle bool) {
 func runRestore(s *shell, args []string) error {
 	v := newInvocation("restore")
 	file, word, other := v.String("config", "", ""), v.String("all", "", ""), v.String("ring", "", "")
-	which, accept := chooseFlags(v), v.Bool("accept-damage", false, "")
+	which, accept, pods := chooseFlags(v), v.Bool("accept-damage", false, ""), v.String("statefulset", "", "")
 	if err := v.parseUpTo(s, args, 1); err != nil {
 		return err
 	}
@@ -131,19 +131,28 @@ func runRestore(s *shell, args []string) error {
 		return usageError("restore: want the directory of a backup: kvstore restore BACKUP --storage.dir=DIR")
 	case *other != "" && *word == "":
 		return usageError("restore: --ring is for --all=WORD; a single node gets the ring from its cluster")
+	case *pods != "" && *word == "":
+		return usageError("restore: --statefulset is for --all=WORD")
 	}
 	c, _, err := s.load(*file, v.settings)
 	if err != nil {
 		return err
 	}
+	if err := checkOwner(v.Arg(0), c.Storage.Dir); err != nil {
+		return err
+	}
 	out, err := s.restoreFrom(c, which, cluster.RestoreOptions{
 		FS: vfs.OS{}, Backup: v.Arg(0), Dir: c.Storage.Dir, All: *word, ClusterName: c.Cluster.Name, Ring: *other, Now: time.Now,
-		Check: refuseNewer, AcceptDamage: *accept,
+		Check: refuseNewer, AcceptDamage: *accept, StatefulSet: *pods, Node: givenName(c),
 	})
 	if errors.Is(err, backup.ErrCorrupt) {
 		return fmt.Errorf("%w\ntake another backup, or add --accept-damage: the damaged keys then answer CORRUPT, unless other replicas have them", err)
 	} else if err != nil {
 		return explainNewer(err)
+	}
+	if out.Manifest == nil {
+		_, err = fmt.Fprintf(s.stdout, "%s stays empty, because the backup lacks %s: it joins the restored nodes\n", c.Storage.Dir, c.Node.Name)
+		return err
 	}
 	m, verdict := out.Manifest, verdictOf(out.Manifest)
 	if *accept {
@@ -151,6 +160,9 @@ func runRestore(s *shell, args []string) error {
 	}
 	fmt.Fprintf(s.stdout, "%s: node %s of cluster %s as it was at %s, %v in %s%s\n", c.Storage.Dir, m.Node, m.Cluster,
 		m.Ended.Format(time.RFC3339), approxSize(m.Bytes()), plural(len(m.Files), "file"), verdict)
+	if out.Replaced != "" {
+		fmt.Fprintf(s.stdout, "%s has the former data, until kvstore backup drop-flushed deletes it\n", out.Replaced)
+	}
 	switch {
 	case !out.Whole:
 		fmt.Fprintf(s.stdout, "start it with the name %s: the cluster accepts it and repairs its data before it serves reads\n", m.Node)

@@ -140,7 +140,7 @@ func (s *shell) restoreRepository(c *config.Config, which *repository.Choice, o 
 	source := r.Source(b)
 	part, err := source.Part(c.Node.Name)
 	if err != nil {
-		return nil, err
+		part = source.Parts[0] // RestoreSource takes that one, or none
 	}
 	if o.All != "" {
 		o.All += " " + entry.Name // hosts that have chosen different backups must not form one cluster

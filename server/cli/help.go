@@ -188,7 +188,8 @@ These need no running node:
 		return `Copies a backup to storage.dir, which must be new or empty, and verifies all
 files. Without --all the node returns to its running cluster, which repairs its
 data. BACKUP is a directory or an archive, and - reads an archive from standard
-input. From an archive of several nodes it takes the part of node.name.
+input. With --all, or from an archive of several nodes, it takes the part of
+node.name. A checkpoint flushed-TIME within storage.dir replaces the data there.
 From a REPOSITORY, s3://BUCKET/PREFIX or a directory, it takes the newest backup,
 and asks if that is unclear. After an interruption the same command continues.
   --backup=N     the backup with this sequence in kvstore backup list
@@ -202,6 +203,9 @@ and asks if that is unclear. After an interruption the same command continues.
   --accept-damage  takes a backup whose tables were damaged before it was made
   --ring=BACKUP  for --all, if the backups have different rings: the backup of
                  another node with the latest ring
+  --statefulset=NAME  for --all in the pods NAME-0, NAME-1, ...: a pod that the
+                 backup lacks stays empty, and NAME-0 takes a backup of a single
+                 node with any other name
 storage.dir and cluster.name are those of the configuration (--config FILE, or
 --storage.dir=DIR and --cluster.name=NAME).
 `

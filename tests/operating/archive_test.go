@@ -114,6 +114,7 @@ func TestArchiveOfNode(t *testing.T) {
 		t.Fatal(err, said)
 	}
 	destroy(t, n)
+	expectFailure(t, "but not n2", "restore", file, "--all=monday", "--node.name=n2", "--storage.dir="+n.Data())
 	mustRun(t, "restore", file, "--storage.dir="+n.Data())
 	process.Dial(t, n.Start().Client).Expect("GET k", "v")
 }

@@ -41,10 +41,13 @@ func TestUndoAFlush(t *testing.T) {
 		awaitStatus(t, n, " keys here) can be undone for 23h, from "+n.Data()+"/flushed-")
 		n.Kill()
 	}
-	for _, n := range nodes {
-		from := strings.Replace(checkpointsOf(n)[0], n.Data(), n.Data()+".old", 1)
-		if err := os.Rename(n.Data(), n.Data()+".old"); err != nil {
-			t.Fatal(err)
+	for i, n := range nodes {
+		from := checkpointsOf(n)[0]
+		if i == 0 { // a new directory works too
+			from = strings.Replace(from, n.Data(), n.Data()+".old", 1)
+			if err := os.Rename(n.Data(), n.Data()+".old"); err != nil {
+				t.Fatal(err)
+			}
 		}
 		mustRun(t, "backup", "verify", from)
 		expectFailure(t, "--all=WORD", "restore", from, "--storage.dir="+n.Data())
@@ -56,6 +59,12 @@ func TestUndoAFlush(t *testing.T) {
 	c = process.Dial(t, nodes[2].Client)
 	c.Expect("EXISTS later", "0")
 
+	if said := mustRun(t, "backup", "drop-flushed", "--admin.listen="+nodes[2].Admin); !strings.Contains(said, "dropped 2 checkpoints") {
+		t.Errorf("the drop of the used checkpoints says %s", said)
+	}
+	if left, _ := filepath.Glob(nodes[2].Data() + "/replaced-*"); left != nil {
+		t.Errorf("%s is left", left)
+	}
 	c.Expect("CONFIG SET storage.keep_flushed 0s", "OK")
 	c.Expect("FLUSHALL", "OK")
 	if said := mustRun(t, "backup", "drop-flushed", "--admin.listen="+nodes[2].Admin); !strings.Contains(said, "dropped 2 checkpoints") {

@@ -36,11 +36,11 @@ type Source struct {
 	progress func(n int64) // may be nil
 }
 
-// Part returns the only backup of the source, or else that of a node.
+// Part returns the backup of a node.
 func (s Source) Part(node string) (*Manifest, error) {
 	var names []string
 	for _, m := range s.Parts {
-		if names = append(names, m.Node); m.Node == node || len(s.Parts) == 1 {
+		if names = append(names, m.Node); m.Node == node {
 			return m, nil
 		}
 	}

@@ -9,6 +9,8 @@
 // a test suite. So one that soon follows a checkpoint gets its own only if it deletes far more keys, and of too
 // many checkpoints the smallest ends. A routine flush thus never displaces the checkpoint of a large one.
 //
+// Undo puts a restored checkpoint in the place of a stopped node's data.
+//
 // All methods may be called concurrently.
 package flushed
 
@@ -202,7 +204,7 @@ func (k *Keeper) due() (c *kept, why string) {
 	return nil, ""
 }
 
-// Drop removes all checkpoints, and returns their number.
+// Drop removes all checkpoints, and returns their number. It also removes the data that undos have replaced.
 func (k *Keeper) Drop() (dropped int, err error) {
 	k.removing.Lock()
 	defer k.removing.Unlock()
@@ -210,7 +212,7 @@ func (k *Keeper) Drop() (dropped int, err error) {
 	for _, c := range all {
 		err = errors.Join(err, k.remove(c, "an operator has dropped it"))
 	}
-	return len(all), err
+	return len(all), errors.Join(err, dropReplaced(k.o.FS, k.o.Dir))
 }
 
 // take takes checkpoints off the list.
