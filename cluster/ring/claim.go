@@ -49,12 +49,7 @@ func (n *claimNode) missing() int { return n.target - n.held }
 // Heirs lists which new nodes get the positions of which old ones.
 func newClaim(r, prev *Ring, replacements []Replace) *claim {
 	c := &claim{q: r.Q, members: r.Members, perDC: len(r.PerDC) > 0}
-	for i := range r.Members {
-		if m := &r.Members[i]; m.holds() && r.ReplicasIn(m.DC) > 0 {
-			c.nodes = append(c.nodes, claimNode{member: i, weight: m.Weight})
-		}
-	}
-	c.groupNodes()
+	c.chooseNodes(r)
 	c.limitGroups(r)
 	c.sets = make([][]int, c.q)
 	c.was = make([][]int, c.q)
@@ -70,6 +65,16 @@ func newClaim(r, prev *Ring, replacements []Replace) *claim {
 		c.retain(prev, replacements)
 	}
 	return c
+}
+
+// chooseNodes finds the members that may hold partitions, and their racks and DCs.
+func (c *claim) chooseNodes(r *Ring) {
+	for i := range r.Members {
+		if m := &r.Members[i]; m.holds() && r.ReplicasIn(m.DC) > 0 {
+			c.nodes = append(c.nodes, claimNode{member: i, weight: m.Weight})
+		}
+	}
+	c.groupNodes()
 }
 
 // groupNodes numbers racks and DCs in the order of their nodes.
