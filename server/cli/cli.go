@@ -96,6 +96,7 @@ func (s *shell) run(args []string) error {
 	}
 	for _, c := range commands() {
 		if c.name == name {
+			s.warnOfSecrets(name, args[1:])
 			return c.run(s, args[1:])
 		}
 	}
