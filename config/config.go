@@ -40,6 +40,7 @@ type Config struct {
 		Timeout        time.Duration
 		DrainTimeout   time.Duration
 		StopDelay      time.Duration
+		StopWait       time.Duration
 		MaxValue       ByteSize
 		OutputLimit    ByteSize
 		MemoryBudget   ByteSize

@@ -88,6 +88,16 @@ groups:
           description: "cluster.remove_after has passed; the log of one node has the reason"
           guide: docs/failures.md#a-dead-node-is-not-removed
 
+      - alert: KvstoreNoSpareNode
+        expr: max by (job) (kvstore_partitions_lacking + kvstore_stop_waiting) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: No further node may stop
+          description: "a node lacks data or votes, or waits to stop; kvstore status names it"
+          guide: docs/failures.md#no-further-node-may-stop
+
       - alert: KvstoreNodeIll
         expr: max by (job, node, cause) (max_over_time(kvstore_node_ill[2m])) > 0
         for: 5m
@@ -235,6 +245,16 @@ groups:
           summary: A node has few partitions
           description: "a node has fewer than eight partition replicas; kvstore status names it"
           guide: docs/failures.md#a-node-has-few-partitions
+
+      - alert: KvstoreRackHoldsQuorum
+        expr: max by (job) (kvstore_crowded_partitions) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: One rack holds a quorum
+          description: "the loss of one rack would take the quorum of {{ $value | humanize }} partitions; kvstore cluster commit spreads them"
+          guide: docs/failures.md#one-rack-holds-a-quorum
 
       - alert: KvstoreBackupOld
         expr: (kvstore_backup_awaited_seconds or time() - (kvstore_backup_last_success_seconds > 0)) > (kvstore_backup_max_age_seconds > 0)

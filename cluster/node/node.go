@@ -30,6 +30,7 @@ import (
 	"kvstore/cluster/node/prefix"
 	"kvstore/cluster/node/registry"
 	"kvstore/cluster/node/release"
+	"kvstore/cluster/node/spare"
 	"kvstore/cluster/node/votes"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/datadir"
@@ -61,6 +62,7 @@ type Node struct {
 	doubler *doubling.Doubler
 	strict  strictKeys
 	votes   *votes.Census
+	spare   *spare.Judge
 	notices *notices
 
 	// Other nodes.

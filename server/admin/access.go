@@ -42,7 +42,7 @@ const (
 	challenge       = `Basic realm="kvstore", charset="UTF-8"`
 )
 
-func isHealth(path string) bool { return path == "/healthz" || path == "/readyz" }
+func isHealth(path string) bool { return path == "/healthz" || path == "/readyz" || path == "/stopz" }
 
 func isProbe(path string) bool { return path == metricsPath || isHealth(path) }
 

@@ -32,6 +32,7 @@ var routeRules = map[string]struct {
 }{
 	"GET /healthz": {login: never},
 	"GET /readyz":  {login: never},
+	"GET /stopz":   {login: never},
 	"GET /metrics": {withProtected, SeeStatus},
 
 	"GET /{$}":                   {withUsers, SeeStatus},
@@ -105,6 +106,7 @@ func withAllRoutes(t *testing.T, users Users) Options {
 		Archiver:    func(context.Context, bool, func() io.Writer) (Backup, error) { return Backup{}, nil },
 		Uploader:    func(context.Context, UploadRequest, func(Upload)) (Upload, error) { return Upload{}, nil },
 		DropFlushed: func(context.Context) (int, error) { return 0, nil },
+		MayStop:     func(context.Context) error { return nil },
 	}
 	for field, value := range reflect.ValueOf(o).Fields() {
 		if kind := value.Kind(); (kind == reflect.Interface || kind == reflect.Func) && value.IsNil() {

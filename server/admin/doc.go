@@ -6,7 +6,8 @@
 //	GET  /v1/overview    console.Overview: the whole cluster; ?epoch=3 omits the table of that ring
 //	GET  /v1/overview/plan?change={...}   Trial: the Plan of a Change, with the command that makes it
 //	GET  /healthz        200 while the process runs
-//	GET  /readyz         200 if the node is in a ring and serves, even with a full disk, else 503 with the reason
+//	GET  /readyz         200 if clients may come to the node, else 503 with the reason
+//	GET  /stopz          200 if all keys keep their quorum without the node, else 503 with the reason
 //	GET  /metrics        metrics of the node, Go and the process in Prometheus format
 //	GET  /v1/nodes       NodeList: all nodes that this node knows
 //	POST /v1/nodes       merges another node's NodeList into this node's; returns the result
@@ -33,7 +34,8 @@
 //
 // Once the cluster has users, a request needs one with the right for it; see Users. With only a
 // password, routes answer without a login but withhold the names of keys and clients, and a backup
-// needs the login. /healthz and /readyz never do. A Guard prevents other machines from changing anything.
+// needs the login. /healthz, /readyz and /stopz never do. A Guard prevents other machines from changing
+// anything.
 // A check of the Origin header prevents web pages from posting through a browser on the same
 // machine.
 //

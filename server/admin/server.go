@@ -49,6 +49,8 @@ type Options struct {
 	Source   Source
 	Repairer Repairer // nil: no /v1/repair
 	Operator Operator // nil: no /v1/cluster
+	// MayStop returns why the cluster cannot spare the node now; nil: no /stopz.
+	MayStop func(context.Context) error
 	// Hot returns the top busiest keys and partitions; nil: no /v1/hot.
 	Hot      func(ctx context.Context, top int) Hot
 	Console  Console  // nil: no page, and no /v1/overview
@@ -137,21 +139,23 @@ func routes(o Options) http.Handler {
 	return mux
 }
 
+// probe returns a handler that answers with a word, or with 503 and the reason.
+func probe(word string, check func(context.Context) error) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if err := check(r.Context()); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, word)
+	}
+}
+
 func addRoutes(mux router, o Options) {
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
-		if err := o.Source.Healthy(); err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		fmt.Fprintln(w, "ok")
-	})
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if err := o.Source.Ready(); err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		fmt.Fprintln(w, "ready")
-	})
+	mux.HandleFunc("GET /healthz", probe("ok", func(context.Context) error { return o.Source.Healthy() }))
+	mux.HandleFunc("GET /readyz", probe("ready", func(context.Context) error { return o.Source.Ready() }))
+	if o.MayStop != nil {
+		mux.HandleFunc("GET /stopz", probe("may stop", o.MayStop))
+	}
 	mux.HandleFunc("GET "+metricsPath, metrics(o).ServeHTTP)
 	mux.HandleFunc("GET /v1/nodes", func(w http.ResponseWriter, _ *http.Request) {
 		reply(w, http.StatusOK, o.Source.Nodes())

@@ -19,11 +19,12 @@ import (
 
 // watched implements console.Source for a node.
 type watched struct {
-	node        *cluster.Node
-	env         *command.Env
-	clusterName string
-	live        *config.Live
-	creds       *credentials
+	node         *cluster.Node
+	env          *command.Env
+	clusterName  string
+	live         *config.Live
+	creds        *credentials
+	stopObstacle func() string
 }
 
 // View implements console.Source.
@@ -36,6 +37,7 @@ func (w watched) View(table bool) console.View {
 	v.Epoch, v.Partitions, v.Replicas, v.Paused = uint64(r.Epoch), r.Q, ring.ReplicationText(r.N, r.PerDC), r.Paused
 	v.Overdue, _ = w.node.Removals()
 	v.FewPartitions, v.DataCentres = fewPartitions(r), dataCentres(w.node)
+	v.CrowdedRack = crowdedRack(r)
 	var backups admin.NodeList
 	backer{w.node}.describe(&backups)
 	v.Backups = backupLines(backups, time.Now())
@@ -124,6 +126,7 @@ func (w watched) Sample() console.Sample {
 	}
 	s.Total.DiskDelays = uint64(n.Storage().Delays)
 	s.Unsettled, s.Expiring = n.Unsettled(), w.creds.expiring(time.Now())
+	s.Lacking, s.WaitsToStop = n.Lacking(), w.stopObstacle()
 	if at := n.BackedUp(); isOverdue(at, w.live) {
 		s.OldBackup = age(time.Since(at))
 	} else if since := n.AwaitsBackup(); isOverdue(since, w.live) {

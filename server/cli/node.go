@@ -42,14 +42,15 @@ type node struct {
 	server            *server.Server
 	loops             *resp.Loops // event loops for clients and peers; nil if the system has none
 	monitor           *console.Monitor
-	admin             *admin.Server      // nil if admin.listen is empty
-	sentinel          *sentinel.Server   // nil if sentinel.listen is empty
-	awaitsUsers       atomic.Bool        // server.users is not stored yet
-	running           atomic.Bool        // the start is over, so a signal begins server.stop_delay
-	leaving           atomic.Bool        // server.stop_delay has begun
-	stopUsers         context.CancelFunc // ends storeUsers
-	shutdownRequested chan struct{}      // receives a token from SHUTDOWN
-	openings          func() []string    // see warnings
+	admin             *admin.Server          // nil if admin.listen is empty
+	sentinel          *sentinel.Server       // nil if sentinel.listen is empty
+	awaitsUsers       atomic.Bool            // server.users is not stored yet
+	running           atomic.Bool            // the start is over, so a signal begins server.stop_delay
+	leaving           atomic.Bool            // server.stop_delay has begun
+	waitsToStop       atomic.Pointer[string] // why server.stop_wait lasts; nil before and after it
+	stopUsers         context.CancelFunc     // ends storeUsers
+	shutdownRequested chan struct{}          // receives a token from SHUTDOWN
+	openings          func() []string        // see warnings
 }
 
 // startNode starts the parts of a node in order. The cluster comes first and opens the directory.
@@ -89,8 +90,8 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 		Table: table, Cluster: n.cluster, Config: live, Stats: command.NewStats(table), Shutdown: n.requestShutdown, SyncLog: n.cluster.SyncLog,
 		Scripts: newScripts(live, n.cluster, log.Logger), Rates: &command.KeyRates{Node: n.cluster}, Cache: n.cluster.Cache(),
 		Databases: c.Server.Databases, Single: c.Server.Appear == "single", CutOff: n.cluster.CutOff, MissingVotes: n.cluster.MissingVotes,
-		HasRing: func() bool { return n.cluster.Ring() != nil },
-		Users:   protect.users, Passwords: creds.Passwords, Info: info(c, file), Spool: spool.NewDir(vfs.OS{}, c.Storage.Dir),
+		HasRing: func() bool { return n.cluster.Ring() != nil }, IsLeaving: n.leaving.Load,
+		Users: protect.users, Passwords: creds.Passwords, Info: info(c, file), Spool: spool.NewDir(vfs.OS{}, c.Storage.Dir),
 		Repair:   func() [][2]string { return repairLines(n.cluster) },
 		Transfer: func() [][2]string { return transferLines(n.cluster) },
 		Storage:  storageLines(func() (storage.Metrics, error) { return n.cluster.Storage(), n.cluster.WriteError() }),
@@ -116,7 +117,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	if err := n.serve(live.Config(), creds.Clients(), env, protect); err != nil {
 		return nil, errors.Join(err, n.cluster.Shutdown(context.Background()))
 	}
-	n.monitor = console.Start(watched{n.cluster, env, c.Cluster.Name, live, creds})
+	n.monitor = console.Start(watched{n.cluster, env, c.Cluster.Name, live, creds, n.stopObstacle})
 	n.cluster.ReportVitals(n.monitor.Report)
 	if err := n.administer(live, env, protect); err != nil {
 		n.monitor.Stop()
@@ -222,6 +223,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 			moves: func() *admin.Moves { return movesOf(n.cluster) }, routable: n.routable, abstaining: n.cluster.Abstaining, missingVotes: n.cluster.MissingVotes, backups: backer{n.cluster}.describe,
 			centres: func(list *admin.NodeList) { describeCentres(n.cluster, list) }},
 		Guard:       protect.guard(c, n.cluster.Protected),
+		MayStop:     n.cluster.MayStop,
 		Repairer:    repairer{n.cluster},
 		Backer:      backer{n.cluster},
 		Archiver:    backer{n.cluster}.archive,
@@ -238,6 +240,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 			memorySampler(env.Memory),
 			cacheSampler(n.cluster.Cache()),
 			repairSampler(n.cluster),
+			spareSampler(n.cluster, n.stopObstacle),
 			transferSampler(n.cluster),
 			backupSampler(n.cluster.BackedUp, n.cluster.AwaitsBackup, live),
 			scriptSampler(env.Scripts.Stats),

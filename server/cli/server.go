@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -68,6 +69,9 @@ func runServer(s *shell, args []string) (err error) {
 		log.Info().Stringer("cache.max_size", c.Cache.MaxSize).Str("cache.policy", c.Cache.Policy).
 			Msg("the node is a bounded cache; maxmemory limits its data on the disk, not its memory")
 	}
+	if warning := secretsWarning(args); warning != "" {
+		log.Warn().Msg(warning)
+	}
 	suggestImport(c, log.Logger)
 	service := systemd{s.getenv("NOTIFY_SOCKET"), log.Logger}
 	for {
@@ -112,10 +116,7 @@ func (n *node) await(signals <-chan os.Signal, service systemd, c *config.Config
 	for {
 		select {
 		case got := <-signals:
-			if delay := c.Server.StopDelay; delay > 0 {
-				service.stopping(delay + c.Server.DrainTimeout)
-				n.linger(delay, signals)
-			}
+			n.linger(c, signals, service)
 			return got.String(), nil
 		case <-n.shutdownRequested:
 			return "SHUTDOWN", nil
@@ -132,18 +133,47 @@ func (n *node) await(signals <-chan os.Signal, service systemd, c *config.Config
 	}
 }
 
-// linger serves clients for a while, but tells those who route them that the node is not ready. A second
-// signal ends it early.
-func (n *node) linger(delay time.Duration, signals <-chan os.Signal) {
-	n.leaving.Store(true)
-	n.log.Info().Stringer("server.stop_delay", delay).Msg("the node serves until clients are routed elsewhere")
-	done := make(chan struct{})
-	defer close(done)
+// linger serves clients after a signal: first until the cluster can spare the node, and then while those who route
+// clients hear that it is not ready. A second signal ends both.
+func (n *node) linger(c *config.Config, signals <-chan os.Signal, service systemd) {
+	wait, delay := c.Server.StopWait, c.Server.StopDelay
+	if wait+delay == 0 {
+		return
+	}
+	service.stopping(wait + delay + c.Server.DrainTimeout)
+	hurried, hurry := context.WithCancel(context.Background())
+	defer hurry()
+	second := secondSignal(signals, hurried.Done())
+	go func() {
+		defer hurry()
+		select {
+		case <-second:
+		case <-n.shutdownRequested:
+		case <-hurried.Done():
+		}
+	}()
+	patience, cancel := context.WithTimeout(hurried, wait)
+	defer cancel()
+	n.cluster.AwaitTurn(patience, func(why error) {
+		n.waitsToStop.Store(new(why.Error()))
+		n.log.Warn().Err(why).Stringer("server.stop_wait", wait).Msg("the node serves until the cluster can spare it")
+	})
+	n.waitsToStop.Store(nil)
+	if n.leaving.Store(true); delay > 0 {
+		n.log.Info().Stringer("server.stop_delay", delay).Msg("the node serves until clients are routed elsewhere")
+	}
 	select {
 	case <-time.After(delay):
-	case <-secondSignal(signals, done):
-	case <-n.shutdownRequested:
+	case <-hurried.Done():
 	}
+}
+
+// stopObstacle returns why the node has not stopped although it has got a signal, or "".
+func (n *node) stopObstacle() string {
+	if why := n.waitsToStop.Load(); why != nil {
+		return *why
+	}
+	return ""
 }
 
 // routable returns why no clients should be routed to the node, or nil.

@@ -53,6 +53,8 @@ type Env struct {
 
 	// HasRing reports whether the node has joined a cluster. nil means that it has.
 	HasRing func() bool
+	// IsLeaving reports whether the node is about to stop, and wants no new clients. It may be nil.
+	IsLeaving func() bool
 	// CutOff returns why clients should go to other nodes; see cluster.Node.CutOff. It may be nil.
 	CutOff func() error
 	// MissingVotes explains why strict requests fail; see cluster.Node.MissingVotes. It may be nil.

@@ -218,6 +218,9 @@ func infoReplication(_ context.Context, c *Ctx, w *infoWriter) {
 		role = "unavailable"
 	}
 	w.line("role", role)
+	if c.Env.IsLeaving != nil && c.Env.IsLeaving() { // for load balancers; clients that are still routed here need a master
+		w.number("stopping", 1)
+	}
 	w.number("connected_slaves", 0)
 	w.line("master_failover_state", "no-failover")
 	w.line("master_replid", strings.Repeat("0", 40))

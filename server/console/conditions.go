@@ -35,6 +35,7 @@ var (
 	cacheFull     = Condition{"CacheFull", Critical, "A cache is full", "failures.md#a-cache-is-full"}
 	nodeDead      = Condition{"NodeDead", Warning, "A node is dead", "failures.md#a-node-is-killed"}
 	notRemoved    = Condition{"NotRemoved", Warning, "A dead node is not removed", "failures.md#a-dead-node-is-not-removed"}
+	noSpareNode   = Condition{"NoSpareNode", Warning, "No further node may stop", "failures.md#no-further-node-may-stop"}
 	nodeIll       = Condition{"NodeIll", Warning, "A node is ill", "failures.md#a-node-or-its-network-is-slow"}
 	nodeSuspect   = Condition{"NodeSuspect", Warning, "A node is suspect", "failures.md#a-node-hangs"}
 	nodeSilent    = Condition{"NodeSilent", Warning, "A node does not answer", "failures.md#a-node-cannot-be-reached"}
@@ -50,6 +51,7 @@ var (
 	hintsDropped  = Condition{"HintsDropped", Warning, "Hints are dropped", "failures.md#hints-pile-up"}
 	modesDiffer   = Condition{"ModesDiffer", Warning, "Nodes have different modes", "failures.md#nodes-have-different-modes"}
 	fewPartitions = Condition{"FewPartitions", Warning, "A node has few partitions", "failures.md#a-node-has-few-partitions"}
+	rackCrowded   = Condition{"RackHoldsQuorum", Warning, "One rack holds a quorum", "failures.md#one-rack-holds-a-quorum"}
 	backupOld     = Condition{"BackupOld", Warning, "The last backup is old", "failures.md#the-last-backup-is-old"}
 	expiring      = Condition{"CertificateExpires", Warning, "A certificate expires", "failures.md#a-certificate-expires"}
 	hintsWaiting  = Condition{"HintsWaiting", Info, "A node has missed writes", "failures.md#hints-pile-up"}
@@ -59,8 +61,8 @@ var (
 
 // Conditions returns all conditions, the most severe first.
 func Conditions() []Condition {
-	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, nodeIll, nodeSuspect, nodeSilent, linkCut, dcBehind,
-		timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, hintsDropped, modesDiffer, fewPartitions, backupOld, expiring, hintsWaiting, clientsWait,
+	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, noSpareNode, nodeIll, nodeSuspect, nodeSilent, linkCut,
+		dcBehind, timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, hintsDropped, modesDiffer, fewPartitions, rackCrowded, backupOld, expiring, hintsWaiting, clientsWait,
 		scriptsWait}
 }
 
@@ -118,6 +120,8 @@ func nodeFindings(name string, s *Sample, before Counters) (f findings) {
 	f.addIf(s.NotReady != "", notReady, "%s is not ready: %s", name, s.NotReady)
 	f.addIf(s.ClockSkew != "", clockWrong, "%s: %s", name, s.ClockSkew)
 	f.addIf(s.CacheFull, cacheFull, "%s is at cache.max_size, so writes that add data get OOM", name)
+	f.addIf(s.Lacking > 0, noSpareNode, "%s does not count towards the quorum of %s", name, plural(s.Lacking, "partition"))
+	f.addIf(s.WaitsToStop != "", noSpareNode, "%s waits to stop, because %s", name, s.WaitsToStop)
 	f.addIf(s.MemoryShort, memoryShort, "%s has used up server.memory_budget, so large requests wait or fail", name)
 	f.addIf(s.Strained, strained, "%s runs late, so other nodes use it last", name)
 	f.addIf(s.SlowDisk, diskSlow, "%s waits for its disk, so other nodes use it last", name)
@@ -182,6 +186,7 @@ func memberFindings(v *View) (f findings) {
 		}
 	}
 	f.addIf(v.FewPartitions != "", fewPartitions, "%s", v.FewPartitions)
+	f.addIf(v.CrowdedRack != "", rackCrowded, "%s", v.CrowdedRack)
 	f.addIf(v.Overdue > 0, notRemoved, "cluster.remove_after has passed for %s", plural(v.Overdue, "node"))
 	f.addIf(lost > 0 && 2*lost >= all, majorityLost, "%s cannot reach %d of %d nodes: they are down, or the cluster is split", v.Self, lost, all)
 	return f

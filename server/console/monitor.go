@@ -44,6 +44,8 @@ type Sample struct {
 	NoBackup               string // likewise, for how long the node has waited for its first one
 	Expiring               string // names a certificate whose renewal is overdue, or is ""
 	ToPrefer               string // the best member to prefer as primary; "" if one is preferred
+	Lacking                int    // copies that do not count towards a quorum
+	WaitsToStop            string // why server.stop_wait lasts, or ""
 }
 
 // Counters count from the start of a node.

@@ -160,6 +160,14 @@ func TestAdviceToDouble(t *testing.T) {
 	}
 }
 
+func TestNoFurtherNodeMayStop(t *testing.T) {
+	for s, want := range map[*Sample]bool{{}: false, {Lacking: 1}: true, {WaitsToStop: "b is down"}: true} {
+		if got := nodeFindings("a", s, Counters{}).has(noSpareNode); got != want {
+			t.Errorf("%+v: %v", s, got)
+		}
+	}
+}
+
 func TestAdviceToPreferANode(t *testing.T) {
 	for _, c := range []struct {
 		all, spread uint64

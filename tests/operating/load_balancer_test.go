@@ -7,8 +7,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
+	"kvstore/config"
 	"kvstore/tests/process"
 )
 
@@ -24,6 +26,11 @@ func startHAProxy(t *testing.T, nodes []*process.Node) string {
 	}
 	if !strings.Contains(example, address) || strings.Contains(example, "10.0.0.") {
 		t.Fatalf("the example has other addresses than the test replaces:\n%s", example)
+	}
+	var limit int
+	_, rest, _ := strings.Cut(example, "default-server maxconn")
+	if _, err := fmt.Sscan(rest, &limit); err != nil || limit >= config.Default().Server.Maxclients {
+		t.Errorf("the example lets clients take the place of its checks: maxconn is %d, %v", limit, err)
 	}
 	file := filepath.Join(t.TempDir(), "haproxy.cfg")
 	if err := os.WriteFile(file, []byte(example), 0o600); err != nil {
@@ -82,4 +89,19 @@ func TestHAProxySendsClientsToNodesWithARing(t *testing.T) {
 	awaitServers(t, address, 1)
 	second.Start()
 	awaitServers(t, address, 3)
+}
+
+// A node in server.stop_delay gets no new clients, and keeps the ones that it has.
+func TestHAProxyDrainsANodeThatStops(t *testing.T) {
+	t.Parallel()
+	nodes := process.Cluster(t, 3, append([]string{"server.stop_delay=10m"}, fewPartitions...)...)
+	address, id := startHAProxy(t, nodes), process.Dial(t, nodes[0].Client).Do("CLUSTER", "MYID")
+	awaitServers(t, address, 3)
+	c := process.Dial(t, address)
+	for c.Do("CLUSTER", "MYID") != id {
+		c = process.Dial(t, address)
+	}
+	nodes[0].Signal(syscall.SIGTERM)
+	awaitServers(t, address, 2)
+	c.Expect("SET k v", "OK")
 }

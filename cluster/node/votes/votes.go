@@ -65,6 +65,7 @@ type report struct {
 // obstacle is the partitions that lack a majority of votes, and the text of Census.Obstacle.
 type obstacle struct {
 	blocked set
+	isTotal bool // no partition is left
 	why     string
 }
 
@@ -179,9 +180,12 @@ func (c *Census) findObstacle() obstacle {
 	if blocked == nil {
 		return obstacle{}
 	}
-	return obstacle{setOf(blocked), fmt.Sprintf("strict keys of %d partitions lack a majority of votes: %s may have lost writes, and cannot compare with %s; "+
+	return obstacle{setOf(blocked), len(blocked) == v.Ring.Q, fmt.Sprintf("strict keys of %d partitions lack a majority of votes: %s may have lost writes, and cannot compare with %s; "+
 		"start %[3]s, or if that is impossible, go on with the remaining copies by kvstore cluster remove", len(blocked), list(doubtful), list(absent))}
 }
+
+// BlocksAll reports whether Obstacle is about all partitions.
+func (c *Census) BlocksAll() bool { return c.findObstacle().isTotal }
 
 // LastObstacle is Obstacle as of the last Tick. It takes no lock.
 func (c *Census) LastObstacle() string { return c.obstacle.Load().why }

@@ -142,3 +142,20 @@ tests:
         eval_time: 9m
         exp_samples:
           - {labels: '{alertname="KvstoreNodeIll", node="n3", cause="link"}', value: 1}
+
+  - name: a node is being filled, another cluster has one that waits to stop, and a third has a crowded rack
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kvstore-a", instance="n1"}', values: 1+0x20}
+      - {series: 'kvstore_partitions_lacking{job="kvstore-a", instance="n1"}', values: 256-1x20}
+      - {series: 'kvstore_stop_waiting{job="kvstore-a", instance="n1"}', values: 0+0x20}
+      - {series: 'kvstore_partitions_lacking{job="kvstore-b", instance="n1"}', values: 0+0x20}
+      - {series: 'kvstore_stop_waiting{job="kvstore-b", instance="n1"}', values: 1+0x20}
+      - {series: 'kvstore_crowded_partitions{job="kvstore-c", instance="n1"}', values: 64+0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{alertname="KvstoreNoSpareNode", job="kvstore-a", severity="warning"}', value: 1}
+          - {labels: '{alertname="KvstoreNoSpareNode", job="kvstore-b", severity="warning"}', value: 1}
+          - {labels: '{alertname="KvstoreRackHoldsQuorum", job="kvstore-c", severity="warning"}', value: 1}

@@ -1,0 +1,54 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"kvstore/cluster/op"
+	"kvstore/cluster/replica/engine"
+	"kvstore/storage"
+)
+
+// Ready returns nil when the node is in a ring and takes requests on all keys.
+func (n *Node) Ready() error {
+	if err := n.checkItself(nil); err != nil {
+		return err
+	}
+	if k := n.state.Unserved(); k > 0 {
+		return cmp.Or(checkRestored(n.state.View()), fmt.Errorf("%w: %d partitions take no writes", op.ErrNoQuorum, k))
+	}
+	return n.checkVotes()
+}
+
+// Reachable returns nil if clients may come to this node. Keys that lack a quorum lack it at every node, so they
+// count only if no key is left. A full disk does not count, because clients have to read and delete then.
+func (n *Node) Reachable() error {
+	if err := cmp.Or(n.checkItself(storage.ErrFull), checkRestored(n.state.View()), n.CutOff()); err != nil {
+		return err
+	}
+	if err := n.checkVotes(); err != nil && n.votes.BlocksAll() {
+		return err
+	}
+	if n.db.WriteError() != nil {
+		return nil // the full disk is why it has no sound copy
+	}
+	return n.spare.StepsBack(n.work.Context())
+}
+
+// checkItself returns why this node takes no requests, whatever the others do.
+func (n *Node) checkItself(tolerated error) error {
+	if err := n.member.Ready(); err != nil {
+		return err
+	}
+	if err := n.remover.Confirmed(); err != nil {
+		return fmt.Errorf("%w: %w", op.ErrNoQuorum, err)
+	}
+	if err := n.db.WriteError(); err != nil && !errors.Is(err, tolerated) {
+		return engine.Error(err)
+	}
+	if k := n.keeper.Unrestored(); k > 0 {
+		return fmt.Errorf("%w: %d partitions have no restored replica, because all were started empty: restore %s, or go on without their keys by kvstore repair --forget-lost", op.ErrNoQuorum, k, n.o.Name)
+	}
+	return nil
+}

@@ -1,0 +1,147 @@
+// Package spare tells whether the cluster can spare a node: whether it may stop, and whether its clients
+// should go elsewhere while it catches up.
+//
+// A copy is sound if it is neither damaged nor being filled, and has its vote. A node may stop if a majority
+// of each of its partitions' replicas has sound copies without it. So routine stops take no quorum away.
+//
+// # Two nodes that want to stop
+//
+// A node first says that it goes, and then asks the others. Of two nodes that do so together, at least one
+// hears of the other. It goes back to waiting, and tries again after a random time. If every node that answers
+// wants to stop, the whole cluster is being stopped, and none waits.
+//
+// Nodes are asked only when a method needs their answer. No reply to a client depends on this package. All
+// methods may be called concurrently.
+package spare
+
+import (
+	"context"
+	"encoding/json"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/ring"
+)
+
+const (
+	// askWithin leaves a probe with a timeout of two seconds time for its answer.
+	askWithin = time.Second
+	// tryEvery is the least time between attempts to stop. The time is random up to three times as much.
+	tryEvery = 500 * time.Millisecond
+)
+
+// Options configure a Judge. All fields are required.
+type Options struct {
+	Self ring.NodeID
+	// Ring returns nil while the node has no ring.
+	Ring func() *ring.Ring
+	// Sound returns the partitions of which this node has a sound copy, in ascending order.
+	Sound func(*ring.Ring) []ring.Partition
+	// Usable reports whether requests can use another member.
+	Usable func(ring.NodeID) bool
+	// Ask returns the answer of Judge.Serve at another member. It is nil for a release without this package.
+	Ask func(context.Context, ring.NodeID) ([]byte, error)
+}
+
+// Judge is a node's part in these decisions.
+type Judge struct {
+	o      Options
+	stage  atomic.Int32
+	asking sync.Mutex // probes need no login, so they get one survey at a time
+}
+
+// New returns the Judge of a node that stays.
+func New(o Options) *Judge { return &Judge{o: o} }
+
+// Serve answers another member with this node's standing, in JSON.
+func (j *Judge) Serve(context.Context, ring.NodeID, []byte) ([]byte, error) {
+	return json.Marshal(j.own(j.o.Ring()))
+}
+
+func (j *Judge) own(r *ring.Ring) *standing {
+	s := &standing{Stage: stage(j.stage.Load())}
+	if r != nil {
+		s.Sound = j.o.Sound(r)
+	}
+	return s
+}
+
+// survey asks the usable members. One that does not answer stays, and has no sound copy.
+func (j *Judge) survey(ctx context.Context, r *ring.Ring) survey {
+	j.asking.Lock()
+	defer j.asking.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	defer cancel()
+	s := survey{ring: r, self: j.o.Self, members: map[ring.NodeID]*standing{j.o.Self: j.own(r)}}
+	var asked sync.WaitGroup
+	for _, m := range r.Members {
+		if m.ID == j.o.Self || m.State == ring.Removed || !j.o.Usable(m.ID) {
+			continue
+		}
+		answer := new(standing)
+		s.members[m.ID] = answer
+		asked.Go(func() {
+			switch b, err := j.o.Ask(ctx, m.ID); {
+			case err != nil:
+			case b == nil:
+				answer.Sound = heldBy(r, m.ID)
+			case json.Unmarshal(b, answer) != nil:
+				*answer = standing{}
+			}
+		})
+	}
+	asked.Wait()
+	return s
+}
+
+// MayStop returns nil if the cluster can spare this node now, or else the reason.
+func (j *Judge) MayStop(ctx context.Context) error {
+	r := j.o.Ring()
+	if r == nil {
+		return nil
+	}
+	return j.survey(ctx, r).mayStop()
+}
+
+// AwaitTurn returns when this node may stop, or when ctx ends. It tells waiting of each new reason to wait.
+// Afterwards the other members no longer count on this node, which must stop.
+func (j *Judge) AwaitTurn(ctx context.Context, waiting func(error)) {
+	defer j.stage.Store(int32(goes))
+	for said := ""; ctx.Err() == nil; {
+		j.stage.Store(int32(goes))
+		err := j.MayStop(ctx)
+		if err == nil {
+			return
+		}
+		j.stage.Store(int32(waits))
+		if err.Error() != said && ctx.Err() == nil {
+			said = err.Error()
+			waiting(err)
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(tryEvery + rand.N(2*tryEvery)):
+		}
+	}
+}
+
+// Lacking returns the number of this node's copies that are not sound.
+func (j *Judge) Lacking() int {
+	r := j.o.Ring()
+	if r == nil {
+		return 0
+	}
+	return len(j.own(r).lacking(r, j.o.Self))
+}
+
+// StepsBack returns why clients should go to other nodes while this one catches up, or nil. Whoever stops
+// nodes by their readiness then waits too.
+func (j *Judge) StepsBack(ctx context.Context) error {
+	r := j.o.Ring()
+	if r == nil || j.Lacking() == 0 {
+		return nil
+	}
+	return j.survey(ctx, r).stepsBack()
+}
