@@ -46,6 +46,7 @@ spec:
         - "-"
         - --node.name=kvstore-0
         - "--all=WORD"
+        - --statefulset=kvstore
       stdin: true
       stdinOnce: true
       image: kvstore:0.5.0

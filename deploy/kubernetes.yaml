@@ -68,6 +68,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: kvstore
+  annotations:
+    checksum/pods: cfe3e4a0d9bf21f03c3b8fb755de5dabfbfcdae83b340dd00dcfbcba8c3276e5
 spec:
   replicas: 3
   serviceName: kvstore-nodes
@@ -81,7 +83,7 @@ spec:
     metadata:
       labels: {app: kvstore}
     spec:
-      terminationGracePeriodSeconds: 120 # more than server.stop_delay and server.drain_timeout
+      terminationGracePeriodSeconds: 86520 # more than server.stop_wait, server.stop_delay and server.drain_timeout
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
@@ -112,6 +114,9 @@ spec:
             - name: KVSTORE_CLUSTER_ANNOUNCE_RPC
               valueFrom:
                 fieldRef: {fieldPath: "status.podIP"}
+            # A pod that is to stop serves the other nodes until they have a quorum without it.
+            - name: KVSTORE_SERVER_STOP_WAIT
+              value: 86400s
             - name: KVSTORE_SERVER_REQUIREPASS
               valueFrom:
                 secretKeyRef: {name: kvstore, key: password}
@@ -129,10 +134,12 @@ spec:
             httpGet: {path: /healthz, port: 9121}
             periodSeconds: 2
             failureThreshold: 300
+            terminationGracePeriodSeconds: 120
           livenessProbe:
             httpGet: {path: /healthz, port: 9121}
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 120
           readinessProbe:
             httpGet: {path: /readyz, port: 9121}
             periodSeconds: 2

@@ -32,7 +32,9 @@ config:
     format: json
 # If it is true, a change of config restarts the pods.
 restartOnChange: true
-# More than server.stop_delay and server.drain_timeout together.
+# server.stop_wait: how long a pod that is to stop may wait until the others have a quorum without it.
+stopWaitSeconds: 86400
+# The time that it has afterwards: more than server.stop_delay and server.drain_timeout together.
 terminationGracePeriodSeconds: 120
 
 # server.memory_budget follows the limit.
@@ -53,6 +55,8 @@ placement:
 
 podAnnotations: {}
 # These apply to the pods of nodes, backups and restores.
+podLabels: {}
+priorityClassName: ""
 nodeSelector: {}
 tolerations: []
 serviceAccountName: ""
@@ -75,11 +79,14 @@ backup:
   # s3://BUCKET/PREFIX, or the path of a shared volume.
   repository: ""
   keep: 14d
+  # The user as whom the job logs in, and the name of a secret with its "password". Empty means the default user.
+  user: ""
+  secret: ""
 
 restore:
-  # A word stops the nodes, and fills a volume for each of the replicas. Choose a new one for each restore.
+  # A word fills a volume for each of the replicas, while the nodes are stopped. Choose a new one for each restore.
   word: ""
-  # A repository, or "-" for an archive on standard input. Empty means backup.repository.
+  # A repository, a checkpoint /data/flushed-TIME, or "-" for an archive on standard input. Empty means backup.repository.
   from: ""
   # A time such as 2030-01-31T14:03:00Z. Empty means the newest backup.
   before: ""

@@ -43,9 +43,11 @@ config:
   server: {maxclients: 1000000, stop_delay: 20s}
 persistence: {storageClass: fast}
 podAnnotations: {team: shop}
+podLabels: {team: shop}
+priorityClassName: high
 tolerations: [{key: storage, operator: Exists}]
 metrics: {serviceMonitor: true, alerts: true, dashboard: true}
-backup: {schedule: "0 3 * * *", repository: "s3://backups/shop"}
+backup: {schedule: "0 3 * * *", repository: "s3://backups/shop", user: archivist, secret: archive}
 `
 
 func testChartValues(t *testing.T, network *lab.Net) {
@@ -63,6 +65,7 @@ func testChartValues(t *testing.T, network *lab.Net) {
 		"":                                 "existingSecret must name",
 		"{existingSecret: s, replicas: 2}": "at least 3",
 		"{existingSecret: s, replica: 5}":  "replica",
+		"{existingSecret: s, podLabels: {app: x}}":          "must not have app",
 		"{existingSecret: s, backup: {schedule: '@daily'}}": "needs backup.repository",
 	} {
 		if out, err := tryHelm(t, []string{"template", "shop"}, values); err == nil || !strings.Contains(out, want) {
@@ -76,11 +79,18 @@ func testChartValues(t *testing.T, network *lab.Net) {
 	checker.args = []string{"config", "check"}
 	checker.complete(t, network)
 	usual := render(t, "shop", "")["StatefulSet/shop"].at("spec.template")
+	job := all.manifest["CronJob/shop-backup"].at("spec.jobTemplate.spec.template")
+	login := job.list("spec.initContainers")[0].list("env")
+	older := render(t, "shop", "image: registry:5000/kvstore:0.4.0")["StatefulSet/shop"]
 	var alerts any
 	check(t, yaml.Unmarshal([]byte(read(t, "../../deploy/alerts.yml")), &alerts))
 	dashboard := all.manifest["ConfigMap/shop-dashboard"].at("data").value.(map[string]any)["kvstore.json"]
 	expectAll(t, map[string]bool{
 		"the autoscaler sets the replicas": all.set().at("replicas").value == nil && all.manifest["HorizontalPodAutoscaler/shop"].text("spec.scaleTargetRef.name") == "shop",
+		"pods have labels":                 all.set().text("template.metadata.labels") == "map[app:shop team:shop]" && job.text("metadata.labels.team") == "shop",
+		"pods have a priority":             pod.text("priorityClassName") == "high" && job.text("spec.priorityClassName") == "high",
+		"the job has its user":             login[0].text("value") == "archivist" && login[1].text("valueFrom.secretKeyRef.name") == "archive",
+		"0.4.0 gets no newer setting":      !strings.Contains(older.text("spec"), "STOP_WAIT"),
 		"config is merged":                 c.Server.StopDelay.Seconds() == 20 && c.Cluster.RemoveAfter > 0 && c.Cluster.Name == "shop",
 		"config restarts the pods":         usual.text("metadata.annotations.checksum/config") != all.set().text("template.metadata.annotations.checksum/config"),
 		"pods have their own machines":     strings.Contains(usual.text("spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution"), "kubernetes.io/hostname"),

@@ -24,6 +24,7 @@ func testDeb(t *testing.T, network *lab.Net) {
 	d.dpkg("--install /tmp/first.deb", "")
 	d.expect("stat -c '%U:%G %a' /etc/kvstore /var/lib/kvstore", "root:kvstore 750\nkvstore:kvstore 750")
 	d.expect("dpkg --verify kvstore", "")
+	d.expect("cat /usr/share/doc/kvstore/deploy/alerts.yml", strings.TrimSpace(read(t, "../../deploy/alerts.yml")))
 	if out := run(t, "systemd-analyze", "verify", "--recursive-errors=no", "--root="+d.root, d.root+unitFile); out != "" {
 		t.Errorf("systemd objects to the unit: %s", out)
 	}
@@ -34,6 +35,7 @@ func testDeb(t *testing.T, network *lab.Net) {
 	d.start()
 	await(t, "OK", beside(d.service, "redis-cli", "set", "greeting", "hello")...)
 	run(t, beside(d.service, "chroot", d.root, "kvstore", "backup", "/var/backups/kvstore/monday")...)
+	d.undoFlush()
 	d.service.Kill()
 
 	// Every setting that the file suggests must be valid.
@@ -128,6 +130,24 @@ func (d *debian) stop() {
 	d.t.Helper()
 	check(d.t, d.service.Stop(d.t.Context()))
 	d.awaitNotice("STOPPING=1")
+}
+
+// undoFlush flushes the node, and types the commands of the manual.
+func (d *debian) undoFlush() {
+	t := d.t
+	await(t, "OK", beside(d.service, "redis-cli", "flushall")...)
+	status := beside(d.service, "chroot", d.root, "kvstore", "status")
+	await(t, "can be undone", status...)
+	checkpoint := regexp.MustCompile(`/var/lib/kvstore/flushed-\S+`)
+	_, commands, _ := strings.Cut(read(t, "../../docs/operate/backup.md"), "## Undo a flush")
+	_, commands, _ = strings.Cut(commands, "```sh\n")
+	commands, _, _ = strings.Cut(commands, "```")
+	commands = checkpoint.ReplaceAllString(commands, checkpoint.FindString(run(t, status...)))
+	d.stop()
+	d.expect(`sudo() { shift 2; "$@" 2>&1 | grep -o "as its user"; }; `+commands, "as its user")
+	d.shell(`sudo() { user=$2; shift 2; chroot --userspec="$user:$user" / "$@"; }; ` + commands)
+	d.start()
+	await(t, "hello", beside(d.service, "redis-cli", "get", "greeting")...)
 }
 
 // awaitNotice checks the beginning of the next notification.

@@ -7,4 +7,5 @@
 // dpkg installs the Debian package, and umoci unpacks the image. No systemd, Docker or Kubernetes
 // runs: the tests read the unit and the files of deploy/, and start processes with their settings.
 // With -helm, which `make test-helm` passes, the real Helm renders the chart for the same treatment.
+// Package kubernetes runs it under the real controllers.
 package packages

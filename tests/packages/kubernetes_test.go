@@ -182,8 +182,18 @@ func expectAll(t *testing.T, claims map[string]bool) {
 	}
 }
 
+// grace returns the time that a pod has to stop, after its wait for the others.
 func (r *release) grace() time.Duration {
-	return time.Duration(r.set().number("template.spec.terminationGracePeriodSeconds")) * time.Second
+	return time.Duration(r.set().number("template.spec.terminationGracePeriodSeconds"))*time.Second - r.stopWait()
+}
+
+func (r *release) stopWait() (wait time.Duration) {
+	for _, v := range r.set().list("template.spec.containers")[0].list("env") {
+		if v.text("name") == "KVSTORE_SERVER_STOP_WAIT" {
+			wait, _ = time.ParseDuration(v.text("value")) // the node checks it
+		}
+	}
+	return wait
 }
 
 // use checks that the objects fit each other, and runs the pods.
@@ -199,6 +209,8 @@ func (r *release) use(network *lab.Net) []*container {
 		"clients reach the pods":               r.manifest["Service/"+r.name].text("spec.selector") == labels,
 		"one pod is evicted at a time":         budget.number("maxUnavailable") == 1 && budget.text("selector.matchLabels") == labels,
 		"pods have the time to stop in order":  r.grace() > server.StopDelay+server.DrainTimeout,
+		"pods wait for a quorum":               r.stopWait() >= time.Hour,
+		"hung pods do not wait":                time.Duration(spec.number("livenessProbe.terminationGracePeriodSeconds"))*time.Second == r.grace(),
 		"pods serve until the probe fails":     server.StopDelay > 3*time.Duration(spec.number("readinessProbe.periodSeconds"))*time.Second,
 		"pods have a memory limit":             spec.text("resources.limits.memory") == spec.text("resources.requests.memory"),
 	})

@@ -15,6 +15,7 @@ func testArchive(t *testing.T, network *lab.Net) {
 	run(t, "tar", "-xzf", find(t, *dist, "*.tar.gz"), "-C", dir)
 	program := find(t, dir, "*/kvstore")
 	run(t, program, "config", "check", "--config="+find(t, dir, "*/kvstore.toml.example"))
+	find(t, dir, "*/deploy/alerts.yml")
 	useDemo(t, network, program)
 }
 

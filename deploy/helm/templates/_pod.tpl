@@ -7,7 +7,7 @@ securityContext:
   fsGroup: 65532
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
-{{- range $field, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" "serviceAccountName" }}
+{{- range $field, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" "serviceAccountName" "priorityClassName" }}
 {{- if $value }}
 {{ $field }}: {{ toJson $value }}
 {{- end }}
@@ -18,6 +18,17 @@ volumes:
   {{- with .Values.volumes }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
+{{- end }}
+
+{{/* The labels of a pod. It takes the root, and the label app. */}}
+{{- define "kvstore.labels" -}}
+{ {{- "app: " }}{{ last . }}
+{{- range $key, $value := (first .).Values.podLabels }}, {{ quote $key }}: {{ quote $value }}{{ end -}} }
+{{- end }}
+
+{{/* This is not empty if the tag of the image names a release that lacks server.stop_wait and restore --statefulset. */}}
+{{- define "kvstore.isBefore050" -}}
+{{- if regexMatch `:v?0\.[0-4]\.[^/]*$` .Values.image }}yes{{ end -}}
 {{- end }}
 
 {{/* The fields that all containers share. It ends with the mounts, to which the caller can add. */}}

@@ -11,7 +11,7 @@ spec:
     spec:
       template:
         metadata:
-          labels: {app: {{ .Release.Name }}-backup}
+          labels: {{ include "kvstore.labels" (list . (print .Release.Name "-backup")) }}
         spec:
           restartPolicy: Never
           {{- include "kvstore.pod" . | nindent 10 }}
@@ -21,7 +21,14 @@ spec:
               args: [backup, --cluster, {{ quote $repository }}, "--admin.listen={{ .Release.Name }}:9121"]
               {{- include "kvstore.container" . | nindent 14 }}
               env:
+                {{- with .Values.backup.user }}
+                - {name: KVSTORE_USER, value: {{ quote . }}}
+                - name: KVSTORE_PASSWORD
+                  valueFrom:
+                    secretKeyRef: {name: {{ required "backup.user needs backup.secret, a secret with the key password" $.Values.backup.secret }}, key: password}
+                {{- else }}
                 {{- include "kvstore.secret" (list . "KVSTORE_PASSWORD" "password") | nindent 16 }}
+                {{- end }}
                 {{- with .Values.env }}
                 {{- toYaml . | nindent 16 }}
                 {{- end }}

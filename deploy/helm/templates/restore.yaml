@@ -3,6 +3,8 @@
 {{- $app := print .Release.Name "-restore" }}
 {{- range until (int .Values.replicas) }}
 {{- $pod := printf "%s-%d" $.Release.Name . }}
+{{- /* The checkpoint of a flush is on a volume that exists. */}}
+{{- if not (hasPrefix "/data/" $from) }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -12,12 +14,13 @@ metadata:
   annotations: {helm.sh/resource-policy: keep}
 spec:
   {{- include "kvstore.claim" $ | nindent 2 }}
+{{- end }}
 ---
 apiVersion: v1
 kind: Pod
 metadata:
   name: restore-{{ $pod }}
-  labels: {app: {{ $app }}}
+  labels: {{ include "kvstore.labels" (list $ $app) }}
 spec:
   restartPolicy: Never
   # A volume can be bound to the machine or the zone of its first pod.
@@ -32,6 +35,9 @@ spec:
         - {{ quote $from }}
         - --node.name={{ $pod }}
         - {{ print "--all=" $.Values.restore.word | quote }}
+        {{- if not (include "kvstore.isBefore050" $) }}
+        - --statefulset={{ $.Release.Name }}
+        {{- end }}
         {{- with $.Values.restore.before }}
         - {{ print "--before=" . | quote }}
         {{- end }}
