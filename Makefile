@@ -19,7 +19,7 @@ SIDE_BY_SIDE := -timeout 30m -p $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 # The profile makes a build take much longer, so it has a name that go does not find by itself.
 PROFILE := benchmarks/cpu.pgo
 
-.PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-helm manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos differ soak test-large fuzz lint costs bench bench-results bench-scale bench-big bench-datacenters bench-moving bench-once profile cover check help
+.PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-helm test-kubernetes manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos differ soak test-large fuzz lint costs bench bench-results bench-scale bench-big bench-datacenters bench-moving bench-once profile cover check help
 
 build: ## build ./kvstore, optimised by a profile
 	go build -pgo=$(PROFILE) -o kvstore .
@@ -90,6 +90,9 @@ test-packages: ## install and use the packages of this machine's architecture; n
 test-helm: ## the same, and render the chart with Helm and run its pods; needs micromamba too
 	tests/install
 	helm=$$($(HELM)); tests/packages/run -helm="$$helm"
+
+test-kubernetes: ## install, upgrade, scale, drain and restore the chart in Kubernetes without a kubelet; needs micromamba, and root or sudo
+	tests/kubernetes/run
 
 manifests: ## generate deploy/kubernetes*.yaml from the chart; needs micromamba
 	helm=$$($(HELM)); deploy/manifests "$$helm" deploy

@@ -67,8 +67,11 @@ func Dial(address string, within time.Duration) (*Conn, error) {
 	if err != nil {
 		return nil, err // it names operation and address already
 	}
-	return &Conn{socket: socket, in: bufio.NewReader(socket)}, nil
+	return NewConn(socket), nil
 }
+
+// NewConn returns a client on a socket, which may have TLS.
+func NewConn(socket net.Conn) *Conn { return &Conn{socket: socket, in: bufio.NewReader(socket)} }
 
 // Close closes the connection. It drops commands that have not reached the server. The kernel would
 // otherwise deliver them when a cut link heals, perhaps while the test reads the final state.
