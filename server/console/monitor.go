@@ -16,6 +16,8 @@ const (
 	rateSamples = int(time.Second / sampleEvery)
 	// agreeWithin is how long other members may take to find a node that has returned.
 	agreeWithin = 6 * time.Second
+	// lackingTime is how long a node may lack copies without a finding. Each partition that moves does for a moment.
+	lackingTime = 3 * time.Second
 	// startTime is how long a new process may be not ready without an event.
 	startTime = 10 * time.Second
 )
@@ -81,6 +83,7 @@ type Monitor struct {
 	aliveFrom     map[string]time.Time // by ID; only members that are alive
 	history       []reading            // oldest first
 	reads, writes float64              // per second
+	wholeAt       time.Time            // when the node last lacked no copy
 	findings      findings
 	recorded      findings // those of which own tells
 	seen, own     journal  // events of the view, and of this node
@@ -93,7 +96,7 @@ func Start(source Source) *Monitor {
 	ctx, stop := context.WithCancel(context.Background())
 	m := &Monitor{source: source, stop: stop, began: time.Now(), peers: newPeers(ctx, source.Ask), seen: journal{limit: maxEvents}, own: journal{limit: maxOwnEvents}}
 	m.view = source.View(false)
-	m.history = []reading{{at: m.began}}
+	m.history, m.wholeAt = []reading{{at: m.began}}, m.began
 	m.own.add(Info, guideReturn, "%s started", m.view.Self)
 	m.work.Go(func() {
 		for tick := time.Tick(sampleEvery); ; {
@@ -146,6 +149,11 @@ func (m *Monitor) sample() {
 	name, recent := m.view.Self, m.history[max(0, len(m.history)-rateSamples)]
 	seconds := max(now.Sub(recent.at), sampleEvery).Seconds()
 	m.reads, m.writes = float64(s.Total.Reads-recent.Reads)/seconds, float64(s.Total.Writes-recent.Writes)/seconds
+	if s.Lacking == 0 {
+		m.wholeAt = now
+	} else if now.Sub(m.wholeAt) < lackingTime {
+		s.Lacking = 0
+	}
 	found := nodeFindings(name, &s, m.history[0].Counters)
 	m.findings = found
 	if now.Sub(m.began) < startTime {
