@@ -90,3 +90,5 @@ restore:
   from: ""
   # A time such as 2030-01-31T14:03:00Z. Empty means the newest backup.
   before: ""
+  # The sequence of a backup, as kvstore backup list prints it. 0 leaves the choice to the other values.
+  backup: 0

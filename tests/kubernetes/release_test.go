@@ -103,7 +103,7 @@ func (r *release) awaitPods(count int) {
 		return nil
 	})
 	r.awaitEndpoints(count)
-	note(r.t, "%d pods are at rest", count)
+	note(r.t, "the cluster of %d is at rest", count)
 }
 
 // awaitStatus waits until kvstore status in a pod matches a pattern, and returns the match.

@@ -147,7 +147,7 @@ volumeMounts: [{name: backups, mountPath: /backups}]
 		delete(r.claims, "data-"+c.hostname)
 	}
 
-	restoring := render(t, "shop", values+"restore: {word: tuesday}")
+	restoring := render(t, "shop", values+"restore: {word: tuesday, backup: 1}")
 	if restoring["StatefulSet/shop"].text("spec.replicas") != "0" || restoring["CronJob/shop-backup"].value != nil {
 		t.Error("nodes or backups run during a restore")
 	}

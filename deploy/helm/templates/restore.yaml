@@ -38,6 +38,9 @@ spec:
         {{- if not (include "kvstore.isBefore050" $) }}
         - --statefulset={{ $.Release.Name }}
         {{- end }}
+        {{- with $.Values.restore.backup }}
+        - --backup={{ int . }}
+        {{- end }}
         {{- with $.Values.restore.before }}
         - {{ print "--before=" . | quote }}
         {{- end }}
