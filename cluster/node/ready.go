@@ -31,7 +31,7 @@ func (n *Node) Reachable() error {
 		return err
 	}
 	if n.db.WriteError() != nil {
-		return nil // the full disk is why it has no sound copy
+		return nil // the full disk is why it has no reliable copy
 	}
 	return n.spare.StepsBack(n.work.Context())
 }

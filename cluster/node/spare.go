@@ -14,7 +14,7 @@ const standingProtocol = 12
 
 func (n *Node) openSpare() {
 	n.spare = spare.New(spare.Options{
-		Self: n.id.Node, Ring: n.ring.Load, Sound: n.soundCopies, Usable: n.reach.Usable,
+		Self: n.id.Node, Ring: n.ring.Load, Reliable: n.reliableCopies, Usable: n.reach.Usable,
 		Ask: func(ctx context.Context, id ring.NodeID) ([]byte, error) {
 			if version := n.calls.Speaks(id); version != 0 && version < standingProtocol {
 				return nil, nil
@@ -25,18 +25,18 @@ func (n *Node) openSpare() {
 	n.calls.Handle(call.Standing, n.spare.Serve)
 }
 
-// soundCopies implements spare.Options.Sound. A node that takes no writes has none.
-func (n *Node) soundCopies(r *ring.Ring) (sound []ring.Partition) {
+// reliableCopies implements spare.Options.Reliable. A node that takes no writes has none.
+func (n *Node) reliableCopies(r *ring.Ring) (reliable []ring.Partition) {
 	if n.db.WriteError() != nil {
 		return nil
 	}
 	abstaining := n.strict.table.Abstaining()
 	for p := range ring.Partition(r.Q) {
 		if _, abstains := slices.BinarySearch(abstaining, p); !abstains && n.keeper.Whole(r, p) {
-			sound = append(sound, p)
+			reliable = append(reliable, p)
 		}
 	}
-	return sound
+	return reliable
 }
 
 // MayStop returns nil if every partition keeps its quorum without this node, or else the reason.

@@ -1,8 +1,8 @@
 // Package spare tells whether the cluster can spare a node: whether it may stop, and whether its clients
 // should go elsewhere while it catches up.
 //
-// A copy is sound if it is neither damaged nor being filled, and has its vote. A node may stop if a majority
-// of each of its partitions' replicas has sound copies without it. So routine stops take no quorum away.
+// A copy is reliable if it is neither damaged nor being filled, and has its vote. A node may stop if a majority
+// of each of its partitions' replicas has reliable copies without it. So routine stops take no quorum away.
 //
 // # Two nodes that want to stop
 //
@@ -37,8 +37,8 @@ type Options struct {
 	Self ring.NodeID
 	// Ring returns nil while the node has no ring.
 	Ring func() *ring.Ring
-	// Sound returns the partitions of which this node has a sound copy, in ascending order.
-	Sound func(*ring.Ring) []ring.Partition
+	// Reliable returns the partitions of which this node has a reliable copy, in ascending order.
+	Reliable func(*ring.Ring) []ring.Partition
 	// Usable reports whether requests can use another member.
 	Usable func(ring.NodeID) bool
 	// Ask returns the answer of Judge.Serve at another member. It is nil for a release without this package.
@@ -63,12 +63,12 @@ func (j *Judge) Serve(context.Context, ring.NodeID, []byte) ([]byte, error) {
 func (j *Judge) own(r *ring.Ring) *standing {
 	s := &standing{Stage: stage(j.stage.Load())}
 	if r != nil {
-		s.Sound = j.o.Sound(r)
+		s.Reliable = j.o.Reliable(r)
 	}
 	return s
 }
 
-// survey asks the usable members. One that does not answer stays, and has no sound copy.
+// survey asks the usable members. One that does not answer stays, and has no reliable copy.
 func (j *Judge) survey(ctx context.Context, r *ring.Ring) survey {
 	j.asking.Lock()
 	defer j.asking.Unlock()
@@ -86,7 +86,7 @@ func (j *Judge) survey(ctx context.Context, r *ring.Ring) survey {
 			switch b, err := j.o.Ask(ctx, m.ID); {
 			case err != nil:
 			case b == nil:
-				answer.Sound = heldBy(r, m.ID)
+				answer.Reliable = heldBy(r, m.ID)
 			case json.Unmarshal(b, answer) != nil:
 				*answer = standing{}
 			}
@@ -127,7 +127,7 @@ func (j *Judge) AwaitTurn(ctx context.Context, waiting func(error)) {
 	}
 }
 
-// Lacking returns the number of this node's copies that are not sound.
+// Lacking returns the number of this node's copies that are not reliable.
 func (j *Judge) Lacking() int {
 	r := j.o.Ring()
 	if r == nil {

@@ -15,7 +15,7 @@ import (
 
 // world has a Judge for each member of a ring. Each member is in one of the states of a picture:
 //
-//	. sound    x down    f being filled    ? silent    o of an older release    w waits to stop    g goes
+//	. reliable    x down    f being filled    ? silent    o of an older release    w waits to stop    g goes
 type world struct {
 	ring   *ring.Ring
 	judges []*Judge
@@ -30,7 +30,7 @@ func newWorld(t *testing.T, picture string, o ring.Options) *world {
 		members = append(members, ring.Member{ID: id, Name: fmt.Sprint("n", i+1), DC: fmt.Sprint("dc", i/3*min(len(o.PerDC), 1)), Rack: "r", Weight: 1})
 		j := New(Options{Self: id, Ring: func() *ring.Ring { return w.ring }, Ask: w.ask,
 			Usable: func(other ring.NodeID) bool { return w.states[other-1].Load() != 'x' },
-			Sound: func(r *ring.Ring) []ring.Partition {
+			Reliable: func(r *ring.Ring) []ring.Partition {
 				if w.states[i].Load() == 'f' {
 					return nil
 				}

@@ -20,16 +20,16 @@ const (
 
 // standing is what a member says of itself.
 type standing struct {
-	Stage stage
-	Sound []ring.Partition // ascending
+	Stage    stage
+	Reliable []ring.Partition // ascending
 }
 
 func (s *standing) has(p ring.Partition) bool {
-	_, found := slices.BinarySearch(s.Sound, p)
+	_, found := slices.BinarySearch(s.Reliable, p)
 	return found
 }
 
-// lacking returns the partitions that a member replicates without a sound copy.
+// lacking returns the partitions that a member replicates without a reliable copy.
 func (s *standing) lacking(r *ring.Ring, id ring.NodeID) []ring.Partition {
 	return slices.DeleteFunc(heldBy(r, id), s.has)
 }
@@ -76,7 +76,7 @@ func (s survey) defect(p ring.Partition, position int) string {
 	return ""
 }
 
-// isMendable reports whether a partition has a sound copy. Without one, no waiting brings back its quorum.
+// isMendable reports whether a partition has a reliable copy. Without one, no waiting brings back its quorum.
 func (s survey) isMendable(p ring.Partition) bool {
 	return slices.ContainsFunc(s.ring.Replicas(p), func(id ring.NodeID) bool { return s.members[id] != nil && s.members[id].has(p) })
 }

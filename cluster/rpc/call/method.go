@@ -117,6 +117,6 @@ const (
 	// Hold and Unhold begin and end the hold of a flush; see package keyspace. Since protocol 12.
 	Hold   Method = 150
 	Unhold Method = 151
-	// Standing asks which sound copies a member has, and whether it is about to stop; see package spare. Since protocol 12.
+	// Standing asks which reliable copies a member has, and whether it is about to stop; see package spare. Since protocol 12.
 	Standing Method = 170
 )
