@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -39,14 +38,19 @@ func (n *Node) backUp(t *testing.T, dir string) (*backup.Manifest, error) {
 	return n.LastBackup().Manifest, n.LastBackup().Err
 }
 
-// damageTable changes some bytes of the largest table in a directory, and returns its name.
-func damageTable(t *testing.T, disk vfs.FS, dir string) string {
-	files, err := backup.List(disk, dir)
+// damageTable changes some bytes of the largest table in a directory, and returns it.
+func damageTable(t *testing.T, disk vfs.FS, dir string) backup.File {
+	names, err := disk.List(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	files = slices.DeleteFunc(files, func(f backup.File) bool { return !f.IsTable() })
-	table := slices.MaxFunc(files, func(a, b backup.File) int { return int(a.Size - b.Size) })
+	var table backup.File
+	for _, name := range names {
+		info, _ := disk.Stat(filepath.Join(dir, name)) // a log may just be removed
+		if f := (backup.File{Name: name, Size: info.Size}); f.IsTable() && f.Size > table.Size {
+			table = f
+		}
+	}
 	f, err := disk.OpenAppend(filepath.Join(dir, table.Name))
 	if err != nil {
 		t.Fatal(err)
@@ -54,7 +58,7 @@ func damageTable(t *testing.T, disk vfs.FS, dir string) string {
 	if _, err := f.WriteAt([]byte("damage"), table.Size/2); errors.Join(err, f.Close()) != nil {
 		t.Fatal(err)
 	}
-	return table.Name
+	return table
 }
 
 func TestDamagedTableIsNotBackedUp(t *testing.T) {
@@ -67,18 +71,22 @@ func TestDamagedTableIsNotBackedUp(t *testing.T) {
 		},
 	} {
 		n := withTables(t)
-		table := backup.File{Name: damageTable(t, n.dir.FS, n.dir.Path), Size: 1 << 20}
-		err := table.Compute(n.dir.FS, n.dir.Path, func(int) error { return nil })
+		table := damageTable(t, n.dir.FS, n.dir.Path)
+		table.Sum = "0123456789abcdef"
 		sumOf040, _ := json.Marshal([]backup.File{table})
-		if err := errors.Join(err, n.dir.SaveSums(n.id.Incarnation, sumOf040)); err != nil {
+		if err := n.dir.SaveSums(n.id.Incarnation, sumOf040); err != nil {
 			t.Fatal(err)
 		}
-		if err := backUp(n); !says(err, backup.ErrCorrupt) {
+		isLacking := func(err error) bool { return says(err, errLostRecords) || says(err, errBeingFilled) }
+		if err := backUp(n); !says(err, backup.ErrCorrupt) && !isLacking(err) { // the engine may have found it first
 			t.Errorf("%s: %v", name, err)
 		}
 		soon(t, "the salvage", func() bool { return len(n.db.Lost()) > 0 })
-		if err := backUp(n); !says(err, errLostRecords) && !says(err, errBeingFilled) || !n.BackedUp().IsZero() || n.AwaitsBackup().IsZero() {
-			t.Errorf("%s, after the salvage: %v; backed up %v, awaited since %v", name, err, n.BackedUp(), n.AwaitsBackup())
+		if err := backUp(n); !isLacking(err) {
+			t.Errorf("%s, after the salvage: %v", name, err)
+		}
+		if !n.BackedUp().IsZero() || n.AwaitsBackup().IsZero() {
+			t.Errorf("%s: backed up at %v, awaited since %v", name, n.BackedUp(), n.AwaitsBackup())
 		}
 	}
 }
@@ -90,7 +98,7 @@ func TestDamageFromBeforeABackupIsFound(t *testing.T) {
 	for name, harm := range map[string]func(*Node, *backup.Manifest) error{
 		"a damaged block": func(n *Node, _ *backup.Manifest) error { damageTable(t, n.dir.FS, dir); return nil },
 		"a missing table": func(n *Node, _ *backup.Manifest) error {
-			return n.dir.FS.Remove(filepath.Join(dir, damageTable(t, n.dir.FS, dir)))
+			return n.dir.FS.Remove(filepath.Join(dir, damageTable(t, n.dir.FS, dir).Name))
 		},
 		"lost records": func(n *Node, m *backup.Manifest) error {
 			damageTable(t, n.dir.FS, n.dir.Path)
