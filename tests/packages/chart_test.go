@@ -90,6 +90,7 @@ func testChartValues(t *testing.T, network *lab.Net) {
 		"pods have labels":                 all.set().text("template.metadata.labels") == "map[app:shop team:shop]" && job.text("metadata.labels.team") == "shop",
 		"pods have a priority":             pod.text("priorityClassName") == "high" && job.text("spec.priorityClassName") == "high",
 		"the job has its user":             login[0].text("value") == "archivist" && login[1].text("valueFrom.secretKeyRef.name") == "archive",
+		"nodes expect the backups":         strings.Contains(pod.text("containers"), "BACKUP_SCHEDULED") && !strings.Contains(usual.text("spec"), "BACKUP_SCHEDULED"),
 		"0.4.0 gets no newer setting":      !strings.Contains(older.text("spec"), "STOP_WAIT"),
 		"config is merged":                 c.Server.StopDelay.Seconds() == 20 && c.Cluster.RemoveAfter > 0 && c.Cluster.Name == "shop",
 		"config restarts the pods":         usual.text("metadata.annotations.checksum/config") != all.set().text("template.metadata.annotations.checksum/config"),

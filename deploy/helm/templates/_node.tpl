@@ -66,6 +66,11 @@ spec:
         - name: KVSTORE_SERVER_STOP_WAIT
           value: {{ . }}s
         {{- end }}
+        {{- if .Values.backup.schedule }}
+        # The alert then fires even if no job ever reaches a node. Release 0.4.0 ignores this variable.
+        - name: KVSTORE_BACKUP_SCHEDULED
+          value: "true"
+        {{- end }}
         {{- include "kvstore.secret" (list . "KVSTORE_SERVER_REQUIREPASS" "password") | nindent 8 }}
         {{- include "kvstore.secret" (list . "KVSTORE_CLUSTER_SECRET" "secret") | nindent 8 }}
         {{- with .Values.env }}
