@@ -154,6 +154,13 @@ func TestInterruptedRestoreContinues(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	checkpoint := o.Dir + "/flushed-20300131T140300.000Z"
+	if err := o.FS.MkdirAll(checkpoint); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := RestoreSource(t.Context(), o, source, m.Node); err == nil || o.FS.Remove(checkpoint) != nil {
+		t.Fatalf("a restore over an interrupted undo of a flush: %v", err)
+	}
 	if _, err := RestoreSource(t.Context(), o, source, m.Node); err != nil {
 		t.Fatal(err)
 	}

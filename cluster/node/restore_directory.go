@@ -29,7 +29,7 @@ func takeDirectory(dir datadir.Dir, m *backup.Manifest) (d *restoreDirectory, er
 	if d.existed, err = vfs.Exists(d.FS, d.Path); err != nil {
 		return nil, err
 	}
-	if d.continues, err = d.IsRestoring(); err == nil && !d.continues {
+	if d.continues, err = d.isLeftByRestore(); err == nil && !d.continues {
 		err = d.mark()
 	}
 	if err != nil {
@@ -51,6 +51,19 @@ func takeDirectory(dir datadir.Dir, m *backup.Manifest) (d *restoreDirectory, er
 }
 
 func (d *restoreDirectory) name(file string) string { return filepath.Join(d.Path, file) }
+
+// isLeftByRestore reports whether all that the directory has is of a restore. An interrupted undo of a flush leaves
+// the same mark, but beside the node's own data and its checkpoints. A restore makes no directories.
+func (d *restoreDirectory) isLeftByRestore() (bool, error) {
+	if isMarked, err := d.IsRestoring(); err != nil || !isMarked {
+		return false, err
+	}
+	names, err := d.FS.List(d.Path)
+	return err == nil && !slices.ContainsFunc(names, func(name string) bool {
+		info, _ := d.FS.Stat(d.name(name)) // makeRoom reports the error
+		return info.Dir && name != "lost+found"
+	}), err
+}
 
 func (d *restoreDirectory) mark() error {
 	if err := backup.Empty(d.FS, d.Path); err != nil {
