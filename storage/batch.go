@@ -3,8 +3,8 @@ package storage
 import (
 	"bytes"
 	"fmt"
-	"slices"
 
+	"kvstore/storage/pieces"
 	"kvstore/storage/wal"
 )
 
@@ -68,7 +68,7 @@ func (b *Batch) DeleteRange(lo, hi []byte) {
 }
 
 // Grow makes room for n more bytes of operations.
-func (b *Batch) Grow(n int) { b.ops = slices.Grow(b.ops, n) }
+func (b *Batch) Grow(n int) { b.ops = pieces.Grow(b.ops, n) }
 
 // Len returns the number of operations.
 func (b *Batch) Len() int { return b.count }

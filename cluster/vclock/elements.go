@@ -22,8 +22,14 @@ import (
 // removal.
 type Elements []byte
 
+// longElements is the size from which a list grows in steps; see package pieces.
+const longElements = 1 << 20
+
 // Append appends an element whose key follows all others.
 func (e Elements) Append(key, object []byte) Elements {
+	if len(e) > longElements { // append would copy them in one step, which can stop the whole process
+		e = pieces.Grow(e, 2*binary.MaxVarintLen64+len(key)+len(object))
+	}
 	e = binary.AppendUvarint(binary.AppendUvarint(e, uint64(len(key))), uint64(len(object)))
 	return pieces.Append(append(e, key...), object)
 }

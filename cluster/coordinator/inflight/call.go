@@ -1,13 +1,13 @@
 package inflight
 
 import (
-	"bytes"
 	"sync/atomic"
 	"time"
 
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/pieces"
 )
 
 // Call lets a goroutine wait for the answers of one node, one at a time. The goroutine sends the requests
@@ -97,7 +97,7 @@ func (c *Call) Receive(_ uint64, _ ring.NodeID, m *wire.Message) {
 	} else if number, body, err := c.decode(m); err != nil {
 		c.Fail(err)
 	} else if number == c.awaited.Load() {
-		c.answer(number, bytes.Clone(body), nil)
+		c.answer(number, pieces.Clone(body), nil)
 	}
 }
 
