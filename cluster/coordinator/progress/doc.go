@@ -4,8 +4,8 @@
 // One Ticker sends two kinds of them, each once in deadline.Every:
 //
 //   - A sign names one request. It goes out while a transaction or a branch runs (Keep), while a long write or
-//     merge gets on (KeepWorking), and while a write waits behind a claim (Watch).
-//     A script may take any time, so signs have no limit.
+//     merge gets on (KeepWorking), and while a write waits behind a claim (Watch). A script may take any time, so
+//     signs have no limit.
 //   - A backlog is told to all members, and holds for all requests. A node has one while work ends there that has
 //     waited for deadline.Long, while its store catches up, or while long work on a collection gets on (Moved).
 //

@@ -47,8 +47,8 @@ func (b *bulk) queues() bool {
 	return b.isOpen
 }
 
-// BeginBulk speeds up many edits. Until EndBulk, reads may miss them, so the caller must not read what it has edited.
-// Of two edits of one element the later one holds.
+// BeginBulk speeds up many edits, and counts as one. Until EndBulk, reads may miss them, so the caller must not read
+// what it has edited. Of two edits of one element the later one holds.
 func (c *Copy) BeginBulk() {
 	c.beginEdit()
 	c.bulk.isOpen = true

@@ -20,3 +20,16 @@ func TestLateEntriesAreSpared(t *testing.T) {
 		}
 	})
 }
+
+func TestTrimThatSparesAllIsNoEdit(t *testing.T) {
+	n := newNode(t, 1)
+	n.run(func(s Stream) {
+		addAt(s, ID{Ms: 1})
+		s.CreateGroup(nil, ID{}, 0)
+	})
+	n.run(func(s Stream) {
+		if removed := s.Trim(Trimming{References: Spare}); removed != 0 || s.c.Edited() {
+			t.Errorf("%d entries are removed; edited: %v", removed, s.c.Edited())
+		}
+	})
+}

@@ -7,8 +7,8 @@ import (
 
 // remove removes entries that a cursor has yielded from the writers, in ascending order.
 func (s Stream) remove(writers []writer, entries []Entry) {
-	s.c.BeginBulk()
 	for _, e := range entries {
+		s.c.BeginBulk()
 		i := slices.IndexFunc(writers, func(w writer) bool { return w.name == e.writer })
 		w := &writers[i]
 		hasEarlier := slices.ContainsFunc(writers[:i], func(o writer) bool { return o.node == w.node && o.from < o.to })
