@@ -51,7 +51,7 @@
 //
 // # Pace
 //
-// A node copies at most Options.Moves partitions at a time. More may be beyond Waiting, up to a
+// A node copies at most Options.Moves partitions at a time, and drops as many. More may be beyond Waiting, up to a
 // window: a change of the ring costs more than the move of an empty partition. The window doubles
 // while batches finish quickly, and shrinks when they take long. While there are clients, a driver
 // changes the ring at most a few times a second, and combines all steps that are due.

@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"fmt"
+	"sync"
 	"time"
 
 	"kvstore/cluster/ring"
@@ -44,24 +45,33 @@ func leaves(r *ring.Ring, id ring.NodeID) bool {
 	return m != nil && m.State == ring.Leaving
 }
 
-// dropAll drops all foreign partitions that it can. It records the others, with the last error.
+// dropAll drops all foreign partitions that it can, Options.Moves at a time: each needs several round trips to every
+// replica. It records the others, with the last error.
 func (d *Driver) dropAll(r *ring.Ring, found []ring.Partition) (failure error) {
 	d.noteForeign(found, nil)
 	if len(found) == 0 {
 		return nil
 	}
+	errs, slots := make([]error, len(found)), make(chan struct{}, d.o.Moves)
+	var drops sync.WaitGroup
+	for i := 0; i < len(found) && d.ctx.Err() == nil; i++ {
+		slots <- struct{}{}
+		drops.Go(func() {
+			if errs[i] = d.drop(r, found[i]); errs[i] == nil {
+				d.Metrics.Dropped.Add(1)
+			}
+			<-slots
+		})
+	}
+	if drops.Wait(); d.ctx.Err() != nil {
+		return d.ctx.Err()
+	}
 	var left []ring.Partition
-	for _, p := range found {
-		err := d.drop(r, p)
-		if d.ctx.Err() != nil {
-			return d.ctx.Err()
-		}
+	for i, err := range errs {
 		if err != nil {
-			left = append(left, p)
-			failure = fmt.Errorf("partition %d cannot be dropped yet: %w", p, err)
-			continue
+			left = append(left, found[i])
+			failure = fmt.Errorf("partition %d cannot be dropped yet: %w", found[i], err)
 		}
-		d.Metrics.Dropped.Add(1)
 	}
 	d.noteForeign(left, failure)
 	d.Wake() // this node may be able to retire now
