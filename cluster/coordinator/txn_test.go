@@ -21,9 +21,9 @@ import (
 )
 
 // testPrograms runs programs whose arguments are lines: "op key [value]", "?op key [value]" for an
-// undeclared key, "last key" for CommitLast, "flush first|later", "sleep duration", or "alone key", which
-// keeps a program out of groups. The reply has the replies of the operations, each with a comma.
-// After an operation, "~" allows a guess and "!" ignores the reply.
+// undeclared key, "last key" for CommitLast, "flush first|later", "sleep duration", "redo op key [value]",
+// or "alone key", which keeps a program out of groups. The reply has the replies of the operations, each with a
+// comma. After an operation, "~" allows a guess and "!" ignores the reply.
 type testPrograms struct {
 	ops   map[string]*op.Op
 	flush func() error
@@ -33,7 +33,7 @@ func (testPrograms) Keys(lines [][]byte, fn func(uint8, []byte)) (open, readOnly
 	for _, line := range lines {
 		if words := bytes.Fields(line); line[0] == '?' || string(words[0]) == "sleep" {
 			open = true
-		} else if string(words[0]) != "flush" {
+		} else if string(words[0]) != "flush" && string(words[0]) != "redo" {
 			fn(0, words[1])
 		}
 	}
@@ -55,6 +55,10 @@ func (p testPrograms) Run(tx op.Tx, _ op.Levels, lines [][]byte, out []byte) []b
 		}
 		if string(words[0]) == "alone" {
 			_ = tx.Detach() // the next step has the error
+			continue
+		}
+		if string(words[0]) == "redo" {
+			tx.Redo(op.Step{Op: p.ops[string(words[1])], Key: words[2], Args: words[1:]})
 			continue
 		}
 		if string(words[0]) == "last" {

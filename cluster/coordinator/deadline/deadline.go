@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
 )
 
 // Reason says why a request has got more time.
@@ -33,7 +34,7 @@ func (l *Ledger) Start(now time.Time, timeout time.Duration) Deadline {
 func (l *Ledger) Added(r Reason) time.Duration { return time.Duration(l.added[r].Load()) }
 
 const (
-	// handovers is how many timeouts a request may wait for handovers. One can follow another.
+	// handovers is how many timeouts a request may wait for handovers under one ring. One can follow another.
 	handovers = 2
 	// maxLoad is how long a read waits for the local copy after its timeout. The size of the copy is known only once
 	// it is read. If the disk is slow, the other replicas have answered long before.
@@ -48,6 +49,8 @@ type Deadline struct {
 	at       time.Time
 	ledger   *Ledger
 	handover time.Duration // that AllowHandover has added
+	before   time.Duration // the part of it under earlier rings
+	ring     ring.Epoch    // of the last handover
 	load     time.Duration // that AllowLoad has added
 }
 
@@ -105,9 +108,13 @@ func (d *Deadline) AllowProgress(now time.Time, within time.Duration) {
 // Excuse gives back time that was spent behind other requests.
 func (d *Deadline) Excuse(waited time.Duration) { d.move(Queue, d.at.Add(waited)) }
 
-// AllowHandover leaves its timeout to a request that has waited for a handover.
-func (d *Deadline) AllowHandover(now time.Time, timeout time.Duration) {
-	more := min(timeout-d.Left(now), handovers*timeout-d.handover)
+// AllowHandover leaves its timeout to a request that has waited for a handover. A new ring is progress: while
+// partitions move, each of many rings may end a run of one transaction.
+func (d *Deadline) AllowHandover(now time.Time, timeout time.Duration, under ring.Epoch) {
+	if under != d.ring && d.handover < Limit {
+		d.ring, d.before = under, d.handover
+	}
+	more := min(timeout-d.Left(now), d.before+handovers*timeout-d.handover)
 	d.handover += d.move(Handover, d.at.Add(more))
 }
 

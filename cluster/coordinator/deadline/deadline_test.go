@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
 )
 
 // Each case begins 0.9 s after the sending of a request with a timeout of one second.
@@ -47,8 +48,9 @@ func TestReasonsForMoreTime(t *testing.T) {
 		"an attempt without wait": {func(d *Deadline) { d.AllowRepeat(at(100*ms), attempt, at(ms)) }, Progress, time.Second},
 		"endless repetitions":     {forever(func(d *Deadline, now time.Time) { d.AllowRepeat(now, attempt, now) }), Progress, Limit},
 		"other requests":          {func(d *Deadline) { d.Excuse(300 * ms) }, Queue, 1300 * ms},
-		"a handover":              {func(d *Deadline) { d.AllowHandover(now, time.Second) }, Handover, 1900 * ms},
-		"endless handovers":       {forever(func(d *Deadline, now time.Time) { d.AllowHandover(now, time.Second) }), Handover, 3 * time.Second},
+		"a handover":              {func(d *Deadline) { d.AllowHandover(now, time.Second, 1) }, Handover, 1900 * ms},
+		"endless handovers":       {forever(func(d *Deadline, now time.Time) { d.AllowHandover(now, time.Second, 1) }), Handover, 3 * time.Second},
+		"endless rings":           {forever(func(d *Deadline, now time.Time) { d.AllowHandover(now, time.Second, ring.Epoch(now.Unix())) }), Handover, Limit + 2*time.Second},
 	} {
 		var l Ledger
 		d := l.Start(sent, time.Second)

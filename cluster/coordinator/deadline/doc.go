@@ -11,7 +11,7 @@
 //	          the same, in a refused attempt   AllowRepeat                  Limit
 //	          anything else that gets on here  AllowProgress                the end of that
 //	Queue     other requests                   Excuse                       that time
-//	Handover  a lead, a term or a ring         AllowHandover                two timeouts
+//	Handover  a lead, a term or a ring         AllowHandover                two timeouts for each ring, until Limit
 //
 // # Sender and receiver
 //

@@ -12,7 +12,7 @@ const (
 	Every = 100 * time.Millisecond
 	// Long is the wait from which work counts as a backlog. Its writers hear of it before they ask fallbacks.
 	Long = quorum.FallbackAfter / 2
-	// Limit is how long a request may wait for backlogs. It ends those that a busy node has lost.
+	// Limit is how long a request may wait for backlogs, and for rings. It ends those that a busy node has lost.
 	Limit = 30 * time.Second
 	// Allowance is how long after telling of its backlog a node may begin a write. A longer time between two such
 	// messages is a gap.

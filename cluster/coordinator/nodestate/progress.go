@@ -15,6 +15,11 @@ func (n *Node) Deadline(now time.Time, timeout time.Duration) deadline.Deadline 
 	return n.Metrics.Deadlines.Start(now, timeout)
 }
 
+// AllowHandover is deadline.Deadline.AllowHandover under the present ring.
+func (n *Node) AllowHandover(d *deadline.Deadline, timeout time.Duration) {
+	d.AllowHandover(time.Now(), timeout, n.View().Epoch)
+}
+
 // tickerHost implements progress.Host.
 type tickerHost struct{ *Node }
 

@@ -136,7 +136,7 @@ func TestNoWriteBeginsAfterItsSenderGivesUp(t *testing.T) {
 			return taking(p, func(time.Time) { p.receiver.Excuse(time.Second) })
 		},
 		"a handover": func(p *pair) func() bool {
-			return taking(p, func(now time.Time) { p.receiver.AllowHandover(now, time.Second) })
+			return taking(p, func(now time.Time) { p.receiver.AllowHandover(now, time.Second, 1) })
 		},
 	} {
 		extended := 0

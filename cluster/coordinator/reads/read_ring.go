@@ -22,7 +22,7 @@ func (o *readOp) awaitRing() readState {
 	}
 	// Replicas answer, and a handover is under way. The read waits for it as long as a write would.
 	if o.req != nil && o.req.Levels.Timeout == 0 {
-		o.deadline.AllowHandover(o.clock(), o.c.node.WriteTimeout())
+		o.c.node.AllowHandover(&o.deadline, o.c.node.WriteTimeout())
 	}
 	if o.c.node.View() != o.v {
 		return o.restart()

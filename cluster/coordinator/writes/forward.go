@@ -240,9 +240,8 @@ func (f *forwardOp) awaitRing(id uint64) bool {
 		return false
 	}
 	f.state, f.way.refused = forwardDelayed, 0
-	if f.req.Track.Leave(); f.req.Op == op.Transaction {
-		f.way.deadline.AllowHandover(time.Now(), f.way.levels.Timeout)
-	}
+	f.req.Track.Leave()
+	f.c.node.AllowHandover(&f.way.deadline, f.way.levels.Timeout)
 	wait := inflight.RingWait
 	if f.c.node.View() != f.way.v {
 		wait = 0
@@ -362,7 +361,7 @@ func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
 		return false // package retry takes it, in the order of its pipeline
 	}
 	if f.mayReroute(id) && f.req.Op == op.Transaction {
-		f.way.deadline.AllowHandover(time.Now(), f.way.levels.Timeout)
+		f.c.node.AllowHandover(&f.way.deadline, f.way.levels.Timeout)
 	}
 	// The soft primary has to answer once more before the deadline. Without that answer, the
 	// outcome would be unknown.

@@ -188,7 +188,7 @@ func (c *Coordinator) awaitTurn(j *Job) (length int) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	k := st.keys[t]
-	// A transaction has a claim for a long wait, and its sender gets keepalives.
+	// A transaction has a claim for a long wait, and its sender gets signs.
 	waitsLong := k != nil && k.held && j.Cmd.Op == op.Transaction
 	if waitsLong || !q.count(j) {
 		return 0

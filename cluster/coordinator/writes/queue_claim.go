@@ -90,7 +90,7 @@ func (l *Claim) awaitGranted(tokens []ring.Token, timeout time.Duration) error {
 		if !slices.ContainsFunc(tokens, stands) {
 			d.AllowProgress(now, timeout)
 		} else if node.HasHandedOver(timeout) {
-			d.AllowHandover(now, timeout)
+			node.AllowHandover(&d, timeout)
 		}
 	}
 	return op.ErrContended
