@@ -31,6 +31,7 @@ package keyspace
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -80,8 +81,11 @@ type Options struct {
 
 // refusal returns the error of a read whose calls have failed.
 func refusal(err error) error {
-	if call.IsClockRefusal(err) {
+	switch {
+	case call.IsClockRefusal(err):
 		return message.ErrClockSkew
+	case err != nil && strings.Contains(err.Error(), errUnfilled.Error()):
+		return errTooFewFilled
 	}
 	return err
 }

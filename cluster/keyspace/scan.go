@@ -5,7 +5,9 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
@@ -181,9 +183,35 @@ func sameNodes(a, b []ring.NodeID) bool {
 	return len(a) == len(b) && !slices.ContainsFunc(a, func(id ring.NodeID) bool { return !slices.Contains(b, id) })
 }
 
-// scanRange reads up to about limit keys of a range that the same nodes hold. It returns where to
-// go on.
+// scanRange reads up to about limit keys of a range that the same nodes hold by a ring. It returns where to go on.
+//
+// While partitions move, it reads only the first one, by the present ring. A new replica lists nothing until it has
+// caught up, and in a long range each replica may be the new one of some partition.
 func (k *Keyspace) scanRange(ctx context.Context, r *ring.Ring, q Query, lo, hi ring.Token, limit int) (live []found, next ring.Token, err error) {
+	n := k.o.Requests
+	for waits := n.Deadline(time.Now(), n.WriteTimeout()); ; n.AllowHandover(&waits, n.WriteTimeout()) {
+		if present := k.o.Ring(); present != r {
+			r, hi = present, min(hi, k.sameReplicas(present, lo, q.Levels.R))
+		}
+		live, next, err = k.readRange(ctx, r, q, lo, hi, limit)
+		if err == nil || ctx.Err() != nil {
+			return live, next, err
+		}
+		_, end := r.TokenRange(r.PartitionOf(lo))
+		_, moves := r.TransferOf(r.PartitionOf(lo))
+		switch mayPass := k.o.Ring() != r || moves && err == errTooFewFilled; {
+		case err == errTooFewFilled && end < hi:
+			hi = end
+		case mayPass && waits.Left(time.Now()) > 0:
+			time.Sleep(inflight.RingWait)
+		default:
+			return nil, 0, err
+		}
+	}
+}
+
+// readRange is one attempt of scanRange.
+func (k *Keyspace) readRange(ctx context.Context, r *ring.Ring, q Query, lo, hi ring.Token, limit int) (live []found, next ring.Token, err error) {
 	levels := q.Levels.Or(k.o.Requests.Defaults())
 	replicas := k.replicas(r, r.PartitionOf(lo), levels.R)
 	need := min(max(levels.R.Count(len(replicas), len(replicas)), 1), len(replicas))
