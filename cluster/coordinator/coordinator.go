@@ -76,6 +76,9 @@ func (c *Coordinator) SetRing(r *ring.Ring, settled bool) {
 	c.txns.DrainBranches(r)
 	c.node.AdoptRing(r, settled)
 	c.txns.Adopted(r)
+	if c.writes.HoldsKeys() { // they may be waiting for a lead or a term, which one ring after another delays
+		c.node.Progress.Moved()
+	}
 }
 
 // Busy reports whether so many requests wait, for other nodes or for their keys, that further concurrent

@@ -148,6 +148,27 @@ func TestRequestsWaitWhileABacklogMoves(t *testing.T) {
 	}, func(*txnScene) func(*testNode) { return func(at *testNode) { at.node.Progress.Moved() } })
 }
 
+func TestWritesWaitWhileRingsCome(t *testing.T) {
+	withAndWithout(t, map[string]waitCase{
+		"for a term at another node": {inStrictScene, func(s *txnScene) wait {
+			return s.awaitingTerm(func() *clientRequest { return s.plain(s.b, "incr A1") }, "1")
+		}},
+	}, func(s *txnScene) func(*testNode) {
+		last, at := s.ring, time.Now()
+		return func(*testNode) {
+			if time.Since(at) < 300*time.Millisecond {
+				return
+			}
+			next := *last
+			next.Epoch++
+			last, at = &next, time.Now()
+			for _, n := range s.nodes {
+				n.SetRing(last, false)
+			}
+		}
+	})
+}
+
 func TestRequestsWaitWhileTheirAnswerArrives(t *testing.T) {
 	withAndWithout(t, map[string]waitCase{
 		"a forwarded write": {inTxnScene, func(s *txnScene) wait {
