@@ -113,6 +113,34 @@ func TestDelegatedWritesDoNotWaitForEachOther(t *testing.T) {
 	})
 }
 
+// Each of the first two replicas has given the lead to the other one, which had a newer ring.
+func TestCrossingDelegationsEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tc := newLeaderlessCluster(t, 3, 3)
+		list := tc.preferenceList("k")
+		partition := tc.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
+		for i := range 2 {
+			request := &owner.Request{Epoch: quorum.EpochOf(tc.ring) + 1, Partitions: []ring.Partition{partition}}
+			list[i].node.Step(owner.Event{Kind: owner.Asked, Node: list[1-i].id, Request: request})
+		}
+		list[1].node.SetReach(list[0].id, quorum.Slow)
+		a, b := list[0].submit("incr", "k"), list[1].submit("incr", "k")
+		for _, e := range tc.takeAll() {
+			tc.handle(e)
+		}
+		next := *tc.ring
+		next.Epoch++
+		for _, n := range list {
+			n.SetRing(&next, false)
+		}
+		tc.await(a, b)
+		tc.asking.Wait()
+		if a.Err != nil || b.Err != nil || string(a.Out) == string(b.Out) {
+			t.Errorf("replies %q, %v and %q, %v", a.Out, a.Err, b.Out, b.Err)
+		}
+	})
+}
+
 // A node that has just started may reach only the last replica, which does not know who has the lead.
 func TestLeadStaysWithThePrimaryThatOneNodePassesOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

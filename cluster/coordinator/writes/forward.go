@@ -90,6 +90,9 @@ func (c *Coordinator) forward(r *op.Request, key []byte, args [][]byte, way rout
 	if f.isPatient = deadline.IsPatient(timeout); f.isPatient {
 		m.Flags |= wire.Patient
 	}
+	if way.once {
+		m.Flags |= wire.Delegated
+	}
 	if member >= v.Placements[way.partition].N {
 		m.Flags |= wire.Fallback
 	}

@@ -50,6 +50,8 @@ func (j *Job) accept(m *wire.Message) (s wire.Status, text string) {
 		return wire.Expired, ""
 	case v.Leaving:
 		return wire.WrongEpoch, ""
+	case m.Flags&wire.Delegated != 0 && j.c.queues.isDelegated(m.Token):
+		return wire.NotReplica, ""
 	case j.Cmd.Op == nil || !j.Cmd.Op.Write:
 		return wire.NotReplica, fmt.Sprintf("operation %q of partition %d", m.Op, partition)
 	case v.Local[partition] < 0 && !v.IsFallbackFor(partition, m):

@@ -57,15 +57,16 @@ type queueStripe struct {
 
 // keyQueue is the queue of a key. Keys with the same token share one.
 type keyQueue struct {
-	held       bool        // a write holds the key
-	awaitsTurn bool        // no write runs before the end of a turn
-	running    bool        // a call of release runs the waiting writes
-	waiting    []Queued    // in order of arrival
-	beforeRead int         // how many of waiting came before the holder began to read a quorum
-	covered    int         // how many of waiting need no read of their own
-	levels     op.Levels   // of the write that has read the quorum
-	grant      owner.Grant // under which it has read
-	agreed     *vclock.Object
+	held        bool        // a write holds the key
+	isDelegated bool        // that write runs at another node
+	awaitsTurn  bool        // no write runs before the end of a turn
+	running     bool        // a call of release runs the waiting writes
+	waiting     []Queued    // in order of arrival
+	beforeRead  int         // how many of waiting came before the holder began to read a quorum
+	covered     int         // how many of waiting need no read of their own
+	levels      op.Levels   // of the write that has read the quorum
+	grant       owner.Grant // under which it has read
+	agreed      *vclock.Object
 
 	holder     *Claim    // that holds the key, if a claim does
 	claimEnded time.Time // when the last one has released it

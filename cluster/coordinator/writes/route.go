@@ -64,7 +64,7 @@ type route struct {
 	refused uint64
 	anew    bool // the write has waited, or was sent to another node before
 	unsure  bool // a soft primary did not know which nodes can acknowledge it
-	once    bool // the write goes to one node and no other
+	once    bool // the write is delegated: it goes to one node and no other
 	large   bool // its messages do not keep the order of others
 }
 

@@ -7,6 +7,7 @@ import (
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
 )
 
 // clientWrite is the purpose of a write that a client has sent, to this node or to another one.
@@ -31,7 +32,8 @@ func (clientWrite) finish(w *writeOp, err error) {
 }
 
 // delegate has the node that leads the partition run the write. The write goes on to hold its key here,
-// so that later writes stay behind it.
+// so that later writes stay behind it. So a node that has delegated a write of the key itself refuses this one: rings
+// can change their order, and the two would wait for each other.
 func (w *writeOp) delegate(pos int) {
 	if w.c.node.HasLeft(w.Sending, time.Now()) {
 		w.enter(w.end(message.ErrExpired))
@@ -40,10 +42,29 @@ func (w *writeOp) delegate(pos int) {
 	r := &op.Request{Op: w.Cmd.Op, DB: w.To.Key.DB, Proto: w.Cmd.Proto, Levels: w.To.Levels, Owner: &delegated{w, 1 << uint(pos)}}
 	way := w.routeBy(w.To.View)
 	way.once = true
+	w.noteDelegated(true)
 	if !w.c.forward(r, w.To.Key.Name, w.Cmd.Args, way, pos) {
 		r.Err = op.ErrChanging
 		r.Owner.Complete(r)
 	}
+}
+
+// noteDelegated says whether the write that holds its key runs at another node.
+func (w *writeOp) noteDelegated(is bool) {
+	st := w.c.queues.stripe(w.To.Key.Token)
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if w.holds {
+		st.keys[w.To.Key.Token].isDelegated = is
+	}
+}
+
+// isDelegated reports whether the write that holds a key runs at another node.
+func (q *queues) isDelegated(t ring.Token) bool {
+	st := q.stripe(t)
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return st.keys[t] != nil && st.keys[t].isDelegated
 }
 
 // delegated takes the outcome of a write that another node has run.
@@ -57,6 +78,7 @@ type delegated struct {
 // to stop, the write first waits for a ring that may bring it elsewhere.
 func (d *delegated) Complete(r *op.Request) {
 	w := d.w
+	w.noteDelegated(false)
 	switch {
 	case message.IsDiskRefusal(r.Err), errors.Is(r.Err, op.ErrNoQuorum):
 		w.refused |= d.node

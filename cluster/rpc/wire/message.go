@@ -214,6 +214,8 @@ const (
 	Patient Flags = 1 << 1
 	// Shared on a Branch: the run is that of several clients, so a step with long work on a collection fails.
 	Shared Flags = 1 << 1
+	// Delegated on a Write: its sender holds the key until the answer comes.
+	Delegated Flags = 1 << 2
 	// Follows on a WriteReply for Everything: the backlog that moves is that of a third node.
 	Follows Flags = 1 << 1
 	// Repair on a Replicate: it repairs a replica that a read found outdated.
