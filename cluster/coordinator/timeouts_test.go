@@ -124,6 +124,17 @@ func TestRequestsWaitWhileABacklogMoves(t *testing.T) {
 		"a forwarded write at its replicas": {inTxnScene, func(s *txnScene) wait {
 			return wait{s.plain(s.c, "incr A1"), "1", s.b, sentBy(s.a), nil}
 		}},
+		"a write that was turned away, behind another": {inTxnScene, func(s *txnScene) wait {
+			list := s.preferenceList(s.tags.Replace("A1"))
+			s.expect(s.plain(list[2], "incr A1"), "1")
+			if err := s.a.StopLeading(s.t.Context()); err != nil {
+				s.t.Fatal(err)
+			}
+			first, second := s.plain(list[2], "incr A1"), &clientRequest{done: make(chan struct{})}
+			second.Op, second.Key, second.Args, second.Owner, second.After = first.Op, first.Key, first.Args, second, &first.Request
+			list[2].Submit(&second.Request)
+			return wait{second, "3", list[1], func(e envelope) bool { return e.to == list[1].id }, nil}
+		}},
 		"a write at its replicas": {inTxnScene, func(s *txnScene) wait {
 			return wait{s.plain(s.a, "incr A1"), "1", s.b, anyMessage, nil}
 		}},

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
@@ -80,5 +81,23 @@ func TestFailedConditionOnBusyKeyEnds(t *testing.T) {
 		if !nx.finished() || nx.Err != nil || string(nx.Out) != "0" {
 			t.Fatalf("finished %v, reply %q, error %v", nx.finished(), nx.Out, nx.Err)
 		}
+	})
+}
+
+// The soft primary dies, and the next one refuses the first question about the lost write for its timestamp.
+func TestRetryOutlastsARefusedInquiry(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		list := s.preferenceList(s.tags.Replace("A1"))
+		r := list[2].submitAt(op.Levels{Mode: op.Strict}, "incr", s.tags.Replace("A1"))
+		s.takeAll()
+		s.takeDown(s.a)
+		time.Sleep(50 * time.Millisecond)
+		var inquiry wire.Message
+		e, _ := s.take(list[2], list[1], wire.Write)
+		if _, err := inquiry.Decode(e.bytes); err != nil {
+			t.Fatal("no inquiry was sent:", err)
+		}
+		list[1].node.Reject(list[2].id, &inquiry, wire.Refused, "")
+		s.expect(r, "1")
 	})
 }

@@ -155,7 +155,7 @@ func (f *forwardOp) complete(out []byte, err error) {
 	if err != nil && !f.way.once {
 		home := replica.Key{Token: f.way.token, DB: r.DB, Name: f.key}
 		lost := Lost{Request: r, Name: f.way.attempt.Name, Levels: f.way.levels, Home: home, Key: f.key, Args: f.args}
-		if err == message.ErrClockSkew && r.Rerun == nil {
+		if err == message.ErrClockSkew && isFirstAttempt(r) {
 			c.noteRefused(&lost, err)
 		}
 		if err = c.retry(lost, &f.way.deadline, err); err == nil {
@@ -260,7 +260,8 @@ func (f *forwardOp) mayReroute(id uint64) bool { return f.id == id && f.key != n
 func (f *forwardOp) resume(id uint64) {
 	f.mu.Lock()
 	waits := f.id == id && f.state == forwardDelayed
-	if waits && f.req.Blocked() {
+	if waits && f.req.Blocked() { // that one has a deadline of its own
+		f.way.deadline.AllowProgress(time.Now(), f.way.levels.Timeout)
 		f.c.node.Timers.Set(id, inflight.WakeRing, inflight.Tick)
 		waits = false
 	}
@@ -360,7 +361,7 @@ func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if m.Status == wire.Refused && f.id == id && f.req.Rerun == nil {
+	if m.Status == wire.Refused && f.id == id && isFirstAttempt(f.req) {
 		return false // package retry takes it, in the order of its pipeline
 	}
 	if f.mayReroute(id) && f.req.Op == op.Transaction {

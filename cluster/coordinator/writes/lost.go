@@ -76,6 +76,9 @@ func (c *Coordinator) retry(w Lost, d *deadline.Deadline, err error) error {
 	return err
 }
 
+// isFirstAttempt reports whether a request comes from a client. Package retry waits for its own, so it cannot take them.
+func isFirstAttempt(r *op.Request) bool { return r.Rerun == nil && r.Op != lineage.Inquire }
+
 // noteRefused marks a write that has not run, so that it is retried even if it could not run twice. Its new name
 // only keeps the order of the refusals, which is that of the pipeline.
 func (c *Coordinator) noteRefused(w *Lost, err error) {
