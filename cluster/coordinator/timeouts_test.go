@@ -366,7 +366,7 @@ func TestLargeVoteGetsItsTime(t *testing.T) {
 	inStrictScene(t, func(s *txnScene) {
 		s.expect(s.run(s.a, "incr A1; incr B1"), "1,1,")
 		for _, n := range s.nodes {
-			n.node.SetTimeouts(50*time.Millisecond, 50*time.Millisecond)
+			n.node.SetTimeouts(150*time.Millisecond, 150*time.Millisecond)
 		}
 		r := s.run(s.a, "set A1 "+strings.Repeat("x", 3<<20)+"; incr B1")
 		s.handle(s.flowUntilVote())

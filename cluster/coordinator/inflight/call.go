@@ -71,6 +71,9 @@ func (c *Call) Await(wait time.Duration, longer func() time.Duration) (body []by
 		case a := <-c.answers:
 			return a.body, a.err
 		case <-late.C:
+			if len(c.answers) > 0 { // the caller may have waited for something else first
+				continue
+			}
 			if wait = longer(); wait > 0 {
 				late.Reset(wait)
 			} else {

@@ -39,3 +39,15 @@ func TestCallEnds(t *testing.T) {
 		})
 	}
 }
+
+func TestCallerThatComesLateGetsItsAnswer(t *testing.T) {
+	for range 100 { // a select chooses by chance
+		var p Table
+		var c Call
+		c.Open(&p, 2, func(*wire.Message) (uint64, []byte, error) { return 1, nil, nil })
+		c.Receive(c.Expect(1), 2, &wire.Message{})
+		if _, err := c.Await(-time.Second, func() time.Duration { return 0 }); err != nil || c.IsBroken() {
+			t.Fatalf("%v; the node is given up: %v", err, c.IsBroken())
+		}
+	}
+}
