@@ -95,6 +95,17 @@ func TestSizeAloneFailsNothing(t *testing.T) {
 	})
 }
 
+// Reads that wait for an entry of the journal must leave the lead alone. And a commit that has taken long at the soft
+// primary must leave the replicas their time.
+func TestLongCommits(t *testing.T) {
+	inLargeScenes(t, func(s *largeScene) {
+		store := largeCase{"zset", "ZRANGESTORE B A 1 -1", "2999", largeLen, largeLen - 1}
+		s.run(store, arrangement{inMulti: true, isApart: true, client: 2, atPrimary: slowYield, atOthers: slowYield, usesKeys: true})
+		removal := largeCase{"zset", "ZREMRANGEBYRANK A 100 -1", "2900", 100, 0}
+		s.run(removal, arrangement{inMulti: true, atPrimary: 3 * slowYield, atOthers: 5 * slowYield})
+	})
+}
+
 // A copy begins again if a client changes its source. It then keeps that client waiting.
 func TestLongCopyBesideAWriter(t *testing.T) {
 	inLargeScenes(t, func(s *largeScene) {
