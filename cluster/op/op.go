@@ -29,6 +29,9 @@ type Op struct {
 	// Writes returns the least number of bytes that the effect has; nil means 0. It spares a transaction a run that
 	// is too large for its way to commit.
 	Writes func(args [][]byte) int
+	// Completion is for the write that ends a move at its source; see Tx.CommitLast. It runs with the same arguments if
+	// only the destination of a large move is known to be committed, and replies only if the source has the effect then.
+	Completion *Op
 	// Protocol is the first protocol version whose nodes know this write; 0 means all. It is refused
 	// with ErrOldMember until the upgrade to it is final.
 	Protocol uint16

@@ -40,13 +40,13 @@ func newMover() *mover {
 		store: &op.Op{Name: "move-store", Write: true, Run: storeWith((*op.Call).Put),
 			Depends: func(args [][]byte) bool { return len(args) > 3 }},
 		storeElements: &op.Op{Name: "move-store-elements", Write: true, Run: storeWith(putElements), Writes: packedSize},
-		drop:          &op.Op{Name: "move-drop", Write: true, Run: runDrop},
+		drop:          &op.Op{Name: "move-drop", Write: true, Run: runDrop, Completion: opDropAgain},
 		announce:      &op.Op{Name: "move-announce", Write: true, Run: runAnnounce, Protocol: 9},
 	}
 }
 
 func (m *mover) ops() []*op.Op {
-	return []*op.Op{m.fetch, m.store, m.storeElements, m.drop, m.announce, opFetchBatch, opStoreBatch}
+	return []*op.Op{m.fetch, m.store, m.storeElements, m.drop, m.announce, opDropAgain, opFetchBatch, opStoreBatch}
 }
 
 // appendFetched appends the data of a key. It appends nothing if the key does not exist, otherwise
@@ -150,6 +150,14 @@ func runDrop(c *op.Call) {
 	}
 	replyBool(c, same)
 }
+
+// opDropAgain is mover.drop for a key that may be gone already. It replies only if the key is gone afterwards.
+var opDropAgain = &op.Op{Name: "move-drop-again", Write: true, Protocol: 12, Run: func(c *op.Call) {
+	from := len(c.Out)
+	if runDrop(c); c.Exists && string(c.Out[from:]) != ":1\r\n" {
+		c.Out = c.Out[:from]
+	}
+}}
 
 // runAnnounce sets the deadline that the key has, because an event needs an effect.
 func runAnnounce(c *op.Call) {

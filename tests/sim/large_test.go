@@ -95,14 +95,22 @@ func TestSizeAloneFailsNothing(t *testing.T) {
 	})
 }
 
-// Reads that wait for an entry of the journal must leave the lead alone. And a commit that has taken long at the soft
-// primary must leave the replicas their time.
+// Two arrangements that the default round lacks: reads that wait for a long entry of the journal, and slower replicas.
 func TestLongCommits(t *testing.T) {
 	inLargeScenes(t, func(s *largeScene) {
 		store := largeCase{"zset", "ZRANGESTORE B A 1 -1", "2999", largeLen, largeLen - 1}
 		s.run(store, arrangement{inMulti: true, isApart: true, client: 2, atPrimary: slowYield, atOthers: slowYield, usesKeys: true})
 		removal := largeCase{"zset", "ZREMRANGEBYRANK A 100 -1", "2900", 100, 0}
 		s.run(removal, arrangement{inMulti: true, atPrimary: 3 * slowYield, atOthers: 5 * slowYield})
+	})
+}
+
+// A node that has stood still gives up its leads. That must not keep it from ending a move.
+func TestLongMoveOutlastsTheLeadOfItsSource(t *testing.T) {
+	inLargeScenes(t, func(s *largeScene) {
+		for client := range 2 {
+			s.run(largeCase{"wide", "RENAME A B", "OK", 0, largeLen}, arrangement{client: client, atOthers: slowYield, pauseAt: time.Second})
+		}
 	})
 }
 
@@ -134,6 +142,7 @@ type arrangement struct {
 	isApart             bool          // B has another soft primary than A; otherwise they have one slot
 	client              int           // its machine, counted from the soft primary of A
 	atPrimary, atOthers time.Duration // the time between two yields at that machine, and at the others
+	pauseAt             time.Duration // when the soft primary of A stands still for a moment, or 0; there are no other clients then
 	usesKeys            bool          // other clients use A and B too
 	changesKey          bool          // and give A a deadline
 }
@@ -224,7 +233,13 @@ func (s *largeScene) run(c largeCase, how arrangement) {
 	for i, m := range s.machines {
 		m.slowWork.Store(int64(map[bool]time.Duration{true: how.atPrimary, false: how.atOthers}[i == primary]))
 	}
-	stop, began := s.useOtherKeys(name, tag, a, b, how), time.Now()
+	stop, began := func() {}, time.Now()
+	if how.pauseAt == 0 {
+		stop = s.useOtherKeys(name, tag, a, b, how)
+	} else {
+		s.loop.after(how.pauseAt, func() { s.net.Pause(primary) })
+		s.loop.after(how.pauseAt+450*time.Millisecond, func() { s.net.Resume(primary) })
+	}
 	reply := client.call(commands...)
 	took := time.Since(began)
 	for _, m := range s.machines {

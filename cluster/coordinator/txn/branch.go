@@ -66,6 +66,7 @@ type branchUse struct {
 	rider       inflight.Rider        // answers the present request of another node
 	reclaimed   bool                  // its first claim has ended, so other writes may have run
 	isShared    bool                  // other clients wait for its steps, so these must be brief; see errLeaves
+	isHalfMoved bool                  // the destination of the run's move is committed, and the commit of its source has failed
 	metHeldKey  bool                  // a write or a claim holds a key that the branch would lock
 	large       bool                  // set by end; see isSmall
 	longestKey  int                   // of those that were written

@@ -48,6 +48,7 @@ func (b *branch) commitInOrder() error {
 		return err
 	}
 	if b.commit(nil, together) != nil {
+		b.isHalfMoved = true
 		return op.ErrTimeout
 	}
 	return nil

@@ -87,7 +87,7 @@ func (d *detached) commitAll() error {
 	if err == nil && d.last != 0 {
 		var also bool
 		also, err = d.commitRound(method, true)
-		stored = stored || also
+		d.local.isHalfMoved, stored = stored && err != nil, stored || also
 	}
 	if err != nil && stored {
 		return op.ErrTimeout

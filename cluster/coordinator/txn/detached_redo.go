@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
@@ -18,9 +19,11 @@ import (
 
 // redoing is what a run knows about its redos.
 type redoing struct {
-	redos     []op.Step
-	unsure    []ring.NodeID // whose branches may have stored their effects
-	isPartial bool          // redos cannot complete the run: a branch has stored nothing, or a transaction has given none
+	redos      []op.Step
+	moved      int           // bytes of the arguments of a move's steps
+	completion []op.Step     // of a large move, or nil; see op.Op.Completion
+	unsure     []ring.NodeID // whose branches may have stored their effects
+	isPartial  bool          // redos cannot complete the run: a branch has stored nothing, or a transaction has given none
 }
 
 // MayRedo implements Tx. A forwarded transaction has no redos, because its client may have given up.
@@ -31,6 +34,18 @@ func (t *txn) Redo(s op.Step) {
 	if t.MayRedo() {
 		t.slow.redos = append(t.slow.redos, s)
 	}
+}
+
+// noteMove follows a step of a move. The source of a large one waits long for its destination, and may lose its lead
+// meanwhile, although no node fails.
+func (r *redoing) noteMove(s *op.Step) {
+	size := inflight.SizeOf(nil, s.Args)
+	if s.Op.Completion != nil && r.moved > op.Large && size <= op.Large {
+		again := op.Step{Op: s.Op.Completion, DB: s.DB, Proto: s.Proto}
+		_, again.Key, again.Args = inflight.Keep(nil, s.Key, slices.Clone(s.Args))
+		r.completion = []op.Step{again}
+	}
+	r.moved += size
 }
 
 // noteCommit notes the outcome of the branch at a node, and reports whether it may have committed.
@@ -52,7 +67,9 @@ func (d *detached) redo() error {
 		node, _ := d.primaryOf(d.local.v.Ring.PartitionOf(ring.TokenOf(s.DB, s.Key)))
 		return !slices.Contains(d.unsure, node)
 	})
-	if len(steps) == 0 || d.isPartial {
+	if d.local.isHalfMoved && d.completion != nil {
+		steps = d.completion
+	} else if len(steps) == 0 || d.isPartial {
 		return op.ErrTimeout
 	}
 	d.programs, d.tokens = redoProgram{steps, bytes.Clone(d.job.Reply())}, nil
