@@ -104,7 +104,7 @@ func TestOnlyBusyClientsSlowABackup(t *testing.T) {
 	}{
 		{hints.Load{}, 1, 1},
 		{hints.Load{Requests: 1000, Late: time.Second}, 0.8, 1},
-		{hints.Load{Requests: 100_000}, 0.1, 0.2},
+		{hints.Load{Requests: 10_000}, 0.1, 0.2},
 		{hints.Load{Requests: 100, Waiting: 1000}, 0.1, 0.2},
 		{hints.Load{Requests: 100, Pressed: true}, 0.1, 0.2},
 	} {

@@ -24,8 +24,8 @@ const (
 	// roomPerUpload is the heap for each file that is under way. The buffer of one takes a tenth of it.
 	roomPerUpload = 64 << 20
 	// halvingRequests is the number of requests a second beside which uploads have half their rate. A node
-	// serves many times that.
-	halvingRequests = 5000
+	// serves many times that, unless it shares its processors.
+	halvingRequests = 4000
 	// besideClients divides the rate of uploads when clients need the whole node.
 	besideClients = 8
 	// defaultUploadRate applies without Options.Transfer.Rate.
@@ -95,7 +95,8 @@ func uploadShare(l hints.Load) float64 {
 	if l.Late = 0; l.Busy() {
 		return least
 	}
-	return max(1/(1+l.Requests/halvingRequests), least)
+	load := l.Requests / halvingRequests
+	return max(1/(1+load*load), least)
 }
 
 // paced returns a function that counts the bytes of a read, and waits for the rate.
