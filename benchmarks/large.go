@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvstore/benchmarks/harness"
+	"kvstore/tests/lab"
 )
 
 const (
@@ -71,7 +72,9 @@ func measureLarge(ctx context.Context, k *harness.Kvstore, words []string, size 
 		return nil
 	}
 	run := func() error {
-		_, err := harness.Ask(address, words[1:]...)
+		c := lab.Client{Addresses: []string{address}, DialWithin: lab.Patience, ReplyWithin: lab.Patience}
+		defer c.Close()
+		_, err := c.Do(words[1:]...)
 		return err
 	}
 	var cpu, took [3]float64
