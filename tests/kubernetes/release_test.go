@@ -3,6 +3,7 @@
 package kubernetes
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -99,11 +100,23 @@ func (r *release) awaitPods(count int) {
 			if out, err := r.kvstore(name, "ring", "--json"); err != nil || strings.Contains(out, `"step"`) {
 				return fmt.Errorf("%s: partitions move, or %v", name, err)
 			}
+			if err := r.pod(name).checkRing(); err != nil {
+				return err
+			}
 		}
 		return nil
 	})
 	r.awaitEndpoints(count)
 	note(r.t, "the cluster of %d is at rest", count)
+}
+
+// checkRing returns an error until the ring has the pod's new address. That change of the ring would end a backup.
+func (p *pod) checkRing() error {
+	ring, err := os.ReadFile(fmt.Sprintf("/proc/%d/root/data/ring", p.current.Load().Pid()))
+	if err == nil && !bytes.Contains(ring, []byte(p.host.IP+":")) {
+		err = fmt.Errorf("the ring lacks the address of %s", p.Metadata.Name)
+	}
+	return err
 }
 
 // awaitStatus waits until kvstore status in a pod matches a pattern, and returns the match.
