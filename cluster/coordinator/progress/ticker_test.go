@@ -110,8 +110,8 @@ func taking(p *pair, more func(now time.Time)) func() bool {
 	}
 }
 
-// Whatever the reason for more time, and however the messages are delayed, no write may begin once its sender has
-// given up.
+// No write may begin once its sender has given up. That holds for each reason for more time, and for any delay of
+// the messages.
 func TestNoWriteBeginsAfterItsSenderGivesUp(t *testing.T) {
 	for name, start := range map[string]func(p *pair) (mayBegin func() bool){
 		"a backlog": func(p *pair) func() bool {

@@ -43,7 +43,8 @@ func (d *detached) mayUseJournal() bool { return !d.direct && d.c.usesJournals()
 // exceedsJournal reports whether the run counts on a journal that cannot take the effects of some steps. The vote
 // would find that out too, but only after all the work.
 func (d *detached) exceedsJournal(steps []op.Step) bool {
-	return d.isStrict && d.stepped && slices.ContainsFunc(steps, func(s op.Step) bool { return s.Op.Writes != nil && s.Op.Writes(s.Args) > maxEntries })
+	isTooLarge := func(s op.Step) bool { return s.Op.Writes != nil && s.Op.Writes(s.Args) > maxEntries }
+	return d.isStrict && d.stepped && slices.ContainsFunc(steps, isTooLarge)
 }
 
 func (r *runVotes) noteStep(p ring.Partition, t ring.Token) {

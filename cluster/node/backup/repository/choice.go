@@ -38,7 +38,9 @@ func (c Choice) matches(e Entry) bool {
 	case isUnknown:
 		return true
 	}
-	return (c.Lineage == "" || e.Lineage == c.Lineage) && (c.DC == "" || cmp.Or(e.DC, AllDCs) == c.DC)
+	hasLineage := c.Lineage == "" || e.Lineage == c.Lineage
+	hasDC := c.DC == "" || cmp.Or(e.DC, AllDCs) == c.DC
+	return hasLineage && hasDC
 }
 
 func (c Choice) String() (text string) {
