@@ -205,9 +205,12 @@ func (c *Coordinator) queryLeader(ctx context.Context, r *op.Request, q *wire.Me
 	}
 }
 
-// isBusyWith reports whether a replica of a key works off a backlog. A leader that has refused a query may then only be
-// waiting for that work, which would fail if it lost its lead.
+// isBusyWith reports whether a replica of a key works off a backlog, and all can be reached. The leader is then among
+// those that have refused a query. It may only be waiting for that work, which would fail if it lost its lead.
 func (c *Coordinator) isBusyWith(t ring.Token) bool {
 	v := c.node.View()
-	return time.Since(c.node.BacklogIn(v, v.Ring.PartitionOf(t))) < deadline.Allowance
+	p := v.Ring.PartitionOf(t)
+	usable, _ := v.Reachable(p)
+	hasAskedAll := v.Placements[p].All()&^usable == 0
+	return hasAskedAll && time.Since(c.node.BacklogIn(v, p)) < deadline.Allowance
 }
