@@ -103,6 +103,7 @@ func playSteps(t *testing.T, levels op.Levels, steps []string) {
 				ws[0].Wake(ids[0], inflight.WakeRing)
 			case "deadline":
 				time.Sleep(replicas[0].node.WriteTimeout() + 4*inflight.Tick)
+				synctest.Wait()
 			default:
 				ws[0].Receive(ids[0], from.id, &answer)
 			}
