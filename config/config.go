@@ -57,6 +57,8 @@ type Config struct {
 		TLSCert     string
 		TLSKey      string
 
+		OrderedPipelines bool
+
 		TLSCA, TLSAuthClients, TLSMinVersion string
 
 		RequirepassSecond, RequirepassFile string

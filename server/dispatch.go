@@ -80,6 +80,9 @@ func (s *session) run(cmd *command.Command, args [][]byte, levels op.Levels) boo
 			return began
 		}
 	}
+	if s.awaitsOrder(cmd) {
+		return false
+	}
 	if cmd.Blocks == nil && (cmd.Op != nil || cmd.Scatter != nil || cmd.Atomic != nil) {
 		return s.runAdmitted(cmd, args, levels)
 	}

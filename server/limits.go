@@ -16,6 +16,7 @@ type runtimeLimits struct {
 	outputLimit atomic.Int64
 	idle        atomic.Int64 // nanoseconds, 0 for none
 	retryCodes  atomic.Bool
+	ordered     atomic.Bool
 	idleChanged chan struct{} // a token after idle has changed; sent by SetIdleTimeout, never closed
 }
 

@@ -159,6 +159,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	live.Subscribe("storage.keep_flushed", func(c *config.Config) { n.cluster.SetKeepFlushed(c.Storage.KeepFlushed) })
 	live.Subscribe("server.maxclients", func(c *config.Config) { n.server.SetMaxClients(c.Server.Maxclients) })
 	live.Subscribe("server.retry_codes", func(c *config.Config) { n.server.SetRetryCodes(c.Server.RetryCodes) })
+	live.Subscribe("server.ordered_pipelines", func(c *config.Config) { n.server.SetOrderedPipelines(c.Server.OrderedPipelines) })
 	live.Subscribe("server.acl_log", func(c *config.Config) { env.Users.Log.SetLimit(c.Server.ACLLog) })
 	live.Subscribe("server.timeout", func(c *config.Config) { n.server.SetIdleTimeout(c.Server.Timeout) })
 	live.Subscribe("server.slow_log", func(c *config.Config) { env.Slow.SetSize(c.Server.SlowLog) })
