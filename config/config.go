@@ -86,7 +86,9 @@ type Config struct {
 		RemoveAfter       time.Duration
 		AutoWeight        bool
 		CompressRacks     bool
-		Partitions        int
+		Profile           string
+		PreferPrimary     bool
+		Partitions        int // 0 means auto
 		Secret            string
 		SecretSecond      string
 		TLSCert, TLSKey   string
@@ -165,7 +167,7 @@ func Default() *Config {
 }
 
 // Origin returns where a setting got its value: "default", "kvstore.toml:3",
-// "KVSTORE_SERVER_LISTEN", "--server.listen" or "CONFIG SET".
+// "KVSTORE_SERVER_LISTEN", "--server.listen", "cluster.profile" or "CONFIG SET".
 func (c *Config) Origin(key string) string {
 	if origin, ok := c.origins[key]; ok {
 		return origin

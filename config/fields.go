@@ -223,6 +223,9 @@ func Fields() []Field {
 			Doc: "Share of the partitions relative to other nodes: a node of weight 2 holds twice the data of a node of weight 1. It applies when the node joins. Later, use kvstore cluster weight.",
 			at:  func(c *Config) value { return number{&c.Node.Weight, 0.01, 100} }},
 
+		{Key: "cluster.profile", Default: ProfileDynamo,
+			Doc: "A set of defaults. With redis the nodes behave like one Redis: replication.mode is strict, server.appear is single, cluster.partitions is auto, and cache.evict_strict, server.ordered_pipelines and cluster.prefer_primary are true. Each of these can still be set by itself. Use the same profile on all nodes.",
+			at:  func(c *Config) value { return choice{&c.Cluster.Profile, []string{ProfileDynamo, ProfileRedis}} }},
 		{Key: "cluster.name", Default: "kvstore",
 			Doc: "Name of the cluster. A node joins only a cluster with the same name.",
 			at:  func(c *Config) value { return text{p: &c.Cluster.Name, min: 1, max: maxName, what: name} }},
@@ -257,8 +260,13 @@ func Fields() []Field {
 			Doc: "Remove a node that has been dead for this time, at least 1s, if enough nodes are left and they have all its acknowledged writes. If it returns, it deletes its data and joins as a new node. 0 removes no node. Use the same value on all nodes.",
 			at:  func(c *Config) value { return duration{&c.Cluster.RemoveAfter, 0, maxIdle} }},
 		{Key: "cluster.partitions", Default: "256",
-			Doc: "Number of partitions of a new cluster. Later only kvstore cluster double changes it. A joining node must have a number that the cluster has, or has had.",
-			at:  func(c *Config) value { return integer{p: &c.Cluster.Partitions, min: 1, max: 16384, powerOfTwo: true} }},
+			Doc: "Number of partitions of a new cluster. With auto there is one while every node has all data, and they double to 256 before the nodes divide it. Otherwise only kvstore cluster double changes the number. A joining node must have auto, or a number that the cluster has or has had.",
+			at: func(c *Config) value {
+				return orAuto{integer{p: &c.Cluster.Partitions, min: 1, max: 16384, powerOfTwo: true}}
+			}},
+		{Key: "cluster.prefer_primary", Default: "false",
+			Doc: "Make one node the primary of all partitions that it holds, which makes transactions faster. The cluster chooses it, and another one when it leaves. Names given to kvstore cluster prefer come first. Use the same value on all nodes.",
+			at:  func(c *Config) value { return boolean{&c.Cluster.PreferPrimary} }},
 		{Key: "cluster.secret", Default: "", Runtime: true, Secret: true,
 			Doc: "Key that encrypts gossip and authenticates nodes to each other. It does not encrypt requests between nodes; use cluster.tls_cert for that. Without a secret, only nodes on this machine can connect (see server.protected_mode), and they need the password if clients do.",
 			at:  func(c *Config) value { return secretKey{&c.Cluster.Secret} }},

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -20,7 +21,11 @@ func Example() string {
 		b.WriteString("\n" + comment(s.doc) + "[" + s.name + "]\n")
 		for _, f := range Fields() {
 			if f.Section() == s.name {
-				b.WriteString("\n" + comment(f.Doc) + comment("Allowed: "+f.Allowed()+".") + f.Name() + " = " + f.at(c).toml() + "\n")
+				b.WriteString("\n" + comment(f.Doc) + comment("Allowed: "+f.Allowed()+"."))
+				if slices.Contains(ProfileKeys(), f.Key) { // a value in the file would override the profile
+					b.WriteString("# The default depends on cluster.profile.\n#")
+				}
+				b.WriteString(f.Name() + " = " + f.at(c).toml() + "\n")
 			}
 		}
 	}
@@ -78,7 +83,7 @@ func File(c *Config) string {
 	for _, s := range sections() {
 		heading := "[" + s.name + "]\n"
 		for _, f := range Fields() {
-			if _, set := c.origins[f.Key]; set && f.Section() == s.name {
+			if origin, set := c.origins[f.Key]; set && origin != profileKey && f.Section() == s.name {
 				b.WriteString(heading + f.Name() + " = " + f.at(c).toml() + "\n")
 				heading = ""
 			}

@@ -31,7 +31,7 @@ func TestGeneratedFilesAreCurrent(t *testing.T) {
 }
 
 func TestExampleIsTheDefaults(t *testing.T) {
-	settings, err := FromTOML("example", Example())
+	settings, err := FromTOML("example", regexp.MustCompile(`(?m)^#(\w)`).ReplaceAllString(Example(), "$1"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,13 +17,15 @@ func Load(sources ...[]Setting) (*Config, error) {
 	c := Default()
 	c.origins = make(map[string]string)
 	var mistakes Errors
-	for _, source := range sources {
+	apply := func(source []Setting) {
 		for _, s := range source {
 			if err := c.apply(s); err != nil {
 				mistakes = append(mistakes, err)
 			}
 		}
 	}
+	apply(slices.Concat(sources...))
+	apply(c.profileDefaults())
 	if len(mistakes) == 0 {
 		c.sumPerDC()
 		mistakes = c.validate()

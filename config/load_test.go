@@ -74,7 +74,7 @@ func TestErrors(t *testing.T) {
 		{name: "number out of range", args: []string{"--server.maxclients=0"},
 			want: `server.maxclients = "0" (--server.maxclients): out of range; allowed: 1 to 1000000`},
 		{name: "not a power of two", args: []string{"--cluster.partitions=100"},
-			want: `cluster.partitions = "100" (--cluster.partitions): not a power of two; allowed: a power of two from 1 to 16384`},
+			want: `cluster.partitions = "100" (--cluster.partitions): not a power of two; allowed: a power of two from 1 to 16384, or auto`},
 		{name: "duration without a unit", file: "[replication]\nread_timeout = 500",
 			want: `replication.read_timeout = "500" (kvstore.toml:2): a duration needs a unit, as in 500ms or 500s; allowed: 1ms to 1h`},
 		{name: "choice", env: []string{"KVSTORE_STORAGE_FSYNC=sometimes"},

@@ -290,6 +290,32 @@ func (v integer) allowed() string {
 	return fmt.Sprintf("%d to %d", v.min, v.max)
 }
 
+// orAuto is an integer that may also be "auto", which is stored as 0.
+type orAuto struct{ integer }
+
+func (v orAuto) parse(s string) error {
+	if strings.EqualFold(strings.TrimSpace(s), "auto") {
+		*v.p = 0
+		return nil
+	}
+	return v.integer.parse(s)
+}
+
+func (v orAuto) String() string {
+	if *v.p == 0 {
+		return "auto"
+	}
+	return v.integer.String()
+}
+
+func (v orAuto) toml() string {
+	if *v.p == 0 {
+		return quoted(v.String())
+	}
+	return v.String()
+}
+func (v orAuto) allowed() string { return v.integer.allowed() + ", or auto" }
+
 // number is a floating-point number in a range.
 type number struct {
 	p        *float64

@@ -102,35 +102,36 @@ func (a *adder) add(ctx context.Context, m ring.Member, auto bool) ([]byte, erro
 	case <-ctx.Done():
 		return nil, fmt.Errorf("wait for another node's join: %w", ctx.Err())
 	}
-	r := a.ring.Load()
-	if isIn(r, m.ID) {
+	if r := a.ring.Load(); isIn(r, m.ID) {
 		return r.Encode(), nil
 	}
 	if auto {
 		a.gather(ctx)
 	}
-	var err error
-	empty := auto && !a.o.Replica.HoldsData()
-	if empty {
-		r, err = a.addFrozen(ctx, m)
-		empty = !errors.Is(err, errHoldsData)
-	}
-	if !empty {
-		r, err = a.change(ctx, func(r *ring.Ring) (*ring.Ring, error) {
-			next, err := ring.Join(r, m, false)
-			if err == nil && auto {
-				next, err = ring.JoinAll(r, a.withWaiting(r, m))
-			}
-			return refuse(next, err)
-		})
-	}
-	if e, ok := errors.AsType[*consensus.NoMajority](err); ok && e.Chosen {
+	r, err := a.growing(ctx, func() (*ring.Ring, error) { return a.enter(ctx, m, auto) })
+	if e, ok := errors.AsType[*consensus.NoMajority](err); ok && e.Chosen && r != nil {
 		err = nil // the node is added, and asks another member for the ring
 	}
 	if err != nil {
 		return nil, err
 	}
 	return r.Encode(), nil
+}
+
+// enter makes the change that adds m.
+func (a *adder) enter(ctx context.Context, m ring.Member, auto bool) (*ring.Ring, error) {
+	if auto && !a.o.Replica.HoldsData() {
+		if r, err := a.addFrozen(ctx, m); !errors.Is(err, errHoldsData) {
+			return r, err
+		}
+	}
+	return a.change(ctx, func(r *ring.Ring) (*ring.Ring, error) {
+		next, err := ring.Join(r, m, false)
+		if err == nil && auto {
+			next, err = ring.JoinAll(r, a.withWaiting(r, m))
+		}
+		return refuse(next, err)
+	})
 }
 
 // Nodes that start together ask within a short time. A change waits until no further one has come

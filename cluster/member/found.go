@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -218,7 +219,7 @@ func (f *founder) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte, 
 		var same bool
 		_ = f.ring.Hold(func() error { same = slices.Equal(founders, f.founders); return nil }) // no error
 		if q := int(binary.BigEndian.Uint32(body[8:])); q != f.o.Ring.Partitions {
-			return nil, fmt.Errorf("cluster.partitions is %d there and %d here", f.o.Ring.Partitions, q)
+			return nil, fmt.Errorf("cluster.partitions is %s there and %s here", partitionsText(f.o.Ring.Partitions), partitionsText(q))
 		}
 		if !same {
 			return nil, errors.New("it does not see the same nodes yet, or its cluster.join names others")
@@ -230,6 +231,14 @@ func (f *founder) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte, 
 	}
 	self := f.meta()
 	return self.Append(a.Append(nil))
+}
+
+// partitionsText returns a number of partitions as the setting has it.
+func partitionsText(q int) string {
+	if q == 0 {
+		return "auto"
+	}
+	return strconv.Itoa(q)
 }
 
 // askAll asks all other founders at once. It adds their answers, and brings what is known of them

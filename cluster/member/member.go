@@ -99,9 +99,10 @@ func (m *Member) Gossip() *gossip.Members { return m.gossip }
 // Located returns a member with the addresses that it has now, which the ring may not have yet.
 func (m *Member) Located(other ring.Member) ring.Member { return m.addresses.of(other) }
 
-// Change replaces the ring by what f makes of it; see consensus.Proposer.Change.
+// Change replaces the ring by what f makes of it; see consensus.Proposer.Change. If f fails with
+// ring.ErrOutgrown, it runs again after the doublings.
 func (m *Member) Change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, error)) (*ring.Ring, error) {
-	return m.register.change(ctx, f)
+	return m.register.growing(ctx, func() (*ring.Ring, error) { return m.register.change(ctx, f) })
 }
 
 // Recover makes the members that answer the whole cluster. It fails with ErrMajority if there is no

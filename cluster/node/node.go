@@ -60,6 +60,7 @@ type Node struct {
 	state   *nodestate.Node // that of coord
 	leads   *lead.Keeper
 	doubler *doubling.Doubler
+	prefer  *preference
 	strict  strictKeys
 	votes   *votes.Census
 	spare   *spare.Judge

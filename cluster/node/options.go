@@ -60,6 +60,11 @@ type Options struct {
 	// AutoWeight has the node take a smaller part of its share while its disk is low.
 	AutoWeight bool
 	Partitions int // of a cluster that is founded; of the one that is joined, or 0
+	// AutoPartitions has the partitions of a cluster that is founded follow its nodes; see ring.ErrOutgrown.
+	// Partitions must be 0 then.
+	AutoPartitions bool
+	// PreferPrimary makes one node the primary of all partitions that it holds; see ring.Ring.OnePrimary.
+	PreferPrimary bool
 	// Secrets returns the cluster's secrets, at least one. The node uses the first and accepts all
 	// of them. See SecretsChanged. nil means that there is no secret.
 	Secrets func() [][]byte

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 
 	"kvstore/cluster/coordinator"
@@ -21,8 +22,11 @@ import (
 func (n *Node) openMember(store engine.Store, found opened) (err error) {
 	o := &n.o
 	n.member, err = member.Open(member.Options{
-		Self:   gossip.Meta{Name: o.Name, DC: o.DC, Rack: o.Rack, Weight: o.Weight, Client: o.Client, Gossip: o.AnnounceGossip},
-		Ring:   ring.Options{ClusterName: o.ClusterName, Partitions: o.Partitions, N: o.Replication.N, PerDC: o.Replication.PerDC},
+		Self: gossip.Meta{Name: o.Name, DC: o.DC, Rack: o.Rack, Weight: o.Weight, Client: o.Client, Gossip: o.AnnounceGossip},
+		Ring: ring.Options{ClusterName: o.ClusterName, Partitions: o.Partitions, N: o.Replication.N, PerDC: o.Replication.PerDC,
+			// A founder with a fixed number may be of the previous release. The preference then follows later.
+			Follows: o.AutoPartitions, OnePrimary: o.AutoPartitions && o.PreferPrimary},
+		Grow:   func(ctx context.Context) error { return n.doubler.Grow(ctx) },
 		Gossip: gossip.Options{Bind: o.Gossip, Transport: o.GossipTransport, Stretch: o.GossipStretch, Lookup: o.Lookup, Starved: n.isStarved},
 		Join:   o.Join, InitialSize: o.InitialSize, AwaitCommit: o.AwaitCommit, KeptOut: o.KeptOut, Prepare: n.prepareToJoin, Founding: n.gate.Found,
 		Key: n.key, Secrets: n.secrets, Unsecured: o.RejectUnauthenticated,
@@ -45,6 +49,7 @@ type ringData struct {
 	cleared  *clearance.Book
 	driver   *transfer.Driver
 	doubler  *doubling.Doubler
+	prefer   *preference
 }
 
 // Appoint implements member.Data.
@@ -105,6 +110,7 @@ func (d *ringData) Move() {
 	d.driver.Wake()
 	d.keeper.Appointed()
 	d.doubler.Adopted()
+	d.prefer.wake()
 }
 
 // Abandon implements member.Data. The engine then counts as emptied.

@@ -14,7 +14,8 @@ type Options struct {
 	Partitions  int // Q of a new cluster; default DefaultPartitions
 	N           int // replicas per partition; default 3, or the sum of PerDC
 	PerDC       []DCReplicas
-	Protected   bool // only for a new cluster
+	// Only for a new cluster, as in Ring. Follows needs Partitions to be 0.
+	Protected, Follows, OnePrimary bool
 }
 
 // DefaultN is the default number of replicas.
@@ -23,7 +24,7 @@ const DefaultN = 3
 // Build returns the ring of the given members that follows prev, and the plan of the moves. Prev is
 // nil for a new cluster. The ring has the new table at once and no transfers, so Build is for rings
 // without data. It is a pure function: every node that builds from the same ring and members gets
-// the same table.
+// the same table. It may fail with ErrOutgrown.
 func Build(prev *Ring, members []Member, o Options) (*Ring, *Plan, error) {
 	r, err := successor(prev, o)
 	if err != nil {
@@ -31,6 +32,13 @@ func Build(prev *Ring, members []Member, o Options) (*Ring, *Plan, error) {
 	}
 	if r.Members, err = sortMembers(members); err != nil {
 		return nil, nil, err
+	}
+	if prev != nil {
+		if err := prev.checkGrowth(r); err != nil {
+			return nil, nil, err
+		}
+	} else if r.Follows && r.surplus() == 0 {
+		r.Q = 1
 	}
 	c := newClaim(r, prev, nil)
 	if len(c.nodes) == 0 {
@@ -41,7 +49,7 @@ func Build(prev *Ring, members []Member, o Options) (*Ring, *Plan, error) {
 	if err := r.assemble(); err != nil {
 		return nil, nil, err
 	}
-	if r, err = r.withPreferred(prev); err != nil {
+	if r, err = r.withPreferred(cmp.Or(prev, r)); err != nil {
 		return nil, nil, err
 	}
 	plan := c.plan(r, prev)
@@ -51,7 +59,8 @@ func Build(prev *Ring, members []Member, o Options) (*Ring, *Plan, error) {
 
 // successor returns the ring after prev with everything but members and table.
 func successor(prev *Ring, o Options) (*Ring, error) {
-	r := &Ring{ClusterID: o.ClusterID, ClusterName: o.ClusterName, Epoch: 1, Q: o.Partitions, N: o.N, PerDC: sortPerDC(o.PerDC), Protected: o.Protected}
+	r := &Ring{ClusterID: o.ClusterID, ClusterName: o.ClusterName, Epoch: 1, Q: o.Partitions, N: o.N, PerDC: sortPerDC(o.PerDC),
+		Protected: o.Protected, Follows: o.Follows, OnePrimary: o.OnePrimary}
 	if prev != nil {
 		if o.Partitions != 0 && o.Partitions != prev.Q {
 			return nil, fmt.Errorf("%d partitions: the cluster has %d, and keeps them", o.Partitions, prev.Q)
@@ -61,6 +70,7 @@ func successor(prev *Ring, o Options) (*Ring, error) {
 		}
 		r.ClusterID, r.Epoch, r.Q, r.Doublings = prev.ClusterID, prev.Epoch+1, prev.Q, prev.Doublings
 		r.Generation, r.Paused, r.Protected = prev.Generation, prev.Paused, prev.Protected
+		r.Follows, r.OnePrimary = prev.Follows, prev.OnePrimary
 		r.Prev, r.Gone = prev.Voters(), slices.Clone(prev.Gone)
 		if r.ClusterName == "" {
 			r.ClusterName = prev.ClusterName

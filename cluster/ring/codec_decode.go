@@ -62,6 +62,9 @@ func Decode(b []byte) (*Ring, error) {
 		}
 	}
 	r.LocalPrimaries = version == 9
+	if version > 9 {
+		d.choices(r)
+	}
 	if d.Failed() || d.More() {
 		return nil, fmt.Errorf("%w: wrong length", ErrCorrupt)
 	}
@@ -132,6 +135,14 @@ func (d *decoder) relieved(r *Ring) {
 func (d *decoder) preferred(r *Ring) {
 	for range d.count(int(d.Uint16()), 8) {
 		r.Preferred = append(r.Preferred, NodeID(d.Uint64()))
+	}
+}
+
+// choices reads the flags of version 10.
+func (d *decoder) choices(r *Ring) {
+	r.LocalPrimaries, r.Follows, r.OnePrimary = d.bool(), d.bool(), d.bool()
+	if !r.Follows && !r.OnePrimary {
+		d.Fail()
 	}
 }
 

@@ -64,7 +64,8 @@
 // AsOf refuses a reviewed plan if another one was committed since. Steps of transfers do not count,
 // because they do not change the final table.
 //
-// The number of partitions changes only by Prepare and then Double; package doubling has the steps.
+// The number of partitions changes only by Prepare and then Double; package doubling has the steps. If the
+// partitions follow the nodes, a change may ask for doublings first (ErrOutgrown).
 //
 // # The claim
 //

@@ -38,7 +38,7 @@ func Join(r *Ring, m Member, auto bool) (*Ring, error) {
 }
 
 // JoinAll returns the ring with further Active members, and one plan for all of them. Join must
-// admit each of them. Without any, JoinAll returns r.
+// admit each of them. Without any, JoinAll returns r. It may fail with ErrOutgrown.
 func JoinAll(r *Ring, members []Member) (*Ring, error) {
 	if len(members) == 0 {
 		return r, nil
@@ -46,6 +46,9 @@ func JoinAll(r *Ring, members []Member) (*Ring, error) {
 	d := r.draft()
 	for _, m := range members {
 		d.insert(m, Active)
+	}
+	if err := r.checkGrowth(d.Ring); err != nil {
+		return nil, err
 	}
 	if _, err := d.plan(r, nil); err != nil {
 		return nil, err
@@ -112,6 +115,9 @@ const NeverJoined = "is no member of the cluster; it has to join first"
 func (r *Ring) CheckPartitions(q int) error {
 	if q == 0 || r.FirstQ() <= q && q <= r.Q {
 		return nil
+	}
+	if r.Follows {
+		return fmt.Errorf("the partitions of the cluster follow its nodes, and the node is configured for %d: set cluster.profile to redis, or cluster.partitions to auto", q)
 	}
 	return fmt.Errorf("the cluster has %d partitions and the node is configured for %d; the setting does not change their number: set it to %d", r.Q, q, r.Q)
 }

@@ -9,7 +9,7 @@ import (
 
 // Replan applies the changes, and returns the ring that lists the transfers to the best table for
 // them, with the plan. Transfers under way are kept and treated as done; waiting ones are planned
-// anew. If nothing changes, Replan returns r.
+// anew. If nothing changes, Replan returns r. It may fail with ErrOutgrown.
 func Replan(r *Ring, changes ...Change) (*Ring, *Plan, error) {
 	d := r.draft()
 	plan, err := d.replan(r, changes)
@@ -18,6 +18,9 @@ func Replan(r *Ring, changes ...Change) (*Ring, *Plan, error) {
 	}
 	if d.equal(r) {
 		return r, plan, nil
+	}
+	if err := r.checkGrowth(d.Ring); err != nil {
+		return nil, nil, err
 	}
 	d.Planned = d.Epoch
 	d.notePreferred(r, plan)

@@ -36,6 +36,7 @@ type Ring struct {
 	Planned     Epoch // the last epoch in which transfers were planned or aborted
 	Q           int   // partitions, a power of two
 	Doublings   int   // how often Q was doubled; see Double
+	Follows     bool  // Q follows the nodes; see ErrOutgrown
 	Preparing   bool  // for a doubling, so no journal gets an entry; the next ring ends that
 	N           int   // replicas per partition as configured; with PerDC their sum
 	PerDC       []DCReplicas
@@ -49,6 +50,8 @@ type Ring struct {
 	Protected bool
 	Members   []Member // sorted by id
 	Preferred []NodeID // members that come first in their lists, in this order; see Prefer
+	// OnePrimary prefers a primary although Preferred names none; see PrimaryOrder.
+	OnePrimary bool
 	// LocalPrimaries gives each data centre a primary of its own for requests at local levels; see Prefer.
 	LocalPrimaries bool
 	// Prev lists the voters of the previous ring, sorted; it is empty in the first ring of a

@@ -41,6 +41,21 @@ func (o operator) Double(ctx context.Context, partitions int) (admin.Changed, er
 	return out, err
 }
 
+// planGrown is ring.Replan for changes that double the partitions first.
+func planGrown(r *ring.Ring, changes []ring.Change) (*ring.Ring, *ring.Plan, error) {
+	grown, err := ring.Grown(r)
+	if err != nil {
+		return nil, nil, err
+	}
+	next, plan, err := ring.Replan(grown, changes...)
+	if err != nil {
+		return nil, nil, err
+	}
+	plan.Notes = append(plan.Notes, fmt.Sprintf("the nodes will divide the data, so the partitions first double from %d to %d; this cannot be undone", r.Q, grown.Q),
+		"a strict transaction on keys of several partitions then takes several round trips instead of one, and many times the messages; keys with the same hash tag stay in one partition")
+	return next, plan, nil
+}
+
 // fewPartitions returns the advice to double the partitions of a ring, which may be nil, or "" if it needs none.
 func fewPartitions(r *ring.Ring) string {
 	if r == nil {

@@ -155,7 +155,7 @@ func (w watched) Sample() console.Sample {
 
 // toPrefer returns console.Sample.ToPrefer: the member with the most partitions. All nodes name the same one.
 func toPrefer(r *ring.Ring) (name string) {
-	if r == nil || len(r.Preferred) > 0 || r.LocalPrimaries {
+	if r == nil || r.PrimaryOrder() != nil || r.LocalPrimaries {
 		return ""
 	}
 	held, most := make([]int, len(r.Members)), 0

@@ -108,6 +108,9 @@ func (o operator) Plan(ctx context.Context, c admin.Change) (admin.Plan, error) 
 		return admin.Plan{}, err
 	}
 	next, plan, err := ring.Replan(r, changes...)
+	if errors.Is(err, ring.ErrOutgrown) {
+		next, plan, err = planGrown(r, changes)
+	}
 	if err != nil {
 		return admin.Plan{}, err
 	}
@@ -164,11 +167,14 @@ func (o operator) describe(r, next *ring.Ring, plan *ring.Plan, reports map[ring
 			Before: s.Before, After: s.After, BeforeShare: s.BeforePart, AfterShare: s.AfterPart}
 		rows[s.ID] = &out.Nodes[i]
 	}
+	parts := int64(next.Q / r.Q) // into which the plan divides each partition first
 	for _, t := range plan.Transfers {
 		if t.To == 0 {
 			continue
 		}
+		t.Partition = r.Enclosing(t.Partition)
 		source, keys, bytes := sizeOf(r, t, reports)
+		keys, bytes = keys/parts, bytes/parts
 		if source == 0 {
 			out.Unsized++
 			continue
