@@ -13,9 +13,13 @@ import (
 // allocations counts the heap objects of the nodes, by the line of the product that asked for them.
 type allocations map[string]int64
 
-// packed stands for objects below 16 bytes that share a block with an earlier one. The runtime does not say whose
-// they are, so the simulator must make none on the path of a request.
-const packed = "small objects"
+// Objects below smallBlock bytes share blocks, and the profile names only the one that begins a block. Which one that
+// is depends on the processor that runs it, so only their sum repeats. Their lines begin with packed, which by itself
+// stands for the others. The runtime does not say whose those are, so the simulator must make none on the path of a request.
+const (
+	packed     = "small objects"
+	smallBlock = 16
+)
 
 // heapProfile tells the allocations of the nodes from those of the simulator, by their stacks.
 type heapProfile struct {
@@ -56,6 +60,9 @@ func (p *heapProfile) read() allocations {
 		if !known {
 			line = productLine(r.Stack())
 			p.lines[r.Stack0] = line
+		}
+		if line != "" && r.AllocBytes == smallBlock*r.AllocObjects {
+			line = packed + " of " + line
 		}
 		all[line] += r.AllocObjects
 	}
@@ -104,10 +111,19 @@ func productLine(stack []uintptr) string {
 func fewestRegular(rounds []allocations) allocations {
 	for _, a := range rounds {
 		maps.DeleteFunc(a, func(line string, _ int64) bool {
-			return slices.ContainsFunc(rounds, func(other allocations) bool { return other[line] == 0 })
+			isIrregular := slices.ContainsFunc(rounds, func(other allocations) bool { return other[line] == 0 })
+			return isIrregular && !strings.HasPrefix(line, packed)
 		})
 	}
 	return slices.MinFunc(rounds, func(a, b allocations) int { return int(a.total() - b.total()) })
+}
+
+func TestSmallObjectsCountWhereverTheirBlocksBegin(t *testing.T) {
+	const first, second = packed + " of first", packed + " of second"
+	fewest := fewestRegular([]allocations{{first: 12, packed: 12, "timer": 3}, {first: 7, second: 5, packed: 12}})
+	if fewest.total() != 24 {
+		t.Errorf("want 24 allocations, got:%v", fewest)
+	}
 }
 
 func (a allocations) total() (n int64) {
