@@ -47,3 +47,10 @@ func TestProfileAppliesToACopyOfTheExample(t *testing.T) {
 		t.Error("the file of the configuration repeats a default of the profile")
 	}
 }
+
+func TestEmptyVariableLeavesTheModeToTheProfile(t *testing.T) {
+	settings, _ := FromEnv([]string{"KVSTORE_CLUSTER_PROFILE=redis", "KVSTORE_REPLICATION_MODE="})
+	if c, err := Load(settings); err != nil || c.Replication.Mode != "strict" {
+		t.Errorf("%v gives %v, or another mode than strict", settings, err)
+	}
+}

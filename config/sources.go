@@ -172,7 +172,8 @@ func position(name, text, key string) string {
 
 // FromEnv reads settings from environ, which has the format of os.Environ. An unknown key in a
 // known section is an error. FromEnv ignores variables of unknown sections. It also ignores the
-// variables that Kubernetes sets for a service with a name such as kvstore-server.
+// variables that Kubernetes sets for a service with a name such as kvstore-server. An empty variable
+// leaves a setting of ProfileKeys to the profile, because Compose cannot omit a variable.
 func FromEnv(environ []string) ([]Setting, error) {
 	foreign := regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_.*)?|PORT(_\d+_(TCP|UDP|SCTP)(_.*)?)?)$`)
 	var settings []Setting
@@ -194,7 +195,9 @@ func FromEnv(environ []string) ([]Setting, error) {
 			}
 			continue
 		}
-		settings = append(settings, Setting{Key: key, Value: value, Origin: name})
+		if value != "" || !slices.Contains(ProfileKeys(), key) {
+			settings = append(settings, Setting{Key: key, Value: value, Origin: name})
+		}
 	}
 	return settings, mistakes.orNil()
 }

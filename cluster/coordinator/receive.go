@@ -78,13 +78,16 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 }
 
 // Strand says which messages of a node Receive needs in their order; see rpc.Sorter. Objects need it within their
-// partition. Writes keep it among themselves, because a client sends the data of a job before the job. All the
+// partition. A single partition would leave them one loop, so there they need it within their slot, and lists and
+// journals keep their place. Writes keep it among themselves, because a client sends the data of a job before the job. All the
 // rest keeps its place, as Sync needs.
 func (c *Coordinator) Strand(m *wire.Message) (strand uint64, ok bool) {
 	switch v := c.node.View(); {
 	case v == nil, m.Epoch != v.Epoch, m.Status != wire.OK:
-	case m.Kind.Replicates():
+	case m.Kind.Replicates() && v.Ring.Q > 1:
 		return uint64(v.Ring.PartitionOf(m.Token)), true
+	case m.Kind == wire.Replicate && m.DB != replica.Journals:
+		return uint64(m.Token.Slot()), true
 	case m.Kind == wire.ReplicateAck:
 		return m.ID, true
 	case m.Kind == wire.Write:

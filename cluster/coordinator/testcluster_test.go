@@ -131,16 +131,21 @@ func newTestClusterOf(t *testing.T, n, replicas int, more ...func(*Options)) *te
 
 // newLeaderlessCluster is newTestClusterOf before any node has asked for a lead.
 func newLeaderlessCluster(t *testing.T, n, replicas int, more ...func(*Options)) *testCluster {
+	return newLeaderlessClusterWith(t, n, ring.Options{Partitions: 16, N: replicas}, more...)
+}
+
+// newLeaderlessClusterWith is newLeaderlessCluster with the partitions and replicas of shape.
+func newLeaderlessClusterWith(t *testing.T, n int, shape ring.Options, more ...func(*Options)) *testCluster {
 	tc := &testCluster{t: t, work: work.NewGroup(func() {}), nodes: make(map[ring.NodeID]*testNode)}
 	var members []ring.Member
 	for i := range n {
 		id, dc := ring.NodeID(i+1), "east"
-		if replicas > 3 && i >= 3 {
+		if shape.N > 3 && i >= 3 {
 			dc = "west"
 		}
 		members = append(members, ring.Member{ID: id, Incarnation: uint64(i + 1), Name: id.String(), DC: dc, Rack: "r", Weight: 1, RPC: "x:1", Gossip: "x:2", Client: "x:3"})
 	}
-	r, _, err := ring.Build(nil, members, ring.Options{ClusterID: 1, ClusterName: "test", Partitions: 16, N: replicas})
+	r, _, err := ring.Build(nil, members, ring.Options{ClusterID: 1, ClusterName: "test", Partitions: shape.Partitions, N: shape.N})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,6 +18,7 @@ tls:
   secret: ""
 
 # The sections of kvstore.toml. The templates add the addresses, the directory and the files of TLS.
+# They give a new release cluster.profile "redis". An upgrade keeps the profile that the release has.
 config:
   server:
     drain_timeout: 100s

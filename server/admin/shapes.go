@@ -18,6 +18,7 @@ type NodeList struct {
 	Clock         string               `json:"clock,omitempty"`          // why the node's clock is probably wrong
 	Upgrade       string               `json:"upgrade,omitempty"`        // what an upgrade waits for; absent once it is final
 	FewPartitions string               `json:"few_partitions,omitempty"` // the advice to double the partitions, if a node has few
+	Profile       *Profile             `json:"profile,omitempty"`        // absent with the defaults of the profile dynamo
 	Open          []string             `json:"open,omitempty"`           // what other machines may do unauthenticated
 	Filling       int                  `json:"filling,omitempty"`        // number of partitions that other nodes are filling
 	Refill        *FillProgress        `json:"refill,omitempty"`         // progress of filling; absent if there is none
@@ -31,6 +32,12 @@ type NodeList struct {
 	Nodes         []Node               `json:"nodes"`
 	DataCentres   []console.DataCentre `json:"datacenters,omitempty"` // absent if there is only one
 	NeedsBoth     string               `json:"needs_both,omitempty"`  // the warning that two data centres run at quorum
+}
+
+// Profile is cluster.profile of a node.
+type Profile struct {
+	Name     string            `json:"name"`
+	Settings map[string]string `json:"settings"` // the values in effect of those whose defaults depend on the profile
 }
 
 // FillProgress is the progress of filling the node's partitions from other replicas.

@@ -5,6 +5,7 @@ import (
 	"os"
 
 	"kvstore/cluster/ring"
+	"kvstore/config"
 	"kvstore/server/admin"
 	"kvstore/server/command"
 )
@@ -38,6 +39,8 @@ type source struct {
 	routable func() error
 	// backups adds what the node knows of backups.
 	backups func(*admin.NodeList)
+	// config returns the present settings.
+	config func() *config.Config
 	// centres adds the data centres.
 	centres func(*admin.NodeList)
 }
@@ -65,6 +68,9 @@ func (s *source) Nodes() admin.NodeList {
 	}
 	if s.centres != nil {
 		s.centres(&list)
+	}
+	if s.config != nil {
+		list.Profile = profileOf(s.config(), s.node.Ring())
 	}
 	list.FewPartitions = fewPartitions(s.node.Ring())
 	if s.unsettled != nil {

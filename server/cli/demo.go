@@ -236,7 +236,7 @@ func (d *demo) welcome(took time.Duration) {
 		return
 	}
 	if first.config.Replication.Mode != "strict" {
-		fmt.Fprintln(d.out, "The mode is sloppy, as in Dynamo. To replace a Redis, choose --replication.mode=strict.")
+		fmt.Fprintln(d.out, "The mode is sloppy, as in Dynamo. To replace a Redis, choose --cluster.profile=redis.")
 	}
 	fmt.Fprintf(d.out, "\nIn another terminal:\n\n"+
 		"  redis-cli -p %d set greeting hello\n"+

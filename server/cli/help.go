@@ -86,7 +86,8 @@ KVSTORE_TO_SENTINEL_USER and KVSTORE_TO_SENTINEL_PASSWORD.
                At +100 each node appears as a single Redis. 0 uses free ports
   --dir DIR    directory for the data, which a later demo can use again. The
                default is a temporary directory that is deleted at the end
-Settings (--section.key=value) apply to all nodes.
+Settings (--section.key=value) apply to all nodes. With --cluster.profile=redis
+the nodes act as one Redis.
 `
 	case "status":
 		return `Asks the node with the configured admin.listen, or --admin.listen=HOST:PORT.

@@ -146,6 +146,9 @@ func writeStatus(out io.Writer, list admin.NodeList, now time.Time) error {
 	}
 	fmt.Fprintf(out, "cluster %s (%s): %s; %s; ring epoch %d\n", list.Cluster, list.ClusterID, inStates(states, len(list.Nodes)),
 		plural(list.Partitions, "partition"), list.Epoch)
+	if list.Profile != nil {
+		fmt.Fprintln(out, profileText(list.Profile))
+	}
 	if !list.Ready {
 		fmt.Fprintf(out, "%s is not ready: %s\n", self, list.Reason)
 	} else if list.MissingVotes != "" {

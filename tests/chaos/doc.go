@@ -7,7 +7,7 @@
 //
 // Each node runs on its own host (package lab). Clients run on another host and speak the Redis
 // protocol. Each uses connections to two nodes, and replaces a connection that fails or gets no
-// reply by one to another node. There are five tests:
+// reply by one to another node. There are six tests:
 //
 //   - TestChaosPipelines takes 7/16 of the time. Clients pipeline through all nodes of clusters of
 //     three and of five nodes, while nodes join, leave and restart.
@@ -15,6 +15,8 @@
 //     disks.
 //   - TestChaosGaps takes a sixteenth. It reports how long strict keys are unavailable after kill -9
 //     of one of three nodes, and after its network falls silent.
+//   - TestChaosProfile takes a further sixteenth. Three nodes with cluster.profile = "redis" are killed in
+//     turn, and then grow to five.
 //   - TestChaosGrowing takes an eighth. A cluster grows one by one from three to six nodes and
 //     shrinks again, while kill -9 strikes the nodes involved.
 //   - TestChaosCentres takes an eighth. Two data centres with three nodes and replicas each are 20

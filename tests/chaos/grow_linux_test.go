@@ -47,6 +47,26 @@ func TestChaosGrowing(t *testing.T) {
 	tr.report()
 }
 
+// TestChaosProfile injects faults into three nodes with the profile redis, and then grows them to five. Transactions
+// go on while the partitions double.
+func TestChaosProfile(t *testing.T) {
+	takes, settings := *duration/16, []string{"cluster.profile=redis"}
+	if takes >= bigRound {
+		settings = append(settings, slowTransfers()...)
+	}
+	tr := newTrial(t, defaultRoles(), takes)
+	tr.startCluster(3, settings...)
+	tr.load(stock / 10)
+	g := &growth{world: tr.w, random: tr.random, common: settings, named: 3, counts: map[strike]int{}}
+	tr.runClients(func() {
+		if err := g.outgrow(takes); err != nil {
+			tr.w.fail(err)
+		}
+	})
+	tr.verify()
+	tr.report()
+}
+
 // bigRound is the minimum time for a full round, in which three nodes join and leave and one is
 // replaced. Such a round takes about a minute.
 const bigRound = 20 * time.Second

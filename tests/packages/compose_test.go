@@ -18,7 +18,7 @@ import (
 func testCompose(t *testing.T, network *lab.Net) {
 	text := os.Expand(read(t, "../../deploy/compose.yaml"), func(variable string) string {
 		name, _, _ := strings.Cut(variable, ":")
-		return map[string]string{"KVSTORE_PASSWORD": password, "KVSTORE_SECRET": secret, "KVSTORE_MODE": "strict"}[name]
+		return map[string]string{"KVSTORE_PASSWORD": password, "KVSTORE_SECRET": secret, "KVSTORE_PROFILE": "redis"}[name]
 	})
 	var file struct {
 		Services map[string]struct {
@@ -55,4 +55,5 @@ func testCompose(t *testing.T, network *lab.Net) {
 		_, err := try(c.health()...)
 		return err == nil
 	})
+	await(t, "profile redis: mode=strict", containers[0].exec("kvstore", "status")...)
 }

@@ -30,7 +30,8 @@ func TestFailover(t *testing.T) {
 		seed := *fromSeed + i**stride
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			repeatWith(t, fmt.Sprint("-failovers=1 -seed=", seed))
-			playFailover(t, seed, 0, (*failover).random).report(t)
+			isRedis, _ := drawRedis(seed, *redis)
+			playFailoverOf(t, seed, isRedis, 0, (*failover).random).report(t)
 		})
 	}
 }
@@ -69,6 +70,11 @@ type failover struct {
 }
 
 func playFailover(t *testing.T, seed uint64, without term.Rule, schedule func(*failover)) *failover {
+	return playFailoverOf(t, seed, false, without, schedule)
+}
+
+// playFailoverOf is playFailover that may use the profile redis. Five machines have then grown from three.
+func playFailoverOf(t *testing.T, seed uint64, isRedis bool, without term.Rule, schedule func(*failover)) *failover {
 	c := sceneConfig(seed)
 	c.Machines, c.Partitions, c.Timeout, c.Unrecorded, c.Without, c.HintBytes = 3, 8, time.Second, true, without, 0
 	s := &failover{draw: rand.New(rand.NewPCG(seed, 0))}
@@ -78,10 +84,13 @@ func playFailover(t *testing.T, seed uint64, without term.Rule, schedule func(*f
 	if c.GatherFor = time.Duration(s.draw.IntN(2)) * time.Millisecond; seed%4 == 0 {
 		c.Machines, c.Members = 5, 5
 	}
+	if isRedis {
+		c.Redis, c.Members, c.Mode = true, 3, op.Strict
+	}
 	inBubble(t, c, func(_ *testing.T, c Config) {
 		s.strictRun = &strictRun{World: newWorld(c)}
 		defer s.close()
-		if !s.form() {
+		if !s.form() || !s.grow() {
 			return
 		}
 		s.prepare()
@@ -94,6 +103,27 @@ func playFailover(t *testing.T, seed uint64, without term.Rule, schedule func(*f
 		schedule(s)
 	})
 	return s
+}
+
+// grow lets the machines join that are out, and waits until their partitions have moved. Transactions go on.
+func (s *failover) grow() bool {
+	if s.anyOut() == nil {
+		return true
+	}
+	add := func(want int) {
+		if reply := s.run(want%3, "ADD first first second"); reply != strconv.Itoa(want) {
+			s.fail("served", "transaction %d with %d partitions: %s", want, s.newest.Q, reply)
+		}
+	}
+	add(1)
+	for s.anyOut() != nil {
+		s.anyOut().join()
+	}
+	for n, end := 2, time.Now().Add(time.Minute); s.unfinished() != "" && !s.failed() && time.Now().Before(end); n++ {
+		add(n)
+		s.runFor(20 * time.Millisecond)
+	}
+	return s.awaitQuiet() && s.awaitWhole("to grow")
 }
 
 // sendAt sends a pipeline, whose commands a semicolon separates. K stands for a key of a, Y for one of b, and ADD for

@@ -98,6 +98,11 @@ func (b *bank) run() {
 	for _, f := range b.c.Plan.Strikes {
 		b.allow(f.At-time.Duration(f.Draw>>20%3000)*time.Microsecond, 16)
 	}
+	for _, at := range b.c.Joins { // the partitions double in the next second
+		for i := range time.Duration(20) {
+			b.allow(at+i*60*time.Millisecond, 6)
+		}
+	}
 	if b.runPlan() && b.endFaults() {
 		b.verify()
 	}

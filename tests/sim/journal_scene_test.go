@@ -22,7 +22,7 @@ type journalScene struct {
 	strictScene
 	a, b, c int    // the list of x
 	x, x2   string // have one slot
-	y, z    string // b and c are their first replicas
+	y, z    string // b and c are their first replicas, unless there is one partition
 	adds    []addition
 	holds   func(to int, m *wire.Message) bool // see hold
 	sender  ring.NodeID                        // of the message that holds gets
@@ -60,6 +60,9 @@ func (s *journalScene) prepare() {
 		return s.replicas(s.machines[0].up().Ring().PartitionOf(ring.TokenOf(0, []byte(key))))
 	}
 	keyAt := func(m int) (key string) {
+		if s.newest.Q == 1 {
+			return fmt.Sprint("k", m)
+		}
 		for i := 0; key == "" || listOf(key)[0] != m; i++ {
 			key = fmt.Sprint("k", i)
 		}

@@ -23,6 +23,7 @@ func TestBank(t *testing.T) {
 	for seed := *fromSeed; p.done < p.seeds; seed += *stride {
 		c := bankConfig(seed)
 		c.mayDouble(*doubles)
+		c.mayUseRedis(*redis)
 		c.Without = term.Rule(*bankWithout)
 		ok := t.Run(fmt.Sprint(seed, " ", c.Profile), func(t *testing.T) {
 			repeatWith(t, fmt.Sprint("-bank=1 -seed=", seed))

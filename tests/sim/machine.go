@@ -114,6 +114,9 @@ func (m *machine) options(p *process) cluster.Options {
 		GatherFor:       w.c.GatherFor,
 		HotReads:        0.02, // most reads of a key that repeat within a minute
 	}
+	if w.c.Redis {
+		o.Partitions, o.AutoPartitions, o.PreferPrimary = 0, true, true
+	}
 	o.Earlier = m.index < len(w.c.Earlier) && p.number <= w.c.Earlier[m.index]
 	if m.upgraded = !o.Earlier; w.isUpgraded() {
 		o.WayBack = time.Second

@@ -8,27 +8,24 @@ import (
 	"time"
 )
 
-// mayDouble gives a quarter of the seeds, or all, one or two doublings of the partitions. Each begins shortly
-// before or after a fault or a round of the clients.
+// mayDouble gives a quarter of the seeds, or all, one or two doublings of the partitions.
 func (c *Config) mayDouble(always bool) {
 	r := rand.New(rand.NewPCG(c.Seed, 11))
 	if r.IntN(4) > 0 && !always {
 		return
 	}
+	for range 1 + r.IntN(2) {
+		c.Doublings = append(c.Doublings, c.drawMoment(r))
+	}
+}
+
+// drawMoment draws a time shortly before or after a fault or a round of the clients.
+func (c *Config) drawMoment(r *rand.Rand) time.Duration {
 	moments := append([]time.Duration{c.Plan.Length / 4}, c.Plan.Rounds[:len(c.Plan.Rounds)/2]...)
 	for _, s := range c.Plan.Strikes {
 		moments = append(moments, s.At)
 	}
-	for range 1 + r.IntN(2) {
-		c.Doublings = append(c.Doublings, max(moments[r.IntN(len(moments))]+time.Duration(r.IntN(80)-30)*time.Millisecond, 0))
-	}
-}
-
-// planDoublings schedules Config.Doublings.
-func (w *World) planDoublings() {
-	for _, at := range w.c.Doublings {
-		w.loop.after(at, func() { w.double(w.rand.Uint64(), 0) })
-	}
+	return max(moments[r.IntN(len(moments))]+time.Duration(r.IntN(80)-30)*time.Millisecond, 0)
 }
 
 // double has the partitions doubled, and tries again after an error, unless there are more by then than the

@@ -70,7 +70,7 @@ func (s *strictRun) runPlan() bool {
 			s.allow(f.At+f.Length*(i+1)/6-time.Millisecond, 1+s.c.Longest)
 		}
 	}
-	s.planDoublings()
+	s.planGrowth()
 	for _, at := range s.c.Doublings {
 		s.allow(at-time.Millisecond, 12)
 	}

@@ -24,6 +24,7 @@ import (
 type Config struct {
 	Pipelines          // clients that pipeline
 	Apart              // data centres with primaries of their own
+	Growth             // the profile redis
 	AllTypes      bool // pipeliners draw the commands on their own keys from typePatterns
 	Seed          uint64
 	Profile       string // shown in reports
@@ -325,7 +326,7 @@ func (w *World) runPlan() bool {
 	for _, s := range p.Strikes {
 		w.loop.after(s.At, func() { w.strike(s) })
 	}
-	w.planDoublings()
+	w.planGrowth()
 	w.inspectPeriodically()
 	w.runFor(p.Length)
 	return !w.failed()

@@ -3,6 +3,15 @@
 {{- if and (eq (int .Values.replicas) 1) (not .Values.autoscaler.enabled) }}yes{{ end -}}
 {{- end }}
 
+{{/*
+cluster.profile, unless config has it: redis for a new release. An upgrade keeps what the release has.
+*/}}
+{{- define "kvstore.profile" -}}
+{{- $live := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name | dig "data" "kvstore.toml" "" -}}
+{{- $isRedis := or .Release.IsInstall (contains "\nprofile = \"redis\"" $live) -}}
+{{- if and $isRedis (not (include "kvstore.isBefore050" .)) }}redis{{ end -}}
+{{- end }}
+
 {{/* kvstore.toml: the settings that the other templates rely on, overridden by config. */}}
 {{- define "kvstore.toml" -}}
 {{- $name := .Release.Name -}}
@@ -13,6 +22,9 @@
 {{- $server := dict "listen" "0.0.0.0:6379" "listen_single" "0.0.0.0:6380" -}}
 {{- $cluster := dict "name" $name "gossip" "0.0.0.0:7946" "rpc" "0.0.0.0:7947" -}}
 {{- $admin := dict "listen" "0.0.0.0:9121" -}}
+{{- with include "kvstore.profile" . -}}
+  {{- $_ := set $cluster "profile" . -}}
+{{- end -}}
 {{- if not (include "kvstore.alone" .) -}}
   {{- /* Only these three pods can create the cluster. Further pods join it. */ -}}
   {{- $_ := set $cluster "join" $join -}}
@@ -29,7 +41,12 @@
   {{- $_ := set $server "users" "nobody off" -}}
 {{- end -}}
 {{- $own := dict "server" $server "cluster" $cluster "admin" $admin "storage" (dict "dir" "/data") -}}
-{{- range $section, $settings := mergeOverwrite $own (deepCopy .Values.config) }}
+{{- $all := mergeOverwrite $own (deepCopy .Values.config) -}}
+{{- if eq (dig "cluster" "profile" "" $all) "dynamo" -}}
+  {{- /* It is the default, and a pod of 0.4.0 would refuse the key. */ -}}
+  {{- $_ := unset $all.cluster "profile" -}}
+{{- end -}}
+{{- range $section, $settings := $all }}
 
 [{{ $section }}]
   {{- range $key, $value := $settings }}

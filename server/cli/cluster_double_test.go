@@ -1,0 +1,55 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"kvstore/cluster"
+	"kvstore/cluster/ring"
+	"kvstore/config"
+)
+
+// newFollowingNode returns a node of three whose partitions follow the nodes. A fourth one is joining.
+func newFollowingNode(t *testing.T) *fakeOperatorNode {
+	t.Helper()
+	members := membersOf(4)
+	r, _, err := ring.Build(nil, members[:3], ring.Options{Follows: true, OnePrimary: true})
+	if err == nil {
+		r, err = ring.Join(r, members[3], false)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	report := &cluster.Report{KeyBytes: 1024, Holds: []int64{25600}}
+	return &fakeOperatorNode{ring: r, answers: map[ring.NodeID]*cluster.Report{1: report, 2: report, 3: report}}
+}
+
+func TestPlanTellsOfDoublings(t *testing.T) {
+	f := newFollowingNode(t)
+	out, err := serveOperator(t, f)("plan")
+	for _, want := range []string{"first double from 1 to 256", "several round trips instead of one", "19200 keys"} {
+		if err != nil || !strings.Contains(out, want) {
+			t.Errorf("the plan lacks %q: %v\n%s", want, err, out)
+		}
+	}
+}
+
+func TestStatusShowsTheProfileInEffect(t *testing.T) {
+	c, err := config.Load([]config.Setting{{Key: "cluster.profile", Value: "redis"}, {Key: "server.appear", Value: "cluster"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const own = "profile redis: mode=strict, evict_strict=true, appear=cluster, ordered_pipelines=true, "
+	existing := newFakeOperatorNode(t, 3).ring
+	for r, want := range map[*ring.Ring]string{
+		newFollowingNode(t).ring: own + "prefer_primary=true, partitions=auto",
+		existing:                 own + "prefer_primary=false, partitions=16",
+	} {
+		if got := profileText(profileOf(c, r)); got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	}
+	if p := profileOf(config.Default(), existing); p != nil {
+		t.Errorf("the defaults show %v", p)
+	}
+}

@@ -1,0 +1,62 @@
+package sim
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"kvstore/cluster/ring"
+)
+
+// Growth is the part of Config for cluster.profile = "redis".
+type Growth struct {
+	Redis bool            // the nodes have the partitions, the primary and the pipelines of the profile
+	Joins []time.Duration // when further machines join
+}
+
+// grownSize is the number of machines to which a run with Config.Redis grows.
+const grownSize = 5
+
+// drawRedis decides whether a seed uses cluster.profile = "redis", and whether its cluster grows. An eighth of the
+// seeds use it, or all. Few of the eighth grow, because 256 partitions make a run ten times as long.
+func drawRedis(seed uint64, always bool) (uses, grows bool) {
+	draw := rand.New(rand.NewPCG(seed, 14)).IntN(32)
+	if always {
+		return true, draw%2 == 0
+	}
+	return draw < 4, draw == 0
+}
+
+// mayUseRedis gives the run the profile redis as drawRedis says, if its shape allows that. A cluster that grows begins
+// with at most three machines. The others join one after the other, each at a moment of a fault or a round.
+func (c *Config) mayUseRedis(always bool) {
+	uses, grows := drawRedis(c.Seed, always)
+	hasOwnShape := c.Centres > 0 || c.Scenario != nil || c.N != ring.DefaultN
+	mustGrow := c.Members > 0 || c.Machines > c.N
+	if isTooLong := mustGrow && !grows && !always; !uses || hasOwnShape || isTooLong {
+		return
+	}
+	c.Redis, c.Partitions, c.Preferred, c.Earlier, c.Doublings = true, 1, nil, nil, nil
+	if !grows && !mustGrow {
+		return
+	}
+	c.Machines, c.Members = max(c.Machines, grownSize), min(c.Machines, c.N)
+	requireMajority(c)
+	r := rand.New(rand.NewPCG(c.Seed, 15))
+	for range grownSize - c.Members {
+		c.Joins = append(c.Joins, c.drawMoment(r))
+	}
+}
+
+// planGrowth schedules Config.Doublings and Config.Joins.
+func (w *World) planGrowth() {
+	for _, at := range w.c.Doublings {
+		w.loop.after(at, func() { w.double(w.rand.Uint64(), 0) })
+	}
+	for _, at := range w.c.Joins {
+		w.loop.after(at, func() {
+			if spare := w.anyOut(); spare != nil && !w.ending {
+				spare.join()
+			}
+		})
+	}
+}
