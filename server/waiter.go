@@ -17,8 +17,8 @@ import (
 // waiter is a running blocking command, such as BLPOP. It runs alone on its connection, and takes
 // neither a slot nor a worker.
 //
-// A pass reads the length of one key after another. If a key has more elements than clients that
-// have waited longer, the waiter takes from it. After a first pass in vain it joins the queues of
+// A pass reads the lengths of all keys at once. The waiter takes from the first key that has more
+// elements than clients that have waited longer. After a first pass in vain it joins the queues of
 // its keys (pubsub.Queue). It makes another pass whenever it is woken, and every pollEvery.
 //
 // Taking is a transaction whose program runs on this node. So this node knows the element before
@@ -37,7 +37,9 @@ type waiter struct {
 	key     int          // index of the key of the request
 	ahead   int          // the clients before this one at that key
 
-	early []earlyLook // at Keys[1:], until the first pass takes or ends
+	early     []earlyLook // at Keys[earlyFrom:], until the pass takes or ends
+	earlyFrom int
+	hasNews   bool // the first pass has met a stream that is not known to be quiet
 	grouping
 	delivery delivery
 
@@ -90,9 +92,6 @@ func (s *session) runBlocking(cmd *command.Command, args [][]byte, levels op.Lev
 	if s.blocking.begin(w); text != "" {
 		w.finish([]byte("-" + text + "\r\n"))
 		return true
-	}
-	if pop.Read == nil && s.server.hub.HasPeers() {
-		w.lookEarly()
 	}
 	w.proceed(w.look())
 	return true
@@ -151,25 +150,39 @@ func (w *waiter) look() bool {
 	if w.Read != nil {
 		return w.lookAtStreams()
 	}
-	for s := w.session; w.key < len(w.Keys) && !s.blocking.isOver(); w.key++ {
-		key, behind := w.Keys[w.key], false
-		if w.ahead, behind = s.server.hub.Ahead(pubsub.QueueOf(s.client.DB, key, w.Sorted), w.place); !behind {
-			if 0 < w.key && w.key <= len(w.early) {
-				return w.early[w.key-1].await()
-			}
-			w.request.Glance = w.glance()
-			op := s.server.table.Length(w.Sorted)
-			return w.submit(waiterLooking, op, key, [][]byte{[]byte(op.Name), key})
+	for ; w.key < len(w.Keys) && !w.session.blocking.isOver(); w.key++ {
+		if q, asks := w.questionAbout(w.key); asks {
+			w.ahead = q.ahead
+			return w.lookAtKey(q)
 		}
 	}
 	w.endPass()
 	return false
 }
 
+// question is the read by which a pass looks at a key.
+type question struct {
+	op     *op.Op
+	args   [][]byte
+	glance op.Glance
+	ahead  int // clients that have waited longer
+}
+
+// questionAbout returns the question about a key, unless the pass leaves that key out.
+func (w *waiter) questionAbout(i int) (q question, asks bool) {
+	if w.Read != nil {
+		q.op, q.args = w.Read.Question(i)
+		return q, w.place != nil || w.Read.IsRelative(i)
+	}
+	s, length := w.session, w.session.server.table.Length(w.Sorted)
+	ahead, behind := s.server.hub.Ahead(pubsub.QueueOf(s.client.DB, w.Keys[i], w.Sorted), w.place)
+	return question{length, [][]byte{[]byte(length.Name), w.Keys[i]}, w.glance(ahead), ahead}, !behind
+}
+
 // glance says how far a look may trust the local copy. A push that this copy still lacks wakes the first client
 // when it arrives. A poll asks a quorum, in case it never does.
-func (w *waiter) glance() op.Glance {
-	isFirstLook := w.place == nil && w.ahead == 0 // it has to tell a missing quorum
+func (w *waiter) glance(ahead int) op.Glance {
+	isFirstLook := w.place == nil && ahead == 0 // it has to tell a missing quorum
 	switch {
 	case isFirstLook, w.polls:
 		return op.NoGlance

@@ -6,24 +6,42 @@ import (
 	"kvstore/cluster/op"
 )
 
-// earlyLook reads the length of a key before the first pass of a waiter has come to it. So that pass takes one round
-// trip, and still waits for no key behind the first one that has elements.
+// earlyLook asks about a key before the pass of a waiter has come to it. So a pass takes one round trip, and still
+// waits for no key behind the first one that has elements.
 type earlyLook struct {
-	op.Request
-	waiter *waiter
-	refs   atomic.Int32 // one for the request, and one for the pass
+	op.Request // Op is nil if the pass was not going to ask about the key
+	waiter     *waiter
+	refs       atomic.Int32 // one for the request, and one for the pass
 }
 
-// maxEarlyLooks bounds the reads that are in vain if the first key has elements.
-const maxEarlyLooks = 15
+// maxEarlyLooks bounds the reads that a waiter has under way.
+const maxEarlyLooks = 1024
 
-// lookEarly begins to read the lengths of the keys behind the first one.
+// lookAtKey asks the question about the present key, and with it those about the keys behind it. It reports whether
+// the answer is there.
+func (w *waiter) lookAtKey(q question) bool {
+	if i := w.key - w.earlyFrom; 0 <= i && i < len(w.early) {
+		if w.early[i].Op != nil {
+			return w.early[i].await()
+		}
+	} else if w.key+1 < len(w.Keys) && w.session.server.hub.HasPeers() {
+		w.lookEarly()
+	}
+	w.request.Glance = q.glance
+	return w.submit(waiterLooking, q.op, w.Keys[w.key], q.args)
+}
+
+// lookEarly begins to ask about the keys behind the present one.
 func (w *waiter) lookEarly() {
-	length := w.session.server.table.Length(w.Sorted)
-	w.early = make([]earlyLook, min(len(w.Keys)-1, maxEarlyLooks))
+	w.earlyFrom = w.key + 1
+	w.early = make([]earlyLook, min(len(w.Keys)-w.earlyFrom, maxEarlyLooks))
 	for i := range w.early {
-		e, key := &w.early[i], w.Keys[1+i]
-		e.Op, e.Key, e.Args, e.Owner, e.waiter = length, key, [][]byte{[]byte(length.Name), key}, e, w
+		q, asks := w.questionAbout(w.earlyFrom + i)
+		if !asks {
+			continue
+		}
+		e := &w.early[i]
+		e.Op, e.Key, e.Args, e.Glance, e.Owner, e.waiter = q.op, w.Keys[w.earlyFrom+i], q.args, q.glance, e, w
 		e.DB, e.Proto, e.Levels, e.Client = w.request.DB, w.request.Proto, w.request.Levels, w.request.Client
 		e.refs.Store(2)
 		w.session.server.cluster.Submit(&e.Request)
@@ -39,7 +57,10 @@ func (e *earlyLook) await() bool {
 	return true
 }
 
-func (e *earlyLook) handOver() { e.waiter.request.Out, e.waiter.request.Err = e.Out, e.Err }
+func (e *earlyLook) handOver() {
+	r := &e.waiter.request
+	r.Op, r.Out, r.Err = e.Op, e.Out, e.Err
+}
 
 // Complete implements op.Completer.
 func (e *earlyLook) Complete(*op.Request) {

@@ -9,7 +9,7 @@ import (
 // entry whose reply is lost is pending, as in Redis.
 //
 // Its first pass replaces each $ by an ID, and makes an attempt: the command without BLOCK. A later pass asks
-// one stream after another whether it has news, and makes an attempt if one has.
+// all streams whether they have news, and makes an attempt if one has.
 
 // lookAtStreams is look for streams.
 func (w *waiter) lookAtStreams() bool {
@@ -18,12 +18,12 @@ func (w *waiter) lookAtStreams() bool {
 		if waits && w.Read.Group == nil && len(w.Keys) == 1 { // the attempt costs no more than the question
 			return w.attempt()
 		}
-		if waits || w.Read.IsRelative(w.key) {
-			op, args := w.Read.Question(w.key)
-			return w.submit(waiterLooking, op, w.Keys[w.key], args)
+		if q, asks := w.questionAbout(w.key); asks {
+			return w.lookAtKey(q)
 		}
+		w.hasNews = true
 	}
-	if !waits {
+	if !waits && w.hasNews {
 		return w.attempt()
 	}
 	w.endPass()
@@ -33,6 +33,7 @@ func (w *waiter) lookAtStreams() bool {
 // attempt runs the command without waiting.
 func (w *waiter) attempt() bool {
 	s, args := w.session, w.Read.Attempt()
+	w.early = nil
 	if w.place != nil && w.cmd.Writes() && s.server.paused.state.Load() != 0 {
 		w.endPass()
 		return false
@@ -65,10 +66,8 @@ func (w *waiter) streamAnswered() bool {
 			return w.attempt()
 		}
 	case w.state == waiterLooking && !failed:
-		if isQuiet := w.Read.Resolve(w.key, reply); isQuiet && len(w.Keys) == 1 {
-			w.endPass()
-			return false
-		}
+		isQuiet := w.Read.Resolve(w.key, reply)
+		w.hasNews = w.hasNews || !isQuiet
 	case command.IsNull(reply) && w.Read.Blocks, failed && waits && (!w.cmd.Writes() || isPassing(r.Err)):
 		w.endPass()
 		return false
