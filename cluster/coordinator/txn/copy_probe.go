@@ -85,6 +85,7 @@ func (b *branch) prepare(keys []*workingCopy) error {
 		return nil
 	}
 	if b.txn != nil {
+		b.txn.slow.hasProbed = true
 		defer func(began time.Time) { b.txn.slow.ran -= time.Since(began) }(time.Now())
 	}
 	for _, p := range b.partitions {

@@ -38,6 +38,7 @@ type guessing struct {
 	awaySteps int
 	unchecked int       // guesses
 	since     time.Time // of the oldest guess that is not checked; zero if there is none
+	postponed []byte    // encoded steps of this node; see postpone
 	skipped   bool      // a step has got no reply
 	wrong     bool
 }
@@ -96,7 +97,7 @@ func (d *detached) checkGuesses() error {
 		r.isDue = len(r.steps) > 0
 	}
 	d.since = time.Time{}
-	return d.exchange(nil)
+	return d.exchange(nil, true)
 }
 
 // settleGuesses follows the program. No outcome may rest on a guess, so also a failure counts only without one. The
@@ -119,8 +120,8 @@ func (d *detached) checkOldGuesses() error {
 	return d.checkGuesses()
 }
 
-// exchange runs steps here, and at the same time those of all branches that are due.
-func (d *detached) exchange(here []*op.Step) error {
+// exchange runs steps at this node if any are due, and at the same time those of all branches that are due.
+func (d *detached) exchange(here []*op.Step, isDue bool) (err error) {
 	sent := false
 	for _, r := range d.remotes {
 		sent = r.sendSteps() || sent
@@ -128,7 +129,9 @@ func (d *detached) exchange(here []*op.Step) error {
 	if sent {
 		d.c.node.Options.EndTurn()
 	}
-	err := d.local.runClaimed(here, nil)
+	if isDue {
+		err = d.runHere(here)
+	}
 	for _, r := range d.remotes {
 		err = cmp.Or(err, r.awaitSteps())
 	}

@@ -22,7 +22,7 @@
 //     so no two runs wait for each other. A step takes any other key if that is free. Otherwise the run is
 //     dropped, and the next one claims that key first. A group begins without the claims of other nodes.
 //   - Steps travel to the branch of their key (branch_remote.go, branch_serve.go). Scripts, groups and strict pops go
-//     on with a guess of each reply, and check all guesses in one round (detached_guess.go).
+//     on with a guess of each reply, and check all guesses in one round (detached_guess.go, detached_postpone.go).
 //   - A step that depends on a value needs the lead and a quorum, like any write. A probe gets them (copy_probe.go).
 //   - A claim ends with its lease or its connection. The run goes on, and commits if its keys are unchanged.
 //     After a conflict, a long script gets a longer hold (detached_lease.go).

@@ -67,14 +67,21 @@ func (b *branch) voteClaimed(run journal.Run) error {
 	return b.vote(run)
 }
 
-// prepareVote creates the journals that do not exist yet, and decides the bases.
+// prepareVote creates the journals that do not exist yet, all at once, and decides the bases.
 func (b *branch) prepareVote() error {
+	var outcomes []chan error
 	for _, p := range b.partitions {
-		j := p.c.journalOf(p.to.View, p.to.Partition, p.tenure)
-		if j == nil || j.exists.Load() {
-			continue
+		if j := p.c.journalOf(p.to.View, p.to.Partition, p.tenure); j != nil && !j.exists.Load() {
+			outcome := make(chan error, 1)
+			outcomes = append(outcomes, outcome)
+			j.confirm(confirmation{then: func(_ bool, err error) { outcome <- err }})
 		}
-		if err := j.confirmNow(); message.IsDiskRefusal(err) {
+	}
+	if len(outcomes) > 0 {
+		b.c.node.Options.EndTurn()
+	}
+	for _, outcome := range outcomes {
+		if err := <-outcome; message.IsDiskRefusal(err) {
 			return err
 		} else if err != nil {
 			return message.ErrUndecided

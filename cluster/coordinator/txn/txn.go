@@ -98,6 +98,9 @@ func (t *txn) client() ring.NodeID {
 // run runs the program once.
 func (t *txn) run() {
 	t.job.SetReply(t.programs.Run(t, t.job.To.Levels, t.job.Cmd.Args, t.job.Reply()[:0]))
+	if d := t.slow; d != nil && len(d.postponed) > 0 { // the signature depends on their effects
+		d.settleGuesses()
+	}
 	if t.local.runs != batchOfWrites {
 		t.signOrWaive()
 	}
