@@ -31,9 +31,8 @@ func (k *Keyspace) RandomKey(ctx context.Context, q Query) ([]byte, error) {
 	}
 	first := rand.IntN(len(pieces))
 	lo, hi := pieces[first].Tokens()
-	live, _, err := k.scanRange(ctx, r, q, lo+rand.N(hi-lo), hi, firstLook)
-	if len(live) > 0 || err != nil {
-		return nameOfFirst(live), err
+	if s := k.scanRange(ctx, r, q, lo+rand.N(hi-lo), hi, firstLook); len(s.live) > 0 || s.err != nil {
+		return nameOfFirst(s.live), s.err
 	}
 	for range randomTries {
 		piece, err := k.drawPiece(ctx, r, q, pieces)
@@ -106,11 +105,11 @@ func (k *Keyspace) drawPiece(ctx context.Context, r *ring.Ring, q Query, pieces 
 // firstKey returns the first living key from lo up to hi, nil when there is none.
 func (k *Keyspace) firstKey(ctx context.Context, r *ring.Ring, q Query, lo, hi ring.Token) ([]byte, error) {
 	for lo < hi {
-		live, next, err := k.scanRange(ctx, r, q, lo, hi, lookPage)
-		if len(live) > 0 || err != nil {
-			return nameOfFirst(live), err
+		s := k.scanRange(ctx, r, q, lo, hi, lookPage)
+		if len(s.live) > 0 || s.err != nil {
+			return nameOfFirst(s.live), s.err
 		}
-		lo = next
+		lo = s.next
 	}
 	return nil, nil
 }

@@ -1,7 +1,6 @@
 package keyspace
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -11,6 +10,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
+	"kvstore/resp"
 )
 
 // Query asks for a page of keys.
@@ -20,17 +20,22 @@ type Query struct {
 	Count  int              // about how many keys to return
 	Slots  []ring.SlotRange // only these, in order
 	Levels op.Levels
-	Type   op.Type // only keys of this type; None for all
+	// Pattern, unless nil, is the glob that names have to match. Count then bounds the work, too.
+	Pattern []byte
+	Type    op.Type // only keys of this type; None for all
 	// AnyType, if set, names the keys that are returned in spite of Type.
 	AnyType func(key []byte) bool
 }
 
 // Takes reports whether a key that is stored with a type belongs to the result.
 func (q *Query) Takes(key []byte, stored op.Type) bool {
-	if q.Type == op.None || q.Type == stored {
-		return true
-	}
-	return q.AnyType != nil && q.AnyType(key)
+	hasType := q.Type == op.None || q.Type == stored || q.AnyType != nil && q.AnyType(key)
+	return hasType && q.Matches(key)
+}
+
+// Matches reports whether a name matches the pattern.
+func (q *Query) Matches(key []byte) bool {
+	return q.Pattern == nil || resp.Match(q.Pattern, key)
 }
 
 // Page is some keys, and where to go on. A zero Cursor is the end. A page may be empty without
@@ -63,14 +68,14 @@ func (k *Keyspace) Scan(ctx context.Context, q Query) (Page, error) {
 	begin := from
 	count := min(max(q.Count, 1), maxPage-1) + 1 // the last group is mostly left for the next page
 	var page []found
-	for waves, read, width := 0, 0, 1; ok && waves < maxWaves && len(page) < count; waves++ {
-		wave := k.scanWave(ctx, r, q, from, width, count-len(page))
+	for waves, read, width, done := 0, 0, 1, 0; ok && waves < maxWaves && done < count; waves++ {
+		wave := k.scanWave(ctx, r, q, from, width, count-done)
 		if wave.err != nil {
 			return Page{}, wave.err
 		}
-		page, read, width = append(page, wave.live...), read+width, 1
+		page, read, width, done = append(page, wave.live...), read+width, 1, done+wave.worth()
 		if from, _, ok = q.rest(wave.next); wave.next == wave.end { // otherwise ranges are too long for one answer
-			width = min(max((count-len(page))*read/(len(page)+1), 1), maxWave) // as many as are likely to fill the page
+			width = min(max((count-done)*read/(done+1), 1), maxWave) // as many as are likely to fill the page
 		}
 	}
 	if ok {
@@ -90,9 +95,13 @@ func (k *Keyspace) Scan(ctx context.Context, q Query) (Page, error) {
 // scanned is the result of reading up to a token.
 type scanned struct {
 	live      []found
+	unmatched int        // living keys that the replicas have left out
 	next, end ring.Token // where to go on, and where the last range that was read ends
 	err       error
 }
+
+// worth returns how much of a page's count the result uses up.
+func (s *scanned) worth() int { return len(s.live) + s.unmatched/unmatchedPerKey }
 
 // scanWave reads up to about limit keys of some consecutive ranges, all at once.
 func (k *Keyspace) scanWave(ctx context.Context, r *ring.Ring, q Query, at ring.Token, width, limit int) scanned {
@@ -100,9 +109,9 @@ func (k *Keyspace) scanWave(ctx context.Context, r *ring.Ring, q Query, at ring.
 	var wg sync.WaitGroup
 	for from, end, ok := q.rest(at); ok && len(ranges) < width; from, end, ok = q.rest(at) {
 		at = min(k.sameReplicas(r, from, q.Levels.R), end)
-		ranges = append(ranges, scanned{end: at})
-		s := &ranges[len(ranges)-1]
-		wg.Go(func() { s.live, s.next, s.err = k.scanRange(ctx, r, q, from, s.end, each) })
+		ranges = append(ranges, scanned{})
+		s, hi := &ranges[len(ranges)-1], at
+		wg.Go(func() { *s = k.scanRange(ctx, r, q, from, hi, each) })
 	}
 	wg.Wait()
 	all := ranges[0]
@@ -111,7 +120,7 @@ func (k *Keyspace) scanWave(ctx context.Context, r *ring.Ring, q Query, at ring.
 		if all.next < all.end || !isUseful {
 			break // the next wave or page goes on here
 		}
-		all.live, all.next, all.end = append(all.live, s.live...), s.next, s.end
+		all.live, all.unmatched, all.next, all.end = append(all.live, s.live...), all.unmatched+s.unmatched, s.next, s.end
 	}
 	return all
 }
@@ -145,11 +154,11 @@ func (k *Keyspace) endWithGroup(ctx context.Context, r *ring.Ring, q Query, page
 		}
 	}
 	for end < group+groupSize {
-		more, next, err := k.scanRange(ctx, r, q, end, group+groupSize, maxPage)
-		if err != nil {
-			return nil, 0, err
+		more := k.scanRange(ctx, r, q, end, group+groupSize, maxPage)
+		if more.err != nil {
+			return nil, 0, more.err
 		}
-		page, end = append(page, more...), next
+		page, end = append(page, more.live...), more.next
 	}
 	return page, end, nil
 }
@@ -183,19 +192,19 @@ func sameNodes(a, b []ring.NodeID) bool {
 	return len(a) == len(b) && !slices.ContainsFunc(a, func(id ring.NodeID) bool { return !slices.Contains(b, id) })
 }
 
-// scanRange reads up to about limit keys of a range that the same nodes hold by a ring. It returns where to go on.
+// scanRange reads up to about limit keys of a range that the same nodes hold by a ring.
 //
 // While partitions move, it reads only the first one, by the present ring. A new replica lists nothing until it has
 // caught up, and in a long range each replica may be the new one of some partition.
-func (k *Keyspace) scanRange(ctx context.Context, r *ring.Ring, q Query, lo, hi ring.Token, limit int) (live []found, next ring.Token, err error) {
-	n := k.o.Requests
+func (k *Keyspace) scanRange(ctx context.Context, r *ring.Ring, q Query, lo, hi ring.Token, limit int) scanned {
+	n, asked := k.o.Requests, hi
 	for waits := n.Deadline(time.Now(), n.WriteTimeout()); ; n.AllowHandover(&waits, n.WriteTimeout()) {
 		if present := k.o.Ring(); present != r {
 			r, hi = present, min(hi, k.sameReplicas(present, lo, q.Levels.R))
 		}
-		live, next, err = k.readRange(ctx, r, q, lo, hi, limit)
-		if err == nil || ctx.Err() != nil {
-			return live, next, err
+		s, err := k.readRange(ctx, r, q, lo, hi, limit)
+		if s.end, s.err = asked, err; err == nil || ctx.Err() != nil {
+			return s
 		}
 		_, end := r.TokenRange(r.PartitionOf(lo))
 		_, moves := r.TransferOf(r.PartitionOf(lo))
@@ -205,46 +214,7 @@ func (k *Keyspace) scanRange(ctx context.Context, r *ring.Ring, q Query, lo, hi 
 		case mayPass && waits.Left(time.Now()) > 0:
 			time.Sleep(inflight.RingWait)
 		default:
-			return nil, 0, err
+			return s
 		}
 	}
-}
-
-// readRange is one attempt of scanRange.
-func (k *Keyspace) readRange(ctx context.Context, r *ring.Ring, q Query, lo, hi ring.Token, limit int) (live []found, next ring.Token, err error) {
-	levels := q.Levels.Or(k.o.Requests.Defaults())
-	replicas := k.replicas(r, r.PartitionOf(lo), levels.R)
-	need := min(max(levels.R.Count(len(replicas), len(replicas)), 1), len(replicas))
-	p, request := r.PartitionOf(lo), scanRequest{q.DB, lo, hi, limit}
-	lists, err := k.scanAt(ctx, k.holders(ctx, r, p, levels.R, levels.Mode, need), replicas, need, request)
-	if err != nil {
-		return nil, 0, err
-	}
-	if slices.ContainsFunc(lists, func(l foundList) bool { return l.doubtful }) {
-		lists = append(lists, k.scanEach(ctx, k.holders(ctx, r, p, levels.R, op.Strict, len(replicas)), request)...)
-	}
-	next = hi
-	var all []found
-	for _, l := range lists {
-		if l.more {
-			next = min(next, l.items[len(l.items)-1].token+1)
-		}
-		all = append(all, l.items...)
-	}
-	slices.SortFunc(all, func(a, b found) int {
-		return cmp.Or(cmp.Compare(a.token, b.token), slices.Compare(a.name, b.name), -a.dot.Compare(b.dot), -cmp.Compare(a.shown, b.shown))
-	})
-	for i := range all {
-		f := &all[i]
-		if f.token >= next {
-			break
-		}
-		if i > 0 && all[i-1].token == f.token && slices.Equal(all[i-1].name, f.name) {
-			continue // an older version of the same key
-		}
-		if f.shown != op.None {
-			live = append(live, *f)
-		}
-	}
-	return live, next, nil
 }

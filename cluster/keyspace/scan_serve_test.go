@@ -2,6 +2,7 @@ package keyspace
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"reflect"
 	"testing"
@@ -14,12 +15,15 @@ import (
 func TestScanRequest(t *testing.T) {
 	q := scanRequest{db: 3, lo: 7, hi: ring.TokenEnd, limit: 10}
 	b := q.append(nil)
-	if got, err := decodeScan(b); err != nil || got != q {
-		t.Errorf("%+v, %v", got, err)
+	for _, q := range []scanRequest{q, {hi: 9, limit: 1, selects: matchingKeys, pattern: []byte("a*")}} {
+		if got, err := decodeScan(q.append(nil)); err != nil || !reflect.DeepEqual(got, q) {
+			t.Errorf("%+v, %v", got, err)
+		}
 	}
 	for name, broken := range map[string][]byte{
-		"short": b[1:], "beyond the last token": scanRequest{hi: ring.TokenEnd + 1, limit: 1}.append(nil),
-		"no limit": scanRequest{}.append(nil), "a limit that is too high": scanRequest{limit: maxPage + 1}.append(nil),
+		"short": b[1:], "an unknown selection": scanRequest{limit: 1, selects: matchingKeys + 1}.append(nil),
+		"beyond the last token": scanRequest{hi: ring.TokenEnd + 1, limit: 1}.append(nil),
+		"no limit":              scanRequest{}.append(nil), "a limit that is too high": scanRequest{limit: maxPage + 1}.append(nil),
 	} {
 		if _, err := decodeScan(broken); !errors.Is(err, call.ErrMalformed) {
 			t.Errorf("%s: %v", name, err)
@@ -33,6 +37,7 @@ func FuzzDecodeFound(f *testing.F) {
 	f.Add(appendFound(keys, 6, vclock.Dot{Node: 3, Time: 4}, vclock.TypeNone, nil))
 	f.Add([]byte{0})
 	f.Add([]byte{1})
+	f.Add([]byte{flagUnmatched | flagDoubtful, 0, 0, 1, 2})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		l, err := decodeFound(b)
 		if err != nil {
@@ -40,7 +45,13 @@ func FuzzDecodeFound(f *testing.F) {
 		}
 		out := []byte{0}
 		if l.more {
-			out[0] = 1
+			out[0] = flagMore
+		}
+		if l.doubtful {
+			out[0] |= flagDoubtful
+		}
+		if l.unmatched > 0 {
+			out = binary.BigEndian.AppendUint32([]byte{out[0] | flagUnmatched}, uint32(l.unmatched))
 		}
 		for _, k := range l.items {
 			out = appendFound(out, k.token, k.dot, k.shown, k.name)

@@ -196,6 +196,27 @@ func (r *Replica) Count(ctx context.Context, db uint8, first, last ring.Slot) (k
 	return k, nil
 }
 
+// FirstLiving returns the first token from t on whose slot may have a living key of a database, or ring.TokenEnd.
+// It returns t while the keys from before the start are not counted.
+func (r *Replica) FirstLiving(db uint8, t ring.Token) ring.Token {
+	counts, done := r.counts.dbs[db%Databases].Load(), r.counts.complete.Load()
+	if done != nil {
+		select {
+		case <-*done:
+		default:
+			return t
+		}
+	}
+	slot := int(t.Slot())
+	for slot < ring.Slots && (counts == nil || counts.living[slot].Load() == 0) {
+		slot++
+	}
+	if r.counts.complete.Load() != done || r.counts.dbs[db%Databases].Load() != counts {
+		return t
+	}
+	return max(t, ring.Token(slot)<<slotShift)
+}
+
 // Expire removes expired keys from the counts, and calls expired with their number in each slot. It
 // must be called several times a second.
 func (r *Replica) Expire(now time.Time, expired func(slot ring.Slot, keys int64)) {

@@ -120,9 +120,11 @@ func (n *fakeNode) Scan(_ context.Context, q ScanQuery) (ScanPage, error) {
 		return ScanPage{}, n.scanErr
 	}
 	var keys []string
+	anyName := q
+	anyName.Pattern = nil
 	for k, o := range n.objects {
 		t, deadline := o.Shown()
-		if k.db == q.DB && t != op.None && !vclock.Expired(deadline, n.now) && q.Takes([]byte(k.key), t) {
+		if k.db == q.DB && t != op.None && !vclock.Expired(deadline, n.now) && anyName.Takes([]byte(k.key), t) {
 			keys = append(keys, k.key)
 		}
 	}
@@ -135,6 +137,7 @@ func (n *fakeNode) Scan(_ context.Context, q ScanQuery) (ScanPage, error) {
 		}
 		page.Keys = append(page.Keys, []byte(keys[i]))
 	}
+	page.Keys = slices.DeleteFunc(page.Keys, func(name []byte) bool { return !q.Matches(name) })
 	return page, nil
 }
 

@@ -20,7 +20,8 @@ const (
 	scanCount, keysCount = 10, 50
 	// maxScanCount limits the cost of one page.
 	maxScanCount = 1 << 16
-	// keysPage is the number of keys that KEYS reads at once.
+	// keysPage is the number of keys that KEYS reads at once. It is also the default of COUNT in a script, whose time
+	// limit includes each call.
 	keysPage = 1000
 )
 
@@ -67,6 +68,9 @@ func (o *scanOptions) parse(args [][]byte) (text string) {
 
 func runScan(ctx context.Context, c *Ctx) {
 	o := scanOptions{count: keysCount}
+	if c.Tx != nil && c.Tx.script.running {
+		o.count = keysPage
+	}
 	if text := o.parse(c.Args); text != "" {
 		c.Error(text)
 		return
@@ -74,7 +78,7 @@ func runScan(ctx context.Context, c *Ctx) {
 	var page ScanPage
 	if !o.typed || o.kind != op.None {
 		var err error
-		page, err = c.scan(ctx, o.cursor, o.count, o.kind)
+		page, err = c.scan(ctx, ScanQuery{Cursor: o.cursor, Count: o.count, Pattern: o.pattern, Type: o.kind})
 		if err != nil {
 			c.Err = err
 			return
@@ -82,47 +86,41 @@ func runScan(ctx context.Context, c *Ctx) {
 	}
 	c.Array(2)
 	c.BulkString(strconv.FormatUint(page.Cursor, 10))
-	body, n := appendMatching(nil, page.Keys, o.pattern)
-	c.Array(n)
-	c.Out = append(c.Out, body...)
+	c.Array(len(page.Keys))
+	c.Out = appendBulks(c.Out, page.Keys)
 }
 
-func (c *Ctx) scan(ctx context.Context, cursor uint64, count int, kind op.Type) (ScanPage, error) {
-	page, err := c.Env.Cluster.Scan(ctx, ScanQuery{
-		DB: c.Session.DB, Cursor: cursor, Count: count, Slots: c.slots(), Levels: c.levels(),
-		Type: kind, AnyType: c.mayHaveWritten,
-	})
+// scan reads a page of the selected database, as the command's transaction sees it.
+func (c *Ctx) scan(ctx context.Context, q ScanQuery) (ScanPage, error) {
+	q.DB, q.Slots, q.Levels, q.AnyType = c.Session.DB, c.slots(), c.levels(), c.mayHaveWritten
+	page, err := c.Env.Cluster.Scan(ctx, q)
 	if err != nil {
 		return page, err
 	}
-	return c.correctPage(page, kind)
+	return c.correctPage(page, &q)
 }
 
-// appendMatching appends the keys that match pattern, and returns their number n.
-func appendMatching(dst []byte, keys [][]byte, pattern []byte) (_ []byte, n int) {
+func appendBulks(dst []byte, keys [][]byte) []byte {
 	for _, k := range keys {
-		if pattern == nil || resp.Match(pattern, k) {
-			dst = redcon.AppendBulk(dst, k)
-			n++
-		}
+		dst = redcon.AppendBulk(dst, k)
 	}
-	return dst, n
+	return dst
 }
 
 func runKeys(ctx context.Context, c *Ctx) {
 	var body [][]byte
 	size, total := 0, 0
 	for cursor := uint64(0); ; {
-		page, err := c.scan(ctx, cursor, keysPage, op.None)
+		page, err := c.scan(ctx, ScanQuery{Cursor: cursor, Count: keysPage, Pattern: c.Args[1]})
 		if err != nil {
 			c.Err = err
 			return
 		}
-		matching, n := appendMatching(nil, page.Keys, c.Args[1])
+		matching := appendBulks(nil, page.Keys)
 		if c.Err = budget.Await(ctx, len(matching)); c.Err != nil {
 			return
 		}
-		body, size, total = append(body, matching), size+len(matching), total+n
+		body, size, total = append(body, matching), size+len(matching), total+len(page.Keys)
 		if cursor = page.Cursor; cursor == 0 {
 			break
 		}

@@ -78,7 +78,7 @@ func namesIn(c *Ctx, dbs ...uint8) ([]string, error) {
 	names, size := make(map[string]bool), 0
 	for _, c.Session.DB = range dbs {
 		for cursor, more := uint64(0), true; more; more = cursor != 0 {
-			page, err := c.scan(c.Tx.Context(), cursor, keysPage, op.None)
+			page, err := c.scan(c.Tx.Context(), ScanQuery{Cursor: cursor, Count: keysPage})
 			if err != nil {
 				return nil, err
 			}

@@ -14,6 +14,7 @@ import (
 type ownWrites struct {
 	keys    map[storedKey]ownWrite
 	changed []storedKey // whose kind is not known
+	mayAdd  bool        // not all steps were those of DEL
 }
 
 type storedKey struct {
@@ -35,6 +36,7 @@ func (w ownWrite) is(kind op.Type) bool {
 func (o *ownWrites) note(s *op.Step) {
 	key := storedKey{s.DB, string(s.Key)}
 	w, known := o.keys[key]
+	o.mayAdd = o.mayAdd || s.Op.Name != "del"
 	if known && w.kind == "" {
 		return
 	}
@@ -101,18 +103,22 @@ func (c *Ctx) correctCount(n int64) (int64, error) {
 }
 
 // correctPage is correctCount for a page of a scan. New keys belong to the last page.
-func (c *Ctx) correctPage(page ScanPage, kind op.Type) (ScanPage, error) {
+func (c *Ctx) correctPage(page ScanPage, q *ScanQuery) (ScanPage, error) {
+	if c.Tx == nil || !c.Tx.own.mayAdd { // so a script that deletes what it finds need not wait for each reply
+		page.Keys = slices.DeleteFunc(page.Keys, c.mayHaveWritten)
+		return page, nil
+	}
 	written, err := c.Tx.written()
 	if len(written) == 0 {
 		return page, err
 	}
 	page.Keys = slices.DeleteFunc(page.Keys, func(name []byte) bool {
 		w, found := written[storedKey{c.Session.DB, string(name)}]
-		return found && (!w.existed || !w.is(kind))
+		return found && (!w.existed || !w.is(q.Type))
 	})
 	if page.Cursor == 0 {
 		for key, w := range written {
-			if key.db == c.Session.DB && !w.existed && w.is(kind) {
+			if isNew := key.db == q.DB && !w.existed; isNew && w.is(q.Type) && q.Matches([]byte(key.name)) {
 				page.Keys = append(page.Keys, []byte(key.name))
 			}
 		}
@@ -128,7 +134,7 @@ func (c *Ctx) correctKey(ctx context.Context, key []byte) ([]byte, error) {
 		return key, err
 	}
 	for page := (ScanPage{}); ; {
-		switch page, err = c.scan(ctx, page.Cursor, keysPage, op.None); {
+		switch page, err = c.scan(ctx, ScanQuery{Cursor: page.Cursor, Count: keysPage}); {
 		case len(page.Keys) > 0:
 			return page.Keys[0], err
 		case err != nil, page.Cursor == 0:

@@ -1,0 +1,97 @@
+package keyspace
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
+)
+
+// readRange is one attempt of scanRange. The holders first list only their living keys. A key that some of them lack
+// may be new, or deleted. So they list the tokens from the first such key to the last again, with the dead keys.
+func (k *Keyspace) readRange(ctx context.Context, r *ring.Ring, q Query, lo, hi ring.Token, limit int) (scanned, error) {
+	levels, p := q.Levels.Or(k.o.Requests.Defaults()), r.PartitionOf(lo)
+	replicas := k.replicas(r, p, levels.R)
+	need := min(max(levels.R.Count(len(replicas), len(replicas)), 1), len(replicas))
+	holders := k.holders(ctx, r, p, levels.R, levels.Mode, need)
+	request := scanRequest{db: q.DB, lo: lo, hi: hi, limit: limit, selects: matchingKeys, pattern: q.Pattern}
+	if q.Pattern == nil || len(q.Pattern) > maxPattern {
+		request.pattern = []byte("*")
+	}
+	request = k.understoodBy(holders, request)
+	read := func() (s scanned, disputed []found, err error) {
+		lists, err := k.scanAt(ctx, holders, replicas, need, request)
+		if slices.ContainsFunc(lists, func(l foundList) bool { return l.doubtful }) {
+			all := k.holders(ctx, r, p, levels.R, op.Strict, len(replicas))
+			lists = append(lists, k.scanEach(ctx, all, k.understoodBy(all, request))...)
+		}
+		s, disputed = mergeLists(lists, request.hi)
+		return s, disputed, err
+	}
+	first, disputed, err := read()
+	if err != nil || len(disputed) == 0 || request.selects == allRecords {
+		return first, err
+	}
+	request.lo, request.hi, request.selects = disputed[0].token, disputed[len(disputed)-1].token+1, matchingRecords
+	request.limit = max(limit, lookPage) // dead keys count now
+	second, _, err := read()
+	return first.correctedBy(second, request.lo, request.hi), err
+}
+
+// understoodBy returns a request in a form that some nodes know.
+func (k *Keyspace) understoodBy(nodes []ring.NodeID, q scanRequest) scanRequest {
+	if slices.ContainsFunc(nodes, func(id ring.NodeID) bool { return id != k.o.Self && k.o.Calls.Speaks(id) < selectionProtocol }) {
+		q.selects = allRecords
+	}
+	return q
+}
+
+// mergeLists returns the living keys of a range that ends at hi, as far as all lists reach. disputed is those of
+// them that some list lacks.
+func mergeLists(lists []foundList, hi ring.Token) (s scanned, disputed []found) {
+	s.next = hi
+	var all []found
+	for _, l := range lists {
+		if l.more {
+			s.next = min(s.next, l.items[len(l.items)-1].token+1)
+		}
+		all, s.unmatched = append(all, l.items...), max(s.unmatched, l.unmatched)
+	}
+	slices.SortFunc(all, func(a, b found) int {
+		if a.token != b.token {
+			return cmp.Compare(a.token, b.token)
+		}
+		return cmp.Or(slices.Compare(a.name, b.name), -a.dot.Compare(b.dot), -cmp.Compare(a.shown, b.shown))
+	})
+	for len(all) > 0 && all[0].token < s.next {
+		newest, versions := all[0], 0
+		for ; len(all) > 0 && all[0].token == newest.token && slices.Equal(all[0].name, newest.name); all = all[1:] {
+			if all[0].dot.Time != 0 { // else it only says where to go on
+				versions++
+			}
+		}
+		if newest.shown == op.None {
+			continue
+		}
+		if s.live = append(s.live, newest); versions < len(lists) {
+			disputed = append(disputed, newest)
+		}
+	}
+	return s, disputed
+}
+
+// correctedBy replaces the keys from lo up to hi by those of a later read of that range.
+func (s scanned) correctedBy(later scanned, lo, hi ring.Token) scanned {
+	at := func(t ring.Token) int {
+		i, _ := slices.BinarySearchFunc(s.live, t, func(f found, t ring.Token) int { return cmp.Compare(f.token, t) })
+		return i
+	}
+	before, behind := s.live[:at(lo)], s.live[at(hi):]
+	if later.next < hi {
+		s.next, behind = later.next, nil
+	}
+	s.live = slices.Concat(before, later.live, behind)
+	return s
+}
