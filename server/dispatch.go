@@ -17,7 +17,7 @@ const overloadedReply = "-" + resp.ErrTextOverloaded + "\r\n"
 // parked one.
 func (s *session) dispatch(args [][]byte) bool {
 	cmd, text := s.server.table.Resolve(nil, args)
-	if s.series != nil && !s.series.takes(cmd, args) {
+	if s.series != nil && !s.mayJoin(cmd, args) {
 		return false
 	}
 	if cmd == nil && s.client.InMulti {
@@ -102,7 +102,15 @@ func (s *session) start(cmd *command.Command, args [][]byte, levels op.Levels) b
 	if s.pushes.inbox.Active() && !s.trackReads(cmd, args, &levels) {
 		return false
 	}
-	switch {
+	if s.series == nil && s.beginsOrderedSeries(cmd, levels) {
+		s.openSeries(true, levels)
+	}
+	switch joins := s.series != nil && !cmd.Has(command.Inert); {
+	case joins && cmd.Op != nil:
+		s.joinOp(cmd, args, levels)
+		return true
+	case joins:
+		return s.runTransaction(cmd, args, levels)
 	case cmd.Blocks != nil:
 		return s.runBlocking(cmd, args, levels)
 	case cmd.Atomic != nil, cmd.Op == nil && s.isolates(cmd, args, levels):

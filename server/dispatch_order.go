@@ -1,6 +1,13 @@
 package server
 
-import "kvstore/server/command"
+import (
+	"kvstore/cluster/op"
+	"kvstore/server/command"
+)
+
+// On a connection that keeps the order, a command starts only when the earlier ones are complete. So that this costs no
+// round trip for each, the commands that have arrived together form a series. On other connections only scripts do,
+// beginning with one that may use any key.
 
 // SetOrderedPipelines says whether all commands of a strict connection take effect in their order.
 func (s *Server) SetOrderedPipelines(on bool) { s.limits.ordered.Store(on) }
@@ -10,7 +17,99 @@ func (s *session) keepsOrder() bool {
 	return s.server.limits.ordered.Load() && s.server.transactor != nil && !s.server.isSloppy(s.client.Levels)
 }
 
-// awaitsOrder reports whether a command has to wait for the earlier ones.
+// awaitsOrder reports whether a command has to wait for the earlier ones. Subscriptions need no order among each other.
 func (s *session) awaitsOrder(cmd *command.Command) bool {
-	return cmd.Local == nil && s.series == nil && s.keepsOrder() && s.flow.awaitIdle(s.pipeline.pending)
+	switch {
+	case s.series != nil, cmd.Has(command.Inert), !s.keepsOrder():
+		return false
+	case cmd.Messaging == command.Subscribes && s.pipeline.beginsWithSubscription():
+		return false
+	}
+	return s.flow.awaitIdle(s.pipeline.pending)
+}
+
+// mayJoin reports whether the current command may pass while a series gathers. cmd may be nil.
+func (s *session) mayJoin(cmd *command.Command, args [][]byte) bool {
+	switch g := s.series; {
+	case cmd == nil:
+		return false
+	case !g.ordered:
+		return s.fitsScripts(cmd) && g.hasRoom(cmd, s.parser.size) && s.levelsOfScript(cmd, args) == g.levels
+	case cmd.Has(command.Inert), s.client.InMulti && !cmd.Has(command.Unqueued):
+		return true
+	default:
+		return s.fitsOrder(cmd) && g.hasRoom(cmd, s.sizeOf(cmd))
+	}
+}
+
+// sizeOf returns the bytes of the current command, with those that it executes.
+func (s *session) sizeOf(cmd *command.Command) int {
+	if cmd.Has(command.Executes) {
+		return s.client.Multi.Size()
+	}
+	return s.parser.size
+}
+
+// mayBeginSeries reports whether other commands could join the current one, and would gain by that.
+func (s *session) mayBeginSeries(cmd *command.Command, levels op.Levels) bool {
+	hasRoom := s.parser.rest > 0 && s.sizeOf(cmd) <= maxSeriesBytes/2
+	return hasRoom && levels == s.client.Levels && s.server.hub.HasPeers()
+}
+
+// beginsOrderedSeries reports whether the current command begins a series of all kinds of commands.
+func (s *session) beginsOrderedSeries(cmd *command.Command, levels op.Levels) bool {
+	if cmd.Local != nil || !s.keepsOrder() || !s.mayBeginSeries(cmd, levels) {
+		return false
+	}
+	n, configured := s.server.transactor.Replication()
+	levels = levels.Or(configured)
+	isLinearizable := levels.R.IsMajority(n) && levels.W.IsMajority(n)
+	return isLinearizable && s.fitsOrder(cmd) && s.server.env.Cluster.AllSpeak(command.SeriesProtocol)
+}
+
+// beginsScripts reports whether the current command, which has to run alone, begins a series of scripts.
+func (s *session) beginsScripts(cmd *command.Command, levels op.Levels) bool {
+	return s.fitsScripts(cmd) && s.mayBeginSeries(cmd, levels)
+}
+
+// fitsOrder reports whether the current command can be a member of an ordered series.
+func (s *session) fitsOrder(cmd *command.Command) bool {
+	switch {
+	case cmd.Has(command.Executes):
+		return s.client.InMulti && s.client.Multi.FitsSeries() && (s.client.Multi.IsClosed() || !s.isObserved())
+	case cmd.Messaging == command.Publishes:
+		return !s.router.redirects() && !s.server.env.Broker.Congested()
+	}
+	return cmd.FitsSeries() && !(cmd.RunsScript() && s.isObserved())
+}
+
+// isObserved reports whether the calls of a script are tracked or shown. That happens in no order with other commands.
+func (s *session) isObserved() bool {
+	return s.pushes.inbox.Active() || s.server.monitors.list.Load() != nil
+}
+
+// fitsScripts reports whether the current command can be a member of a series of scripts. The program of a series has
+// one level for reads and writes.
+func (s *session) fitsScripts(cmd *command.Command) bool {
+	if !cmd.RunsScript() || s.isObserved() {
+		return false
+	}
+	_, configured := s.server.transactor.Replication()
+	levels := s.client.Levels.Or(configured)
+	return cmd.Flags&command.ReadOnly == 0 || levels.R == levels.W
+}
+
+// levelsOfScript returns the levels that the keys of a call need.
+func (s *session) levelsOfScript(cmd *command.Command, args [][]byte) op.Levels {
+	levels := s.client.Levels
+	cmd.EachStoredKey(s.client.DB, args, func(_ uint8, key []byte) { levels = s.server.transactor.LevelsFor(key, levels) })
+	return levels
+}
+
+// levelsFor returns some levels, or the strict ones if a key is always strict.
+func (s *session) levelsFor(keys [][]byte, levels op.Levels) op.Levels {
+	for _, key := range keys {
+		levels = s.server.transactor.LevelsFor(key, levels)
+	}
+	return levels
 }

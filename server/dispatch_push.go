@@ -132,7 +132,7 @@ func (s *session) runMessaging(cmd *command.Command, args [][]byte, levels op.Le
 		s.runLocal(cmd, args, levels)
 		return true
 	}
-	held := &subscriptionSlot{s, s.pipeline.push(slot{})}
+	held := &subscriptionSlot{s, s.pipeline.push(slot{subscribes: true})}
 	s.runLocal(cmd, args, levels)
 	broker.Hub.Sync(func() { s.conn.Post(held) })
 	return true

@@ -5,6 +5,7 @@ type slot struct {
 	done       bool
 	noReply    bool    // the client wants no reply (CLIENT REPLY)
 	endsPacket bool    // the last command of its packet
+	subscribes bool    // see subscriptionSlot
 	extended   int32   // further commands whose replies are in reply
 	call       *call   // of an Op; has the reply
 	gather     *gather // of a Scatter
@@ -169,6 +170,9 @@ func (p *pipeline) pop() (s slot, ok bool) {
 	}
 	return s, true
 }
+
+// beginsWithSubscription reports whether the oldest slot waits for other nodes to hear of a subscription.
+func (p *pipeline) beginsWithSubscription() bool { return p.len() > 0 && p.at(p.head).subscribes }
 
 // mayWaitForEver reports whether the newest command runs on a worker, and has no timeout.
 func (p *pipeline) mayWaitForEver() bool {

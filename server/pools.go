@@ -20,6 +20,7 @@ type pools struct {
 	gathers sync.Pool // *gather
 
 	transactions sync.Pool // *transaction
+	series       sync.Pool // *series
 }
 
 func (p *pools) init() {

@@ -72,6 +72,12 @@ func (s *session) refusesTransaction(cmd *command.Command, multi *command.Multi,
 
 // beginExec starts the queued commands, and reports whether the reply is complete.
 func (t *transaction) beginExec() (done bool) {
+	t.takeMulti()
+	return t.continueExec()
+}
+
+// takeMulti takes the queued commands from the session, and begins the reply.
+func (t *transaction) takeMulti() {
 	s := t.session
 	s.client.TakeMulti()
 	if s.server.monitors.list.Load() != nil {
@@ -81,6 +87,11 @@ func (t *transaction) beginExec() (done bool) {
 	}
 	s.server.env.NoteFlushes(&s.client, t.multi)
 	t.out = t.multi.Begin(t.out, s.client.Proto)
+}
+
+// takeSegment takes the outcome of the inner commands, and reports whether the reply is complete.
+func (t *transaction) takeSegment() (done bool) {
+	t.out = t.multi.Ran(t.out, t.request.Out, t.session.server.refusal(t.request.Err), t.header[1])
 	return t.continueExec()
 }
 

@@ -58,6 +58,8 @@ type Request struct {
 
 	// Glance lets a read do without its quorum.
 	Glance Glance
+	// Sight, if set, takes what a read has seen. It has to be zero at first.
+	Sight *Sight
 
 	// The coordinator keeps these while it has the request.
 	Effective Levels // Levels, or those that its keys need

@@ -75,6 +75,12 @@ type Tx interface {
 	Context() context.Context
 }
 
+// Journaled is an optional interface of a Tx.
+type Journaled interface {
+	// IsTooLargeForJournal reports whether an earlier run has shown that a failure can tear this one.
+	IsTooLargeForJournal() bool
+}
+
 // Programs interprets the arguments of transactions.
 type Programs interface {
 	// Keys calls fn for each key that the program declares. open says that the program may use other

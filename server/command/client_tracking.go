@@ -24,7 +24,7 @@ func trackingCommands() []*Command {
 			Messaging: Announces, Local: runClientTracking,
 		},
 		{
-			Name: "caching", Arity: 3, Flags: flags, Since: "6.0.0", Complexity: "O(1)",
+			Name: "caching", Traits: Inert, Arity: 3, Flags: flags, Since: "6.0.0", Complexity: "O(1)",
 			Summary: "Says whether the keys of the next command are tracked.",
 			Args:    []Arg{oneOf("mode", tokenArg("yes", "YES"), tokenArg("no", "NO"))},
 			Local:   runClientCaching,

@@ -22,14 +22,14 @@ func connectionCommands() []*Command {
 	const early = NoScript | Loading | Stale | Fast | NoAuth | AllowBusy
 	all := []*Command{
 		{
-			Name: "ping", Traits: WhileSubscribed, Arity: -1, Flags: Fast, Since: "1.0.0", Complexity: "O(1)",
+			Name: "ping", Traits: WhileSubscribed | Inert, Arity: -1, Flags: Fast, Since: "1.0.0", Complexity: "O(1)",
 			Tips:    []string{"request_policy:all_shards", "response_policy:all_succeeded"},
 			Summary: "Returns PONG, or the given message.",
 			Args:    []Arg{stringArg("message").optional()},
 			Local:   runPing,
 		},
 		{
-			Name: "echo", Arity: 2, Flags: Loading | Stale | Fast, Since: "1.0.0", Complexity: "O(1)",
+			Name: "echo", Traits: Inert, Arity: 2, Flags: Loading | Stale | Fast, Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Returns the given message.",
 			Args:    []Arg{stringArg("message")},
 			Local:   func(c *Ctx) { c.Bulk(c.Args[1]) },

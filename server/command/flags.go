@@ -49,6 +49,7 @@ const (
 	ChannelPatterns                    // its arguments are patterns to which it subscribes
 	WritesInRedis                      // it only reads here, but CLIENT PAUSE WRITE holds it as Redis does
 	Flushes                            // FLUSHDB and FLUSHALL
+	Inert                              // it does the same before and after the commands under way, and changes nothing that they need
 )
 
 // Has reports whether the command has one of the traits.

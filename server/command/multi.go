@@ -17,7 +17,7 @@ func transactionCommands() []*Command {
 	const flags = NoScript | Loading | Stale | Fast | AllowBusy
 	commands := []*Command{
 		{
-			Name: "multi", Traits: Unqueued, Arity: 1, Flags: flags, Since: "1.2.0", Complexity: "O(1)",
+			Name: "multi", Traits: Unqueued | Inert, Arity: 1, Flags: flags, Since: "1.2.0", Complexity: "O(1)",
 			Summary: "Begins a transaction: the following commands are queued until EXEC.",
 			Local:   runMulti,
 		},
@@ -28,7 +28,7 @@ func transactionCommands() []*Command {
 			Atomic:     runSegment,
 		},
 		{
-			Name: "discard", Traits: Unqueued, Arity: 1, Flags: flags, Since: "2.0.0", Complexity: "O(1)",
+			Name: "discard", Traits: Unqueued | Inert, Arity: 1, Flags: flags, Since: "2.0.0", Complexity: "O(1)",
 			Summary: "Drops the queued commands, and stops watching keys.",
 			Local:   runDiscard,
 		},

@@ -84,7 +84,7 @@ func runSegment(c *Ctx) {
 			break
 		}
 		switch t.needs = cmd.needs(false); {
-		case cmd.InTx == nil && (cmd.Op != nil || cmd.Scatter != nil):
+		case cmd.onlyTakesSteps():
 			if t.batch = append(t.batch, batched{cmd: cmd, steps: t.addSteps(cmd, args)}); len(list) == 0 {
 				t.addStates(redoKeys, stateAfter)
 			}

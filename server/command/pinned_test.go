@@ -63,7 +63,7 @@ func TestPinned030Programs(t *testing.T) {
 	var s Series
 	s.Add([][]byte{[]byte("eval"), []byte("return 1"), []byte("0")})
 	for i, name := range []string{"monitored header", "word of a series", "calls of a series"} {
-		p.Check(name, s.Program(header)[i])
+		p.Check(name, s.AppendProgram(nil, header, 0, 1)[i])
 	}
 	p.Check("kind of a monitored call", []byte{monitoredCall})
 	o, c := new(vclock.Object), &op.Call{}

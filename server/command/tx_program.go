@@ -31,6 +31,8 @@ func AppendHeader(dst []byte, s *Session) []byte {
 	return append(dst, s.Account.User().Rights...)
 }
 
+func isHeader(b []byte) bool { return len(b) >= headerSize && storagekey.IsOfClients(b[0]) }
+
 var errUnknownProgram = errors.New("the node that runs the transaction does not know one of its commands")
 
 // resolveSent is Resolve for arguments that another node may have sent. It returns nil for EXEC.
@@ -47,7 +49,7 @@ func (t *Table) resolveSent(args [][]byte) (cmd *Command) {
 // resolve returns the command of a program, nil if the program is malformed.
 func (p *Programs) resolve(args [][]byte) *Command {
 	switch {
-	case len(args) < 2 || len(args[0]) < headerSize || !storagekey.IsOfClients(args[0][0]):
+	case len(args) < 2 || !isHeader(args[0]):
 		return nil
 	case len(args) == 4 && string(args[1]) == "exec":
 		return p.Env.Table.exec
@@ -58,13 +60,17 @@ func (p *Programs) resolve(args [][]byte) *Command {
 // Keys implements op.Programs.
 func (p *Programs) Keys(args [][]byte, fn func(db uint8, key []byte)) (open, readOnly bool) {
 	if isSeries(args) {
-		p.seriesKeys(args, fn)
-		return true, false
+		return p.seriesKeys(args, fn)
 	}
 	cmd := p.resolve(args)
 	if cmd == nil {
 		return false, false
 	}
+	return p.commandKeys(cmd, args, fn)
+}
+
+// commandKeys is Keys for the program of a command.
+func (p *Programs) commandKeys(cmd *Command, args [][]byte, fn func(db uint8, key []byte)) (open, readOnly bool) {
 	if cmd != p.Env.Table.exec {
 		cmd.EachStoredKey(args[0][0], args[1:], fn)
 		return cmd.OpenKeys, cmd.Flags&ReadOnly != 0
@@ -95,17 +101,8 @@ func (p *Programs) runCommand(run op.Tx, levels op.Levels, args [][]byte, out []
 	if cmd == nil {
 		return new(Tx).appendTrailer(AppendError(out, errUnknownProgram))
 	}
-	t, _ := p.pool.Get().(*Tx)
-	if t == nil {
-		t = &Tx{env: p.Env}
-	}
-	header := args[0]
-	t.run, t.levels, t.User = run, levels, header[headerSize:]
-	t.user, t.program, t.needs = nil, cmd, cmd.needs(false)
-	t.session = Session{DB: header[0], Proto: header[1], ID: binary.LittleEndian.Uint64(header[2:]), Levels: levels, Authenticated: true}
-	t.trackedAt = ring.NodeID(binary.LittleEndian.Uint64(header[10:]))
-	t.script = scriptHost{Tx: t, monitored: t.session.ID&monitoredClient != 0}
-	t.session.ID &^= monitoredClient
+	t := p.begin(run, levels, args[0])
+	t.program, t.needs = cmd, cmd.needs(false)
 	if cmd.moves() {
 		run.CommitLast(t.session.DB, args[1+cmd.KeySpecs[0].First])
 	}
@@ -128,10 +125,29 @@ func (p *Programs) runCommand(run op.Tx, levels op.Levels, args [][]byte, out []
 		t.publishCounts()
 	}
 	t.messages, t.script.calls = append(t.messages, t.script.calls...), nil
-	if out = t.appendTrailer(out); t.reset() {
+	out = t.appendTrailer(out)
+	p.end(t)
+	return out
+}
+
+// begin returns the Tx of a run for the client of a header.
+func (p *Programs) begin(run op.Tx, levels op.Levels, header []byte) *Tx {
+	t, _ := p.pool.Get().(*Tx)
+	if t == nil {
+		t = &Tx{env: p.Env}
+	}
+	t.run, t.levels, t.User, t.user = run, levels, header[headerSize:], nil
+	t.session = Session{DB: header[0], Proto: header[1], ID: binary.LittleEndian.Uint64(header[2:]), Levels: levels, Authenticated: true}
+	t.trackedAt = ring.NodeID(binary.LittleEndian.Uint64(header[10:]))
+	t.script = scriptHost{Tx: t, monitored: t.session.ID&monitoredClient != 0}
+	t.session.ID &^= monitoredClient
+	return t
+}
+
+func (p *Programs) end(t *Tx) {
+	if t.reset() {
 		p.pool.Put(t)
 	}
-	return out
 }
 
 // moves reports whether the command takes data out of its first key and puts it into the second.

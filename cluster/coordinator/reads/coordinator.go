@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
 )
 
 // Coordinator runs the reads of a node, and lets other nodes read and update its copies. All methods may be
@@ -47,6 +48,8 @@ type Snapshots interface {
 type Transactions interface {
 	// IsInJournal reports whether an entry of a journal holds a key at this node.
 	IsInJournal(v *quorum.View, p ring.Partition, t ring.Token) bool
+	// MayLackMajority reports whether a strict record that this node has stored in a term may still be undecided.
+	MayLackMajority(v *quorum.View, p ring.Partition, t ring.Token, of vclock.Term) bool
 }
 
 // New returns the coordinator of a node's reads.

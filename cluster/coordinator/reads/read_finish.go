@@ -38,7 +38,9 @@ func (o *readOp) run(object *vclock.Object, buf []byte) {
 		o.aborted, o.agreed = true, object.Digest()
 	}
 	o.req.Out, o.req.Found, o.req.Examined = c.Out, c.Exists, len(c.Value)
-	c.Out = nil
+	if c.Out = nil; o.req.Sight != nil {
+		o.req.Sight.Event, o.req.Sight.Term = object.NewestDot(), object.Term
+	}
 }
 
 // finish answers the client, or what the read is part of, and gives the read back. No lock is held.

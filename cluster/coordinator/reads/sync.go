@@ -76,6 +76,9 @@ func (c *Coordinator) readBySync(v *quorum.View, partition ring.Partition, r *op
 		c.node.Metrics.ReadsFellBack.Add(1)
 		return false
 	}
+	if r.Sight != nil {
+		read.decided = c.decidedHere(v, &read)
+	}
 	c.addToBatch(v, &read, others, t.Groups[0].Need-bits.OnesCount64(t.Groups[0].Members&(1<<here)), timeout)
 	return true
 }

@@ -47,8 +47,9 @@ type syncRead struct {
 	req          *op.Request // nil once the read has left the batch
 	key          replica.Key
 	args         [][]byte
-	disturbances uint64 // of the partition, before the read began
-	awaits       uint64 // the peers that still have to validate it
+	disturbances uint64  // of the partition, before the read began
+	awaits       uint64  // the peers that still have to validate it
+	decided      decided // if req has a Sight
 	partition    ring.Partition
 	ran          bool // req has the reply already
 }
@@ -245,6 +246,7 @@ func (b *syncBatch) conclude(r *syncRead, now time.Time) bool {
 		b.fallBack(r, 0)
 		return false
 	}
+	r.noteCurrent()
 	r.req, r.awaits, req.Err = nil, 0, nil
 	req.Owner.Complete(req)
 	return true

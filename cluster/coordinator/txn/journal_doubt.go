@@ -3,6 +3,9 @@ package txn
 import (
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/owner/term"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
 )
 
 // An entry can be committed by a later leader, which has only what a majority had. So the records on which
@@ -38,4 +41,10 @@ func (b *branch) decideBases() error {
 		doubtful = append(doubtful, k)
 	}
 	return b.prepare(doubtful)
+}
+
+// MayLackMajority reports whether a strict record of a term, which this node has stored as its leader, may not have
+// reached a majority.
+func (c *Coordinator) MayLackMajority(v *quorum.View, p ring.Partition, t ring.Token, of vclock.Term) bool {
+	return c.replicas.MayBeUnacked(t) || of != 0 && c.replicas.HasFailedIn(v, p, of)
 }

@@ -224,6 +224,9 @@ func (t *txn) Detach() error {
 	return t.err
 }
 
+// IsTooLargeForJournal implements op.Journaled.
+func (t *txn) IsTooLargeForJournal() bool { return t.slow != nil && t.slow.direct }
+
 // Discard implements Tx.
 func (t *txn) Discard() { t.discarded = true }
 

@@ -1,0 +1,12 @@
+package op
+
+import "kvstore/cluster/vclock"
+
+// Sight says which version of its key a linearizable read has seen, and when. It lets the owner of several reads that
+// are under way together find out whether they have an order.
+type Sight struct {
+	Event vclock.Dot // the last one of the key; each write of a strict key changes it
+	Term  vclock.Term
+	// WasCurrent says that the version is known to have been the current one at some moment during Submit.
+	WasCurrent bool
+}

@@ -1,0 +1,69 @@
+package server
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"kvstore/cluster/op"
+)
+
+// seriesReads runs reads of single keys side by side, as outside a series. Each is linearizable, and they are submitted
+// in their order. So they have that order as far as each value was current while its read was submitted. That holds for
+// most keys that are not being written; see op.Sight. The reads from the first other one on run again as a program.
+type seriesReads struct {
+	sights []op.Sight // of the members of the attempt
+	refs   atomic.Int32
+}
+
+// mayReadSideBySide reports whether the members of the attempt are such reads, and this node has all keys.
+func (g *series) mayReadSideBySide() bool {
+	if slices.ContainsFunc(g.attempted(), func(m member) bool { return m.call == nil || m.call.Op.Write }) {
+		return false
+	}
+	r := g.session.server.env.Cluster.Ring()
+	return r != nil && len(r.Members) <= r.N
+}
+
+// readsOwner is the op.Completer of the reads.
+type readsOwner series
+
+func (o *readsOwner) Complete(*op.Request) {
+	if g := (*series)(o); g.reads.refs.Add(-1) == 0 {
+		g.session.post(g)
+	}
+}
+
+func (g *series) runReads() {
+	reads := &g.reads
+	g.stage, reads.sights = runsReads, append(reads.sights[:0], make([]op.Sight, g.span)...)
+	reads.refs.Store(int32(g.span) + 1)
+	for i, m := range g.attempted() {
+		m.call.Sight = &reads.sights[i]
+		g.submit(g.next+i, (*readsOwner)(g))
+	}
+	(*readsOwner)(g).Complete(nil)
+}
+
+// takeReads answers the reads that have their order. One that has failed needs none, and the last one began after all
+// others.
+func (g *series) takeReads() {
+	sure := 0
+	for i, m := range g.attempted() {
+		c := m.call
+		if hasOrder := c.Err != nil || c.Sight.WasCurrent || i == g.span-1; hasOrder && sure == i {
+			sure++
+		} else if c.More != nil {
+			c.More.Close()
+			c.More = nil
+		}
+		c.Owner, c.Sight = c, nil
+	}
+	if sure == g.span || g.session.flow.isClosed() {
+		g.continueAfter(sure)
+		return
+	}
+	if g.span -= sure; sure > 0 {
+		defer g.session.replyReady(g.answer(sure))
+	}
+	g.runProgram()
+}
