@@ -32,7 +32,7 @@ func (w *World) serve(p *process) *frontend {
 	if err != nil {
 		panic(err) // the options are valid
 	}
-	s.SetOrderedPipelines(w.c.Redis)
+	s.SetOrderedPipelines(w.c.Ordered || w.c.Redis)
 	f := &frontend{w: w, server: s, env: env, events: s.Attach(), loops: p.rpc.loops}
 	f.loops.serve(f.events)
 	if w.c.Events != "" {

@@ -27,6 +27,7 @@ type Pipelines struct {
 	Stall      time.Duration // longest time that a single connection stands still
 	Seesaw     bool          // the replication factor alternates between MinReplicas and one more
 
+	Ordered     bool // the setting server.ordered_pipelines
 	Transacting bool // pipeliners send transactions instead; see familySize
 
 	Scenario scenario // if set, it replaces the commands and the checks of pipeliners

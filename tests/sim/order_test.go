@@ -1,0 +1,212 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"kvstore/cluster/op"
+)
+
+// orderRun is a strict run with ordered pipelines. Each client writes rising numbers to keys of its own, and reads
+// the keys of all.
+//
+// The invariant "order" says that one order of all acknowledged requests agrees with the order of each client,
+// with real time, and with the numbers that were read. A write with an unknown outcome may take effect at any time.
+type orderRun struct {
+	*strictRun
+	requests []*access
+}
+
+// access is a command, a transaction or a script.
+type access struct {
+	last   int      // its last command in World.commands; also the number that it writes
+	writes []string // keys
+	reads  []string // keys, in the order of the words of its reply
+	before []*access
+}
+
+const (
+	orderClients = 4
+	// orderScript writes a number, and says so.
+	orderScript = `redis.call('set', KEYS[1], ARGV[1]) redis.call('publish', 'written', KEYS[1]) return 1`
+)
+
+// orderConfig is strictConfig with more partitions. Every third run has five machines.
+func orderConfig(seed uint64) Config {
+	c := strictConfigOn(seed, seed/9%3 == 2)
+	c.Partitions, c.Pipeliners, c.Longest, c.Unrecorded, c.Ordered = []int{1, 1, 4, 16}[seed%4], orderClients, 8, true, true
+	c.Delay = max(c.Delay, time.Second) // the least that operators can set
+	c.mayPrefer()
+	return c
+}
+
+func runOrder(t *testing.T, c Config) (o *orderRun) {
+	inBubble(t, c, func(_ *testing.T, c Config) {
+		o = new(orderRun)
+		c.draw = o.draw
+		o.strictRun = &strictRun{World: newWorld(c)}
+		defer o.close()
+		if !o.form() {
+			return
+		}
+		for at := time.Duration(0); at < c.Plan.Length; at += 50 * time.Millisecond {
+			o.allow(at, 10*orderClients)
+		}
+		if o.runPlan() && o.endFaults() {
+			o.verify()
+		}
+	})
+	return o
+}
+
+// draw creates a pipeline. A third of them only read.
+func (o *orderRun) draw(c *pipeliner) (commands [][]string) {
+	if o.c.Mode != op.Strict {
+		commands = [][]string{{"quorum", "set", "strict"}}
+	}
+	r, kinds := c.rand, []int{5, 12, 12}[c.rand.IntN(3)]
+	keyOf := func(client int) string { return fmt.Sprintf("order%d.%d", client, r.IntN(2)) }
+	for range 1 + r.IntN(o.c.Longest) {
+		own, some, other := keyOf(c.id), keyOf(r.IntN(orderClients)), keyOf(r.IntN(orderClients))
+		a := &access{last: len(o.commands) + len(commands)}
+		number := func() string { return strconv.Itoa(a.last) }
+		switch r.IntN(kinds) {
+		case 0, 1, 2, 3:
+			a.reads, commands = []string{some}, append(commands, []string{"get", some})
+		case 4:
+			a.reads, commands = []string{some, other}, append(commands, []string{"mget", some, other})
+		case 5:
+			a.reads, commands = []string{some}, append(commands, []string{"eval_ro", "return redis.call('get', KEYS[1])", "1", some})
+		case 6:
+			a.last += 2
+			a.writes, commands = []string{own}, append(commands, multi([]string{"set", own, number()})...)
+		case 7:
+			a.writes, commands = []string{own}, append(commands, []string{"eval", orderScript, "1", own, number()})
+		case 8:
+			a.writes = slices.Compact([]string{own, keyOf(c.id)})
+			commands = append(commands, []string{"mset", own, number(), a.writes[len(a.writes)-1], number()})
+		default:
+			a.writes, commands = []string{own}, append(commands, []string{"set", own, number()})
+		}
+		o.requests = append(o.requests, a)
+	}
+	return commands
+}
+
+func (o *orderRun) isAcknowledged(a *access) bool { return outcome(o.commands[a.last]) == Acknowledged }
+
+// verify notes what has to come before each request, and looks for a cycle.
+func (o *orderRun) verify() {
+	previous, written := map[int]*access{}, map[string][]*access{}
+	for _, a := range o.requests {
+		c := o.commands[a.last]
+		if earlier := previous[c.Client]; earlier != nil {
+			a.before = append(a.before, earlier)
+		}
+		if o.isAcknowledged(a) {
+			previous[c.Client] = a
+		}
+		for _, key := range a.writes {
+			written[key] = append(written[key], a)
+		}
+	}
+	for _, a := range o.requests {
+		if o.noteRealTime(a); len(a.reads) == 0 || !o.isAcknowledged(a) {
+			continue
+		}
+		words := replyWords(o.commands[a.last])
+		for i, key := range a.reads {
+			o.noteRead(a, sum(words[i:i+1]), written[key])
+		}
+	}
+	if cycle := findCycle(o.requests); cycle != nil {
+		var commands []*Command
+		for _, a := range cycle {
+			commands = append(commands, o.commands[a.last])
+		}
+		o.fail("order", "each of these has to come after the next one, and the last after the first:\n%s", listCommands(commands))
+	}
+}
+
+// noteRealTime puts a request behind the last one of each client that was acknowledged when it was sent.
+func (o *orderRun) noteRealTime(a *access) {
+	var last [orderClients]*access
+	for _, earlier := range o.requests {
+		if c := o.commands[earlier.last]; c.Return < o.commands[a.last].Call && o.isAcknowledged(earlier) {
+			last[c.Client] = earlier
+		}
+	}
+	a.before = append(a.before, slices.DeleteFunc(last[:], func(earlier *access) bool { return earlier == nil })...)
+}
+
+// noteRead puts a read between the write of its number and the next acknowledged one. 0 is a missing key.
+func (o *orderRun) noteRead(read *access, number int, writes []*access) {
+	at := slices.IndexFunc(writes, func(w *access) bool { return w.last == number })
+	switch {
+	case at < 0 && number == 0:
+	case at < 0 || outcome(o.commands[number]) == Refused:
+		o.fail("order", "no write explains %v", o.commands[read.last])
+		return
+	case o.isAcknowledged(writes[at]):
+		read.before = append(read.before, writes[at])
+	default:
+		read.before = append(read.before, writes[at])
+		return
+	}
+	if next := slices.IndexFunc(writes[at+1:], o.isAcknowledged); next >= 0 {
+		writes[at+1+next].before = append(writes[at+1+next].before, read)
+	}
+}
+
+// findCycle returns requests of which each has the next one before it, and the last one the first; nil if there are none.
+func findCycle(all []*access) (cycle []*access) {
+	var path []*access
+	isSeen := map[*access]bool{}
+	var visit func(a *access) bool
+	visit = func(a *access) (found bool) {
+		if isSeen[a] {
+			if at := slices.Index(path, a); at >= 0 {
+				cycle = path[at:]
+			}
+			return cycle != nil
+		}
+		isSeen[a], path = true, append(path, a)
+		found = slices.ContainsFunc(a.before, visit)
+		path = path[:len(path)-1]
+		return found
+	}
+	slices.ContainsFunc(all, visit)
+	return cycle
+}
+
+var orderSeeds = flag.Int("order", 2, "how many seeds TestOrder runs")
+
+// TestOrder checks the order of pipelines under the faults of TestStrict. The first seed has kills.
+func TestOrder(t *testing.T) {
+	limitGC(t)
+	for i := range uint64(*orderSeeds) {
+		c := orderConfig(*fromSeed + i**stride)
+		c.mayDouble(*doubles)
+		t.Run(fmt.Sprint(c.Seed, " ", c.Profile), func(t *testing.T) {
+			repeatWith(t, fmt.Sprint("-order=1 -seed=", c.Seed))
+			runOrder(t, c).report(t)
+		})
+	}
+}
+
+// fiveWithKills is the first seed of orderConfig that has five machines and kills them.
+const fiveWithKills = 19
+
+func TestOrderNeedsItsSetting(t *testing.T) {
+	limitGC(t)
+	c := orderConfig(fiveWithKills)
+	runOrder(t, c).report(t)
+	c.Ordered = false
+	if bad := runOrder(t, c).failures; !slices.ContainsFunc(bad, func(v Violation) bool { return v.Invariant == "order" }) {
+		t.Errorf("pipelines without an order have kept it: %v", bad)
+	}
+}
