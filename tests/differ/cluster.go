@@ -37,7 +37,7 @@ const size = 4
 // settings make tables, repairs and the collection of tombstones happen within seconds.
 var settings = []string{
 	"replication.mode=strict", "cluster.partitions=16", "storage.memtable_size=1MiB", "storage.cache_size=1MiB",
-	"repair.period=3s", "repair.tombstone_age=2s", "server.loops=1",
+	"repair.period=3s", "repair.tombstone_age=2s", "server.loops=1", "server.ordered_pipelines=true",
 }
 
 // slowFill and quickFill are values of transfer.rate.

@@ -82,7 +82,7 @@ func TestThePrintedStoryIsTheStory(t *testing.T) {
 	for _, s := range someStories() {
 		read, err := parseStory(s.String())
 		isSame := func(a, b step) bool {
-			return a.spelling == b.spelling && slices.EqualFunc(a.calls, b.calls, slices.Equal)
+			return a.spelling == b.spelling && a.follows == b.follows && slices.EqualFunc(a.calls, b.calls, slices.Equal)
 		}
 		if err != nil || read.String() != s.String() || !slices.EqualFunc(read.steps, s.steps, isSame) || strings.Contains(s.String(), "'") {
 			t.Fatalf("%v\nis read as\n%v\n%v", s, read, err)
@@ -96,7 +96,7 @@ func TestThePrintedStoryIsTheStory(t *testing.T) {
 }
 
 func TestShrinkKeepsOnlyWhatMatters(t *testing.T) {
-	s, err := parseStory("key @0 expired large hash / key @1 disk small set / 1 strict WATCH @0 / 2 plain DEL @1 / 1 multi GET @1 ; INCR @0")
+	s, err := parseStory("key @0 expired large hash / key @1 disk small set / 1 strict WATCH @0 / 2 plain DEL @1 / 1+ multi GET @1 ; INCR @0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -43,7 +43,7 @@ func (d *drawer) story(in condition, from []string) story {
 	}
 	d.clients = min(1+d.Random.IntN(2*maxClients), maxClients)
 	for client := 1; client <= d.clients; client++ {
-		for range 1 + d.Random.IntN(5) {
+		for range 1 + d.Random.IntN(4) {
 			s.steps = append(s.steps, d.steps(client)...)
 		}
 	}
@@ -53,7 +53,7 @@ func (d *drawer) story(in condition, from []string) story {
 // withFlush adds a step that flushes. It comes early, while the other clients still write. See noFlushInScripts
 // for its spellings, and flushShowsEarly for its place in a transaction.
 func (d *drawer) withFlush(s story, name string) story {
-	st := step{1, d.Any([]string{plain, plain, multi}), [][]string{d.drawCall(table.Lookup([]byte(name)))}}
+	st := step{client: 1, spelling: d.Any([]string{plain, plain, multi}), calls: [][]string{d.drawCall(table.Lookup([]byte(name)))}}
 	if st.spelling == multi && d.oneIn(2) {
 		st.calls = [][]string{d.call(), st.calls[0]}
 		if d.clients == 1 {
@@ -64,19 +64,39 @@ func (d *drawer) withFlush(s story, name string) story {
 	return s
 }
 
-// steps draws one step, or the steps from a WATCH to its end.
-func (d *drawer) steps(client int) []step {
-	if !d.oneIn(5) {
-		return []step{d.step(client, d.Any(append(slices.Sorted(maps.Keys(spellings)), plain, plain, plain, plain, plain, multi)))}
+// steps draws one step, a pipeline, or the steps from a WATCH to its end. Nothing follows a WATCH or its end in a
+// pipeline, because it is in doubt after an error.
+func (d *drawer) steps(client int) (steps []step) {
+	some := append(slices.Sorted(maps.Keys(spellings)), plain, plain, plain, plain, plain, multi)
+	switch d.Random.IntN(5) {
+	case 0:
+		return d.watchedSteps(client)
+	case 1, 2:
+		if d.oneIn(2) { // these share a series
+			some = []string{plain, plain, plain, plain, multi, script}
+		}
+		for i := range 2 + d.Random.IntN(3) {
+			steps = append(steps, d.step(client, d.Any(some)))
+			steps[i].follows = i > 0
+		}
+		return steps
 	}
-	steps := []step{{client, plain, [][]string{d.Collection("WATCH key key?", members)}}}
+	return []step{d.step(client, d.Any(some))}
+}
+
+func (d *drawer) watchedSteps(client int) []step {
+	steps := []step{plainStep(client, d.Collection("WATCH key key?", members)...)}
 	for range d.Random.IntN(3) {
 		steps = append(steps, d.step(client, d.Any([]string{plain, plain, plain, script})))
 	}
 	if d.oneIn(20) {
-		steps = append(steps, step{client, plain, [][]string{{"UNWATCH"}}})
+		steps = append(steps, plainStep(client, "UNWATCH"))
 	}
-	return append(steps, d.step(client, multi))
+	steps = append(steps, d.step(client, multi))
+	for i, together := 2, d.oneIn(2); i < len(steps); i++ {
+		steps[i].follows = together
+	}
+	return steps
 }
 
 func (d *drawer) step(client int, spelling string) step {

@@ -5,7 +5,7 @@
 // (spell.go), each key a state (keys.go), and the cluster a condition (cluster.go).
 //
 // After the run it reads all data. Package linear then searches for an order of the requests that is consistent with
-// real time, and in which a real Redis gives the same replies (redis.go). A request with an unknown outcome may or may
+// real time and with the order of each pipeline, and in which a real Redis gives the same replies (redis.go). A request with an unknown outcome may or may
 // not be part of that order. excuses.go has the differences that the manual states.
 //
 // At the first difference it shrinks the story, prints it with the command that repeats it, and exits with 1. The

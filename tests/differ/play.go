@@ -45,7 +45,7 @@ func (r *request) firstLooks() (looks []*request) {
 		return nil
 	}
 	for _, name := range keysOf(args) {
-		look := &request{Op: r.Op, step: step{r.client, plain, [][]string{{"XGROUP", "CREATECONSUMER", name, args[2], args[3]}}}}
+		look := &request{Op: r.Op, step: plainStep(r.client, "XGROUP", "CREATECONSUMER", name, args[2], args[3])}
 		look.Outcome, look.Reply = linear.Abandoned, ""
 		looks = append(looks, look)
 	}
@@ -122,45 +122,62 @@ func (p *play) prepare(n *lab.Node) error {
 	return err
 }
 
-// send sends a step, and waits for its reply.
-func (p *play) send(c client, st step) *request {
-	q, calls := &request{step: st, Op: linear.Op{Client: st.client, Node: c.node}}, st.request(p.name)
-	calls[0] = slices.Concat(spellings[st.spelling].wrapper, calls[0])
-	q.Call = time.Since(p.began)
+// send sends steps in one pipeline, and waits for their replies.
+func (p *play) send(c client, steps ...step) (sent []*request) {
+	var calls [][]string
+	var ends []int
+	for _, st := range steps {
+		own := st.request(p.name)
+		own[0] = slices.Concat(spellings[st.spelling].wrapper, own[0])
+		calls, ends = append(calls, own...), append(ends, len(calls)+len(own))
+	}
+	o := linear.Op{Client: steps[0].client, Node: c.node, Call: time.Since(p.began)}
 	replies, err := c.Pipeline(lab.Patience, calls...)
-	if q.Return = time.Since(p.began); err != nil {
-		q.Outcome, q.Reply = linear.Abandoned, err.Error()
-		return q
+	o.Return = time.Since(p.began)
+	from := 0
+	for i, st := range steps {
+		q := &request{step: st, Op: o}
+		if ends[i] > len(replies) {
+			q.Outcome, q.Reply = linear.Abandoned, err.Error()
+		} else {
+			q.take(replies[from:ends[i]])
+		}
+		if sent, from = append(sent, q), ends[i]; q.Outcome == linear.Acknowledged {
+			o.After = &q.Op
+		}
 	}
-	q.reply = replies[len(replies)-1]
-	q.Outcome, q.Reply = outcomeOf(q.reply), q.reply.String()
-	if slices.ContainsFunc(replies, func(r lab.Reply) bool { return outcomeOf(r) == linear.Refused }) {
-		q.Outcome = linear.Refused // EXECABORT may follow
+	return sent
+}
+
+// take takes the replies to the commands of the request.
+func (r *request) take(replies []lab.Reply) {
+	r.reply = replies[len(replies)-1]
+	r.Outcome, r.Reply = outcomeOf(r.reply), r.reply.String()
+	if slices.ContainsFunc(replies, func(reply lab.Reply) bool { return outcomeOf(reply) == linear.Refused }) {
+		r.Outcome = linear.Refused // EXECABORT may follow
 	}
-	return q
 }
 
 // act sends the steps of a client. It stops after an error of the cluster, which leaves its WATCH in doubt.
 func (p *play) act(c client, number int) (sent []*request) {
 	var watches []*request
-	for _, st := range p.steps {
-		if st.client != number {
-			continue
-		}
+	for _, steps := range p.pipelinesOf(number) {
 		if rand.IntN(3) == 0 {
 			time.Sleep(rand.N(time.Millisecond)) // each run has another interleaving
 		}
-		q := p.send(c, st)
-		sent = append(sent, q.firstLooks()...)
-		switch sent = append(sent, q); {
-		case st.spelling == multi:
-			q.watches, watches = watches, nil
-		case st.spelling == discard, st.has("UNWATCH"):
-			watches = nil
-		case st.has("WATCH"):
-			watches = append(watches, q)
+		requests := p.send(c, steps...)
+		for _, q := range requests {
+			sent = append(sent, q.firstLooks()...)
+			switch sent = append(sent, q); {
+			case q.spelling == multi:
+				q.watches, watches = watches, nil
+			case q.spelling == discard, q.has("UNWATCH"):
+				watches = nil
+			case q.has("WATCH"):
+				watches = append(watches, q)
+			}
 		}
-		if q.Outcome != linear.Acknowledged {
+		if slices.ContainsFunc(requests, func(q *request) bool { return q.Outcome != linear.Acknowledged }) {
 			break
 		}
 	}
@@ -185,7 +202,7 @@ func (p *play) run(nodes []*lab.Node) error {
 		acting.Go(func() { sent[i] = p.act(clients[i], i) })
 	}
 	acting.Wait()
-	p.requests = slices.SortedFunc(slices.Values(slices.Concat(sent[:]...)), func(a, b *request) int { return cmp.Compare(a.Call, b.Call) })
+	p.requests = slices.SortedStableFunc(slices.Values(slices.Concat(sent[:]...)), func(a, b *request) int { return cmp.Compare(a.Call, b.Call) })
 	return p.readAll(clients[0])
 }
 
@@ -196,7 +213,7 @@ func (p *play) readAll(c client) error {
 		if isLost {
 			return ""
 		}
-		q := p.send(c, step{0, plain, [][]string{args}})
+		q := p.send(c, plainStep(0, args...))[0]
 		if q.inOtherDB, isLost = inOtherDB, q.Outcome == linear.Abandoned; q.Outcome == linear.Acknowledged {
 			p.requests = append(p.requests, q)
 		}

@@ -28,6 +28,7 @@ func (s story) simpler() (all []story) {
 		change(func(c *story) { c.keys[i].size = small })
 	}
 	for i, st := range s.steps {
+		change(func(c *story) { c.steps[i].follows = false })
 		if len(st.calls) == 1 {
 			change(func(c *story) { c.steps[i].spelling = plain })
 			continue

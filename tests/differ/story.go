@@ -18,11 +18,14 @@ type story struct {
 	steps   []step
 }
 
-// step is one request of a client. Each client waits for the reply before its next step.
+// step is one request of a client.
 type step struct {
 	client   int // from 1 to maxClients
 	spelling string
 	calls    [][]string
+	// follows says that the client sends it in one pipeline with its step before. Otherwise the client first waits for
+	// that reply. The text has a + behind the number of the client.
+	follows bool
 }
 
 const maxClients = 3
@@ -35,7 +38,11 @@ func (s step) String() string {
 	for _, args := range s.calls {
 		calls = append(calls, strings.Join(args, " "))
 	}
-	return fmt.Sprintf("%d %s %s", s.client, s.spelling, strings.Join(calls, " ; "))
+	client := strconv.Itoa(s.client)
+	if s.follows {
+		client += "+"
+	}
+	return fmt.Sprintf("%s %s %s", client, s.spelling, strings.Join(calls, " ; "))
 }
 
 func (s story) parts() []string {
@@ -74,8 +81,9 @@ func (s *story) add(words []string) bool {
 	case len(words) < 3:
 		return false
 	}
-	client, _ := strconv.Atoi(words[0])
-	st := step{client: client, spelling: words[1]}
+	number, follows := strings.CutSuffix(words[0], "+")
+	client, _ := strconv.Atoi(number)
+	st := step{client: client, spelling: words[1], follows: follows}
 	for call := range strings.SplitSeq(strings.Join(words[2:], " "), " ; ") {
 		st.calls = append(st.calls, strings.Fields(call))
 	}
@@ -83,6 +91,25 @@ func (s *story) add(words []string) bool {
 	how, known := spellings[st.spelling]
 	fits := known && (how.several || len(st.calls) == 1)
 	return fits && client >= 1 && client <= maxClients
+}
+
+// plainStep returns the step of one call.
+func plainStep(client int, args ...string) step {
+	return step{client: client, spelling: plain, calls: [][]string{args}}
+}
+
+// pipelinesOf returns the steps of a client, as it sends them together.
+func (s story) pipelinesOf(client int) (pipelines [][]step) {
+	for _, st := range s.steps {
+		switch last := len(pipelines) - 1; {
+		case st.client != client:
+		case st.follows && last >= 0:
+			pipelines[last] = append(pipelines[last], st)
+		default:
+			pipelines = append(pipelines, []step{st})
+		}
+	}
+	return pipelines
 }
 
 // has reports whether a step has one of the commands.

@@ -63,6 +63,7 @@ type Op struct {
 	Call, Return time.Duration
 	Outcome      Outcome
 	Reply        string // its text; the items of an array are separated by spaces
+	After        *Op    // for CheckOn: an acknowledged operation that comes first, or nil
 
 	of *key // set if a Workload has drawn it
 }

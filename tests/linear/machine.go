@@ -31,8 +31,8 @@ type run struct {
 	state string
 }
 
-// CheckOn searches for an order of a history that is consistent with real time, and in which a machine gives every
-// reply. A refused operation never takes effect, and one with an unknown outcome at any time after its call, or
+// CheckOn searches for an order of a history that is consistent with real time and Op.After, and in which a machine
+// gives every reply. A refused operation never takes effect, and one with an unknown outcome at any time after its call, or
 // never. CheckOn returns nil, a *Mismatch, or ErrUndecided once its time is over.
 func CheckOn(m Machine, history []*Op, within time.Duration) error {
 	var operations []porcupine.Operation
@@ -51,10 +51,11 @@ func CheckOn(m Machine, history []*Op, within time.Duration) error {
 		Equal: func(a, b any) bool { return a.(run).state == b.(run).state },
 		Hash:  func(s any) uint64 { return maphash.String(seed, s.(run).state) },
 		Step: func(s, in, _ any) (bool, any) {
-			if time.Now().After(end) {
+			o := in.(*Op)
+			isEarly := o.After != nil && !slices.Contains(s.(run).order, o.After)
+			if isEarly || time.Now().After(end) {
 				return false, s
 			}
-			o := in.(*Op)
 			order := append(slices.Clip(s.(run).order), o)
 			want, state := m(order)
 			fits := o.unknown() || want == o.Reply

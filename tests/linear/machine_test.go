@@ -35,3 +35,14 @@ func TestCheckOnAMachine(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckOnKeepsTheOrderOfAPipeline(t *testing.T) {
+	counter := func(order []*Op) (want, state string) { return strconv.Itoa(len(order)), "" }
+	for replies, allowed := range map[[2]string]bool{{"1", "2"}: true, {"2", "1"}: false} {
+		first := &Op{Return: 1, Outcome: Acknowledged, Reply: replies[0]}
+		second := &Op{Return: 1, Outcome: Acknowledged, Reply: replies[1], After: first}
+		if err := CheckOn(counter, []*Op{first, second}, patience); (err == nil) != allowed {
+			t.Errorf("%v: %v", replies, err)
+		}
+	}
+}
