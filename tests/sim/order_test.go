@@ -179,8 +179,10 @@ func findCycle(all []*access) (cycle []*access) {
 		path = path[:len(path)-1]
 		return found
 	}
-	slices.ContainsFunc(all, visit)
-	return cycle
+	if slices.ContainsFunc(all, visit) {
+		return cycle
+	}
+	return nil
 }
 
 var orderSeeds = flag.Int("order", 2, "how many seeds TestOrder runs")
