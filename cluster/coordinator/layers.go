@@ -58,6 +58,9 @@ func (c *Coordinator) ServeQuery(ctx context.Context, from ring.NodeID, request 
 // Yield waits for the transactions in partitions that the next ring takes from this node.
 func (c *Coordinator) Yield(epoch ring.Epoch, ps []ring.Partition) { c.txns.Yield(epoch, ps) }
 
+// AwaitStarved waits a while for the transactions that earlier rings have held up.
+func (c *Coordinator) AwaitStarved() { c.txns.AwaitStarved() }
+
 // ServeLinks serves another node that retries a write.
 func (c *Coordinator) ServeLinks(ctx context.Context, from ring.NodeID, request []byte) ([]byte, error) {
 	return c.retries.ServeLinks(ctx, from, request)

@@ -54,7 +54,8 @@
 // A node copies at most Options.Moves partitions at a time, and drops as many. More may be beyond Waiting, up to a
 // window: a change of the ring costs more than the move of an empty partition. The window doubles
 // while batches finish quickly, and shrinks when they take long. While there are clients, a driver
-// changes the ring at most a few times a second, and combines all steps that are due.
+// changes the ring at most a few times a second, and combines all steps that are due. It waits up to a
+// second for transactions that earlier rings have held up (Options.Prepare).
 //
 // The copying node limits the bytes a second (merkle), and halves the rate while clients need
 // the node. With any clients, pages are read and merged in slices with pauses between them. A
