@@ -100,6 +100,7 @@ type Config struct {
 		R, W                      Level
 		Mode                      string
 		StrictPrefixes            []string
+		StrictOnly                bool
 		ReadTimeout, WriteTimeout time.Duration
 	}
 	Hints struct {

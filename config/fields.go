@@ -224,7 +224,7 @@ func Fields() []Field {
 			at:  func(c *Config) value { return number{&c.Node.Weight, 0.01, 100} }},
 
 		{Key: "cluster.profile", Default: ProfileDynamo,
-			Doc: "A set of defaults. With redis the nodes behave like one Redis: replication.mode is strict, server.appear is single, cluster.partitions is auto, and cache.evict_strict, server.ordered_pipelines and cluster.prefer_primary are true. Each of these can still be set by itself. Use the same profile on all nodes.",
+			Doc: "A set of defaults. With redis the nodes behave like one Redis: replication.mode is strict, server.appear is single, cluster.partitions is auto, and replication.strict_only, cache.evict_strict, server.ordered_pipelines and cluster.prefer_primary are true. Each of these can still be set by itself. Use the same profile on all nodes.",
 			at:  func(c *Config) value { return choice{&c.Cluster.Profile, []string{ProfileDynamo, ProfileRedis}} }},
 		{Key: "cluster.name", Default: "kvstore",
 			Doc: "Name of the cluster. A node joins only a cluster with the same name.",
@@ -304,6 +304,9 @@ func Fields() []Field {
 		{Key: "replication.strict_prefixes", Default: "",
 			Doc: "Keys that begin with one of these texts are always strict, such as \"bull:\" for the queues of BullMQ. Commands on them run in strict mode at a majority, whatever their connection says. A prefix holds for the whole cluster while any member has it.",
 			at:  func(c *Config) value { return prefixes{&c.Replication.StrictPrefixes} }},
+		{Key: "replication.strict_only", Default: "false",
+			Doc: "If it is true, every write runs in strict mode at a majority, whatever its connection says. It holds for the whole cluster while any member has it. Once all have it, commands on absent keys are as fast with a node down as without.",
+			at:  func(c *Config) value { return boolean{&c.Replication.StrictOnly} }},
 		{Key: "replication.read_timeout", Default: "500ms", Runtime: true,
 			Doc: "Timeout of a read. It then fails with TIMEOUT.",
 			at:  func(c *Config) value { return duration{&c.Replication.ReadTimeout, time.Millisecond, maxTimeout} }},

@@ -15,6 +15,7 @@ const profileKey = "cluster.profile"
 func redisProfile() []Setting {
 	return []Setting{
 		{"replication.mode", "strict", profileKey},
+		{"replication.strict_only", "true", profileKey},
 		{"cache.evict_strict", "true", profileKey},
 		{"server.appear", "single", profileKey},
 		{"server.ordered_pipelines", "true", profileKey},
@@ -32,13 +33,20 @@ func ProfileKeys() (keys []string) {
 }
 
 // profileDefaults returns the defaults of the profile for the settings that no source has set. A node that
-// redirects still appears as a cluster.
+// redirects still appears as a cluster, and one in sloppy mode still writes so.
 func (c *Config) profileDefaults() []Setting {
 	if c.Cluster.Profile != ProfileRedis {
 		return nil
 	}
 	return slices.DeleteFunc(redisProfile(), func(s Setting) bool {
 		_, isSet := c.origins[s.Key]
-		return isSet || s.Key == "server.appear" && c.Server.Routing == "redirect"
+		switch s.Key {
+		case "server.appear":
+			return isSet || c.Server.Routing == "redirect"
+		case "replication.strict_only":
+			_, hasMode := c.origins["replication.mode"]
+			return isSet || hasMode && c.Replication.Mode != "strict"
+		}
+		return isSet
 	})
 }

@@ -7,12 +7,12 @@ import (
 
 func TestProfile(t *testing.T) {
 	for flags, want := range map[string]string{
-		"":                        "sloppy false cluster false false 256",
-		"--cluster.profile=redis": "strict true single true true auto",
-		"--replication.mode=sloppy --cluster.profile=redis --cluster.partitions=256": "sloppy true single true true 256",
-		"--cluster.profile=redis --server.routing=redirect":                          "strict true cluster true true auto",
-		"--cluster.profile=redis --cluster.profile=dynamo":                           "sloppy false cluster false false 256",
-		"--cluster.partitions=auto --cluster.prefer_primary=true":                    "sloppy false cluster false true auto",
+		"":                        "sloppy false false cluster false false 256",
+		"--cluster.profile=redis": "strict true true single true true auto",
+		"--replication.mode=sloppy --cluster.profile=redis --cluster.partitions=256": "sloppy false true single true true 256",
+		"--cluster.profile=redis --server.routing=redirect":                          "strict true true cluster true true auto",
+		"--cluster.profile=redis --cluster.profile=dynamo":                           "sloppy false false cluster false false 256",
+		"--cluster.partitions=auto --cluster.prefer_primary=true":                    "sloppy false false cluster false true auto",
 	} {
 		settings, _, _ := FromArgs(strings.Fields(flags))
 		c, err := Load(settings)

@@ -172,6 +172,7 @@ type Replication struct {
 	PerDC                     []ring.DCReplicas
 	Levels                    op.Levels
 	StrictPrefixes            op.Prefixes
+	StrictOnly                bool // every write is strict
 	ReadTimeout, WriteTimeout time.Duration
 }
 

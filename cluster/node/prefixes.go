@@ -5,6 +5,7 @@ import (
 
 	"kvstore/cluster/node/prefix"
 	"kvstore/cluster/node/registry"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 )
@@ -21,7 +22,7 @@ func (n *Node) openPrefixes() error {
 		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 			return n.calls.Ask(ctx, to, call.Prefixes, body)
 		},
-	}, saved, n.o.Replication.StrictPrefixes, n.state.SetStrictPrefixes)
+	}, saved, op.StrictKeys{Prefixes: n.o.Replication.StrictPrefixes, All: n.o.Replication.StrictOnly}, n.state.SetStrictKeys)
 	if err == nil {
 		n.calls.Handle(call.Prefixes, n.prefixes.Serve)
 	}

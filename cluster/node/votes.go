@@ -27,7 +27,7 @@ func (n *Node) Abstaining() map[ring.NodeID]int { return n.votes.Abstaining() }
 
 // MissingVotes says why strict requests fail although enough replicas are up, or "". It takes no lock.
 func (n *Node) MissingVotes() string {
-	if n.state.Defaults().Mode != op.Strict && !n.state.HasStrictPrefixes() && !n.strict.table.Used() {
+	if n.state.Defaults().Mode != op.Strict && !n.state.HasStrictKeys() && !n.strict.table.Used() {
 		return ""
 	}
 	return n.votes.LastObstacle()

@@ -157,3 +157,20 @@ type Prefixes []string
 func (ps Prefixes) Match(key []byte) bool {
 	return slices.ContainsFunc(ps, func(p string) bool { return len(key) >= len(p) && string(key[:len(p)]) == p })
 }
+
+// StrictKeys says of which keys every write is strict.
+type StrictKeys struct {
+	Prefixes Prefixes
+	All      bool
+}
+
+// Has reports whether a key is one of them.
+func (s StrictKeys) Has(key []byte) bool { return s.All || s.Prefixes.Match(key) }
+
+// IsEmpty reports whether there are none.
+func (s StrictKeys) IsEmpty() bool { return !s.All && len(s.Prefixes) == 0 }
+
+// Equal reports whether both name the same keys in the same way.
+func (s StrictKeys) Equal(t StrictKeys) bool {
+	return s.All == t.All && slices.Equal(s.Prefixes, t.Prefixes)
+}

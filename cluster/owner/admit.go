@@ -25,6 +25,8 @@ type Intent struct {
 	Strict bool
 	Absent bool
 	Record vclock.Term
+	// OnlyStrict says that the record is absent, and that no node writes the key in the default mode.
+	OnlyStrict bool
 }
 
 // Need is what has to happen before an operation runs.
@@ -133,8 +135,8 @@ func (i Intent) need(word uint32) Need {
 	return Nothing
 }
 
-// strictNeed is need for a strict key. No promise keeps other nodes from writing a key of the default
-// mode, so a sweep vouches only for strict records, and for absent ones in a settled partition.
+// strictNeed is need for a strict key. No promise keeps other nodes from writing a key of the default mode. So a
+// sweep vouches only for strict records, and for absent ones that no such write can have created.
 func (i Intent) strictNeed(word uint32, present vclock.Term, swept bool) Need {
 	switch {
 	case swept && !i.Depends:
@@ -145,6 +147,8 @@ func (i Intent) strictNeed(word uint32, present vclock.Term, swept bool) Need {
 	case swept && i.Record != 0:
 		return Nothing
 	case swept && i.Absent && word&unsettled == 0:
+		return Nothing
+	case swept && i.OnlyStrict && word&(lacksPast|lacksLatest) == 0:
 		return Nothing
 	}
 	return ReadQuorum

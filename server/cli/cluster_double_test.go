@@ -39,7 +39,7 @@ func TestStatusShowsTheProfileInEffect(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const own = "profile redis: mode=strict, evict_strict=true, appear=cluster, ordered_pipelines=true, "
+	const own = "profile redis: mode=strict, strict_only=true, evict_strict=true, appear=cluster, ordered_pipelines=true, "
 	existing := newFakeOperatorNode(t, 3).ring
 	for r, want := range map[*ring.Ring]string{
 		newFollowingNode(t).ring: own + "prefer_primary=true, partitions=auto",

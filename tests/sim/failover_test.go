@@ -85,7 +85,7 @@ func playFailoverOf(t *testing.T, seed uint64, isRedis bool, without term.Rule, 
 		c.Machines, c.Members = 5, 5
 	}
 	if isRedis {
-		c.Redis, c.Members, c.Mode = true, 3, op.Strict
+		c.Redis, c.StrictOnly, c.Members, c.Mode = true, true, 3, op.Strict
 	}
 	inBubble(t, c, func(_ *testing.T, c Config) {
 		s.strictRun = &strictRun{World: newWorld(c)}

@@ -81,7 +81,7 @@ func (m *machine) options(p *process) cluster.Options {
 		Name: m.name(), ClusterName: "sim", Rack: m.rack(), DC: m.centre(), AwaitCommit: w.c.AwaitCommit && w.formed,
 		Gossip: m.addr("7946"), RPC: m.addr("7000"), Client: m.addr("6379"),
 		Partitions: w.c.Partitions, Ops: w.served, Logger: zerolog.Nop(),
-		Replication: cluster.Replication{StrictPrefixes: w.c.StrictPrefixes,
+		Replication: cluster.Replication{StrictPrefixes: w.c.StrictPrefixes, StrictOnly: w.c.StrictOnly,
 			N: w.c.N, ReadTimeout: w.c.Timeout, WriteTimeout: w.c.Timeout,
 			Levels: op.Levels{R: w.c.defaultLevel(), W: w.c.defaultLevel(), Mode: cmp.Or(w.c.Mode, op.Strict)},
 		},

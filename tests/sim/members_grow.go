@@ -2,8 +2,10 @@ package sim
 
 import (
 	"math/rand/v2"
+	"slices"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -36,6 +38,7 @@ func (c *Config) mayUseRedis(always bool) {
 		return
 	}
 	c.Redis, c.Partitions, c.Preferred, c.Earlier, c.Doublings = true, 1, nil, nil, nil
+	c.StrictOnly = c.Mode != op.Sloppy && !slices.ContainsFunc(c.Keys, KeySpec.mayBeSloppy)
 	if !grows && !mustGrow {
 		return
 	}
@@ -45,6 +48,11 @@ func (c *Config) mayUseRedis(always bool) {
 	for range grownSize - c.Members {
 		c.Joins = append(c.Joins, c.drawMoment(r))
 	}
+}
+
+// mayBeSloppy reports whether some writes of the key ask for less than strict mode at a majority.
+func (k KeySpec) mayBeSloppy() bool {
+	return k.Mode != Strictly || slices.ContainsFunc(k.W, func(l op.Level) bool { return !l.IsMajority(ring.DefaultN) })
 }
 
 // planGrowth schedules Config.Doublings and Config.Joins.

@@ -38,7 +38,7 @@ type Node struct {
 	view       atomic.Pointer[quorum.View]
 	copyStates quorum.PerPartition[copyState]
 	defaults   atomic.Pointer[op.Levels]
-	prefixes   atomic.Pointer[op.Prefixes] // the strict ones; nil for none
+	strictKeys atomic.Pointer[strictKeys] // nil for none
 	// readTimeout and writeTimeout apply to requests without a timeout, in nanoseconds.
 	readTimeout, writeTimeout atomic.Int64
 

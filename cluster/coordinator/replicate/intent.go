@@ -20,8 +20,10 @@ func (r *Replication) Intent(depends bool) owner.Intent {
 }
 
 // StrictIntent describes an operation on the record of a strict key to package owner.
-func StrictIntent(depends bool, held *vclock.Object) owner.Intent {
-	return owner.Intent{Depends: depends, Strict: true, Record: held.Term, Absent: held.Empty()}
+func (c *Coordinator) StrictIntent(depends bool, k replica.Key, held *vclock.Object) owner.Intent {
+	i := owner.Intent{Depends: depends, Strict: true, Record: held.Term, Absent: held.Empty()}
+	i.OnlyStrict = i.Absent && c.node.IsStrictEverywhere(k.Name)
+	return i
 }
 
 // isOrdered reports whether a plain write keeps the rules of the lead: that makes it wait for no node in

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/message"
-	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/owner/term"
@@ -15,7 +14,7 @@ import (
 // checkStrict checks the record of a strict key that was just loaded.
 func (k *workingCopy) checkStrict() error {
 	p, o := k.p, &k.s.Object
-	need, err := k.getGrant(replicate.StrictIntent(k.read, o))
+	need, err := k.getGrant(p.c.replicas.StrictIntent(k.read, k.key, o))
 	if err != nil {
 		return err
 	}
@@ -83,7 +82,7 @@ func (d *detached) probeAll() error {
 // obeyPrefix makes a key strict that a program has not declared.
 func (k *workingCopy) obeyPrefix() error {
 	b := k.p.b
-	if k.strict || b.trust == trustAnyCopy || !b.c.node.HasStrictPrefix(k.key.Name) {
+	if k.strict || b.trust == trustAnyCopy || !b.c.node.IsAlwaysStrict(k.key.Name) {
 		return nil
 	}
 	k.strict = true

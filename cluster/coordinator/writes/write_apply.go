@@ -6,7 +6,6 @@ import (
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
-	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
@@ -91,7 +90,7 @@ func (w *writeOp) getGrant(held *vclock.Object) error {
 		if err := w.c.node.Options.Terms.At(w.To.Partition).Raise(held.Term); err != nil {
 			return err
 		}
-		intent = replicate.StrictIntent(w.depends, held)
+		intent = w.c.replicas.StrictIntent(w.depends, w.To.Key, held)
 	case !w.onlyReads:
 		intent = w.rep.Intent(w.depends)
 	}
@@ -124,7 +123,7 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	if w.BelongsElsewhere() {
 		return nil, message.ErrMoved
 	}
-	mayBeAsked := w.To.Levels.Mode == op.Strict || w.c.node.HasStrictPrefixes()
+	mayBeAsked := w.To.Levels.Mode == op.Strict || w.c.node.HasStrictKeys()
 	mayBeStrict := mayBeAsked || s.Object.Term != 0 || w.seen != nil
 	if mayBeStrict && w.isStrict(&s.Object) || w.awaitsEntry() {
 		return w.applyStrict(s)

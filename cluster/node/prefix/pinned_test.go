@@ -3,11 +3,12 @@ package prefix
 import (
 	"testing"
 
+	"kvstore/cluster/op"
 	"kvstore/tests/pinned"
 )
 
 func TestPinned030Entry(t *testing.T) {
 	p := pinned.Open(t)
 	p.Check("name", []byte(nameOf(0xa1)))
-	p.Check("value", []byte(encode([]string{"lock:", ",\x00"})))
+	p.Check("value", []byte(encode(op.StrictKeys{Prefixes: []string{"lock:", ",\x00"}})))
 }

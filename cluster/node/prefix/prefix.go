@@ -7,6 +7,11 @@
 // Nodes exchange the registry before requests use their connection, and keep it on disk. So a prefix holds
 // at a node that joins or restarts, even while all nodes with the setting are down.
 //
+// A setting that makes all keys strict counts as one more prefix.
+//
+// A member may write in the default mode until it hears of a prefix. So the prefixes that all members have in their
+// own settings are told apart: they are agreed, and no such write can follow.
+//
 // All methods may be called concurrently.
 package prefix
 
@@ -26,18 +31,19 @@ import (
 type Set struct {
 	*registry.Registry
 	o     registry.Options
-	own   op.Prefixes
-	apply func(op.Prefixes)
+	own   op.StrictKeys
+	apply func(inForce, agreed op.StrictKeys)
 
 	mu      sync.Mutex
-	inForce op.Prefixes // guarded by mu
-	ring    *ring.Ring  // guarded by mu: from which inForce derives
-	digest  uint64      // guarded by mu: of the entries from which it derives
+	inForce op.StrictKeys // guarded by mu
+	agreed  op.StrictKeys // guarded by mu
+	ring    *ring.Ring    // guarded by mu: from which inForce derives
+	digest  uint64        // guarded by mu: of the entries from which it derives
 }
 
 // Open returns the Set of a node whose setting is own. It calls apply whenever other prefixes come into
-// force, the first time before it returns. o and saved are those of registry.Open.
-func Open(o registry.Options, saved []byte, own op.Prefixes, apply func(op.Prefixes)) (*Set, error) {
+// force or are agreed, the first time before it returns. o and saved are those of registry.Open.
+func Open(o registry.Options, saved []byte, own op.StrictKeys, apply func(inForce, agreed op.StrictKeys)) (*Set, error) {
 	r, err := registry.Open(o, saved)
 	if err != nil {
 		return nil, err
@@ -63,45 +69,73 @@ func (s *Set) derive() {
 		return
 	}
 	s.ring, s.digest = r, digest
-	all, values := slices.Clone(s.own), s.Values()
-	var others []string // the members that have more than this node
-	for i := 0; r != nil && i < len(r.Members); i++ {
-		m := &r.Members[i]
-		more := slices.DeleteFunc(decode(values[nameOf(m.ID)]), func(p string) bool { return slices.Contains(s.own, p) })
-		if m.ID != s.o.Self && len(more) > 0 {
-			all, others = append(all, more...), append(others, m.Name)
-		}
-	}
-	slices.Sort(all)
-	if all = slices.Compact(all); slices.Equal(all, s.inForce) {
+	inForce, agreed, others := s.combine(r)
+	isNew := !inForce.Equal(s.inForce)
+	if !isNew && agreed.Equal(s.agreed) {
 		return
 	}
-	s.inForce = all
-	if s.apply(all); len(others) > 0 {
-		s.o.Logger.Warn().Strs("prefixes", all).Strs("nodes", others).
-			Msg("replication.strict_prefixes lacks prefixes of other nodes; they hold here too")
-	} else {
-		s.o.Logger.Info().Strs("prefixes", all).Msg("strict prefixes in force")
+	s.inForce, s.agreed = inForce, agreed
+	s.apply(inForce, agreed)
+	switch {
+	case !isNew:
+	case len(others) > 0:
+		s.o.Logger.Warn().Strs("prefixes", inForce.Prefixes).Bool("strict_only", inForce.All).Strs("nodes", others).
+			Msg("replication.strict_prefixes lacks prefixes of other nodes, or these have replication.strict_only; they hold here too")
+	default:
+		s.o.Logger.Info().Strs("prefixes", inForce.Prefixes).Bool("strict_only", inForce.All).Msg("strict prefixes in force")
 	}
+}
+
+// combine returns what any member has, what all have, and the names of those that have more than this node.
+func (s *Set) combine(r *ring.Ring) (inForce, agreed op.StrictKeys, others []string) {
+	inForce = op.StrictKeys{Prefixes: slices.Clone(s.own.Prefixes), All: s.own.All}
+	if r != nil {
+		agreed = op.StrictKeys{Prefixes: slices.Clone(s.own.Prefixes), All: s.own.All}
+	}
+	values := s.Values()
+	for i := 0; r != nil && i < len(r.Members); i++ {
+		m := &r.Members[i]
+		if m.ID == s.o.Self {
+			continue
+		}
+		has := decode(values[nameOf(m.ID)])
+		agreed.All = agreed.All && has.All
+		agreed.Prefixes = slices.DeleteFunc(agreed.Prefixes, func(p string) bool { return !slices.Contains(has.Prefixes, p) })
+		more := slices.DeleteFunc(has.Prefixes, func(p string) bool { return slices.Contains(s.own.Prefixes, p) })
+		if len(more) > 0 || has.All && !s.own.All {
+			others = append(others, m.Name)
+		}
+		inForce.Prefixes, inForce.All = append(inForce.Prefixes, more...), inForce.All || has.All
+	}
+	slices.Sort(inForce.Prefixes)
+	inForce.Prefixes = slices.Compact(inForce.Prefixes)
+	return inForce, agreed, others
 }
 
 func nameOf(id ring.NodeID) string { return strconv.FormatUint(uint64(id), 16) }
 
+// allKeys stands for op.StrictKeys.All. Release 0.4.0 passes over it, because it is not hexadecimal.
+const allKeys = "*"
+
 // encode returns the value of an entry: each prefix in hexadecimal, with a comma after it.
-func encode(ps op.Prefixes) string {
+func encode(keys op.StrictKeys) string {
 	var b []byte
-	for _, p := range ps {
+	for _, p := range keys.Prefixes {
 		b = append(hex.AppendEncode(b, []byte(p)), ',')
+	}
+	if keys.All {
+		b = append(b, allKeys+","...)
 	}
 	return string(b)
 }
 
-func decode(value string) (ps op.Prefixes) {
+func decode(value string) (keys op.StrictKeys) {
 	fields := strings.Split(value, ",")
 	for _, field := range fields[:len(fields)-1] {
 		if p, err := hex.DecodeString(field); err == nil {
-			ps = append(ps, string(p))
+			keys.Prefixes = append(keys.Prefixes, string(p))
 		}
+		keys.All = keys.All || field == allKeys
 	}
-	return ps
+	return keys
 }

@@ -21,7 +21,7 @@ func TestPrefixesFollowTheMembers(t *testing.T) {
 			Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 				return sets[to].Serve(ctx, id, body)
 			},
-		}, nil, own, func(ps op.Prefixes) { inForce[id] = ps })
+		}, nil, op.StrictKeys{Prefixes: own}, func(keys, _ op.StrictKeys) { inForce[id] = keys.Prefixes })
 		if sets[id] = s; err != nil {
 			t.Fatal(err)
 		}
@@ -43,4 +43,29 @@ func TestPrefixesFollowTheMembers(t *testing.T) {
 	meet("after that", 3, 2, "a,\xff")
 	r = &ring.Ring{Members: r.Members[1:]}
 	meet("after a removal", 3, 2)
+}
+
+func TestOnlyWhatAllMembersHaveIsAgreed(t *testing.T) {
+	r := &ring.Ring{Members: []ring.Member{{ID: 1}, {ID: 2}, {ID: 3}}}
+	var inForce, agreed op.StrictKeys
+	s, err := Open(registry.Options{
+		Self: 1, Ring: func() *ring.Ring { return r }, Save: func([]byte) error { return nil }, Outdated: func() {},
+		Connected: func(ring.NodeID) bool { return false }, Work: work.NewGroup(nil),
+	}, nil, op.StrictKeys{Prefixes: []string{"a", "b"}, All: true}, func(some, all op.StrictKeys) { inForce, agreed = some, all })
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, step := range []struct {
+		member    ring.NodeID
+		has, want op.StrictKeys
+	}{
+		{2, op.StrictKeys{Prefixes: []string{"a", "b"}, All: true}, op.StrictKeys{}},
+		{3, op.StrictKeys{Prefixes: []string{"b", "c"}}, op.StrictKeys{Prefixes: []string{"b"}}},
+		{3, op.StrictKeys{All: true}, op.StrictKeys{All: true}},
+	} {
+		s.Assert(nameOf(step.member), encode(step.has))
+		if s.Refresh(); !agreed.Equal(step.want) || !inForce.All {
+			t.Errorf("after node %d has %v, %v is in force and %v agreed, want %v", step.member, step.has, inForce, agreed, step.want)
+		}
+	}
 }

@@ -72,6 +72,18 @@ func (s *State) Resign(t *Tenure) {
 	}
 }
 
+// ResignAll ends all tenures.
+func (t *Table) ResignAll() {
+	if t == nil || t.now.Load() == nil {
+		return
+	}
+	for _, s := range t.all {
+		if own := s.tenure.Load(); own != nil {
+			s.Resign(own)
+		}
+	}
+}
+
 // CheckClock ends all tenures if the node's clock has stepped since the last call. Only one
 // goroutine may call it at a time.
 func (t *Table) CheckClock(clock *hlc.Clock) {
