@@ -80,6 +80,14 @@ type Options struct {
 	Logger  zerolog.Logger
 }
 
+// afterEffects lets a handler see the transactions whose clients may have their replies.
+func (k *Keyspace) afterEffects(serve call.Handler) call.Handler {
+	return func(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+		k.o.Requests.AwaitEffects()
+		return serve(ctx, from, body)
+	}
+}
+
 // refusal returns the error of a read whose calls have failed.
 func refusal(err error) error {
 	switch {
@@ -115,8 +123,8 @@ type Keyspace struct {
 // New returns a Keyspace and registers its handlers.
 func New(o Options) *Keyspace {
 	k := &Keyspace{o: o, counting: make(chan struct{}, 1), scans: make(chan struct{}, min(max(budget.Room()/roomPerScan, 1), maxScans))}
-	o.Calls.Handle(call.Scan, k.serveScan)
-	o.Calls.Handle(call.Count, k.serveCount)
+	o.Calls.Handle(call.Scan, k.afterEffects(k.serveScan))
+	o.Calls.Handle(call.Count, k.afterEffects(k.serveCount))
 	o.Calls.Handle(call.Hold, k.serveHold)
 	o.Calls.Handle(call.Unhold, k.serveUnhold)
 	o.Calls.Handle(call.Flush, k.serveFlush)

@@ -88,6 +88,14 @@ func FindTags(place func(key string) (partition int, replicas []int)) (tags Tags
 	return tags, fmt.Errorf("no further partition has the replicas %v", orders[found%len(orders)])
 }
 
+// AnyTags returns tags for a ring with one partition.
+func AnyTags() (tags Tags) {
+	for i := range tags {
+		tags[i] = fmt.Sprintf("{%d}", 1000+i)
+	}
+	return tags
+}
+
 // Preparation returns the commands that come before the first round.
 func (o Operation) Preparation(tags Tags) (commands [][]string) {
 	for turn := 0; turn < Round && o.prepare != nil; turn++ {

@@ -47,6 +47,7 @@ func measures() [columns]measure {
 
 const introduction = `# The mean cost of one operation in a cluster of three nodes, on all nodes together. operations.go has the commands.
 # Each node is the soft primary of a third of the keys. The client waits for each reply, so nothing is shared.
+# The rows "redis" have the one partition of that profile, and a client whose node does not lead it.
 #
 # messages      between nodes, with those that follow the reply; without those sent by the clock, such as pings
 # records       operations in the logs: objects, pages, hints, entries of journals and changes of key counts

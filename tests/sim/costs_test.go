@@ -24,6 +24,8 @@ var updateCosts = flag.Bool("update", false, "TestCosts rewrites "+costsFile)
 
 const (
 	costsFile = "../costs/costs.txt"
+	// oneLeader names the rows with the partition and the strictness of the profile redis. The client's node does not lead.
+	oneLeader = "redis"
 	// costsRoundTrip is so short that the timers of nodes rarely fire between the commands of a round.
 	costsRoundTrip = 20 * time.Microsecond
 	// costsPause follows each reply, so that the operation ends at all nodes. costsRest follows each round, for what
@@ -37,7 +39,7 @@ const (
 func TestCosts(t *testing.T) {
 	limitGC(t) // collections empty the pools
 	var measured costs.Table
-	for _, mode := range costs.Modes() {
+	for _, mode := range append(costs.Modes(), oneLeader) {
 		inCostsScene(t, mode, func(s *costsScene) {
 			for _, down := range []bool{false, true} {
 				if down {
@@ -88,8 +90,11 @@ func inCostsScene(t *testing.T, mode string, act func(*costsScene)) {
 	c := sceneConfig(1)
 	c.Machines, c.Members, c.Partitions, c.Timeout, c.HintBytes, c.Storage = costs.Nodes, 0, 64, 0, 0, storage.Options{}
 	c.Period, c.Delay, c.GossipStretch, c.Mode = 24*time.Hour, 0, 20, op.Sloppy
-	if mode == "strict" {
+	if mode != "sloppy" {
 		c.Mode = op.Strict
+	}
+	if mode == oneLeader {
+		c.Partitions, c.StrictOnly, c.Preferred = 1, true, []int{1}
 	}
 	inBubble(t, c, func(t *testing.T, c Config) {
 		s := &costsScene{scene: &scene{newWorld(c), t}, heap: newHeapProfile(t), replies: make([]byte, 0, 1024)}
@@ -120,6 +125,9 @@ func (s *costsScene) connect() {
 	s.tags, err = costs.FindTags(func(key string) (int, []int) {
 		return int(r.PartitionOf(ring.TokenOf(0, []byte(key)))), s.preferenceList(key)
 	})
+	if r.Q == 1 {
+		s.tags, err = costs.AnyTags(), nil
+	}
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/owner/journal"
@@ -20,6 +21,22 @@ import (
 // HasPendingEffect reports whether the local record of a key may lack the effect of a committed transaction.
 func (n *Node) HasPendingEffect(t ring.Token) bool {
 	return n.pendingEffects.Has(t) && n.KeepsRule(term.Pending)
+}
+
+// maxLag is how long after an entry a scan waits for its effects, besides round trips. Then its leader has failed.
+const maxLag = 250 * time.Millisecond
+
+// AwaitEffects returns when the local copy has the effects of which other nodes may have told their clients already.
+// Scans and counts call it, because they do not ask for each key.
+func (n *Node) AwaitEffects() {
+	v := n.View()
+	if v == nil || !n.KeepsRule(term.Pending) {
+		return
+	}
+	lacks := n.pendingEffects.Watch(maxLag + quorum.RoundTrips*v.RoundTrip())
+	for pause := 50 * time.Microsecond; lacks(); pause = min(2*pause, inflight.Tick) {
+		time.Sleep(pause)
+	}
 }
 
 // storedStrict is called with each strict record that the replica has stored, under the lock of its key.

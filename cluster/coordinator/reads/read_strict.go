@@ -26,7 +26,7 @@ func (o *readOp) chooseStrict() {
 
 // notePending takes what a replica says of its journal. The caller holds mu.
 func (o *readOp) notePending(is bool) {
-	if is && o.linearizable && o.next == nil {
+	if is && o.next == nil && o.levels.R.IsMajority(o.v.Placements[o.partition].N) {
 		o.pending = true
 	}
 }

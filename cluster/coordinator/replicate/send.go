@@ -1,9 +1,11 @@
 package replicate
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -88,16 +90,33 @@ type ReplyList struct {
 
 // AddRider adds a rider to the lists for Start, if the copy of its node completes the quorum.
 func (r *Replication) AddRider(lists []ReplyList, rider inflight.Rider) []ReplyList {
-	pos := r.to.View.ReplicaPosition(r.to.Partition, rider.Node)
-	if rider.Node == 0 || !r.SufficesWith(pos) {
-		return lists
+	lists, l := r.listOf(lists, rider.Node)
+	if l != nil {
+		l.Body = rider.Append(l.Body)
+	}
+	return lists
+}
+
+// AddReply is AddRider for the reply to a request that a node has forwarded.
+func (r *Replication) AddReply(lists []ReplyList, node ring.NodeID, request uint64, reply []byte) []ReplyList {
+	lists, l := r.listOf(lists, node)
+	if l != nil {
+		l.Body = message.AppendString(binary.AppendUvarint(l.Body, request), reply)
+	}
+	return lists
+}
+
+// listOf finds or adds the list of a node. It is nil if the copy of that node does not complete the quorum.
+func (r *Replication) listOf(lists []ReplyList, node ring.NodeID) ([]ReplyList, *ReplyList) {
+	pos := r.to.View.ReplicaPosition(r.to.Partition, node)
+	if node == 0 || !r.SufficesWith(pos) {
+		return lists, nil
 	}
 	i := slices.IndexFunc(lists, func(l ReplyList) bool { return l.Pos == pos })
 	if i < 0 {
-		i, lists = len(lists), append(lists, ReplyList{Node: rider.Node, Pos: pos})
+		i, lists = len(lists), append(lists, ReplyList{Node: node, Pos: pos})
 	}
-	lists[i].Body = rider.Append(lists[i].Body)
-	return lists
+	return lists, &lists[i]
 }
 
 // attachReplies adds to a message the replies that the node at a position may give. The caller holds mu.

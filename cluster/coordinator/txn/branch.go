@@ -106,6 +106,7 @@ func (b *branch) end() {
 		p.end()
 	}
 	b.leaveEntries()
+	b.releaseCollections()
 	if b.claim != nil {
 		b.claim.End()
 		if left := b.c.copies.Add(-b.counted); invariant.Enabled && left < 0 {

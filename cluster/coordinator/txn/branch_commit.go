@@ -195,7 +195,7 @@ func (b *branch) storeEffects(d deadline.Deadline) (err error) {
 		b.c.node.NoteRefusal(err)
 		return err
 	}
-	if b.state != voted {
+	if b.holdCollections(); b.state != voted {
 		b.enter(stored)
 		for _, k := range b.keys {
 			if !k.wrote() {

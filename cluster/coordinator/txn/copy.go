@@ -58,6 +58,7 @@ type copyUse struct {
 	mayBeBehind bool // too few replicas have acknowledged that the effect covers what they hold
 
 	strict bool
+	holds  bool // see holdCollections
 
 	probed bool        // a quorum was asked, and held
 	agreed uint64      // the record with this digest

@@ -25,8 +25,9 @@ const (
 // branchVotes is a branch's part in the journals of its partitions.
 type branchVotes struct {
 	run          journal.Run
-	writingSteps int  // steps that have had an effect
-	barred       bool // guarded by journals.mu: a partition has answered that it lacks the entry
+	riding       []*writes.Job // see ride
+	writingSteps int           // steps that have had an effect
+	barred       bool          // guarded by journals.mu: a partition has answered that it lacks the entry
 }
 
 func (b *branch) isAllStrict() bool {
@@ -186,7 +187,7 @@ func (b *branch) confirmVote(then committer) {
 		c := confirmation{then: p.voteConfirmed, within: b.timeout(), rider: b.rider.For(i, len(b.partitions))}
 		isBrief := len(p.entry.Effects) <= op.Large && !b.isLong() // or replicas would hold the journal for long
 		if len(b.run.Partitions) == 1 && p.to.Levels.W == op.Quorum && isBrief {
-			c.early = p.entry.Effects
+			c.early, c.riding = p.entry.Effects, b.riding
 		}
 		if b.expect(); !b.c.node.KeepsRule(term.ConfirmYes) {
 			c = confirmation{then: func(bool, error) {}}

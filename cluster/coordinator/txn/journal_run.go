@@ -68,6 +68,7 @@ func (d *detached) commitByJournal(plan commitPlan) (err error) {
 	switch plan {
 	case journalHere:
 		if err = d.local.voteClaimed(run); err == nil {
+			d.rideAll()
 			err = d.c.await(d.local.commitAlone)
 		}
 	case journalThere:

@@ -108,6 +108,7 @@ func (t *txn) runAtOnce(from writes.Arrival) bool {
 		t.committed(t.err)
 	case b.state == voted:
 		j.Keep() // it runs again if it is aborted
+		b.ride(t.shortcut())
 		b.commitAlone(t)
 	default:
 		mayRetry := j.HasLocalClient() && j.Cmd.Attempt.Name.IsSet()

@@ -20,14 +20,34 @@ func (k *workingCopy) checkStrict() error {
 	}
 	isKnown := need == owner.Nothing || need == owner.ReadQuorum && k.isProbed()
 	isKnown = isKnown && p.c.JournalAdmits(&p.to, k.key)
-	isOrdered := p.b.claim != nil || p.b.mayPass(k.key.Token) || p.to.IsAlone() // replicas need the parts of a collection in order
-	needsClaim := o.Paged() && !isOrdered
-	if !isKnown || needsClaim || k.needsCarry(p.to.Grant.Tenure.Term) {
+	if !isKnown || k.needsCarry(p.to.Grant.Tenure.Term) {
 		k.read, k.loaded = false, false
 		return errUnprepared
 	}
 	p.tenure, p.depends = p.to.Grant.Tenure, true
 	return nil
+}
+
+// holdCollections makes later writes of the strict collections that the branch has stored wait for its end, because
+// replicas need their parts in order. The caller holds the locks. A claim, a queue or an entry has that effect anyway.
+func (b *branch) holdCollections() {
+	if b.claim != nil || b.state == voted {
+		return
+	}
+	for _, k := range b.keys {
+		sendsPart := k.wrote() && k.s.Object.Paged() && !k.p.to.IsAlone()
+		k.holds = k.strict && sendsPart && b.c.writes.Hold(k.key.Token)
+	}
+}
+
+// releaseCollections ends holdCollections. The caller holds no lock.
+func (b *branch) releaseCollections() {
+	for _, k := range b.keys {
+		if k.holds {
+			k.holds = false
+			b.c.writes.Release(k.key.Token)
+		}
+	}
 }
 
 // needsCarry reports whether a probe has to bring the record into a term, or to end that term.

@@ -108,8 +108,11 @@ func (t *txn) run() {
 
 // shortcut returns the request if the node that has forwarded it may answer its client as soon as it
 // has stored the effects, else nil. That is so if they all belong to the request's partition.
-func (t *txn) shortcut() *writes.Job {
-	j, parts := t.job, t.local.partitions
+func (t *txn) shortcut() *writes.Job { return t.shortcutFor(t.job) }
+
+// shortcutFor is shortcut for one of the requests that share a run.
+func (t *txn) shortcutFor(j *writes.Job) *writes.Job {
+	parts := t.local.partitions
 	staysHome := len(parts) == 1 && parts[0].to.Partition == j.To.Partition && parts[0].to.View == j.To.View
 	replyCanTravel := len(t.after) == 0 && len(j.Reply()) <= op.Large
 	if j.To.OriginPos < 0 || !staysHome || !replyCanTravel {

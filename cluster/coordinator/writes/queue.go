@@ -141,17 +141,28 @@ func (q *queues) uncount(jobs ...*Job) {
 
 // hold makes later writes of the key wait until w releases it. The caller holds the key's lock.
 func (q *queues) hold(w *writeOp) {
-	if w.holds || w.nested {
-		return
+	if !w.holds && !w.nested {
+		w.holds = q.tryOpen(w.To.Key.Token) // else this is a second run, which already has its place in the order
 	}
-	st := q.stripe(w.To.Key.Token)
+}
+
+// Hold makes later writes of a key wait until Release. It returns false if they wait already. The caller holds the
+// key's lock.
+func (c *Coordinator) Hold(t ring.Token) bool { return c.queues.tryOpen(t) }
+
+// Release follows a Hold that has returned true. The caller holds no lock.
+func (c *Coordinator) Release(t ring.Token) { c.release(t) }
+
+// tryOpen opens the queue of a key, unless it has one.
+func (q *queues) tryOpen(t ring.Token) bool {
+	st := q.stripe(t)
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if st.keys[w.To.Key.Token] != nil {
-		return // a second run, which already has its place in the order
+	if st.keys[t] != nil {
+		return false
 	}
-	w.holds = true
-	q.openLocked(st, w.To.Key.Token)
+	q.openLocked(st, t)
+	return true
 }
 
 // openLocked opens the queue of a key that has none. The caller holds the stripe's mu.

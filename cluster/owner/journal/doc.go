@@ -22,7 +22,8 @@
 // The node of the program may see a majority before the leader does, if its own copy completes it. It then goes on.
 //
 // With one partition and at most three replicas, any replica that accepts the entry completes a majority.
-// So it stores the effects in the same batch, and the leader stores them after the first acknowledgement.
+// So it stores the effects in the same batch, and the leader stores them after the first acknowledgement. A
+// replica that has forwarded the transaction also gets the reply, and gives it to its client at once.
 //
 // # Failures
 //

@@ -34,6 +34,7 @@ type pendingEffect struct {
 	Stamp
 	run      ID
 	journal  ring.Token
+	early    time.Time // when it was noted, if its run has one partition; only then may a reply come before it
 	orphaned time.Time // when Expire first missed its entry
 }
 
@@ -83,10 +84,21 @@ func (p *Pending) NoteJournal(journal ring.Token, entries []Entry, each func(eff
 			continue
 		}
 		if runs = append(runs, e.ID); !slices.Contains(p.runs[journal], e.ID) {
-			each(e.Effects, func(t ring.Token, at Stamp) { p.add(t, pendingEffect{Stamp: at, run: e.ID, journal: journal}) })
+			early := e.earlySince()
+			each(e.Effects, func(t ring.Token, at Stamp) {
+				p.add(t, pendingEffect{Stamp: at, run: e.ID, journal: journal, early: early})
+			})
 		}
 	}
 	p.runs[journal] = runs
+}
+
+// earlySince returns pendingEffect.early for an entry that is noted now.
+func (e Entry) earlySince() time.Time {
+	if len(e.Partitions) > 1 {
+		return time.Time{}
+	}
+	return time.Now()
 }
 
 func (p *Pending) add(t ring.Token, e pendingEffect) {
@@ -110,6 +122,35 @@ func (p *Pending) NoteRecord(t ring.Token, at Stamp) {
 	if !at.isBefore(s.effects[t].Stamp) {
 		delete(s.effects, t)
 	}
+}
+
+// Watch returns a function that reports whether the replica still lacks an effect that it lacks now, and that may be
+// early at another one. An effect counts up to an age, and while the journal has it.
+func (p *Pending) Watch(maxAge time.Duration) (lacks func() bool) {
+	watched := p.earlyRuns(maxAge)
+	return func() bool {
+		return len(watched) > 0 && slices.ContainsFunc(p.earlyRuns(maxAge), func(id ID) bool { return slices.Contains(watched, id) })
+	}
+}
+
+func (p *Pending) earlyRuns(maxAge time.Duration) (runs []ID) {
+	if p.keys.Load() == 0 {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	noted := time.Now().Add(-maxAge)
+	for i := range p.shards {
+		s := &p.shards[i]
+		s.mu.Lock()
+		for _, e := range s.effects {
+			if e.early.After(noted) && !slices.Contains(runs, e.run) && slices.Contains(p.runs[e.journal], e.run) {
+				runs = append(runs, e.run)
+			}
+		}
+		s.mu.Unlock()
+	}
+	return runs
 }
 
 // Expire forgets the effects whose entries have been gone for longer than a read takes. Such a run was aborted,

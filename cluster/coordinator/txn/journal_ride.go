@@ -1,0 +1,57 @@
+package txn
+
+import (
+	"slices"
+
+	"kvstore/cluster/coordinator/replicate"
+	"kvstore/cluster/coordinator/writes"
+)
+
+// A replica that stores early effects completes the majority of their entry, so the run is committed. If that
+// replica has forwarded the transaction, it can answer its client a round trip before the leader could. So the reply
+// rides with the effects. Until the leader has stored them too, reads rely on journal.Pending.
+
+// ride lets the reply of a job travel with the early effects of the branch. It does nothing for nil, and while events
+// are wanted, because those come before the reply.
+func (b *branch) ride(j *writes.Job) {
+	if j != nil && b.c.node.Notifies() == 0 {
+		b.riding = append(b.riding, j)
+	}
+}
+
+// rideAll is ride for the transactions of a detached run.
+func (d *detached) rideAll() {
+	p, isGroup := d.programs.(*sharedProgram)
+	if !isGroup {
+		d.local.ride(d.shortcut())
+		return
+	}
+	for _, m := range p.txns {
+		if !m.leaves {
+			d.local.ride(d.shortcutFor(m.own.job))
+		}
+	}
+}
+
+// listReplies returns what the nodes of waiting clients and programs may answer once they have stored the message.
+func (w *journalWrite) listReplies() (lists []replicate.ReplyList) {
+	for _, c := range w.waiting {
+		lists = w.rep.AddRider(lists, c.rider)
+		for _, j := range c.riding {
+			if w.early > 0 {
+				lists = w.rep.AddReply(lists, j.To.Origin, j.To.OriginID, j.Reply())
+			}
+		}
+	}
+	return lists
+}
+
+// noteDelivered spares the jobs their own replies if their nodes have acknowledged those that rode.
+func (w *journalWrite) noteDelivered(jobs []*writes.Job) {
+	for _, j := range jobs {
+		hasReply := func(l replicate.ReplyList) bool { return l.Node == j.To.Origin && l.Delivered }
+		if w.early > 0 && slices.ContainsFunc(w.replies, hasReply) {
+			j.NoteReplySent()
+		}
+	}
+}
