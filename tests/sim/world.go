@@ -72,9 +72,8 @@ type Config struct {
 	// MaxUnderWay is the server's option of that name. TableWrite is how long each write to a table takes.
 	MaxUnderWay int
 	TableWrite  time.Duration
-	// StrictPrefixes and StrictOnly are the settings of those names.
+	// StrictPrefixes is the setting of that name.
 	StrictPrefixes []string
-	StrictOnly     bool
 }
 
 // KeySpec describes a key, the operations on it, and the guarantee that the checker verifies.
