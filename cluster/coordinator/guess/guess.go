@@ -1,8 +1,9 @@
 // Package guess predicts what the soft primaries of other nodes will reply to the steps of a program.
 //
 // A step whose reply the program ignores is expected to succeed. Any other step runs on a private copy of this node's
-// replica of its key, after the earlier writes of the run. The copies take no lock, may be out of date, and are never
-// stored or sent. So the caller has to compare each Guess with the real reply before the run counts.
+// replica of its key, or of a record that it has fetched, after the earlier writes of the run. The copies take no lock,
+// may be out of date, and are never stored or sent. So the caller has to compare each Guess with the real reply before
+// the run counts.
 //
 // One goroutine at a time may use a Guesser.
 package guess
@@ -69,6 +70,7 @@ type Guesser struct {
 // key is what a run has done with a key. Most are only written, and never need a copy.
 type key struct {
 	copy    *replica.Scratch
+	fetched []byte // the record, if this node has no replica; see Fetch
 	behind  []byte // encoded steps that the copy lacks
 	unknown bool   // no copy can follow the soft primary any more
 }
@@ -97,18 +99,18 @@ func (g *Guesser) End() (small bool) {
 func (g *Guesser) Guess(s *op.Step, token ring.Token, encoded []byte) (guess Guess, ok bool) {
 	k := g.keys[token]
 	defer func() { g.keys[token] = k }()
-	if !g.mayCopy(token, len(encoded)) {
+	if len(encoded) > inflight.MaxKept || g.held > maxHeld {
 		k = key{unknown: true}
 	}
 	switch {
 	case k.unknown:
-	case s.Needs == op.LikelyReply:
+	case s.Needs == op.LikelyReply && (k.fetched != nil || g.hasReplica(token)):
 		if k.unknown = g.predict(&k, s, token) != nil; !k.unknown {
 			s.Out, s.Found = append(s.Out, g.call.Out...), g.call.Exists
 			return Guess{reply: bytes.Clone(g.call.Out), found: s.Found, exact: true}, true
 		}
 	case !s.Op.Write:
-	case s.Needs == op.OnlySuccess:
+	case s.Needs == op.OnlySuccess, s.Needs == op.LikelyReply:
 		k.behind, g.held = append(k.behind, encoded...), g.held+len(encoded)
 	default:
 		k.unknown = true
@@ -116,11 +118,10 @@ func (g *Guesser) Guess(s *op.Step, token ring.Token, encoded []byte) (guess Gue
 	return Guess{}, s.Needs == op.OnlySuccess
 }
 
-// mayCopy reports whether this node has a key, and memory for a step of a size.
-func (g *Guesser) mayCopy(token ring.Token, size int) bool {
+// hasReplica reports whether this node has a key.
+func (g *Guesser) hasReplica(token ring.Token) bool {
 	p := g.view.Ring.PartitionOf(token)
-	hasKey := g.view.Local[p] >= 0 && g.node.Owner.Lacks(p) == 0
-	return hasKey && size <= inflight.MaxKept && g.held <= maxHeld
+	return g.view.Local[p] >= 0 && g.node.Owner.Lacks(p) == 0
 }
 
 // predict runs a step on the copy of its key, and leaves the result in call.
@@ -134,7 +135,11 @@ func (g *Guesser) predict(k *key, s *op.Step, token ring.Token) error {
 		if _, err := g.group.Load(k.copy, g.to.Key, true); err != nil {
 			return err
 		}
-		g.held += copySize + len(k.copy.Stored())
+		if g.held += copySize + len(k.copy.Stored()); len(k.fetched) > 0 {
+			if err := k.copy.Object.Decode(k.fetched); err != nil {
+				return err
+			}
+		}
 	}
 	for steps := codec.NewReader(k.behind); steps.More(); {
 		earlier := message.ReadStep(&steps, g.node.Options.Ops)

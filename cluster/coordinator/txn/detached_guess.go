@@ -36,6 +36,7 @@ type guessing struct {
 	guesser   *guess.Guesser          // nil if the run guesses nothing
 	away      map[ring.Token]struct{} // the keys of its steps at other nodes
 	awaySteps int
+	lacked    int       // calls of Do whose guesses have lacked a record; see fetchIfLacking
 	unchecked int       // guesses
 	since     time.Time // of the oldest guess that is not checked; zero if there is none
 	postponed []byte    // encoded steps of this node; see postpone
