@@ -102,7 +102,7 @@ func (s *session) start(cmd *command.Command, args [][]byte, levels op.Levels) b
 	if s.pushes.inbox.Active() && !s.trackReads(cmd, args, &levels) {
 		return false
 	}
-	if s.series == nil && s.beginsOrderedSeries(cmd, levels) {
+	if s.series == nil && s.beginsOrderedSeries(cmd, args, levels) {
 		s.openSeries(true, levels)
 	}
 	switch joins := s.series != nil && !cmd.Has(command.Inert); {

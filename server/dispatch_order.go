@@ -38,7 +38,7 @@ func (s *session) mayJoin(cmd *command.Command, args [][]byte) bool {
 	case cmd.Has(command.Inert), s.client.InMulti && !cmd.Has(command.Unqueued):
 		return true
 	default:
-		return s.fitsOrder(cmd) && g.hasRoom(cmd, s.sizeOf(cmd))
+		return g.hasRoom(cmd, s.sizeOf(cmd)) && s.fitsOrder(cmd, args)
 	}
 }
 
@@ -57,14 +57,14 @@ func (s *session) mayBeginSeries(cmd *command.Command, levels op.Levels) bool {
 }
 
 // beginsOrderedSeries reports whether the current command begins a series of all kinds of commands.
-func (s *session) beginsOrderedSeries(cmd *command.Command, levels op.Levels) bool {
+func (s *session) beginsOrderedSeries(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	if cmd.Local != nil || !s.keepsOrder() || !s.mayBeginSeries(cmd, levels) {
 		return false
 	}
 	n, configured := s.server.transactor.Replication()
 	levels = levels.Or(configured)
 	isLinearizable := levels.R.IsMajority(n) && levels.W.IsMajority(n)
-	return isLinearizable && s.fitsOrder(cmd) && s.server.env.Cluster.AllSpeak(command.SeriesProtocol)
+	return isLinearizable && s.fitsOrder(cmd, args) && s.server.env.Cluster.AllSpeak(command.SeriesProtocol)
 }
 
 // beginsScripts reports whether the current command, which has to run alone, begins a series of scripts.
@@ -73,12 +73,15 @@ func (s *session) beginsScripts(cmd *command.Command, levels op.Levels) bool {
 }
 
 // fitsOrder reports whether the current command can be a member of an ordered series.
-func (s *session) fitsOrder(cmd *command.Command) bool {
+func (s *session) fitsOrder(cmd *command.Command, args [][]byte) bool {
 	switch {
 	case cmd.Has(command.Executes):
-		return s.client.InMulti && s.client.Multi.FitsSeries() && (s.client.Multi.IsClosed() || !s.isObserved())
+		fits := s.client.InMulti && s.client.Multi.FitsSeries()
+		return fits && (s.client.Multi.IsClosed() || !s.isObserved())
 	case cmd.Messaging == command.Publishes:
 		return !s.router.redirects() && !s.server.env.Broker.Congested()
+	case cmd.Timeout != nil && cmd.Timeout(&s.ctx, args) != 0:
+		return false
 	}
 	return cmd.FitsSeries() && !(cmd.RunsScript() && s.isObserved())
 }

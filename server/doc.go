@@ -49,6 +49,9 @@
 // read, is deferred until the earlier command is complete. Commands on other keys continue
 // meanwhile.
 //
+// With SetOrderedPipelines, all commands of a strict connection take effect in their order. Each
+// waits for the earlier ones, or joins them in a series (dispatch_order.go, series.go).
+//
 // # Limits
 //
 // Input over the guard's limits is a protocol error. The other limits create backpressure first,

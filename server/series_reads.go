@@ -9,10 +9,12 @@ import (
 
 // seriesReads runs reads of single keys side by side, as outside a series. Each is linearizable, and they are submitted
 // in their order. So they have that order as far as each value was current while its read was submitted. That holds for
-// most keys that are not being written; see op.Sight. The reads from the first other one on run again as a program.
+// most keys that are not being written; see op.Sight. The reads from the first other one on run again as a program,
+// or once more side by side if that one has waited for the disk.
 type seriesReads struct {
-	sights []op.Sight // of the members of the attempt
-	refs   atomic.Int32
+	sights   []op.Sight // of the members of the attempt
+	refs     atomic.Int32
+	isSecond bool // the present reads are such a second run
 }
 
 // mayReadSideBySide reports whether the members of the attempt are such reads, and this node has all keys.
@@ -33,9 +35,10 @@ func (o *readsOwner) Complete(*op.Request) {
 	}
 }
 
-func (g *series) runReads() {
+func (g *series) runReads(isSecond bool) {
 	reads := &g.reads
-	g.stage, reads.sights = runsReads, append(reads.sights[:0], make([]op.Sight, g.span)...)
+	g.stage, reads.isSecond = runsReads, isSecond
+	reads.sights = append(reads.sights[:0], make([]op.Sight, g.span)...)
 	reads.refs.Store(int32(g.span) + 1)
 	for i, m := range g.attempted() {
 		m.call.Sight = &reads.sights[i]
@@ -65,5 +68,9 @@ func (g *series) takeReads() {
 	if g.span -= sure; sure > 0 {
 		defer g.session.replyReady(g.answer(sure))
 	}
-	g.runProgram()
+	if g.reads.sights[sure].WasCold && !g.reads.isSecond {
+		g.runReads(true)
+	} else {
+		g.runProgram()
+	}
 }

@@ -9,4 +9,6 @@ type Sight struct {
 	Term  vclock.Term
 	// WasCurrent says that the version is known to have been the current one at some moment during Submit.
 	WasCurrent bool
+	// WasCold says that memory could not answer the read. A second one may know more.
+	WasCold bool
 }

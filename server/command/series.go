@@ -63,8 +63,7 @@ func CutOutput(out []byte) (first, rest []byte) {
 
 // FitsSeries reports whether a call outside MULTI does the same in a series as by itself. For EXEC see Multi.FitsSeries.
 func (c *Command) FitsSeries() bool {
-	mayWait := c.Blocks != nil || c.Timeout != nil
-	if mayWait || c.Has(Watches) || c.Flags&NoMulti != 0 {
+	if c.Blocks != nil || c.Has(Watches) || c.Flags&NoMulti != 0 {
 		return false
 	}
 	return c.onlyTakesSteps() || c.Atomic != nil || c.Isolated

@@ -41,6 +41,9 @@ func (c *Coordinator) runHere(v *quorum.View, partition ring.Partition, r *op.Re
 	}
 	s, ready, err := c.node.Options.Replica.TryRead(key)
 	ready = ready || r.Op.Outline && c.node.Options.Replica.TryOutline(s, key)
+	if !ready && r.Sight != nil {
+		r.Sight.WasCold = true
+	}
 	if now := c.node.View(); !ready || now != v && now.Changed(partition, v) {
 		c.node.Options.Replica.Release(s)
 		return false

@@ -345,7 +345,7 @@ func (b *syncBatch) hedge() {
 	over, overloaded := waited >= b.patience, c.IsOverloaded()
 	for i := range b.reads {
 		r := &b.reads[i]
-		if r.req == nil {
+		if r.req == nil || !over && r.needsFirstReplica() {
 			continue
 		}
 		if !over {

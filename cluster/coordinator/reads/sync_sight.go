@@ -28,7 +28,7 @@ func (c *Coordinator) decidedHere(v *quorum.View, r *syncRead) (d decided) {
 		return d
 	}
 	s, ready, err := replica.TryRead(r.key)
-	if ready && err == nil {
+	if seen.WasCold = !ready; ready && err == nil {
 		d = decided{true, s.Object.NewestDot()}
 	}
 	replica.Release(s)
@@ -41,3 +41,7 @@ func (r *syncRead) noteCurrent() {
 		r.req.Sight.WasCurrent = r.req.Sight.Event == r.decided.event
 	}
 }
+
+// needsFirstReplica reports whether a hedge would gain nothing. Other replicas could not complete the Sight, so the
+// owner of the read would ask P anyway.
+func (r *syncRead) needsFirstReplica() bool { return r.decided.isKnown && !r.ran }

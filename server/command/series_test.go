@@ -1,0 +1,70 @@
+package command
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+
+	"kvstore/cluster/op"
+	"kvstore/server/acl"
+	"kvstore/storage/budget"
+)
+
+// seriesTx is a fakeTx that counts its rounds.
+type seriesTx struct {
+	fakeTx
+	rounds     int
+	isTooLarge bool
+	isAborted  bool
+}
+
+func (x *seriesTx) Do(steps []op.Step) error {
+	x.rounds += min(len(steps), 1)
+	return x.fakeTx.Do(steps)
+}
+
+func (x *seriesTx) Abort()                     { x.isAborted = true }
+func (x *seriesTx) IsTooLargeForJournal() bool { return x.isTooLarge }
+
+// runAsSeries returns the replies of some calls.
+func runAsSeries(f *family, x *seriesTx, calls ...string) (replies []string) {
+	var s Series
+	for _, call := range calls {
+		s.Add(bytes.Fields([]byte(call)))
+	}
+	x.node, f.session.Account = f.node, acl.Fixed(new(acl.User))
+	program := s.AppendProgram(nil, AppendHeader(nil, f.session), 0, len(calls))
+	for rest := (&Programs{Env: f.env}).Run(x, op.Levels{}, program, nil); len(rest) > 0; {
+		var out []byte
+		out, rest = CutOutput(rest)
+		replies = append(replies, string(SplitOutput(out).Reply))
+	}
+	return replies
+}
+
+func TestPlainCommandsOfASeriesShareARound(t *testing.T) {
+	x := new(seriesTx)
+	got := runAsSeries(newFamily(t, 1), x, "set a 1", "lpush a x", "mget a b", "publish c m", "incr a", "del a b")
+	want := []string{"+OK\r\n", "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n", "*2\r\n$1\r\n1\r\n$-1\r\n", ":0\r\n", ":2\r\n", ":1\r\n"}
+	if !slices.Equal(got, want) || x.rounds != 2 {
+		t.Errorf("%q in %d rounds", got, x.rounds)
+	}
+}
+
+func TestSeriesDoesNotRunWithoutAJournal(t *testing.T) {
+	x := &seriesTx{isTooLarge: true}
+	if got := runAsSeries(newFamily(t, 1), x, "set a 1", "set b 1"); got != nil || !x.isAborted {
+		t.Errorf("%q", got)
+	}
+}
+
+// By itself such a move goes on in batches, so the commands behind it must not have run.
+func TestSeriesEndsAtAMoveThatNeedsBatches(t *testing.T) {
+	f := newFamily(t, 1)
+	rename := f.env.Table.Lookup([]byte("rename"))
+	rename.InTx = func(c *Ctx) { c.Err = budget.ErrTooLarge }
+	x := new(seriesTx)
+	if got := runAsSeries(f, x, "rename a b", "set b 1"); got != nil || !x.isAborted {
+		t.Errorf("%q", got)
+	}
+}
