@@ -40,9 +40,9 @@ REST_TESTS  := ^$(REST_NAMES)$$
 REST_TESTED  = $(filter-out $(REST) ./tests/sim,$(sort $(patsubst %/,%,$(dir \
 	$(shell grep -rlwE --include='*_test.go' '^func $(REST_NAMES)' .)))))
 # By itself each family of the simulator runs its first seed. `make test-rest` runs these from the second on.
-FAMILIES   := ^Test(Sim|Bank|Strict|Failover|Elements|Streams|SyncedReads|Evictions|Resets|Documents|CacheOutage|Centres|$\
+FAMILIES   := ^Test(Sim|Bank|Order|Strict|Failover|Elements|Streams|SyncedReads|Evictions|Resets|Documents|CacheOutage|Centres|$\
 	RemovalUnderFaults|PipelineRaces)$$
-MORE_SEEDS := -seed=2 -seeds=19 -bank=8 -strict=17 -failovers=15 -elements=15 -streams=7 -reads=7 -evictions=5 -resets=5 $\
+MORE_SEEDS := -seed=2 -seeds=19 -bank=8 -order=9 -strict=17 -failovers=15 -elements=15 -streams=7 -reads=7 -evictions=5 -resets=5 $\
 	-documents=3 -centres=4 -outages=2 -removals=1 -races=2
 # The one test of REST that `make test` has: go-redis and three real nodes, through a kill.
 FIRST_CLUSTER := ^TestNodeKilledUnderLoad$$

@@ -184,6 +184,11 @@
 //   - events: without faults, each key has the keyspace events of its commands and its deadline; a key
 //     that was saved from its deadline never has the event expired
 //
+// For ordered pipelines (order_test.go):
+//
+//   - order: one order of all acknowledged commands agrees with each connection, with real time, and with
+//     the values that were read
+//
 // For pipeliners that send transactions over one slot and several (check_transactions.go):
 //
 //   - serializable: there is an order of whole transactions in which the model gives their replies;

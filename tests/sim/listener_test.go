@@ -18,6 +18,7 @@ var listenerSeeds = flag.Uint64("listeners", 2, "how many seeds the tests of cac
 type listener struct {
 	s       *scene
 	socket  *socket
+	in      []byte // the beginning of a reply
 	waiting []func(redcon.RESP)
 	pushed  func(redcon.RESP)
 }
@@ -51,9 +52,12 @@ func (l *listener) do(command string) (reply redcon.RESP) {
 }
 
 func (l *listener) receive(b []byte) {
-	for len(b) > 0 {
-		n, r := redcon.ReadNextRESP(b)
-		if b = b[n:]; strings.HasPrefix(string(r.Raw), "*2\r\n$10\r\ninvalidate") {
+	for l.in = append(l.in, b...); ; {
+		n, r := redcon.ReadNextRESP(l.in)
+		if n == 0 {
+			return
+		}
+		if l.in = l.in[n:]; strings.HasPrefix(string(r.Raw), "*2\r\n$10\r\ninvalidate") {
 			l.pushed(lastOf(r))
 			continue
 		}

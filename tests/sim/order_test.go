@@ -3,6 +3,7 @@ package sim
 import (
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"testing"
@@ -44,10 +45,10 @@ func orderConfig(seed uint64) Config {
 	return c
 }
 
-func runOrder(t *testing.T, c Config) (o *orderRun) {
+func runOrder(t *testing.T, c Config, draw func(*orderRun, *pipeliner) [][]string) (o *orderRun) {
 	inBubble(t, c, func(_ *testing.T, c Config) {
 		o = new(orderRun)
-		c.draw = o.draw
+		c.draw = func(p *pipeliner) [][]string { return draw(o, p) }
 		o.strictRun = &strictRun{World: newWorld(c)}
 		defer o.close()
 		if !o.form() {
@@ -63,15 +64,30 @@ func runOrder(t *testing.T, c Config) (o *orderRun) {
 	return o
 }
 
+func orderKey(r *rand.Rand, client int) string { return fmt.Sprintf("order%d.%d", client, r.IntN(2)) }
+
+// drawReadsOrWrite creates one write for two of the clients, and a pipeline of reads for the others.
+func (o *orderRun) drawReadsOrWrite(c *pipeliner) (commands [][]string) {
+	if at, key := len(o.commands), orderKey(c.rand, c.id); c.id < 2 {
+		o.requests = append(o.requests, &access{last: at, writes: []string{key}})
+		return [][]string{{"set", key, strconv.Itoa(at)}}
+	}
+	for range 4 {
+		key := orderKey(c.rand, c.rand.IntN(2))
+		o.requests = append(o.requests, &access{last: len(o.commands) + len(commands), reads: []string{key}})
+		commands = append(commands, []string{"get", key})
+	}
+	return commands
+}
+
 // draw creates a pipeline. A third of them only read.
 func (o *orderRun) draw(c *pipeliner) (commands [][]string) {
 	if o.c.Mode != op.Strict {
 		commands = [][]string{{"quorum", "set", "strict"}}
 	}
 	r, kinds := c.rand, []int{5, 12, 12}[c.rand.IntN(3)]
-	keyOf := func(client int) string { return fmt.Sprintf("order%d.%d", client, r.IntN(2)) }
 	for range 1 + r.IntN(o.c.Longest) {
-		own, some, other := keyOf(c.id), keyOf(r.IntN(orderClients)), keyOf(r.IntN(orderClients))
+		own, some, other := orderKey(r, c.id), orderKey(r, r.IntN(orderClients)), orderKey(r, r.IntN(orderClients))
 		a := &access{last: len(o.commands) + len(commands)}
 		number := func() string { return strconv.Itoa(a.last) }
 		switch r.IntN(kinds) {
@@ -87,7 +103,7 @@ func (o *orderRun) draw(c *pipeliner) (commands [][]string) {
 		case 7:
 			a.writes, commands = []string{own}, append(commands, []string{"eval", orderScript, "1", own, number()})
 		case 8:
-			a.writes = slices.Compact([]string{own, keyOf(c.id)})
+			a.writes = slices.Compact([]string{own, orderKey(r, c.id)})
 			commands = append(commands, []string{"mset", own, number(), a.writes[len(a.writes)-1], number()})
 		default:
 			a.writes, commands = []string{own}, append(commands, []string{"set", own, number()})
@@ -195,8 +211,18 @@ func TestOrder(t *testing.T) {
 		c.mayDouble(*doubles)
 		t.Run(fmt.Sprint(c.Seed, " ", c.Profile), func(t *testing.T) {
 			repeatWith(t, fmt.Sprint("-order=1 -seed=", c.Seed))
-			runOrder(t, c).report(t)
+			runOrder(t, c, (*orderRun).draw).report(t)
 		})
+	}
+}
+
+// Without faults the copies stay in sync, so most reads of a series run side by side. Single writes keep them so.
+func TestOrderOfReadsBesideWrites(t *testing.T) {
+	for _, partitions := range []int{1, 16} {
+		c := orderConfig(*fromSeed)
+		c.Machines, c.N, c.Mode, c.Partitions, c.Preferred, c.Loops = 3, 3, op.Strict, partitions, nil, 2
+		c.Plan, c.MessageFaults, c.Skew, c.Busy = Plan{Length: time.Second}, MessageFaults{}, 0, time.Millisecond
+		runOrder(t, c, (*orderRun).drawReadsOrWrite).report(t)
 	}
 }
 
@@ -206,9 +232,9 @@ const fiveWithKills = 19
 func TestOrderNeedsItsSetting(t *testing.T) {
 	limitGC(t)
 	c := orderConfig(fiveWithKills)
-	runOrder(t, c).report(t)
+	runOrder(t, c, (*orderRun).draw).report(t)
 	c.Ordered = false
-	if bad := runOrder(t, c).failures; !slices.ContainsFunc(bad, func(v Violation) bool { return v.Invariant == "order" }) {
+	if bad := runOrder(t, c, (*orderRun).draw).failures; !slices.ContainsFunc(bad, func(v Violation) bool { return v.Invariant == "order" }) {
 		t.Errorf("pipelines without an order have kept it: %v", bad)
 	}
 }
