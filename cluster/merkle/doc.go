@@ -105,6 +105,9 @@
 // sound copy that has not lost that range. Records that damage has cost all copies are an error
 // until an operator decides to go on without them.
 //
+// A fill copies only the stretches whose sums differ, so one that was interrupted continues. The same holds
+// for a wide range that has lost records (section.go).
+//
 // Before the first page of a fill, the copy also refuses hints from before the source's horizon
 // (Store.SetTakenHorizon). A hint that arrives after the page with its key would not be compared
 // with the source any more.

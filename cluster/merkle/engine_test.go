@@ -231,7 +231,10 @@ func (e *engine) loseLeaves(l leafRange) {
 	lower, upper := l.tokens().bounds()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.lost, e.dirty, e.inexact[l.lo] = append(e.lost, [2][]byte{lower, upper}), true, true
+	e.lost, e.dirty, e.inexact[l.hi-1] = append(e.lost, [2][]byte{lower, upper}), true, true
+	for _, s := range l.sections() { // stands for all leaves
+		e.inexact[s.lo] = true
+	}
 	maps.DeleteFunc(e.records, func(k string, _ []byte) bool { return e.isLost([]byte(k)) })
 }
 

@@ -129,14 +129,6 @@ func (k *Keeper) ready(ctx context.Context, r *ring.Ring, n ring.Partition) erro
 	return k.makeExact(ctx, leavesOf(r, n))
 }
 
-// makeExact sums the records of a range again, if its sums are not exact.
-func (k *Keeper) makeExact(ctx context.Context, l leafRange) error {
-	if k.o.Store.Exact(l.lo, l.hi) {
-		return nil
-	}
-	return k.o.Store.Rebuild(ctx, l.lo, l.hi)
-}
-
 // copyState is the state of a partition's copy at one node.
 type copyState struct {
 	id ring.NodeID
@@ -214,15 +206,9 @@ func (c *pair) copyRange(ctx context.Context, l leafRange) error {
 	}
 	defer end()
 	c.differing = make(map[uint32]bool)
-	leaves, err := c.findDifferences(ctx, []leafRange{l})
+	stretches, nothing, err := c.differences(ctx, []leafRange{l})
 	if err != nil {
 		return err
-	}
-	own := c.k.o.Store.AppendSums(nil, l.lo, l.hi)
-	nothing := func(leaf uint32) bool { return own[leaf-l.lo] == 0 }
-	stretches := runsAcrossEmpty(leaves, nothing)
-	if len(stretches) > fewStretches && isMostlyMissing(leaves, nothing) {
-		stretches = []leafRange{{leaves[0], leaves[len(leaves)-1] + 1}}
 	}
 	for _, run := range stretches {
 		if run.hi-run.lo < bulkLeaves && run != l && !run.all(nothing) {
@@ -234,26 +220,6 @@ func (c *pair) copyRange(ctx context.Context, l leafRange) error {
 	}
 	return c.repair(ctx, l)
 }
-
-// isMostlyMissing reports whether the leaves that differ and are empty here are many beside the equal ones
-// between them. Those then hold only what clients have just written, and are not worth a request each to skip.
-func isMostlyMissing(differing []uint32, nothing func(leaf uint32) bool) bool {
-	missing, equal := 0, 0
-	for i, leaf := range differing {
-		if nothing(leaf) {
-			missing++
-		}
-		for between := leaf + 1; i+1 < len(differing) && between < differing[i+1]; between++ {
-			if !nothing(between) {
-				equal++
-			}
-		}
-	}
-	return missing >= bulkLeaves && 4*missing >= equal
-}
-
-// fewStretches is the number of stretches of a partition that are always pulled one by one.
-const fewStretches = 4
 
 // bulkLeaves is the number of adjacent differing leaves that are pulled without a comparison of
 // lists. On a node with millions of keys they have a few hundred.

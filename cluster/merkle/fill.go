@@ -94,7 +94,8 @@ func (k *Keeper) fillWith(ctx context.Context, n ring.Partition, moved func(keys
 	}
 	first, last := r.SlotRange(n)
 	k.o.Store.SetTakenHorizon(first, last, o.horizon)
-	f := filling{k: k, n: n, sources: o, moved: moved}
+	f := filling{k: k, n: n, leaves: leavesOf(r, n), sources: o, moved: moved}
+	defer func() { k.noteReached(f.part, 0) }()
 	if err := f.makeClean(ctx); err != nil {
 		return err
 	}
@@ -114,6 +115,16 @@ type filling struct {
 	*sources
 	edition uint32 // of the copy; copied data counts only for this edition
 	moved   func(keys int, bytes int64)
+	leaves  leafRange
+	part    float64 // of leaves, which the pulls have passed
+}
+
+// reach reports the progress within the partition.
+func (f *filling) reach(leaf uint32) {
+	if part := float64(leaf-f.leaves.lo) / float64(f.leaves.hi-f.leaves.lo); part > f.part {
+		f.k.noteReached(f.part, part)
+		f.part = part
+	}
 }
 
 // makeClean replaces the data of this copy from at or before the horizon with that of the first
@@ -181,7 +192,7 @@ func (f *filling) copyFrom(ctx context.Context, id ring.NodeID, replaceUpTo hlc.
 	}
 	c := k.newPair(f.n, id, s)
 	c.deathHorizon, c.replaceUpTo, c.skipRecheck, c.moved = f.horizon, replaceUpTo, true, k.addCopied
-	c.pace = k.movePace
+	c.pace, c.reached = k.movePace, f.reach
 	if f.moved != nil {
 		c.moved = func(keys int, bytes int64) {
 			k.addCopied(keys, bytes)

@@ -86,12 +86,7 @@ func (k *Keeper) restoreLost(ctx context.Context, r *ring.Ring, n ring.Partition
 			}
 		}
 	}
-	l := leavesOf(r, n)
-	if k.o.Store.Exact(l.lo, l.hi) {
-		return nil
-	}
-	k.Metrics.Rebuilt.Add(uint64(l.hi - l.lo))
-	return k.o.Store.Rebuild(ctx, l.lo, l.hi)
+	return k.makeExact(ctx, leavesOf(r, n))
 }
 
 // pullLost copies the records of lost spans: from one whole replica, or if there is none, from all
@@ -109,6 +104,9 @@ func (k *Keeper) pullLost(ctx context.Context, n ring.Partition, spans []span, o
 				has, err = k.notLostAt(ctx, n, spans, id, s)
 			}
 			c := k.newPair(n, id, s)
+			if whole && unfit(s) == nil {
+				has, err = c.narrow(ctx, spans)
+			}
 			c.deathHorizon, c.moved, c.differing = k.partitionState(n).collected, k.addCopied, make(map[uint32]bool)
 			if sound {
 				c.replaceUpTo, c.replaceMissing = o.horizon, true

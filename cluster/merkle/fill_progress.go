@@ -9,17 +9,22 @@ import (
 // since there was none running.
 type FillProgress struct {
 	Partitions, Done int
+	Begun            float64   // the sum of the parts that are copied of the other partitions
 	Keys, Bytes      int64     // copied, including data that was present already
 	Began, Ended     time.Time // Ended is zero while it runs; both are zero if there was none
 }
 
-// Left estimates the remaining time from the duration of the finished partitions. It is 0 when
-// unknown.
+// Part returns the part of the work that is done, from 0 to 1.
+func (r FillProgress) Part() float64 {
+	return min((float64(r.Done)+r.Begun)/float64(max(r.Partitions, 1)), 1)
+}
+
+// Left estimates the remaining time from the duration of that part. It is 0 when unknown.
 func (r *FillProgress) Left(now time.Time) time.Duration {
-	if r.Done == 0 || !r.Ended.IsZero() {
+	if r.Part() == 0 || !r.Ended.IsZero() {
 		return 0
 	}
-	return now.Sub(r.Began) / time.Duration(r.Done) * time.Duration(r.Partitions-r.Done)
+	return time.Duration(float64(now.Sub(r.Began)) * (1/r.Part() - 1))
 }
 
 // Rate returns the bytes a second of a running fill.
@@ -56,6 +61,15 @@ func (k *Keeper) fillEnded() {
 	if k.Metrics.Filling.Add(-1) == 0 {
 		f.now.Ended = time.Now()
 	}
+	f.mu.Unlock()
+}
+
+// noteReached records that a fill has copied a larger part of its partition. After a failure or at the end, the
+// part is 0 again.
+func (k *Keeper) noteReached(before, now float64) {
+	f := &k.fillProgress
+	f.mu.Lock()
+	f.now.Begun = max(f.now.Begun+now-before, 0)
 	f.mu.Unlock()
 }
 

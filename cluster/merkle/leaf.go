@@ -89,11 +89,11 @@ func runs(leaves []uint32) (out []leafRange) {
 	return out
 }
 
-// runsAcrossEmpty is like runs, but also joins ranges across leaves that are empty here. Those
+// joinAcrossEmpty joins sorted ranges of leaves that differ, across leaves that are empty here. Those
 // leaves do not differ, so they are empty on both sides. With few keys most leaves are empty, and
 // separate ranges would cost one request for each key or two.
-func runsAcrossEmpty(leaves []uint32, nothing func(leaf uint32) bool) (out []leafRange) {
-	for _, r := range runs(leaves) {
+func joinAcrossEmpty(ranges []leafRange, nothing func(leaf uint32) bool) (out []leafRange) {
+	for _, r := range ranges {
 		if n := len(out); n > 0 && (leafRange{out[n-1].hi, r.lo}).all(nothing) {
 			out[n-1].hi = r.hi
 			continue

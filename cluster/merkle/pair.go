@@ -41,6 +41,7 @@ type pair struct {
 	oneWay    bool
 	sendAfter hlc.Timestamp
 	moved     func(keys int, bytes int64) // called with the number and size of copied records, unless nil
+	reached   func(leaf uint32)           // called with the leaf up to which a pull has come, unless nil
 	pace      *pacer                      // nil for that of repair
 
 	differing map[uint32]bool // leaves with different records

@@ -21,6 +21,14 @@ type pulledPage struct {
 	err     error
 }
 
+// endIn returns the leaf at which a page of a span ends.
+func (p *pulledPage) endIn(s span) uint32 {
+	if len(p.next) < 8 {
+		return leafOf(s.hi)
+	}
+	return leafOf(min(ring.Token(binary.BigEndian.Uint64(p.next)), s.hi))
+}
+
 // pull copies all records of a span from the other replica. It is used where this copy has nothing,
 // or too little to be worth a comparison. It reads the next page while it merges one.
 func (c *pair) pull(ctx context.Context, s span) error { return c.pullAs(ctx, s, false) }
@@ -100,6 +108,9 @@ func (c *pair) merge(ctx context.Context, s span, p pulledPage, arrival *replica
 		}
 	}
 	arrival.Store(len(p.next) == 0)
+	if c.reached != nil {
+		c.reached(p.endIn(s))
+	}
 	if !c.replaceMissing {
 		return nil
 	}

@@ -128,7 +128,7 @@ func fillProgressOf(n *cluster.Node) *admin.FillProgress {
 		return nil
 	}
 	return &admin.FillProgress{
-		Partitions: f.Partitions, Done: f.Done, Percent: 100 * f.Done / max(f.Partitions, 1), Keys: f.Keys, Bytes: f.Bytes,
+		Partitions: f.Partitions, Done: f.Done, Percent: int(100 * f.Part()), Keys: f.Keys, Bytes: f.Bytes,
 		Seconds: now.Sub(f.Began).Seconds(), SecondsLeft: f.Left(now).Seconds(), BytesASecond: f.Rate(now),
 	}
 }
