@@ -41,18 +41,28 @@ func (k *Keeper) Damaged() { k.wakeUp(wakeFill) }
 func (k *Keeper) lost(r *ring.Ring, n ring.Partition) (spans []span) {
 	whole := leavesOf(r, n).tokens()
 	for _, l := range k.o.Store.Lost(whole.bounds()) {
-		s := whole
-		if len(l[0]) >= 8 {
-			s.lo = max(s.lo, ring.Token(binary.BigEndian.Uint64(l[0])))
-		}
-		if len(l[1]) >= 8 {
-			s.hi = min(s.hi, ring.Token(binary.BigEndian.Uint64(l[1]))+1)
-		}
+		s := span{max(whole.lo, tokenUpTo(l[0])), min(whole.hi, paddedToken(l[1])+1)}
 		if s.lo < s.hi {
 			spans = append(spans, s)
 		}
 	}
 	return spans
+}
+
+// paddedToken returns the token at the start of a bound. The engine shortens bounds, also to less than a token.
+func paddedToken(bound []byte) ring.Token {
+	var token [8]byte
+	copy(token[:], bound)
+	return ring.Token(binary.BigEndian.Uint64(token[:]))
+}
+
+// tokenUpTo returns the last token whose keys begin at or before a bound. A short bound precedes its padded token.
+func tokenUpTo(bound []byte) ring.Token {
+	t := paddedToken(bound)
+	if len(bound) < 8 && t > 0 {
+		t--
+	}
+	return t
 }
 
 // lostRecoverable reports whether damage has cost a copy records that another replica may have. If

@@ -62,12 +62,18 @@ func TestDamagedBlockCostsNoFullCopy(t *testing.T) {
 			leaf := func(i int) uint32 { return leafOf(ring.TokenOf(0, []byte(names[i]))) }
 			n.engine.left = left
 			n.engine.loseLeaves(leafRange{leaf(0), leaf(9*step) + 1})
+			for i, bound := range n.engine.lost[0] { // as short as the engine makes them
+				n.engine.lost[0][i] = bytes.TrimRight(bound, "\x00")
+			}
+			if lost := n.keeper.lost(w.ring, 0); step == 1 && leafOf(lost[0].hi)-leafOf(lost[0].lo) > sectionLeaves {
+				t.Errorf("the span %x counts as lost", lost)
+			}
 			n.keeper.findLost()
 			if err := n.keeper.fill(t.Context(), 0); err != nil {
 				t.Fatal(err)
 			}
-			if w.checkEqual(); n.keeper.LastFill().Keys > 20 {
-				t.Errorf("step %d: %d keys are copied", step, n.keeper.LastFill().Keys)
+			if w.checkEqual(); n.keeper.LastFill().Keys > 20 || n.engine.damaged() {
+				t.Errorf("step %d: %d keys are copied, or some are still lost", step, n.keeper.LastFill().Keys)
 			}
 			if step == 1 && n.engine.rebuilt > sectionLeaves {
 				t.Errorf("the records of %d leaves are read", n.engine.rebuilt)
