@@ -95,7 +95,7 @@ func (k *Keyspace) Scan(ctx context.Context, q Query) (Page, error) {
 // scanned is the result of reading up to a token.
 type scanned struct {
 	live      []found
-	unmatched int        // living keys that the replicas have left out
+	unmatched int        // records that the pattern has left out
 	next, end ring.Token // where to go on, and where the last range that was read ends
 	err       error
 }

@@ -23,8 +23,8 @@ const (
 	unmatchedPerKey = 32
 	// headBytes is what each of them adds to maxScanBytes.
 	headBytes = 64
-	// deadPerSeek is how many dead records in a row cost as much as a seek.
-	deadPerSeek = 8
+	// idlePerSeek is how many records cost as much as a seek.
+	idlePerSeek = 16
 )
 
 // lister makes the foundList for one request.
@@ -41,11 +41,14 @@ type lister struct {
 	resume ring.Token // where the walk goes on after a seek
 
 	walked, listed, unmatched int
-	dead                      int // records since the last living key or seek
+	idle                      int // records that were not listed since the last try to seek
 }
 
 func (l *lister) list() ([]byte, error) {
 	l.out, l.scan = []byte{0}, replica.HeadScan{Upper: key.AppendToken(nil, uint64(l.q.hi)), Tags: replica.TagOf(l.q.db)}
+	if l.q.selects != allRecords && string(l.q.pattern) != "*" {
+		l.scan.Passes = l.passes
+	}
 	for from := l.q.lo; from < l.q.hi; from = l.resume {
 		l.scan.Lower, l.resume = key.AppendToken(nil, uint64(from)), l.q.hi
 		if err := errors.Join(l.k.o.Replica.Heads(&l.scan, l.visit), l.err); err != nil {
@@ -62,44 +65,65 @@ func (l *lister) list() ([]byte, error) {
 	return l.out, nil
 }
 
-// visit takes the next record, and reports whether the walk goes on with the one behind it.
-func (l *lister) visit(_ []byte, h *replica.Head) bool {
-	if l.walked > 0 && h.Key.Token != l.last && (l.endsBefore(h) || l.seeksFrom(h.Key.Token)) {
+// passes takes a record whose name does not match, unless the walk may end or seek there. It reports whether it has.
+func (l *lister) passes(stored []byte) bool {
+	k, err := replica.KeyOf(stored)
+	if err != nil || k.DB != l.q.db || l.matches(k.Name) {
 		return false
 	}
-	switch l.walked, l.last = l.walked+1, h.Key.Token; {
+	if l.isFull() || l.isSpent() || l.seekFrom(k.Token) > k.Token {
+		return false
+	}
+	l.walked, l.unmatched, l.idle, l.last = l.walked+1, l.unmatched+1, l.idle+1, k.Token
+	return true
+}
+
+// visit takes the next record, and reports whether the walk goes on with the one behind it.
+func (l *lister) visit(_ []byte, h *replica.Head) bool {
+	if l.walked > 0 && h.Key.Token != l.last {
+		if l.endsBefore(h) {
+			return false
+		}
+		if next := l.seekFrom(h.Key.Token); next > h.Key.Token {
+			l.resume, l.idle = next, 0
+			return false
+		}
+	}
+	switch l.walked, l.idle, l.last = l.walked+1, l.idle+1, h.Key.Token; {
 	case h.Key.DB != l.q.db:
+	case !l.matches(h.Key.Name):
+		l.unmatched++
 	case h.Unreadable:
 		if _, l.err = l.k.o.Replica.Load(h.Key); engine.IsDamage(l.err) {
 			l.err = fmt.Errorf("%w: %w", op.ErrCorrupt, l.err)
 		}
 	case h.Newest.Time <= l.k.o.Replica.Horizon(l.q.db):
 	case !h.Deleted && !vclock.Expired(h.Deadline, l.now):
-		if l.dead = 0; !l.add(h, h.Type) {
-			l.unmatched++
-		}
-	case l.q.selects == matchingKeys:
-		l.dead++
-	default:
+		l.add(h, h.Type)
+	case l.q.selects != matchingKeys:
 		l.add(h, vclock.TypeNone)
 	}
 	return l.err == nil
 }
 
-// add lists a record if its name matches, and reports that.
-func (l *lister) add(h *replica.Head, shown vclock.Type) bool {
-	if l.q.selects != allRecords && !resp.Match(l.q.pattern, h.Key.Name) {
-		return false
-	}
-	l.out, l.listed = appendFound(l.out, h.Key.Token, h.Newest, shown, h.Key.Name), l.listed+1
-	return true
+func (l *lister) matches(name []byte) bool {
+	return l.scan.Passes == nil || resp.Match(l.q.pattern, name)
+}
+
+func (l *lister) add(h *replica.Head, shown vclock.Type) {
+	l.out, l.listed, l.idle = appendFound(l.out, h.Key.Token, h.Newest, shown, h.Key.Name), l.listed+1, 0
+}
+
+func (l *lister) isFull() bool { return l.listed+l.unmatched/unmatchedPerKey >= l.q.limit }
+
+func (l *lister) isSpent() bool {
+	return l.scan.Read >= maxScanBytes+l.unmatched*headBytes || l.walked >= maxWalked
 }
 
 // endsBefore ends the answer if it is full or has cost enough, and reports that.
 func (l *lister) endsBefore(h *replica.Head) bool {
-	isFull := h.Key.DB == l.q.db && l.listed+l.unmatched/unmatchedPerKey >= l.q.limit
-	isSpent := l.scan.Read >= maxScanBytes+l.unmatched*headBytes || l.walked >= maxWalked
-	if !isFull && !isSpent {
+	isSpent := l.isSpent()
+	if isFull := h.Key.DB == l.q.db && l.isFull(); !isFull && !isSpent {
 		return false
 	}
 	if isSpent || l.q.selects != allRecords { // a dead key without a time loses against every real one, and says where to go on
@@ -109,17 +133,18 @@ func (l *lister) endsBefore(h *replica.Head) bool {
 	return true
 }
 
-// seeksFrom reports whether the walk goes on at a later slot, because those up to it have only dead keys.
-func (l *lister) seeksFrom(t ring.Token) bool {
-	if l.dead < deadPerSeek {
-		return false
+// seekFrom returns where the walk goes on in place of a token. That is a later slot if those up to it have no living
+// key. The counts of a copy that is doubtful, or is being purged, do not tell.
+func (l *lister) seekFrom(t ring.Token) ring.Token {
+	if l.idle < idlePerSeek || l.q.selects != matchingKeys {
+		return t
 	}
-	if l.dead = 0; l.doubtful || l.k.purges.Load() > 0 || l.k.miscounted.Load() {
-		return false
+	next := t
+	if !l.doubtful && l.k.purges.Load() == 0 && !l.k.miscounted.Load() {
+		next = l.k.o.Replica.FirstLiving(l.q.db, t)
 	}
-	next := l.k.o.Replica.FirstLiving(l.q.db, t)
-	if next > t {
-		l.resume = next
+	if next == t {
+		l.idle = 0
 	}
-	return next > t
+	return next
 }

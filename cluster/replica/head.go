@@ -160,6 +160,8 @@ type HeadScan struct {
 	// Tags lets the scan leave out records with none of them. It may then show the record that such a one has
 	// replaced. That cannot happen with the tags of databases.
 	Tags Tags
+	// Passes, unless nil, may be asked whether the scan leaves out an engine key. That spares the work for its head.
+	Passes func(stored []byte) bool
 	// Left makes the scan go on where records are lost.
 	Left bool
 	// Opened, unless nil, is called once, when later writes do not change the result any more.

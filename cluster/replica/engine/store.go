@@ -217,7 +217,10 @@ func (s Store) ScanEncodedHeads(q *replica.HeadScan, fn func(key, head []byte) b
 	}
 	before := q.Read
 	for ok := it.First(); skipPages(it, ok); ok = it.Next() {
-		if q.Read = before + it.Bytes(); !fn(it.Key(), it.Head()) {
+		if q.Read = before + it.Bytes(); q.Passes != nil && q.Passes(it.Key()) {
+			continue
+		}
+		if !fn(it.Key(), it.Head()) {
 			break
 		}
 	}
