@@ -45,6 +45,7 @@ func (w *waiter) attempt() bool {
 		return w.submit(waiterTaking, w.cmd.Variant.Op, w.Keys[0], args)
 	}
 	if _, configured := s.server.transactor.Replication(); !w.cmd.Writes() {
+		w.request.OnlyReads = true
 		w.request.Levels.W = w.request.Levels.Or(configured).R // so many replicas must hold what it has read
 	}
 	return w.submit(waiterTaking, op.Transaction, w.Keys[0], append([][]byte{command.AppendHeader(nil, &s.client)}, args...))

@@ -36,6 +36,7 @@ cluster/merkle
 cluster/coordinator/lead
 cluster/coordinator
 cluster/coordinator/txn cluster/coordinator/retry cluster/coordinator/snapshot
+cluster/coordinator/reread
 cluster/coordinator/guess cluster/coordinator/writes
 cluster/coordinator/reads cluster/coordinator/replicate
 cluster/coordinator/nodestate

@@ -7,6 +7,7 @@ import (
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/reads"
 	"kvstore/cluster/coordinator/replicate"
+	"kvstore/cluster/coordinator/reread"
 	"kvstore/cluster/coordinator/retry"
 	"kvstore/cluster/coordinator/snapshot"
 	"kvstore/cluster/coordinator/txn"
@@ -24,6 +25,7 @@ type Coordinator struct {
 	reads     *reads.Coordinator
 	writes    *writes.Coordinator
 	txns      *txn.Coordinator
+	rereads   *reread.Coordinator
 	snapshots *snapshot.Coordinator
 	retries   *retry.Coordinator
 	setsRing  atomic.Bool // only where invariants are checked
@@ -35,7 +37,8 @@ func New(o Options) *Coordinator {
 	c.replicas = replicate.New(c.node)
 	c.reads = reads.New(c.node)
 	c.writes = writes.New(c.node, c.replicas, c.reads)
-	c.txns = txn.New(c.node, c.replicas, c.reads, c.writes)
+	c.rereads = reread.New(c.node, c.writes)
+	c.txns = txn.New(c.node, c.replicas, c.reads, c.writes, c.rereads)
 	c.snapshots = snapshot.New(c.node, c.reads, c.writes)
 	c.retries = retry.New(c.node, c.writes, c.Submit)
 	c.node.OnLoopback(c.Receive)

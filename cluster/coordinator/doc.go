@@ -4,6 +4,7 @@
 //
 //	coordinator  passes requests, messages and events to their layer
 //	txn          transactions and journals
+//	reread       runs programs that only read, without claims
 //	snapshot     reads several keys of one slot at one moment
 //	writes       routes, queues and runs the writes of single keys
 //	reads        reads R replicas and repairs them; answers and merges as a replica

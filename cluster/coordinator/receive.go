@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"kvstore/cluster/coordinator/reread"
 	"kvstore/cluster/coordinator/snapshot"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
@@ -63,9 +64,12 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 	case wire.Write:
 		c.writes.Accept(v, from, m)
 	case wire.Branch:
-		if m.Method == snapshot.Method {
+		switch m.Method {
+		case snapshot.Method:
 			c.snapshots.Accept(v, from, m)
-		} else {
+		case reread.Method:
+			c.rereads.Accept(v, from, m)
+		default:
 			c.txns.AcceptBranch(v, from, m)
 		}
 	case wire.Replicate, wire.ReplicateMany:

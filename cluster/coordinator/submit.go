@@ -3,6 +3,7 @@ package coordinator
 import (
 	"fmt"
 
+	"kvstore/cluster/coordinator/reread"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 )
@@ -22,8 +23,9 @@ func (c *Coordinator) Submit(r *op.Request) {
 		return
 	}
 	if r.Op.Write {
-		r.Track.Begin()
-		c.writes.Submit(v, r)
+		if r.Track.Begin(); !reread.MayTake(r) || !c.rereads.Submit(v, r) {
+			c.writes.Submit(v, r)
+		}
 	} else {
 		c.reads.Submit(v, r)
 	}

@@ -26,6 +26,9 @@ type Op struct {
 	// the default mode too, and has to write even an element that has its value; see collection.Copy.Repeats. Nil
 	// means never.
 	Repeats func(args [][]byte) bool
+	// Declines reports whether the write leaves a string that exists as it is, and needs none of its bytes. Nil
+	// means never.
+	Declines func(args [][]byte) bool
 	// Writes returns the least number of bytes that the effect has; nil means 0. It spares a transaction a run that
 	// is too large for its way to commit.
 	Writes func(args [][]byte) int
@@ -66,7 +69,7 @@ const (
 // Never is the Depends of an operation that replaces whatever is there.
 func Never([][]byte) bool { return false }
 
-// Always is the Repeats of an assignment without options.
+// Always is the Repeats or Declines of a write without options.
 func Always([][]byte) bool { return true }
 
 // DefaultMaxValue is the default of Redis's proto-max-bulk-len.

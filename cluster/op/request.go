@@ -51,6 +51,8 @@ type Request struct {
 	Paged bool
 	// Repeats is Op.Repeats for a transaction. It writes all its keys, which have one slot.
 	Repeats bool
+	// OnlyReads says that a transaction cannot write, so that it may do without claims.
+	OnlyReads bool
 	// Patience lets a retry go on for longer than the timeout.
 	Patience time.Duration
 	// Rerun is set on the second attempt of a write; see package retry.

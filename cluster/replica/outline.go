@@ -34,3 +34,11 @@ func (r *Replica) ReadOmitted(k Key, outline *vclock.Object, beforeEnd, n int) (
 	}
 	return both[len(both)-n:], nil
 }
+
+// IsLongString reports whether TryOutline would succeed for a key. It does not wait.
+func (r *Replica) IsLongString(k Key) bool {
+	s := r.borrow()
+	defer r.giveBack(s)
+	s.begin(k)
+	return r.TryOutline(s, k)
+}

@@ -38,7 +38,8 @@ Replies and errors are those of Redis 7.2, and for later commands and options th
 change keys. Commands on several keys work across slots on any node. [Transactions](../use/transactions.md#several-keys) says which of them are atomic.
 Commands on a whole database cover all nodes. With [redirects](../use/clients.md#counting-and-listing-keys) they cover only one node.
 
-A complexity counts the records that a command reads. A plain string is one record, which [each write to it reads whole](../use/types.md#bits-and-long-strings).
+A complexity counts the records that a command reads. A plain string is one record, which [each write to it reads whole](../use/types.md#bits-and-long-strings), and EXPIRE and PERSIST store again.
+So is a [JSON document](../use/types.md#json-documents), which each command on its key reads whole, also TTL and WATCH.
 
 A key has at most 64 KiB, and a reply that can repeat an element 512 MiB. LINSERT between the two latest insertions works about
 2,000 times in a row. [Data types](../use/types.md#limits) has all limits.

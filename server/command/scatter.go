@@ -14,7 +14,7 @@ import (
 // combines their replies.
 type Scatter struct {
 	Op *op.Op
-	// IfStamped is Op for a key that still has a KeyStamp. It is nil if Op writes.
+	// IfStamped is Op for a key that still has the reply of Stamp. It is nil if Op writes.
 	IfStamped *op.Op
 	// Reply is the way to combine the replies.
 	Reply GatherKind

@@ -94,7 +94,7 @@ func setCommands() []*Command {
 					timeArg("unix-time-milliseconds").after("PXAT").since("6.2.0"),
 					tokenArg("keepttl", "KEEPTTL").since("6.0.0"),
 				).optional()},
-			Op:           &op.Op{Name: "set", Write: true, Run: runSet, Depends: setDepends, Repeats: setRepeats},
+			Op:           &op.Op{Name: "set", Write: true, Run: runSet, Depends: setDepends, Repeats: setRepeats, Declines: setDeclines},
 			Variant:      &Variant{When: setIsNewer, Op: &op.Op{Name: "set-if", Write: true, Run: runSet, Protocol: 9}},
 			ReturnsValue: setReturns, keyUseOf: setKeyUse,
 		}),
@@ -103,7 +103,7 @@ func setCommands() []*Command {
 			Deprecated: "2.6.12", ReplacedBy: "`SET` with the `NX` argument",
 			Summary: "Sets a key only if it does not exist.",
 			Args:    []Arg{keyArg("key"), stringArg("value")},
-			Op:      &op.Op{Name: "setnx", Write: true, Run: runSetNX},
+			Op:      &op.Op{Name: "setnx", Write: true, Run: runSetNX, Declines: op.Always},
 		}),
 		oneKey(KeyOW|KeyUpdate, &Command{
 			Name: "setex", Arity: 4, Flags: Write | DenyOOM, Since: "2.0.0", Complexity: "O(1)",

@@ -255,6 +255,12 @@ func setDepends(args [][]byte) bool {
 	return false
 }
 
+// setDeclines is the Declines of SET.
+func setDeclines(args [][]byte) bool {
+	var o setOptions
+	return len(args) > 3 && o.parse(args[3:], optionsOfSet) && o.given&(optsCondition|optGet) == optNX
+}
+
 // setReturns reports whether a SET returns the old value.
 func setReturns(args [][]byte) bool {
 	return setHas(args, optGet)

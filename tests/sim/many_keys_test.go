@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	"kvstore/cluster/op"
 	calls "kvstore/cluster/rpc/call"
+	"kvstore/cluster/rpc/wire"
 )
 
 const manyKeysRoundTrip = 20 * time.Millisecond
@@ -108,6 +110,11 @@ func TestScansCostWhatTheyFind(t *testing.T) {
 		if s.atMost("calls of SCAN among deleted keys", made, 1); lastOf(page).Count != 3 {
 			t.Errorf("SCAN: %.99q", page.Raw)
 		}
+		// Without seeks the deleted keys would fill this page.
+		page, _ = scanned("scan 0 match live* count 10")
+		if lastOf(page).Count != 3 {
+			t.Errorf("SCAN: %.99q", page.Raw)
+		}
 	})
 }
 
@@ -166,6 +173,110 @@ func TestScanOutvotesAReplicaThatMissedDeletions(t *testing.T) {
 			} else if reply.Count != 40 || strings.Count(string(reply.Raw), "new") != 20 {
 				t.Fatalf("%q", reply.Raw)
 			}
+		}
+	})
+}
+
+// readsAll is a script that returns the sum of a field of the hashes in its arguments.
+const readsAll = `"local n = 0 for _, k in ipairs(ARGV) do n = n + (redis.call('hget', k, 'f') or 0) end return n"`
+
+func TestReadersShareTheirKeys(t *testing.T) {
+	const hashes, clients = 200, 9
+	inManyKeysScene(t, 3, func(t *testing.T, s manyKeys) {
+		s.load("hset h%d f 1", hashes)
+		for _, row := range []struct {
+			command         string
+			trips, messages int
+		}{
+			{"eval_ro " + readsAll + " 1 h0 ", 3, 4},
+			{"eval_ro " + readsAll + " 9 " + numbered("h%d", 9) + " ", 2, 4},
+			{"eval " + readsAll + " 1 h0 ", 8, 40},
+		} {
+			s.sent()
+			began, longest := time.Now(), 0
+			for i := range clients {
+				s.listen(i%3).send(row.command+numbered("h%d", 2*hashes), func(r redcon.RESP) {
+					if longest = tripsSince(began); r.Int() != hashes {
+						t.Errorf("%q", r.Raw)
+					}
+				})
+			}
+			s.runFor(20 * manyKeysRoundTrip)
+			sent := s.sent().byClass
+			messages := sent[wire.Branch.String()] + sent[wire.ReplicateMany.String()]
+			s.atMost("round trips of the last reader", longest, row.trips)
+			s.atMost("messages of a reader", messages/clients, row.messages)
+		}
+	})
+}
+
+// Readers take no claims. They still see all of a transaction whose commit reaches one node late, or none of it.
+func TestReadersSeeWholeTransactions(t *testing.T) {
+	const readers = 40
+	for _, machines := range []int{3, 5} {
+		inManyKeysScene(t, machines, func(t *testing.T, s manyKeys) {
+			list, other := s.preferenceList("h0"), "h1"
+			for i := 2; s.preferenceList(other)[0] != list[1]; i++ {
+				other = fmt.Sprint("h", i)
+			}
+			keys, reader := " h0 "+other, list[2]
+			for m := range machines {
+				if !slices.Contains(list, m) { // its steps have to travel
+					reader = m
+				}
+			}
+			moves := `eval "redis.call('hincrby', KEYS[1], 'f', 1) redis.call('hincrby', KEYS[2], 'f', -1)" 2` + keys
+			s.listen(list[0]).do(moves)
+			s.net.Steady(0) // it would hide all other delays
+			for m := range machines {
+				s.net.Slow(m, manyKeysRoundTrip/4)
+			}
+			s.net.SlowLink(list[0], list[1], 5*manyKeysRoundTrip)
+			s.runFor(time.Second)
+			s.listen(list[0]).send(moves, nil)
+			reads := 0
+			for range readers {
+				s.listen(reader).send("eval_ro "+readsAll+" 2"+keys+keys, func(r redcon.RESP) {
+					if reads++; string(r.Raw) != ":0\r\n" {
+						t.Errorf("%q", r.Raw)
+					}
+				})
+				s.runFor(manyKeysRoundTrip)
+			}
+			s.await(time.Minute, "the readers", func() bool { return reads == readers })
+		})
+	}
+}
+
+// WATCH and a SET that fails compare the beginnings of a long string. No transaction or write reads all of it.
+func TestLongStringIsNotReadForItsVersion(t *testing.T) {
+	inManyKeysScene(t, 3, func(t *testing.T, s manyKeys) {
+		s.load(`eval "redis.call('set', KEYS[1], string.rep('x', 300000))" 1 long%d`, 1)
+		for _, row := range [][2]string{{"setnx long0 v", ":0"}, {"set long0 v nx ex 5", "$-1"}, {"watch long0", "+OK"}} {
+			s.sent()
+			reply, trips := s.trips(row[0])
+			sent := s.sent().byClass
+			if string(reply.Raw) != row[1]+"\r\n" || trips != 1 || sent[wire.Branch.String()] != 1 {
+				t.Errorf("%s: %q after %d round trips, with %v", row[0], reply.Raw, trips, sent)
+			}
+		}
+		execute := func() string {
+			s.l.do("multi")
+			s.l.do("strlen long0")
+			return string(s.l.do("exec").Raw)
+		}
+		if got := execute(); got != "*1\r\n:300000\r\n" {
+			t.Errorf("unchanged: %q", got)
+		}
+		s.l.do("watch long0")
+		s.listen(1).do("expire long0 1000")
+		if got := execute(); got != "*-1\r\n" {
+			t.Errorf("changed: %q", got)
+		}
+		s.l.send("setnx long0 v", nil)
+		s.l.send("del long0", nil)
+		if got := s.l.do("setnx long0 v"); got.Int() != 1 {
+			t.Errorf("behind DEL: %q", got.Raw)
 		}
 	})
 }

@@ -49,6 +49,7 @@ type Network struct {
 	links           map[linkKey]*link          // guarded by mu
 	blocked         map[[2]int]bool            // guarded by mu: by machine, from and to
 	unacknowledged  map[[2]int][]func()        // guarded by mu: see carry
+	slowLinks       map[[2]int]time.Duration   // guarded by mu: extra delay from one machine to another
 	slow            map[int]time.Duration      // guarded by mu: extra delay of a machine's messages
 	centres         int                        // the machines belong to so many data centres in turn
 	distance        time.Duration              // guarded by mu: see SetDistance
@@ -107,7 +108,8 @@ func newNetwork(l *loop, seed uint64) *Network {
 		transports: make(map[ring.NodeID]*Transport), listening: make(map[string]*Transport),
 		pairs: make(map[[2]ring.NodeID]*pair), links: make(map[linkKey]*link),
 		blocked: make(map[[2]int]bool), unacknowledged: make(map[[2]int][]func()),
-		slow: make(map[int]time.Duration), loss: make(map[int]float64), killDuringBatch: make(map[int]func()),
+		slowLinks: make(map[[2]int]time.Duration),
+		slow:      make(map[int]time.Duration), loss: make(map[int]float64), killDuringBatch: make(map[int]func()),
 		bytes: make(map[[2]int]int), paused: make(map[int]*pause), incarnations: make(map[peerKey]rpc.Life), rejections: make(map[[2]int]int),
 		fail: func(invariant, format string, args ...any) { panic(invariant + ": " + fmt.Sprintf(format, args...)) },
 	}
@@ -123,6 +125,7 @@ func (n *Network) EndFaults(machines int) {
 	n.messageFaults = MessageFaults{}
 	n.busy, n.stall = 0, 0
 	clear(n.slow)
+	clear(n.slowLinks)
 	clear(n.loss)
 	clear(n.killDuringBatch)
 }
@@ -132,6 +135,13 @@ func (n *Network) SetMessageFaults(t MessageFaults) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.messageFaults = t
+}
+
+// SlowLink delays the messages from one machine to another by d.
+func (n *Network) SlowLink(from, to int, d time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.slowLinks[[2]int{from, to}] = d
 }
 
 // Slow delays all messages from and to a machine by d.

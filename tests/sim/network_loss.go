@@ -46,7 +46,7 @@ func (n *Network) way(from, to int) time.Duration {
 
 // delay draws the time that distance and illnesses add to a packet between two machines. The caller holds mu.
 func (n *Network) delay(from, to int) time.Duration {
-	d := n.way(from, to) + n.slow[from] + n.slow[to]
+	d := n.way(from, to) + n.slow[from] + n.slow[to] + n.slowLinks[[2]int{from, to}]
 	if share := max(n.loss[from], n.loss[to]); share > 0 {
 		for wait := resendAfter; d < closedAfter && n.jitter(from, to, time.Second).Seconds() < share; wait *= 2 {
 			d += wait

@@ -94,7 +94,11 @@ func (b *branch) begin(v *quorum.View, l op.Levels, client ring.NodeID, now time
 }
 
 func (b *branch) newClaim(lease time.Duration) *writes.Claim {
-	return b.c.writes.NewClaim(b.group, lease, quorum.RoundTrips*b.roundTrip)
+	claim := b.c.writes.NewClaim(b.group, lease, quorum.RoundTrips*b.roundTrip)
+	if b.wrote() {
+		claim.NoteEffect()
+	}
+	return claim
 }
 
 // end releases the keys. Effects that are not stored are dropped.

@@ -284,7 +284,9 @@ func (k *workingCopy) takeEffect(inherited int64) (err error) {
 	if !c.IsImplied() {
 		b.noteEvents(k, c)
 	}
-	b.writingSteps++
+	if b.writingSteps++; b.claim != nil {
+		b.claim.NoteEffect()
+	}
 	b.longestKey, b.effect = max(b.longestKey, len(k.key.Name)), max(b.effect, plainEffect)
 	if k.strict {
 		b.effect = strictEffect

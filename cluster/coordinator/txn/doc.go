@@ -18,6 +18,7 @@
 //
 // Groups and single transactions wait in the same loop (detached.go). It repeats the run until one commits.
 //
+//   - A script that is likely to only read first runs without claims (detached_reread.go, package reread).
 //   - A run holds its keys by claims. It waits for claims only before the program, in the order of node ids,
 //     so no two runs wait for each other. A step takes any other key if that is free. Otherwise the run is
 //     dropped, and the next one claims that key first. A group begins without the claims of other nodes.

@@ -64,14 +64,15 @@ var errLeaves = errors.New("the transaction cannot share a run")
 
 // groupedTxn is a transaction in a group. It implements Tx for its part of the shared run.
 type groupedTxn struct {
-	*txn                    // the shared one; nil while the transaction waits
-	own       *txn          // answers the client
-	signs     *progress.Run // nil for a client of this node
-	joined    time.Time
-	began     time.Time // of its part of the run
-	isSpread  bool      // it is a script, and has had steps at other nodes
-	discarded bool
-	leaves    bool
+	*txn                        // the shared one; nil while the transaction waits
+	own           *txn          // answers the client
+	signs         *progress.Run // nil for a client of this node
+	joined        time.Time
+	began         time.Time // of its part of the run
+	writtenBefore int       // branch.writingSteps at that time
+	isSpread      bool      // it is a script, and has had steps at other nodes
+	discarded     bool
+	leaves        bool
 }
 
 // busyFrom is the number of unacknowledged transactions from which those behind them gain by sharing their
@@ -272,7 +273,7 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 func (m *groupedTxn) runIn(t *txn) {
 	b, d, j := t.local, t.slow, m.own.job
 	written, away, after, redos := b.writingSteps, d.awaySteps, len(t.after), len(d.redos)
-	m.txn, m.discarded, t.steps, t.job = t, false, 0, j
+	m.txn, m.discarded, m.writtenBefore, t.steps, t.job = t, false, written, 0, j
 	d.restartOrder()
 	j.SetReply(m.own.programs.Run(m, j.To.Levels, j.Cmd.Args, j.Reply()[:0]))
 	m.isSpread = m.own.isOpen && d.awaySteps != away
@@ -343,7 +344,10 @@ func (p *sharedProgram) finish(err error) {
 // Do implements Tx.
 func (m *groupedTxn) Do(steps []op.Step) error {
 	isLong := m.steps+len(steps) > maxInlineSteps || len(m.slow.remotes) > 0 && m.local.exceedsShare(m.began)
-	if m.leaves || isLong {
+	if m.own.isOpen && m.steps > maxSharedReads && m.local.writingSteps == m.writtenBefore {
+		m.own.readsMany = true
+	}
+	if m.leaves || isLong || m.own.readsMany {
 		return m.Detach()
 	}
 	return m.txn.Do(steps)

@@ -22,6 +22,7 @@ type entrant struct {
 	wasHeldUp   bool // it could not run at once
 	keyIsBusy   bool // others with its first key wait in a group, or should
 	severalKeys bool
+	readsMany   bool // it has had many steps, and none has written
 	// mayShare says that it needs no more than a shared run gives, and would hold its keys for a round trip. Other
 	// transactions are faster by themselves, because a group waits for the acknowledgements of its last run.
 	mayShare bool
@@ -69,7 +70,8 @@ func (t *txn) planStart() startPlan {
 	if t.mayWaitInGroup() && t.fitsGroup() {
 		j, keys, isSpread := t.job, 0, false
 		t.local.v, t.token = j.To.View, j.To.Key.Token
-		t.isOpen, _ = t.programs.Keys(j.Cmd.Args, func(db uint8, key []byte) {
+		var readOnly bool
+		t.isOpen, readOnly = t.programs.Keys(j.Cmd.Args, func(db uint8, key []byte) {
 			token := ring.TokenOf(db, key)
 			if keys++; keys == 1 && !t.routed {
 				t.token = token
@@ -78,6 +80,9 @@ func (t *txn) planStart() startPlan {
 			t.severalKeys, isSpread = t.severalKeys || token != t.token, isSpread || node != j.To.View.Self
 		})
 		t.mayShare = t.isOpen || isSpread || t.c.node.MakesStrict(j.To.View, j.To.Partition, j.To.Levels)
+		if t.isOpen && readOnly && !t.keyIsBusy { // it needs no claims; see detached.reread
+			t.mayShare = false
+		}
 	}
 	return planStart(t.entrant)
 }

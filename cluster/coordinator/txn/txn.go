@@ -221,6 +221,7 @@ func (t *txn) Detach() error {
 	case t.err != nil:
 	case t.slow == nil:
 		t.err, t.isLong = errDetach, true
+		t.readsMany = t.steps > maxSharedReads && !t.local.wrote()
 	default:
 		t.err = t.slow.checkOldGuesses()
 	}

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"kvstore/cluster/coordinator/deadline"
@@ -32,6 +33,7 @@ type Claim struct {
 	lease   time.Duration
 	travel  time.Duration // is added to every lease
 	granted chan struct{} // gets a token when the last missing key is granted, or from evict
+	writes  atomic.Bool   // see NoteEffect
 
 	mu      sync.Mutex
 	held    map[ring.Token]struct{} // guarded by mu; nil once the claim has ended
@@ -48,6 +50,21 @@ func (c *Coordinator) NewClaim(locks *replica.Group, lease, travel time.Duration
 
 // SetLease changes the lease of a claim that has no keys yet.
 func (l *Claim) SetLease(d time.Duration) { l.lease = d }
+
+// NoteEffect says that the claim's transaction has an effect on one of its keys.
+func (l *Claim) NoteEffect() { l.writes.Store(true) }
+
+// HasUnstoredEffects reports whether a transaction holds a key, and has effects at this node.
+func (c *Coordinator) HasUnstoredEffects(t ring.Token) bool {
+	if c.queues.open.Load() == 0 {
+		return false
+	}
+	st := c.queues.stripe(t)
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	k := st.keys[t]
+	return k != nil && k.holder != nil && k.holder.writes.Load()
+}
 
 // Await claims distinct keys, and starts the lease when it has all of them. Claims join their queues
 // one after the other. So any two have the same order in all queues, and never wait for each other.

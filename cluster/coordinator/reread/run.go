@@ -1,0 +1,271 @@
+package reread
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"time"
+
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/hold"
+	"kvstore/cluster/ring"
+)
+
+const (
+	// maxInlineKeys bounds the work on an event loop to about a millisecond. maxInlineCalls spares a script that
+	// reads one key after another a long run in vain.
+	maxInlineKeys, maxInlineCalls = 1024, 32
+	// absentWithin bounds the two rounds if a key has no record. After a longer time it may have been written and
+	// deleted, and have lost its tombstone: the least repair.tombstone_age is a second, and clocks differ by half of that.
+	absentWithin = 500 * time.Millisecond
+	// staleAfter is the age from which answers do not count for the first round any more. It is also when a script is
+	// first checked, since versions that do not belong together may have led it into an endless loop.
+	staleAfter = absentWithin / 4
+)
+
+// program is what a run runs.
+type program struct {
+	programs op.Programs
+	args     [][]byte
+	levels   op.Levels // W is that of the reads
+	isOpen   bool      // see op.Programs.Keys
+}
+
+// run is one run of a program. It implements op.Tx.
+type run struct {
+	c *Coordinator
+	program
+	mayBlock bool
+	runState
+}
+
+type runState struct {
+	query
+	began   time.Time
+	holds   hold.Mark
+	dbs     hold.Databases
+	calls   int // of Do
+	err     error
+	aborted bool
+
+	keys      []key
+	index     map[ring.Token]int // of keys, if there are many
+	names     []byte
+	confirmed int           // how many of keys have passed the first round
+	since     time.Time     // of its earliest answer
+	checkAt   time.Duration // the age at which Detach next confirms all keys
+}
+
+// key is a key that the program has read.
+type key struct {
+	replica.Key
+	version uint64
+	isKnown bool   // a replica has told the version
+	agree   uint64 // the positions that have confirmed it in this round
+	asked   uint64
+}
+
+// takes notes the version that the replica at a position holds, and reports whether all so far agree.
+func (k *key) takes(pos int, version uint64) bool {
+	if !k.isKnown {
+		k.version, k.isKnown = version, true
+	}
+	k.agree |= 1 << uint(pos)
+	return k.version == version
+}
+
+// runOnce runs the program, and appends its reply. err says whether that may count.
+func (r *run) runOnce(out []byte) []byte {
+	node, now := r.c.node, time.Now()
+	r.runState = runState{began: now, since: now, checkAt: staleAfter, holds: node.Options.Replica.Holds().Mark()}
+	r.query = query{v: node.View(), now: node.Millis(now), mayBlock: r.mayBlock}
+	if n := r.v.Ring.EffectiveN(); r.levels.W.IsMajority(n) {
+		if r.level = atMajority; r.levels.Mode == op.Strict {
+			r.level = linearizable
+		}
+	}
+	return r.programs.Run(r, r.levels, r.args, out)
+}
+
+// runAndWait runs the program on a goroutine, and reports whether its reply counts.
+func (r *run) runAndWait(out []byte) (_ []byte, ok bool) {
+	r.mayBlock = true
+	if out = r.runOnce(out); r.err == nil {
+		r.confirm(func(isConfirmed bool) { ok = isConfirmed })
+	}
+	return out, ok
+}
+
+// confirm follows the program. then takes whether its reply counts.
+func (r *run) confirm(then func(ok bool)) {
+	if r.aborted {
+		then(true)
+		return
+	}
+	if time.Since(r.since) > staleAfter && len(r.keys) > 1 {
+		r.forgetAnswers()
+		r.since = time.Now()
+	}
+	r.ask(nil, func(ok bool) {
+		if !ok || len(r.keys) < 2 {
+			then(ok && r.isUndisturbed())
+			return
+		}
+		r.forgetAnswers()
+		r.ask(nil, func(ok bool) { then(ok && r.isUndisturbed()) })
+	})
+}
+
+func (r *run) forgetAnswers() {
+	for i := range r.keys {
+		r.keys[i].agree = 0
+	}
+	r.confirmed = 0
+}
+
+// isUndisturbed reports whether equal versions prove that nothing has changed. A flush reaches one node after another.
+func (r *run) isUndisturbed() bool {
+	isLate := len(r.keys) > 1 && time.Since(r.since) > absentWithin
+	if isLate && slices.ContainsFunc(r.keys, func(k key) bool { return k.version == 0 }) {
+		return false
+	}
+	return !r.c.node.Options.Replica.Holds().HasHeldSince(r.holds, r.dbs)
+}
+
+// Do implements op.Tx.
+func (r *run) Do(steps []op.Step) error {
+	if r.err != nil || len(steps) == 0 {
+		return r.err
+	}
+	if r.calls++; !r.mayBlock && (r.calls > maxInlineCalls || len(r.keys)+len(steps) > maxInlineKeys) {
+		r.err = errWouldWait
+		return r.err
+	}
+	if r.err = r.read(steps); r.err != nil {
+		return r.err
+	}
+	for i := range steps {
+		if s := &steps[i]; s.Later != nil {
+			*s.Later = bytes.Clone(s.Out)
+		}
+	}
+	return nil
+}
+
+// read runs steps on the local copies, and the others in one round.
+func (r *run) read(steps []op.Step) (err error) {
+	reader := r.c.readerFor(r.query)
+	defer reader.release()
+	var away []stepOnKey
+	r.keys = slices.Grow(r.keys, len(steps))
+	for i := range steps {
+		s := &steps[i]
+		at, ok := r.indexOf(s)
+		if !ok || s.Op.Write {
+			return errNeedsClaims
+		}
+		k := &r.keys[at]
+		pos := reader.position(k.Token)
+		if pos < 0 {
+			away = append(away, stepOnKey{s, at})
+			continue
+		}
+		version, err := reader.run(k.Key, s)
+		if err != nil {
+			return err
+		}
+		if !k.takes(pos, version) {
+			return errNeedsClaims
+		}
+	}
+	switch {
+	case len(away) == 0:
+	case !r.mayBlock:
+		return errWouldWait
+	default:
+		err = r.askAndWait(away)
+	}
+	return err
+}
+
+// indexOf returns the place of a step's key in keys, and adds a new one. ok is false if the run cannot take it.
+func (r *run) indexOf(s *op.Step) (at int, ok bool) {
+	token := ring.TokenOf(s.DB, s.Key)
+	at, isKnown := r.index[token]
+	if r.index == nil {
+		at = slices.IndexFunc(r.keys, func(k key) bool { return k.Token == token })
+		isKnown = at >= 0
+	}
+	if isKnown {
+		return at, r.keys[at].DB == s.DB && bytes.Equal(r.keys[at].Name, s.Key)
+	}
+	if cap(r.names)-len(r.names) < len(s.Key) {
+		r.names = make([]byte, 0, max(len(s.Key), min(2*cap(r.names)+256, inflight.MaxKept)))
+	}
+	r.names, r.dbs = append(r.names, s.Key...), r.dbs|hold.Database(s.DB)
+	r.keys = append(r.keys, key{Key: replica.Key{Token: token, DB: s.DB, Name: r.names[len(r.names)-len(s.Key):]}})
+	if len(r.keys) > inflight.FewKeys {
+		if r.index == nil {
+			r.index = make(map[ring.Token]int, cap(r.keys))
+		}
+		for i := len(r.index); i < len(r.keys); i++ {
+			r.index[r.keys[i].Token] = i
+		}
+	}
+	return len(r.keys) - 1, len(r.keys) <= op.MaxTxnKeys
+}
+
+// Detached implements op.Tx. Any other program than a script needs a goroutine only for long work, and should not
+// risk doing that twice.
+func (r *run) Detached() bool { return r.mayBlock && r.isOpen }
+
+// Detach implements op.Tx.
+func (r *run) Detach() error {
+	switch age := time.Since(r.began); {
+	case r.err != nil:
+	case !r.isOpen:
+		r.err = errNeedsClaims
+	case !r.mayBlock:
+		r.err = errWouldWait
+	case age > r.checkAt:
+		r.forgetAnswers()
+		r.since = time.Now()
+		r.err = r.askAndWait(nil)
+		r.checkAt = 2 * time.Since(r.began)
+	}
+	return r.err
+}
+
+func (r *run) giveUp() error {
+	r.err = errNeedsClaims
+	return r.err
+}
+
+// Discard implements op.Tx. The run has no effects.
+func (r *run) Discard() {}
+
+// Abort implements op.Tx.
+func (r *run) Abort() { r.aborted = true }
+
+// Flush implements op.Tx.
+func (r *run) Flush(int, bool, func() error) error { return r.giveUp() }
+
+// CommitLast implements op.Tx.
+func (r *run) CommitLast(uint8, []byte) { r.err = errNeedsClaims }
+
+// MayRedo implements op.Tx.
+func (r *run) MayRedo() bool { return false }
+
+// Redo implements op.Tx.
+func (r *run) Redo(op.Step) {}
+
+// AfterCommit implements op.Tx.
+func (r *run) AfterCommit(func()) { r.err = errNeedsClaims }
+
+// Continue implements op.Tx.
+func (r *run) Continue(op.Pages) (op.Ticket, error) { return op.Ticket{}, r.giveUp() }
+
+// Context implements op.Tx.
+func (r *run) Context() context.Context { return r.c.node.Tasks.Context() }
