@@ -46,8 +46,8 @@ func commands() []subcommand {
 		{"health", "[--config FILE]", "check that a node serves requests", runHealth},
 		{"ring", "[--partitions] [--json]", "show the partitions of each node", runRing},
 		{"repair", "[--partition P] [--forget-lost] [--json]", "compare and repair replicas now", runRepair},
-		{"cluster", "status | plan | commit | abort | decommission NODE | remove NODE | replace OLD NEW | weight NODE W | replication N|DC=N,... | prefer NODE,...|none | double | move-pause | move-resume | recover --force | finalize [flags]", "manage the members and the placement of data", runCluster},
-		{"backup", "DIR | - | --cluster - | --cluster REPOSITORY [--dc=NAME] | list | verify | prune | drop-flushed [flags]", "back up a running node or cluster, and manage backups", runBackup},
+		{"cluster", "SUBCOMMAND [flags]", "manage the members and the placement of data", runCluster},
+		{"backup", "DIR | - | --cluster - | --cluster REPOSITORY [--dc=NAME] | SUBCOMMAND [flags]", "back up a running node or cluster, and manage backups", runBackup},
 		{"restore", "BACKUP | - | REPOSITORY [--backup=N | --before=TIME] [--all=WORD [--ring=BACKUP]] [--storage.dir=DIR]", "restore a node's directory from a backup", runRestore},
 		{"import", "PATH --to HOST:PORT [--check] [--replace] [--skip]", "load an RDB file or an append-only file of Redis", runImport},
 		{"move", "--from URL --to HOST:PORT [--check | --scan] [flags] | finish [--pause 1m]", "follow a running Redis, and take its place", runMove},
@@ -55,7 +55,7 @@ func commands() []subcommand {
 		{"storage", "check | repair | inspect [FILE | DIR] [flags]", "verify, repair or print a data directory", runStorage},
 		{"config", "check [--config FILE] [--section.key=value ...] | redis.conf", "validate the configuration and show the effective settings", runConfig},
 		{"version", "", "print the version", runVersion},
-		{"help", "[COMMAND | config]", "describe a command, or all settings", runHelp},
+		{"help", "[COMMAND [SUBCOMMAND] | config]", "describe a command, or all settings", runHelp},
 	}
 }
 
@@ -87,11 +87,14 @@ func (s *shell) run(args []string) error {
 	if len(args) == 0 {
 		return errors.Join(runHelp(&shell{stdout: s.stderr}, nil), usageError("no command given"))
 	}
+	if name, asks := asksForHelp(args); asks {
+		return helpOn(s.stdout, name)
+	}
 	name := args[0]
-	switch name {
-	case "-h", "-help", "--help":
+	switch {
+	case isHelpFlag(name):
 		name = "help"
-	case "-v", "-version", "--version":
+	case name == "-v", name == "-version", name == "--version":
 		name = "version"
 	}
 	for _, c := range commands() {

@@ -3,6 +3,8 @@ package cli
 import (
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"text/tabwriter"
 
 	"kvstore/config"
@@ -27,6 +29,16 @@ it exists.
 It also takes a redis.conf as its first argument, and flags of redis-server such
 as --port 6379 --requirepass PASSWORD. The node then appears as a single Redis,
 unless cluster-enabled says otherwise.
+
+Common settings; kvstore help config lists all of them:
+  --cluster.profile=redis        makes three nodes act as one Redis
+  --cluster.join=HOST:PORT,...   the gossip addresses of other nodes
+  --cluster.secret=TEXT          the same on all nodes; better in the file
+  --node.name=NAME               unique in the cluster
+  --server.listen=HOST:PORT      the address for clients
+  --server.requirepass=TEXT      their password; better in the file
+  --storage.dir=DIR              where the data is kept
+  --admin.listen=HOST:PORT       the address of the console and the metrics
 `
 	case "import":
 		return `PATH is an RDB file, an append-only file, or the directory appendonlydir, of
@@ -49,11 +61,6 @@ an interruption the same command continues. --from may name a Sentinel.
   --any-version    tries to read a snapshot in a newer format
   --dir DIR        for the snapshot and the stream (default kvstore-move)
   --json           prints the progress as JSON
-kvstore move finish, with the same --dir, pauses the writes of the source and of
-its replicas, and prints "safe to switch" when both sides are equal. It also
-finishes kvstore export --follow.
-  --pause TIME     how long the pause lasts after that (default 1m); 0 for a
-                   source whose writers are stopped
 ` + addressHelp + `For the source these are KVSTORE_FROM_USER and KVSTORE_FROM_PASSWORD. A Sentinel
 with another login than its master takes KVSTORE_FROM_SENTINEL_USER and
 KVSTORE_FROM_SENTINEL_PASSWORD.
@@ -118,41 +125,6 @@ does not serve requests, the command prints the reason, and the exit code is 1.
 	case "cluster":
 		return `Works through any node: the one with the configured admin.listen, or
 --admin.listen=HOST:PORT. NODE is a name or an ID.
-  status              shows the members and the progress of transfers; --watch
-                      repeats this until all transfers are done
-  plan                shows the effect of a commit of the joining nodes. With
-                      --decommission NODE, --remove NODE [--lose],
-                      --replace OLD=NEW, --weight NODE=W, --prefer NODE,...,
-                      --replication N|DC=N,...
-                      it shows the effect of these changes together; --joining
-                      includes the joining nodes. No data moves
-  commit              makes the changes that plan shows, with the same flags.
-                      --epoch E rejects them if the ring has changed since
-  abort               cancels transfers that are planned or copying. Switched ones
-                      continue. Nodes without data are joining again, and a change
-                      of the number of replicas is reverted
-  decommission NODE   moves the data of a node away; then the node leaves and stops
-  remove NODE         removes a dead node that will not return. Other nodes are
-                      filled from the remaining replicas. --lose also removes the
-                      last replica of a partition, which then starts empty
-  replace OLD NEW     moves OLD's partitions to NEW, which must have joined
-  weight NODE W       changes the share of a node relative to others; 0 is none
-  replication N       changes the number of replicas. DC=N,DC=N,... sets it for
-                      each data centre; other data centres then hold no data
-  prefer NODE,...     makes the first living node of this order the primary of all
-                      its partitions, which speeds up scripts. No data moves.
-                      prefer local gives each data centre its own primaries for
-                      writes at local levels; nodes may follow, as in local,e1,w1.
-                      prefer none divides the primaries by weight again
-  double              divides each partition into two halves with the same replicas,
-                      so that more nodes can share them. No data moves until the
-                      next commit. This cannot be undone
-  move-pause          pauses all transfers
-  move-resume         continues them
-  recover --force     forms a new cluster of the nodes that this one can reach,
-                      after the loss of the majority. All other nodes are removed
-  finalize            ends an upgrade: the nodes may write new formats, and cannot
-                      go back to the previous release
 Commands that move data print their plan and ask for confirmation; --yes confirms.
 --json prints JSON.
 `
@@ -174,16 +146,6 @@ settings backup.s3_* name the server and the keys.
     --dc=NAME           only the nodes of this data centre
     --new-lineage       accepts a repository that has backups of another cluster
                         with the same name
-  drop-flushed          deletes what all nodes keep to undo FLUSHALL and FLUSHDB
-These need no running node:
-  list REPOSITORY       prints the backups; --json prints JSON
-  verify BACKUP         reads a repository, a directory, an archive or - (standard
-                        input), and fails if a restore would fail or give CORRUPT
-    --backup, --before, --lineage, --dc  only the backup that restore would choose
-    --quick             only compares the names and sizes in a repository
-  prune REPOSITORY --keep=14d  deletes older backups, but not the newest one of
-                        each lineage
-    --forget=ID         also that of a former lineage
 `
 	case "restore":
 		return `Copies a backup to storage.dir, which must be new or empty, and verifies all
@@ -211,34 +173,19 @@ storage.dir and cluster.name are those of the configuration (--config FILE, or
 --storage.dir=DIR and --cluster.name=NAME).
 `
 	case "storage":
-		return `  check [DIR]         verifies all data in a directory and lists the damage; the
-                      exit code is 1 if there is any. It takes a backup too
-  repair [DIR]        makes a damaged directory usable again and lists the losses.
-                      It deletes nothing: damaged files move to DIR/quarantine.
-                      Other replicas serve reads of the lost data until they have
-                      filled it
-    --forget-lost     accepts the loss, on a node without other replicas
-  inspect [FILE|DIR]  prints a table, a log, a manifest or the tables of a directory
-    --keys            with the keys of all records
-    --blocks          with the blocks of a table
-Without DIR, the directory is storage.dir of the configuration (--config FILE, or
---storage.dir=DIR). For check and repair, no node may run on the directory.
+		return `Without DIR, the directory is storage.dir of the configuration (--config FILE, or
+--storage.dir=DIR).
 `
 	case "config":
-		return `Prints each setting with its value and origin. If there are errors, it prints one
-line for each, and the exit code is 1. kvstore config redis.conf prints the same
-configuration as TOML, with its passwords.
+		return `kvstore config redis.conf prints that configuration as TOML, with its passwords.
 `
 	}
 	return ""
 }
 
 func runHelp(s *shell, args []string) error {
-	if len(args) > 1 {
-		return usageError("help: one command at a time")
-	}
-	if len(args) == 1 {
-		return helpOn(s.stdout, args[0])
+	if len(args) > 0 {
+		return helpOn(s.stdout, strings.Join(args, " "))
 	}
 	fmt.Fprint(s.stdout, "kvstore: a leaderless key-value store that speaks the Redis protocol\n\nusage: kvstore COMMAND [flags]\n\n")
 	table := tabwriter.NewWriter(s.stdout, 0, 0, 2, ' ', 0)
@@ -253,19 +200,80 @@ func runHelp(s *shell, args []string) error {
 	return err
 }
 
-func helpOn(out io.Writer, name string) error {
-	for _, c := range commands() {
-		if c.name != name {
-			continue
-		}
-		fmt.Fprintf(out, "kvstore %s: %s\n\nusage: kvstore %s %s\n", c.name, c.summary, c.name, c.usage)
-		if text := details(name); text != "" {
-			fmt.Fprint(out, "\n", text)
-		}
-		if name == "config" {
-			fmt.Fprint(out, "\nAll settings with their defaults:\n\n", config.Example())
-		}
-		return nil
+// examples returns the arguments of kvstore that show a command at work.
+func examples() map[string]string {
+	return map[string]string{
+		"server":  "server --cluster.profile=redis --storage.dir=data",
+		"demo":    "demo --cluster.profile=redis",
+		"status":  "status --hot --top 5",
+		"health":  "health --admin.listen=127.0.0.1:9121",
+		"ring":    "ring --partitions",
+		"repair":  "repair --partition 7",
+		"cluster": "cluster status",
+		"backup":  "backup --cluster s3://backups/shop",
+		"restore": "restore s3://backups/shop --before=14:03",
+		"import":  "import dump.rdb --to 127.0.0.1:6379",
+		"move":    "move --from redis://old.example:6379 --to 127.0.0.1:6379",
+		"export":  "export dump.rdb",
+		"storage": "storage check /var/lib/kvstore",
+		"config":  "config redis.conf",
+		"version": "version",
+		"help":    "help cluster prefer",
 	}
-	return usageError(fmt.Sprintf("help: unknown command %q", name))
+}
+
+// findTopic returns the help of a command or a subcommand.
+func findTopic(name string) (topic, bool) {
+	all := topics()
+	for _, c := range commands() {
+		all = append(all, topic{c.name, c.usage, c.summary, details(c.name), examples()[c.name]})
+	}
+	if i := slices.IndexFunc(all, func(t topic) bool { return t.name == name }); i >= 0 {
+		return all[i], true
+	}
+	return topic{}, false
+}
+
+// asksForHelp returns the subcommand whose help a command line asks for, as "cluster prefer --help" does.
+func asksForHelp(args []string) (name string, asks bool) {
+	if len(args) < 3 {
+		return "", false
+	}
+	name = args[0] + " " + args[1]
+	_, isTopic := findTopic(name)
+	return name, isTopic && slices.ContainsFunc(args, isHelpFlag)
+}
+
+func isHelpFlag(arg string) bool { return arg == "-h" || arg == "-help" || arg == "--help" }
+
+func helpOn(out io.Writer, name string) error {
+	t, found := findTopic(name)
+	if !found {
+		return usageError(fmt.Sprintf("help: unknown command %q", name))
+	}
+	fmt.Fprintf(out, "kvstore %s: %s\n\nusage: kvstore %s\n", name, t.summary, strings.TrimSpace(name+" "+t.usage))
+	if t.details != "" {
+		fmt.Fprint(out, "\n", t.details)
+	}
+	if err := listSubcommands(out, name); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "\nexample: kvstore %s\n", t.example)
+	if command, _, isSubcommand := strings.Cut(name, " "); isSubcommand {
+		fmt.Fprintf(out, "\nkvstore help %s says what holds for all its subcommands.\n", command)
+	} else if name == "config" {
+		fmt.Fprint(out, "\nAll settings with their defaults:\n\n", config.Example())
+	}
+	return nil
+}
+
+func listSubcommands(out io.Writer, command string) error {
+	table, heading := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0), "\nSubcommands, which take --help too:\n"
+	for _, t := range topics() {
+		if name, isOwn := strings.CutPrefix(t.name, command+" "); isOwn {
+			fmt.Fprintf(table, "%s  %s\t%s\n", heading, name, t.summary)
+			heading = ""
+		}
+	}
+	return table.Flush()
 }
