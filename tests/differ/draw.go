@@ -50,6 +50,24 @@ func (d *drawer) story(in condition, from []string) story {
 	return s
 }
 
+// crossing draws a story in which each client counts or reads all keys in each of its pipelines. Nearly any reply then
+// shows in which order the commands have run, which those of other stories seldom do.
+func (d *drawer) crossing(in condition) story {
+	const pipelines = 3
+	s, names := story{cluster: in}, keyNames()
+	for client := 1; client <= maxClients; client++ {
+		for range pipelines {
+			name := d.Any([]string{"INCR", "GET"})
+			for i, at := range d.Random.Perm(len(names)) {
+				st := plainStep(client, name, names[at])
+				st.spelling, st.follows = d.Any([]string{plain, plain, plain, plain, multi, script}), i > 0
+				s.steps = append(s.steps, st)
+			}
+		}
+	}
+	return s
+}
+
 // withFlush adds a step that flushes. It comes early, while the other clients still write. See noFlushInScripts
 // for its spellings, and flushShowsEarly for its place in a transaction.
 func (d *drawer) withFlush(s story, name string) story {
