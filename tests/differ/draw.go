@@ -57,10 +57,10 @@ func (d *drawer) crossing(in condition) story {
 	s, names := story{cluster: in}, keyNames()
 	for client := 1; client <= maxClients; client++ {
 		for range pipelines {
-			name := d.Any([]string{"INCR", "GET"})
+			name := d.Any([]string{"INCR", "INCR", "GET"})
 			for i, at := range d.Random.Perm(len(names)) {
 				st := plainStep(client, name, names[at])
-				st.spelling, st.follows = d.Any([]string{plain, plain, plain, plain, multi, script}), i > 0
+				st.spelling, st.follows = d.Any([]string{plain, plain, multi, script}), i > 0
 				s.steps = append(s.steps, st)
 			}
 		}

@@ -130,7 +130,7 @@ func (t *trial) round(d *drawer) error {
 	}
 	stories = append(stories, d.withFlush(d.story(t.condition, states), "flushall"))
 	return t.tryAll(stories, func() story {
-		if d.oneIn(5) {
+		if d.oneIn(4) {
 			return d.crossing(t.condition)
 		}
 		return draw(present, present, present, present, present, present, volatile, volatile, deleted, flushed)
