@@ -66,7 +66,8 @@ func (g *series) takeReads() {
 		return
 	}
 	if g.span -= sure; sure > 0 {
-		defer g.session.replyReady(g.answer(sure))
+		last := g.answer(sure)
+		defer g.session.replyReady(last)
 	}
 	if g.reads.sights[sure].WasCold && !g.reads.isSecond {
 		g.runReads(true)

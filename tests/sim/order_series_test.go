@@ -10,6 +10,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/replica/hold"
 )
 
 // inSeriesScene runs a test on strict machines with ordered pipelines, whose messages all take the same time.
@@ -188,5 +189,20 @@ func TestMessagesOfASeriesKeepTheirOrder(t *testing.T) {
 func TestOrderedSubscriptionsShareARoundTrip(t *testing.T) {
 	inSeriesScene(t, func(*Config) {}, func(s manyKeys) {
 		s.atMost("subscriptions", s.expect(times(10, 0, "subscribe c# -> subscribe c#")...), 2)
+	})
+}
+
+// The long reply ends the first attempt of the series. A flush has begun by then, which other nodes may have applied.
+func TestLaterAttemptsOfASeriesWaitForAFlush(t *testing.T) {
+	inSeriesScene(t, func(*Config) {}, func(s manyKeys) {
+		const trips = 50
+		s.l = s.listen(1)
+		s.l.do("setrange large 400000 x")
+		s.loop.after(manyKeysRoundTrip/4, func() {
+			s.machines[1].up().Holds().Begin(hold.ID{}, hold.All, trips*manyKeysRoundTrip, func() {})
+		})
+		if got := s.expect("exists large -> 1", "get large -> \x00"); got < trips {
+			t.Errorf("the replies have taken only %d round trips", got)
+		}
 	})
 }
