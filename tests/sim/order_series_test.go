@@ -15,7 +15,7 @@ import (
 
 // inSeriesScene runs a test on strict machines with ordered pipelines, whose messages all take the same time.
 func inSeriesScene(t *testing.T, change func(*Config), act func(s manyKeys)) {
-	c := sceneConfig(1)
+	c := sceneConfig(*fromSeed)
 	c.Machines, c.Timeout, c.Ordered, c.Unrecorded, c.Period = c.Members, 0, true, true, time.Hour
 	change(&c)
 	inBubble(t, c, func(t *testing.T, c Config) {
@@ -142,15 +142,15 @@ func TestSeriesKeepsItsOrderAroundLargeCommands(t *testing.T) {
 
 func TestSeriesFailsOnlyForKeysWithoutAQuorum(t *testing.T) {
 	inSeriesScene(t, onMachines(5), func(s manyKeys) {
-		lost := s.preferenceList("lost")[:2]
+		lost := s.preferenceList("lost")
 		key := "kept"
-		for slices.ContainsFunc(s.preferenceList(key)[:3], func(m int) bool { return m == lost[0] }) {
+		for slices.Contains(s.preferenceList(key)[:3], lost[0]) {
 			key += "+"
 		}
 		s.machines[lost[0]].kill()
 		s.machines[lost[1]].kill()
 		s.runFor(10 * time.Second)
-		s.l = s.listen(s.preferenceList("lost")[2])
+		s.l = s.listen(lost[2])
 		s.expect("incr "+key+" -> 1", "incr lost -> NOQUORUM", "incr "+key+" -> 2", "get lost -> NOQUORUM", "get "+key+" -> 2")
 	})
 }
