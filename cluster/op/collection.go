@@ -17,6 +17,9 @@ type Opener interface {
 // effect of the call. A method that needs the disk ends the run by a panic; the operation then runs
 // again, so it must not have done anything outside of the call.
 func (c *Call) Collection(t Type) *collection.Copy {
+	if c.Object.Omitted != 0 && c.shown != None {
+		collection.Require(vclock.ErrOutline)
+	}
 	if c.copy == nil {
 		c.copy = c.opener.Collection(c.Object)
 	}
@@ -29,6 +32,9 @@ func (c *Call) Collection(t Type) *collection.Copy {
 // checkShown makes sure that the collection that shows is not empty. Its head may count elements that
 // a flush or a deadline has removed while another node wrote.
 func (c *Call) checkShown() {
+	if c.Object.Omitted != 0 { // an outline is made only where its head suffices
+		return
+	}
 	if _, isSole := c.Sole(); !isSole && c.Collection(c.shown).Len() == 0 {
 		c.shown, c.Exists, c.Deadline = None, false, 0
 	}

@@ -26,7 +26,7 @@ type Op struct {
 	// the default mode too, and has to write even an element that has its value; see collection.Copy.Repeats. Nil
 	// means never.
 	Repeats func(args [][]byte) bool
-	// Declines reports whether the write leaves a string that exists as it is, and needs none of its bytes. Nil
+	// Declines reports whether the write leaves a key that exists as it is, and needs none of its bytes. Nil
 	// means never.
 	Declines func(args [][]byte) bool
 	// Writes returns the least number of bytes that the effect has; nil means 0. It spares a transaction a run that
@@ -44,7 +44,7 @@ type Op struct {
 	WrongType func(c *Call)
 	// Elements says that the operation works on the elements of a collection, which merge one by one.
 	Elements bool
-	// Outline says that a read needs few bytes of a string, or none. Value may then lack Object.Omitted of them;
+	// Outline says that a read needs few bytes of a string, and none of a document. Value may then lack Object.Omitted of them;
 	// see Call.Slice. A write with Outline needs none of them, although it depends on the key.
 	Outline bool
 }

@@ -10,8 +10,8 @@ type Peeker interface {
 	PeekAt(dst, key []byte, beforeEnd, n int) (both []byte, length int)
 }
 
-// TryOutline follows a TryRead that was not ready. It reports whether the key holds one long string, and s now
-// has its outline: see vclock.Object.DecodeOutline. That object must be neither stored nor sent.
+// TryOutline follows a TryRead that was not ready. It reports whether the key holds one long string or document, and
+// s now has its outline: see vclock.Object.DecodeOutline. That object must be neither stored nor sent.
 func (r *Replica) TryOutline(s *Scratch, k Key) bool {
 	store, ok := r.store.(Peeker)
 	if !ok {
@@ -21,7 +21,7 @@ func (r *Replica) TryOutline(s *Scratch, k Key) bool {
 	if s.stored, length = store.PeekAt(s.stored[:0], s.key, 0, 0); length == 0 || !s.Object.DecodeOutline(s.stored, length) {
 		return false
 	}
-	return s.Object.NewestDot().Time > r.flushed.of(k.DB) && !r.deadHere(k.Token, &s.Object)
+	return s.Object.Oldest() > r.flushed.of(k.DB) && !r.deadHere(k.Token, &s.Object)
 }
 
 // ReadOmitted returns n bytes of the string of an outline, which begin so far before its end. It returns a *Wait
@@ -35,8 +35,8 @@ func (r *Replica) ReadOmitted(k Key, outline *vclock.Object, beforeEnd, n int) (
 	return both[len(both)-n:], nil
 }
 
-// IsLongString reports whether TryOutline would succeed for a key. It does not wait.
-func (r *Replica) IsLongString(k Key) bool {
+// HasOutline reports whether TryOutline would succeed for a key. It does not wait.
+func (r *Replica) HasOutline(k Key) bool {
 	s := r.borrow()
 	defer r.giveBack(s)
 	s.begin(k)

@@ -137,7 +137,15 @@ func (o *Object) AppendPart(dst []byte, some Elements) []byte {
 	return pieces.Append(append(o.appendHead(dst), 1, 0), some)
 }
 
-func (o *Object) decodeCollection(b []byte) (err error) {
+func (o *Object) decodeCollection(b []byte) error {
+	if err := o.decodeUnchecked(b); err != nil {
+		return err
+	}
+	return o.Collection.Elements.check()
+}
+
+// decodeUnchecked is decodeCollection without a look at the elements.
+func (o *Object) decodeUnchecked(b []byte) (err error) {
 	c, s, f := &o.Collection, &o.Collection.Summary, fields{rest: b}
 	c.Used = true
 	t, deadline, siblings := f.front()
@@ -170,7 +178,7 @@ func (o *Object) decodeCollection(b []byte) (err error) {
 	if shown, until := o.Shown(); head != len(Head(b)) || shown != t || until != deadline {
 		return corrupt("head of a collection")
 	}
-	return c.Elements.check()
+	return nil
 }
 
 // fields reads the fields of an encoding. After the first error all results are zero.

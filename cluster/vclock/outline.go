@@ -1,8 +1,10 @@
 package vclock
 
 import (
+	"cmp"
 	"errors"
 
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/cluster/vclock/hll"
 )
 
@@ -57,14 +59,35 @@ func (o *Object) Replaces(outline *Object) bool {
 }
 
 // DecodeOutline decodes the first bytes of an encoded object of some length into o, and reports whether that
-// is one string. The sibling then has the beginning of its value, and Omitted counts the rest.
+// is one string or one document. A string then has the beginning of its value, and Omitted counts the rest. A document
+// has only its head.
 func (o *Object) DecodeOutline(first []byte, length int) bool {
-	if o.Reset(); o.decodeOutline(first) != nil || o.Siblings[0].Kind != String {
+	var ok bool
+	if o.Reset(); HasCollection(first) {
+		ok = len(first) < length && o.decodeUnchecked(first) == nil && o.isOneDocument()
+		o.Collection.Elements = nil
+	} else {
+		ok = o.decodeOutline(first) == nil && o.Siblings[0].Kind == String
+	}
+	if !ok {
 		o.Reset()
 		return false
 	}
 	o.Omitted = length - len(first)
 	return true
+}
+
+// isOneDocument reports whether the head of a collection proves that the key has a document, and nothing else.
+func (o *Object) isOneDocument() bool {
+	t, _ := o.Shown()
+	isWhole := len(o.Siblings) > 0 && !o.Paged() && !o.Outlives()
+	return t == TypeJSON && o.Collection.Summary.Len() == 1 && isWhole
+}
+
+// Oldest returns the earliest time among the siblings, the deadline and the living elements. It needs a sibling.
+func (o *Object) Oldest() hlc.Timestamp {
+	oldest := o.Siblings[0].Time
+	return min(oldest, cmp.Or(o.Collection.Expiry.Time, oldest), cmp.Or(o.Collection.Summary.Oldest, oldest))
 }
 
 func (o *Object) decodeOutline(b []byte) (err error) {

@@ -1,8 +1,6 @@
 package vclock
 
 import (
-	"cmp"
-
 	"kvstore/cluster/vclock/hlc"
 )
 
@@ -16,6 +14,5 @@ func PeekOldest(b []byte) hlc.Timestamp {
 	if o.Decode(b) != nil || len(o.Siblings) == 0 {
 		return 0
 	}
-	oldest := o.Siblings[0].Time
-	return min(oldest, cmp.Or(o.Collection.Expiry.Time, oldest), cmp.Or(o.Collection.Summary.Oldest, oldest))
+	return o.Oldest()
 }

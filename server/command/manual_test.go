@@ -39,7 +39,7 @@ change keys. Commands on several keys work across slots on any node. [Transactio
 Commands on a whole database cover all nodes. With [redirects](../use/clients.md#counting-and-listing-keys) they cover only one node.
 
 A complexity counts the records that a command reads. A plain string is one record, which [each write to it reads whole](../use/types.md#bits-and-long-strings), and EXPIRE and PERSIST store again.
-So is a [JSON document](../use/types.md#json-documents), which each command on its key reads whole, also TTL and WATCH.
+So is a [JSON document](../use/types.md#json-documents).
 
 A key has at most 64 KiB, and a reply that can repeat an element 512 MiB. LINSERT between the two latest insertions works about
 2,000 times in a row. [Data types](../use/types.md#limits) has all limits.

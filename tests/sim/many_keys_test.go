@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/op"
 	calls "kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/storage"
 )
 
 const manyKeysRoundTrip = 20 * time.Millisecond
@@ -27,7 +28,7 @@ func inManyKeysScene(t *testing.T, machines int, act func(t *testing.T, s manyKe
 		t.Run(fmt.Sprint(machines, " machines, mode ", mode), func(t *testing.T) {
 			c := sceneConfig(1)
 			c.Machines, c.Members, c.Partitions, c.Timeout, c.Mode = machines, machines, 256, 0, mode
-			c.Unrecorded, c.Period = true, time.Hour
+			c.Unrecorded, c.Period, c.Storage = true, time.Hour, storage.Options{MemtableSize: 8 << 20, CacheSize: 8 << 20}
 			inBubble(t, c, func(t *testing.T, c Config) {
 				s := &scene{newWorld(c), t}
 				defer s.close()
@@ -277,6 +278,29 @@ func TestLongStringIsNotReadForItsVersion(t *testing.T) {
 		s.l.send("del long0", nil)
 		if got := s.l.do("setnx long0 v"); got.Int() != 1 {
 			t.Errorf("behind DEL: %q", got.Raw)
+		}
+	})
+}
+
+func TestLongDocumentIsNotReadForItsHead(t *testing.T) {
+	inManyKeysScene(t, 3, func(t *testing.T, s manyKeys) {
+		s.load(`eval "redis.call('json.set', KEYS[1], '$', cjson.encode({string.rep('x', 300000)}))" 1 doc%d`, 1)
+		s.load("expire doc%d 1000", 1)
+		s.sent()
+		if s.l.do("setnx doc0 v"); s.sent().byClass[wire.Branch.String()] != 1 {
+			t.Error("the document has no outline, so SETNX has run as a write")
+		}
+		for _, row := range [][2]string{
+			{"type doc0", "+ReJSON-RL"}, {"exists doc0", ":1"}, {"ttl doc0", ":99"}, {"setnx doc0 v", ":0"}, {"watch doc0", "+OK"},
+			{"strlen doc0", "-WRONGTYPE"}, {"getrange doc0 0 1", "-WRONGTYPE"}, {"bitcount doc0", "-WRONGTYPE"}, {"object encoding doc0", "$3"},
+		} {
+			if reply := s.l.do(row[0]); !strings.HasPrefix(string(reply.Raw), row[1]) {
+				t.Errorf("%s: %q", row[0], reply.Raw)
+			}
+		}
+		s.l.do("flushdb")
+		if reply := s.l.do("exists doc0"); reply.Int() != 0 {
+			t.Errorf("after a flush: %q", reply.Raw)
 		}
 	})
 }

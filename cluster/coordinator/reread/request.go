@@ -7,7 +7,7 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// maxPeeks bounds the keys of a request that are checked for long strings.
+// maxPeeks bounds the keys of a request that are checked for long values.
 const maxPeeks = 4
 
 // MayTake reports whether a write is worth a call of Submit.
@@ -21,7 +21,7 @@ func MayTake(req *op.Request) bool {
 // programOf returns the program of a request, and the token of its first key. A request gains by a reread in two cases:
 //
 //   - Its keys have several first replicas. At one of them a transaction is faster.
-//   - A key has a long string, which a transaction or a write would read whole at each replica.
+//   - A key has a long string or document, which a transaction or a write would read whole at each replica.
 func (c *Coordinator) programOf(v *quorum.View, req *op.Request) (p program, first ring.Token, gains bool) {
 	if p.programs = c.writes.Programs(); req.Op != op.Transaction {
 		p.programs = (*declinedWrite)(req)
@@ -40,7 +40,7 @@ func (c *Coordinator) programOf(v *quorum.View, req *op.Request) (p program, fir
 			first = k.Token
 		}
 		isSpread = firstAt(k.Token) != firstAt(first)
-		isLong = keys <= maxPeeks && c.node.Options.Replica.IsLongString(k)
+		isLong = keys <= maxPeeks && c.node.Options.Replica.HasOutline(k)
 	})
 	p.args, p.isOpen = req.Args, open
 	p.levels, _ = c.node.LevelsAndTimeout(req.Effective, false)
