@@ -85,8 +85,10 @@ func (l *lister) visit(_ []byte, h *replica.Head) bool {
 			return false
 		}
 		if next := l.seekFrom(h.Key.Token); next > h.Key.Token {
-			l.resume, l.idle = next, 0
-			return false
+			if l.idle = 0; h.Key.DB == l.q.db && l.isDead(h) { // the counts are trusted only among dead keys
+				l.resume = next
+				return false
+			}
 		}
 	}
 	switch l.walked, l.idle, l.last = l.walked+1, l.idle+1, h.Key.Token; {
@@ -98,7 +100,7 @@ func (l *lister) visit(_ []byte, h *replica.Head) bool {
 			l.err = fmt.Errorf("%w: %w", op.ErrCorrupt, l.err)
 		}
 	case h.Newest.Time <= l.k.o.Replica.Horizon(l.q.db):
-	case !h.Deleted && !vclock.Expired(h.Deadline, l.now):
+	case !l.isDead(h):
 		l.add(h, h.Type)
 	case l.q.selects != matchingKeys:
 		l.add(h, vclock.TypeNone)
@@ -113,6 +115,8 @@ func (l *lister) matches(name []byte) bool {
 func (l *lister) add(h *replica.Head, shown vclock.Type) {
 	l.out, l.listed, l.idle = appendFound(l.out, h.Key.Token, h.Newest, shown, h.Key.Name), l.listed+1, 0
 }
+
+func (l *lister) isDead(h *replica.Head) bool { return h.Deleted || vclock.Expired(h.Deadline, l.now) }
 
 func (l *lister) isFull() bool { return l.listed+l.unmatched/unmatchedPerKey >= l.q.limit }
 
