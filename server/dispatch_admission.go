@@ -124,7 +124,7 @@ type availability interface {
 // gateFor returns the gate at which the current command asks.
 func (s *session) gateFor(in lane, cmd *command.Command, args [][]byte, levels op.Levels) *admission.Gate {
 	l := s.server.gates[in]
-	if a := s.server.availability; a != nil && a.HasUnavailableKeys() && s.needsUnavailableKey(cmd, args, levels) {
+	if s.needsUnavailableKey(cmd, args, levels) {
 		return l.Unavailable()
 	}
 	if common := l.Common(); common != nil {
@@ -134,7 +134,9 @@ func (s *session) gateFor(in lane, cmd *command.Command, args [][]byte, levels o
 }
 
 func (s *session) needsUnavailableKey(cmd *command.Command, args [][]byte, levels op.Levels) (needs bool) {
-	s.eachKey(cmd, args, func(_ uint8, key []byte) { needs = needs || s.server.availability.IsUnavailable(key, levels) })
+	if a := s.server.availability; a != nil && a.HasUnavailableKeys() {
+		s.eachKey(cmd, args, func(_ uint8, key []byte) { needs = needs || a.IsUnavailable(key, levels) })
+	}
 	return needs
 }
 

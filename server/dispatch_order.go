@@ -34,7 +34,7 @@ func (s *session) mayJoin(cmd *command.Command, args [][]byte) bool {
 	case cmd == nil:
 		return false
 	case !g.ordered:
-		return s.fitsScripts(cmd) && g.hasRoom(cmd, s.parser.size) && s.levelsOfScript(cmd, args) == g.levels
+		return s.fitsScripts(cmd, args) && g.hasRoom(cmd, s.parser.size) && s.levelsOfScript(cmd, args) == g.levels
 	case cmd.Has(command.Inert), s.client.InMulti && !cmd.Has(command.Unqueued):
 		return true
 	default:
@@ -68,13 +68,15 @@ func (s *session) beginsOrderedSeries(cmd *command.Command, args [][]byte, level
 }
 
 // beginsScripts reports whether the current command, which has to run alone, begins a series of scripts.
-func (s *session) beginsScripts(cmd *command.Command, levels op.Levels) bool {
-	return s.fitsScripts(cmd) && s.mayBeginSeries(cmd, levels)
+func (s *session) beginsScripts(cmd *command.Command, args [][]byte, levels op.Levels) bool {
+	return s.fitsScripts(cmd, args) && s.mayBeginSeries(cmd, levels)
 }
 
 // fitsOrder reports whether the current command can be a member of an ordered series.
 func (s *session) fitsOrder(cmd *command.Command, args [][]byte) bool {
 	switch {
+	case s.needsUnavailableKey(cmd, args, s.client.Levels): // the others would wait for its timeout, and fail
+		return false
 	case cmd.Has(command.Executes):
 		fits := s.client.InMulti && s.client.Multi.FitsSeries()
 		return fits && (s.client.Multi.IsClosed() || !s.isObserved())
@@ -93,8 +95,8 @@ func (s *session) isObserved() bool {
 
 // fitsScripts reports whether the current command can be a member of a series of scripts. The program of a series has
 // one level for reads and writes.
-func (s *session) fitsScripts(cmd *command.Command) bool {
-	if !cmd.RunsScript() || s.isObserved() {
+func (s *session) fitsScripts(cmd *command.Command, args [][]byte) bool {
+	if !cmd.RunsScript() || s.isObserved() || s.needsUnavailableKey(cmd, args, s.client.Levels) {
 		return false
 	}
 	_, configured := s.server.transactor.Replication()
