@@ -62,6 +62,9 @@ func presenceCommands() []*Command {
 	}
 }
 
+// deadlineComplexity is that of a new deadline, which is stored in one record with such a value.
+const deadlineComplexity = "O(1), but O(N) in the length of a plain string or a document"
+
 // deadlineCommands returns the commands that read or remove expiration times.
 func deadlineCommands() []*Command {
 	tips := []string{"nondeterministic_output"}
@@ -92,7 +95,7 @@ func deadlineCommands() []*Command {
 			Op:      &op.Op{Name: "pexpiretime", Outline: true, Run: runPExpireTime},
 		}),
 		oneKey(KeyRW|KeyUpdate, &Command{
-			Name: "persist", Arity: 2, Flags: Write | Fast, Since: "2.2.0", Complexity: "O(1)",
+			Name: "persist", Arity: 2, Flags: Write | Fast, Since: "2.2.0", Complexity: deadlineComplexity,
 			Summary: "Removes the expiration time of a key. Returns 1 if it had one.",
 			Args:    []Arg{keyArg("key")},
 			Op:      &op.Op{Name: "persist", Write: true, Run: runPersist},
@@ -105,7 +108,7 @@ func deadlineCommands() []*Command {
 func expireCommands() []*Command {
 	command := func(name, since, summary string, time Arg, run func(*op.Call)) *Command {
 		return oneKey(KeyRW|KeyUpdate, &Command{
-			Name: name, Arity: -3, Flags: Write | Fast, Since: since, Complexity: "O(1)",
+			Name: name, Arity: -3, Flags: Write | Fast, Since: since, Complexity: deadlineComplexity,
 			History: []Change{{"7.0.0", "Added `NX`, `XX`, `GT` and `LT`."}},
 			Summary: summary,
 			Args: []Arg{keyArg("key"), time, oneOf("condition",

@@ -10,6 +10,9 @@
 // If all agree in both rounds, all versions were current between the rounds, and the reply counts. One key needs
 // only one round. Any other outcome has no effect, and the program runs as a transaction.
 //
+// A long string or document is compared by its outline. So WATCH and a write that declines such a key also take this
+// way (request.go).
+//
 // # Why a run sees no part of a transaction
 //
 // A transaction has made all its effects before it stores the first. Until it has stored the last, they wait in a
