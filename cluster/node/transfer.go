@@ -89,7 +89,7 @@ func (c copies) Left(r *ring.Ring) (ps []ring.Partition, kept bool) {
 	return ps, kept
 }
 
-// Clean implements transfer.Copies.
+// Clean implements transfer.Copies. The node leaves next, so no power failure may undo its drops.
 func (c copies) Clean(r *ring.Ring) bool {
 	if len(c.handoff.Hints().Targets()) > 0 {
 		return false
@@ -99,7 +99,7 @@ func (c copies) Clean(r *ring.Ring) bool {
 			return false
 		}
 	}
-	return true
+	return c.store.DB.Sync() == nil
 }
 
 // Mark implements transfer.Copies with the sum of a partition's records.

@@ -168,3 +168,17 @@ func TestCheckRing(t *testing.T) {
 		t.Error("a partition has too few holders")
 	}
 }
+
+func TestNodeThatHasLeftHoldsNothingAfterAPowerFailure(t *testing.T) {
+	runMembershipScene(t, 4, 4, func(s *scene) {
+		m := s.machines[1]
+		leaving := m.nodeID
+		s.operate(s.machines[0], "decommission n1", replan(ring.Decommission{ID: leaving}), nil)
+		s.await(time.Minute, "the end of n1", func() bool { return s.machines[0].up().Ring().Member(leaving) == nil })
+		m.cutPower()
+		if disk, err := m.contents(); err != nil || len(disk.objects) > 0 {
+			t.Errorf("the disk has records, or is unreadable: %v", err)
+		}
+		m.leaveCluster()
+	})
+}
