@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -109,4 +110,24 @@ func TestKeyFromBehindAPartitionIsNotAbsent(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Each write of the journal repeats all its entries.
+func TestLargeTransactionsTakeTurns(t *testing.T) {
+	const clients, size = 6, 300 << 10
+	runWithOneLeader(t, true, func(s *scene) {
+		sent, done := s.net.Bytes(0, 1), 0
+		for i := range clients {
+			value := strings.Repeat("x", size)
+			s.listen(0).post(func(r redcon.RESP) {
+				if done++; r.String() != "OK" {
+					t.Errorf("client %d: %s", i, r.Raw)
+				}
+			}, []string{"mset", fmt.Sprint("a", i), value, fmt.Sprint("b", i), value})
+		}
+		s.await(time.Minute, "the replies", func() bool { return done == clients })
+		if copies := float64(s.net.Bytes(0, 1)-sent) / (clients * 2 * size); copies > 2.2 {
+			t.Errorf("a replica has got each value %.1f times, want once in the journal and once as an effect", copies)
+		}
+	})
 }

@@ -37,6 +37,7 @@
 //	            ErrTimeout, unless redos complete the run (detached_redo.go).
 //	by journal  A run that writes a strict key and uses another key votes first, and then applies (journal_run.go,
 //	            package journal). After a failure any node finishes it. No such run commits in a lull (lull.go).
+//	            Large ones take turns (journal_room.go).
 //
 // Where the program's node completes their quorums, a vote and a commit take one round trip each (inflight.Rider).
 // Where the client's node completes the quorum of a run in one partition, it replies by itself (journal_ride.go).
