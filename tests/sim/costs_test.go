@@ -111,6 +111,9 @@ func inCostsScene(t *testing.T, mode string, act func(*costsScene)) {
 		s.awaitSettled()
 		s.runFor(time.Until(s.began.Add(40 * time.Second))) // the same timestamps need the same bytes
 		s.connect()
+		for m := range s.machines { // which answer comes first may decide whether another message is needed
+			s.net.Slow(m, time.Duration(m)*time.Nanosecond)
+		}
 		act(s)
 		if s.failed() {
 			t.Error(s.failures)

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -51,7 +50,9 @@ func (n *Network) schedule(t *Transport, s *session, class rpc.Class, messages [
 	if n.stall > 0 && class == rpc.Foreground && l.rand.IntN(stallEvery) == 0 {
 		delay += time.Duration(l.rand.Int64N(int64(n.stall)))
 	}
-	delay = cmp.Or(n.steady, delay)
+	if n.steady > 0 {
+		delay = n.steady + n.slow[t.machine] + n.slow[to.machine]
+	}
 	var batch [][]byte
 	for _, m := range messages {
 		if isSync(m.bytes) && !l.last.After(l.stray) {
