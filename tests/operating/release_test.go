@@ -337,6 +337,7 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 		n.Program = ""
 		n.Launch()
 	}
+	awaitKey(t, nodes[:2], "expiring", "x") // the third node logs only its first failure to connect
 	nodes[2].Launch()
 	const refusal = "protocol version 7, this node speaks 11 to 12"
 	process.Await(t, func() bool { return strings.Contains(nodes[2].Output(), refusal) }, nodes[2].Output)
