@@ -2,6 +2,7 @@ package rpc_test
 
 import (
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,8 +20,6 @@ type sortingRecorder struct {
 	mu       sync.Mutex
 	received uint64
 	last     map[ring.Token]uint64
-	inside   int
-	shared   bool
 }
 
 func (*sortingRecorder) Strand(m *wire.Message) (uint64, bool) {
@@ -33,17 +32,31 @@ func (r *sortingRecorder) Receive(_ ring.NodeID, m *wire.Message) {
 	if m.Kind == wire.Sync && r.received != m.ID-1 || m.ID < r.last[m.Token] {
 		r.t.Errorf("%v %d arrives after %d messages, and after %d of its strand", m.Kind, m.ID, r.received, r.last[m.Token])
 	}
-	r.inside++
-	r.last[m.Token], r.shared = m.ID, r.shared || r.inside > 1
+	r.last[m.Token] = m.ID
 	r.mu.Unlock()
 	time.Sleep(time.Microsecond) // lets another loop run
 	r.mu.Lock()
-	r.inside, r.received = r.inside-1, r.received+1
+	r.received++
+}
+
+// watchedLoops notes that a transport has offered work to other loops. Whether one takes it depends on the scheduler.
+type watchedLoops struct {
+	loops
+	offered *atomic.Bool
+}
+
+func (l watchedLoops) Share(n int, fn func(i int)) {
+	l.offered.Store(true)
+	l.loops.Share(n, fn)
 }
 
 func TestLoopsShareALongPacket(t *testing.T) {
 	b := &sortingRecorder{t: t, last: make(map[ring.Token]uint64)}
-	ta, tb := start(t, 1, new(rpctest.Recorder), onLoops(t, 1)), start(t, 2, b, onLoops(t, 4))
+	var offered atomic.Bool
+	ta, tb := start(t, 1, new(rpctest.Recorder), onLoops(t, 1)), start(t, 2, b, func(o *rpc.Options) {
+		onLoops(t, 4)(o)
+		o.Loops = watchedLoops{o.Loops.(loops), &offered}
+	})
 	acquaint(ta, tb)
 	await(t, "both to be up", func() bool { return ta.Connected(2) && tb.Connected(1) })
 	const sent = 600
@@ -51,6 +64,8 @@ func TestLoopsShareALongPacket(t *testing.T) {
 		m := wire.Message{Kind: wire.Replicate, ID: id, Token: ring.Token(id % 7), Object: make([]byte, 100)}
 		if id%150 < 3 && id%2 == 0 {
 			m = wire.Message{Kind: wire.Sync, ID: id}
+		} else if id == sent/2+1 { // so that one packet is long, however the sender cuts them
+			m.Object = make([]byte, 8<<10)
 		}
 		if err := ta.Send(2, rpc.Foreground, &m); err != nil {
 			t.Fatal(err)
@@ -62,7 +77,7 @@ func TestLoopsShareALongPacket(t *testing.T) {
 		defer b.mu.Unlock()
 		return b.received == sent
 	})
-	if !b.shared {
-		t.Error("one loop has handled all messages")
+	if !offered.Load() {
+		t.Error("no messages were offered to other loops")
 	}
 }
