@@ -1,10 +1,15 @@
 package coordinator
 
 import (
+	"bytes"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/rpc/wire"
 )
 
@@ -55,4 +60,28 @@ func TestRefusedVoteAbortsAllBranches(t *testing.T) {
 		s.expect(r, "2,3,")
 		s.expect(s.run(s.a, "get A1; get B1"), "2,3,")
 	})
+}
+
+// A forwarded transaction waits for room in the journal while a node pauses. Its client may have written since.
+func TestLargeTransactionOfAClientThatHasLeftDoesNotRunAfterItsWait(t *testing.T) {
+	large := strings.Repeat("x", 2*op.Large)
+	for leaves, want := range map[leavingSender]string{false: "3", true: "2"} {
+		inStrictScene(t, func(s *txnScene) {
+			s.expect(s.run(s.a, "set A1 x; set A2 x; set A3 x; incr A4"), "OK,OK,OK,1,")
+			s.flow()
+			first := s.run(s.a, "set A1 "+large+"; set A2 "+large)
+			r := &clientRequest{done: make(chan struct{})}
+			r.Args = bytes.Split([]byte(s.tags.Replace("set A3 "+large+"; incr A4")), []byte("; "))
+			r.Op, r.Owner, r.Sender, r.Key = op.Transaction, r, leaves, []byte(s.tags.Replace("A3"))
+			s.b.Submit(&r.Request)
+			s.deliver(s.b, s.a, wire.Write)
+			for until := time.Now().Add(quorum.LapseAfter + inflight.Tick); time.Now().Before(until); time.Sleep(inflight.Tick) {
+				s.a.Heartbeat()
+			}
+			s.a.node.NotePeerPause()
+			s.expect(first, "OK,OK,")
+			s.flowFor(time.Second)
+			s.expect(s.plain(s.a, "incr A4"), want)
+		})
+	}
 }

@@ -115,19 +115,27 @@ func TestKeyFromBehindAPartitionIsNotAbsent(t *testing.T) {
 // Each write of the journal repeats all its entries.
 func TestLargeTransactionsTakeTurns(t *testing.T) {
 	const clients, size = 6, 300 << 10
-	runWithOneLeader(t, true, func(s *scene) {
-		sent, done := s.net.Bytes(0, 1), 0
-		for i := range clients {
-			value := strings.Repeat("x", size)
-			s.listen(0).post(func(r redcon.RESP) {
-				if done++; r.String() != "OK" {
-					t.Errorf("client %d: %s", i, r.Raw)
+	value := strings.Repeat("x", size)
+	script := fmt.Sprintf("local v = string.rep('x', %d) return redis.call('mset', KEYS[1], v, KEYS[2], v)", size)
+	for name, command := range map[string]func(a, b string) []string{
+		"long arguments": func(a, b string) []string { return []string{"mset", a, value, b, value} },
+		"a short script": func(a, b string) []string { return []string{"eval", script, "2", a, b} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWithOneLeader(t, true, func(s *scene) {
+				sent, done := s.net.Bytes(0, 1), 0
+				for i := range clients {
+					s.listen(0).post(func(r redcon.RESP) {
+						if done++; r.String() != "OK" {
+							t.Errorf("client %d: %s", i, r.Raw)
+						}
+					}, command(fmt.Sprint("a", i), fmt.Sprint("b", i)))
 				}
-			}, []string{"mset", fmt.Sprint("a", i), value, fmt.Sprint("b", i), value})
-		}
-		s.await(time.Minute, "the replies", func() bool { return done == clients })
-		if copies := float64(s.net.Bytes(0, 1)-sent) / (clients * 2 * size); copies > 2.2 {
-			t.Errorf("a replica has got each value %.1f times, want once in the journal and once as an effect", copies)
-		}
-	})
+				s.await(time.Minute, "the replies", func() bool { return done == clients })
+				if copies := float64(s.net.Bytes(0, 1)-sent) / (clients * 2 * size); copies > 2.2 {
+					t.Errorf("a replica has got each value %.1f times, want once in the journal and once as an effect", copies)
+				}
+			})
+		})
+	}
 }

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,10 +12,13 @@ import (
 )
 
 // Each write of a journal repeats all its entries, so the work for large ones grows with the square of their number.
-// Large transactions therefore take turns, by the partition of their first key. They wait before they claim any key.
+// Large transactions therefore take turns, by the partition of their first key. A run that finds no room ends before
+// its vote, and the transaction waits without a claim on any key.
 
-// roomSize bounds the arguments of the large transactions that run together. A larger one runs alone.
+// roomSize bounds the large transactions that run together. A larger one runs alone.
 const roomSize = 4 * op.Large
+
+var errNoRoom = errors.New("the transaction waits for room in a journal")
 
 // journalRoom has the large transactions of a partition.
 type journalRoom struct {
@@ -23,34 +27,49 @@ type journalRoom struct {
 	succeeded atomic.Int64 // the uptime at which the last of them has committed
 }
 
-// needsRoom reports whether the transaction is likely to have a large entry.
-func (d *detached) needsRoom(open, readOnly bool) bool {
-	j := d.job
-	mayBeLarge := j.Size() > op.Large && j.Size() <= maxEntries && !readOnly
-	usesJournal := d.mayUseJournal() && d.c.node.MakesStrict(j.To.View, j.To.Partition, j.To.Levels) && !j.To.IsAlone()
-	return mayBeLarge && usesJournal && (open || len(d.tokens) > 1)
+// place is the part of a room that a transaction has, or waits for.
+type place struct {
+	room  *journalRoom
+	size  int64
+	isHad bool
 }
 
-// runInRoom is runUntilDecided in the transaction's turn. The wait does not count while those before it succeed.
-func (d *detached) runInRoom() error {
-	j, node := d.job, d.c.node
-	room, size, began := d.c.rooms.At(j.To.View, j.To.Partition), int64(min(j.Size(), roomSize)), node.Uptime()
+// enterRoom precedes a vote. Arguments stand in for the effects at other nodes, whose size this one does not know.
+func (d *detached) enterRoom() error {
+	size := max(d.job.Size(), d.local.written)
+	isLarge := size > op.Large && size <= maxEntries
+	if !isLarge || d.place.isHad || d.flushed {
+		return nil
+	}
+	room := d.c.rooms.At(d.job.To.View, d.job.To.Partition)
 	room.once.Do(func() { room.space = semaphore.NewWeighted(roomSize) })
-	waits := !room.space.TryAcquire(size)
-	if waits {
-		node.Options.EndTurn()
-		if room.space.Acquire(d.Context(), size) != nil {
-			return op.ErrContended
-		}
+	d.place = place{room: room, size: int64(min(size, roomSize))}
+	if d.place.isHad = room.space.TryAcquire(d.place.size); !d.place.isHad {
+		return errNoRoom
 	}
-	defer room.space.Release(size)
-	if d.excuse(max(0, time.Duration(room.succeeded.Load())-began)); waits && j.To.Deadline.Left(time.Now()) < 0 {
-		return op.ErrContended
+	return nil
+}
+
+// awaitRoom follows errNoRoom, and reports whether the transaction may run again. The wait does not count towards
+// the timeout while those before it succeed.
+func (d *detached) awaitRoom() bool {
+	node, p := d.c.node, &d.place
+	began := node.Uptime()
+	node.Options.EndTurn()
+	p.isHad = p.room.space.Acquire(d.Context(), p.size) == nil
+	d.waited += node.Uptime() - began
+	d.excuse(max(0, time.Duration(p.room.succeeded.Load())-began))
+	return p.isHad && d.job.To.Deadline.Left(time.Now()) >= 0
+}
+
+// leaveRoom is called with the outcome of the transaction.
+func (d *detached) leaveRoom(outcome error) {
+	p := d.place
+	if d.place = (place{}); !p.isHad {
+		return
 	}
-	d.hasRoom = true
-	err := d.runUntilDecided()
-	if err == nil {
-		room.succeeded.Store(int64(node.Uptime()))
+	if outcome == nil {
+		p.room.succeeded.Store(int64(d.c.node.Uptime()))
 	}
-	return err
+	p.room.space.Release(p.size)
 }

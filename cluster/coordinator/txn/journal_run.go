@@ -65,6 +65,9 @@ func (d *detached) commitByJournal(plan commitPlan) (err error) {
 	if slices.ContainsFunc(voters, func(r *remote) bool { return r.call.IsBroken() }) {
 		return message.ErrPeerLost
 	}
+	if err = d.enterRoom(); err != nil {
+		return err
+	}
 	switch plan {
 	case journalHere:
 		if err = d.local.voteClaimed(run); err == nil {

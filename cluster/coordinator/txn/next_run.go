@@ -33,6 +33,7 @@ const (
 	runAfterRing                // nodes need time to agree on a ring or a lead
 	runAfterLull
 	runAfterFlush
+	runInRoom
 )
 
 // planNextRun chooses what follows a run. With noRun it also returns the outcome of the transaction.
@@ -42,6 +43,8 @@ func planNextRun(r endedRun) (nextRun, error) {
 		return noRun, r.err
 	case r.err == errLull:
 		return runAfterLull, nil
+	case r.err == errNoRoom:
+		return runInRoom, nil
 	case r.err == errFlush:
 		return r.unlessLate(runAfterFlush, op.ErrContended)
 	case r.err == op.ErrTimeout:

@@ -17,6 +17,7 @@ func TestPlanNextRun(t *testing.T) {
 		"an error that stays":           {endedRun{err: op.ErrTxnTooLarge}, noRun, op.ErrTxnTooLarge},
 		"a conflict after a flush":      {endedRun{err: message.ErrConflict, isLast: true}, noRun, message.ErrConflict},
 		"a lull":                        {endedRun{err: errLull, isLate: true}, runAfterLull, nil},
+		"a full journal":                {endedRun{err: errNoRoom, isLate: true}, runInRoom, nil},
 		"a flush":                       {endedRun{err: errFlush}, runAfterFlush, nil},
 		"a flush, late":                 {endedRun{err: errFlush, isLate: true}, noRun, op.ErrContended},
 		"an unknown outcome":            {endedRun{err: op.ErrTimeout}, redoRun, nil},

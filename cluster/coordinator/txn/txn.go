@@ -68,7 +68,8 @@ func (t *txn) commitLocked() error {
 	case directHere:
 		return b.store(t.job.To.Deadline, false)
 	case journalHere:
-		if !t.c.lulls.isOn() && b.vote(b.runAlone(t.c.newRunID())) == nil {
+		mustWait := t.c.lulls.isOn() || b.written > op.Large // see enterRoom
+		if !mustWait && b.vote(b.runAlone(t.c.newRunID())) == nil {
 			return nil
 		}
 	case rerunStrict:
