@@ -27,6 +27,7 @@ type shell struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
 	environ        []string // as returned by os.Environ
+	packageFile    string   // the constant of that name, except in tests
 }
 
 // subcommand is a row of the table of commands.
@@ -42,7 +43,7 @@ func commands() []subcommand {
 	return []subcommand{
 		{"server", "[--config FILE | redis.conf] [--section.key=value ...] [--directive value ...]", "run a node", runServer},
 		{"demo", "[--nodes 3] [--wan 100ms] [--port 7001] [--dir DIR] [--section.key=value ...]", "run a whole cluster on this machine", runDemo},
-		{"status", "[--level | --hot [--top N]] [--json]", "show the nodes, or the busiest keys", runStatus},
+		{"status", "[--in-sync | --hot [--top N]] [--json]", "show the nodes, or the busiest keys", runStatus},
 		{"health", "[--config FILE]", "check that a node serves requests", runHealth},
 		{"ring", "[--partitions] [--json]", "show the partitions of each node", runRing},
 		{"repair", "[--partition P] [--forget-lost] [--json]", "compare and repair replicas now", runRepair},
@@ -66,13 +67,17 @@ func (e usageError) Error() string { return string(e) }
 
 // Main runs the command given by args and returns the exit code of the process.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	s := &shell{stdin: stdin, stdout: stdout, stderr: stderr, environ: os.Environ()}
+	s := &shell{stdin: stdin, stdout: stdout, stderr: stderr, environ: os.Environ(), packageFile: packageFile}
+	return s.main(args)
+}
+
+func (s *shell) main(args []string) int {
 	err := s.run(args)
 	if err == nil || errors.Is(err, flag.ErrHelp) {
 		return exitOK
 	}
 	for line := range strings.Lines(err.Error()) {
-		fmt.Fprintln(stderr, "kvstore: "+strings.TrimRight(line, "\n"))
+		fmt.Fprintln(s.stderr, "kvstore: "+strings.TrimRight(line, "\n"))
 	}
 	if _, wrong := errors.AsType[usageError](err); wrong {
 		return exitUsage

@@ -12,8 +12,11 @@ import (
 	"kvstore/config"
 )
 
-// defaultFile is the configuration file in the working directory, used if no other is given.
-const defaultFile = "kvstore.toml"
+// The configuration files that a command uses if none is given, in this order.
+const (
+	defaultFile = "kvstore.toml" // in the working directory
+	packageFile = "/etc/kvstore/kvstore.toml"
+)
 
 func runConfig(s *shell, args []string) error {
 	checks := len(args) > 0 && args[0] == "check"
@@ -62,6 +65,11 @@ func (s *shell) loadForNode(command string, args []string) (*config.Config, stri
 	if err := v.parse(s, args); err != nil {
 		return nil, "", err
 	}
+	// A node that is started by hand must not take the data of the service.
+	isOwnNode := command == "server" || redisFile != "" || len(directives) > 0
+	if !isOwnNode {
+		*file = s.orPackageFile(*file, v.settings)
+	}
 	c, read, err := s.loadAll(*file, redisFile, directives, v.settings)
 	if err == nil {
 		_, _, err = commandsAndUsers(c)
@@ -70,19 +78,49 @@ func (s *shell) loadForNode(command string, args []string) (*config.Config, stri
 }
 
 // load reads the configuration from a file, the environment and flags. An empty file means
-// KVSTORE_CONFIG, or kvstore.toml if it exists. load also returns the name of the file, or "".
+// KVSTORE_CONFIG, or else defaultFile or packageFile if it exists. load also returns the name of the file, or "".
 func (s *shell) load(file string, flags []config.Setting) (*config.Config, string, error) {
-	return s.loadAll(file, "", nil, flags)
+	return s.loadAll(s.orPackageFile(file, flags), "", nil, flags)
 }
 
-func (s *shell) loadAll(file, redisFile string, directives []config.Directive, flags []config.Setting) (*config.Config, string, error) {
-	origin := "--config"
-	if file == "" {
-		file, origin = s.getenv("KVSTORE_CONFIG"), "KVSTORE_CONFIG"
+// orPackageFile returns file, or the package's file if nothing else says which node is meant. If that
+// is unreadable the command only warns, because the defaults suffice for much, such as the status.
+func (s *shell) orPackageFile(file string, flags []config.Setting) string {
+	fromEnv, _ := config.FromEnv(s.environ) // loadAll reports its errors
+	if given, _ := s.givenFile(file); given != "" || slices.ContainsFunc(slices.Concat(flags, fromEnv), namesNode) {
+		return file
 	}
+	_, err := os.ReadFile(s.packageFile)
+	if err == nil {
+		return s.packageFile
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		fmt.Fprintf(s.stderr, "kvstore: warning: cannot read %s: %v; using the defaults. Run this with sudo, or as a member of the group kvstore\n",
+			s.packageFile, errors.Unwrap(err))
+	}
+	return file
+}
+
+// namesNode reports whether a setting says which node is meant. That may be another one than the
+// package's, which must not get its password.
+func namesNode(setting config.Setting) bool {
+	return slices.Contains([]string{"admin.listen", "server.listen", "storage.dir"}, setting.Key)
+}
+
+// givenFile returns the file of the flag, the variable or the working directory, or "". origin is for errors.
+func (s *shell) givenFile(flag string) (file, origin string) {
+	if flag != "" {
+		return flag, "--config"
+	}
+	file = s.getenv("KVSTORE_CONFIG")
 	if _, err := os.Stat(defaultFile); file == "" && err == nil {
 		file = defaultFile
 	}
+	return file, "KVSTORE_CONFIG"
+}
+
+func (s *shell) loadAll(file, redisFile string, directives []config.Directive, flags []config.Setting) (*config.Config, string, error) {
+	file, origin := s.givenFile(file)
 	if redisFile == "" && config.IsRedisFile(file) {
 		file, redisFile = "", file
 	}

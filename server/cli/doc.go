@@ -10,7 +10,8 @@
 //
 // Flags with a dot, --section.key, are settings of package config. All commands that need a
 // configuration accept them. Other flags belong to one command. The configuration file is --config,
-// else KVSTORE_CONFIG, else kvstore.toml in the working directory if it exists.
+// else KVSTORE_CONFIG, else kvstore.toml in the working directory if it exists. Else it is that of the
+// Debian package, unless the command is server, or a setting names the address or directory of a node.
 //
 // # server
 //

@@ -98,12 +98,12 @@ the nodes act as one Redis.
 `
 	case "status":
 		return `Asks the node with the configured admin.listen, or --admin.listen=HOST:PORT.
-  --level   prints one line for rolling restarts. The exit code is 1 while a
-            node is down or the answering node lacks data. Wait for 0 before
-            you restart the next node
-  --hot     prints the busiest keys and partitions of the cluster
-  --top N   number of keys and partitions (default 10)
-  --json    prints JSON
+  --in-sync   prints one line for rolling restarts. The exit code is 1 while a
+              node is down or the answering node lacks data. Wait for 0 before
+              you restart the next node. Its former name is --level
+  --hot       prints the busiest keys and partitions of the cluster
+  --top N     number of keys and partitions (default 10)
+  --json      prints JSON
 `
 	case "health":
 		return `Asks the node with the configured admin.listen, or --admin.listen=HOST:PORT. If it
@@ -196,7 +196,9 @@ func runHelp(s *shell, args []string) error {
 		return err
 	}
 	_, err := fmt.Fprint(s.stdout, "\nkvstore help COMMAND describes a command; kvstore help config lists all settings.\n"+
-		"If the cluster has users, set KVSTORE_USER and KVSTORE_PASSWORD for commands that ask a node.\n")
+		"If the cluster has users, set KVSTORE_USER and KVSTORE_PASSWORD for commands that ask a node.\n"+
+		"Commands read the file of --config or KVSTORE_CONFIG, or else ./"+defaultFile+", or else\n"+
+		packageFile+". Only kvstore server never takes that one by itself.\n")
 	return err
 }
 
@@ -208,7 +210,7 @@ func examples() map[string]string {
 		"status":  "status --hot --top 5",
 		"health":  "health --admin.listen=127.0.0.1:9121",
 		"ring":    "ring --partitions",
-		"repair":  "repair --partition 7",
+		"repair":  "repair --partition 0",
 		"cluster": "cluster status",
 		"backup":  "backup --cluster s3://backups/shop",
 		"restore": "restore s3://backups/shop --before=14:03",

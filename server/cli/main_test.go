@@ -25,6 +25,8 @@ const (
 	roleVariable = "KVTEST_ROLE"
 	// fakeVariable replaces the server by a fakeNode in a cluster of the given number of nodes.
 	fakeVariable = "KVTEST_FAKE_NODES"
+	// packageVariable names a file in place of packageFile, which the developer's machine may have.
+	packageVariable = "KVTEST_PACKAGE_FILE"
 )
 
 func TestMain(m *testing.M) {
@@ -55,7 +57,8 @@ func kvstore() {
 		}
 		os.Exit(0)
 	}
-	os.Exit(Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
+	s := &shell{stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, environ: os.Environ(), packageFile: os.Getenv(packageVariable)}
+	os.Exit(s.main(os.Args[1:]))
 }
 
 // await waits until a server for clients or operators answers at an address. A connection alone is

@@ -23,7 +23,7 @@ import (
 func runStatus(s *shell, args []string) error {
 	v := newInvocation("status")
 	file, asJSON, level := v.String("config", "", ""), v.Bool("json", false, ""), v.Bool("level", false, "")
-	hot, top := v.Bool("hot", false, ""), v.Int("top", defaultTop, "")
+	inSync, hot, top := v.Bool("in-sync", false, ""), v.Bool("hot", false, ""), v.Int("top", defaultTop, "")
 	if err := v.parse(s, args); err != nil {
 		return err
 	}
@@ -42,11 +42,10 @@ func runStatus(s *shell, args []string) error {
 		return requestError(addr, err)
 	}
 	switch {
-	case *level:
-		if why := restartObstacle(list); why != "" {
-			return errors.New("not level yet: " + why)
-		}
-		_, err = fmt.Fprintf(s.stdout, "level: %s alive, and the answering node has all data\n", plural(len(list.Nodes), "node"))
+	case *inSync:
+		err = writeInSync(s.stdout, list, "in sync")
+	case *level: // scripts may read its word
+		err = writeInSync(s.stdout, list, "level")
 	case *asJSON:
 		err = writeJSON(s.stdout, list)
 	default:
@@ -56,6 +55,15 @@ func runStatus(s *shell, args []string) error {
 			writeProblems(s.stdout, &o)
 		}
 	}
+	return err
+}
+
+// writeInSync prints that the next node may restart, or returns why it may not. word names the good state.
+func writeInSync(out io.Writer, list admin.NodeList, word string) error {
+	if why := restartObstacle(list); why != "" {
+		return fmt.Errorf("not %s yet: %s", word, why)
+	}
+	_, err := fmt.Fprintf(out, "%s: %s alive, and the answering node has all data\n", word, plural(len(list.Nodes), "node"))
 	return err
 }
 

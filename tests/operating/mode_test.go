@@ -33,8 +33,8 @@ func TestRunningClusterChangesToStrictMode(t *testing.T) {
 	}
 	work()
 	for _, n := range nodes {
-		process.Await(t, func() bool { _, err := kvstore(t, "status", "--level", "--admin.listen="+n.Admin); return err == nil },
-			func() string { return n.Name + " is not level" })
+		process.Await(t, func() bool { _, err := kvstore(t, "status", "--in-sync", "--admin.listen="+n.Admin); return err == nil },
+			func() string { return n.Name + " is not in sync" })
 	}
 	for i, n := range nodes {
 		process.Dial(t, n.Client).Expect(change, "OK")

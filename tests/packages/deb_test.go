@@ -25,6 +25,8 @@ func testDeb(t *testing.T, network *lab.Net) {
 	d.expect("stat -c '%U:%G %a' /etc/kvstore /var/lib/kvstore", "root:kvstore 750\nkvstore:kvstore 750")
 	d.expect("dpkg --verify kvstore", "")
 	d.expect("cat /usr/share/doc/kvstore/deploy/alerts.yml", strings.TrimSpace(read(t, "../../deploy/alerts.yml")))
+	d.expect("kvstore config check | grep -o '^storage.dir = [^ ]*'", `storage.dir = "/var/lib/kvstore"`)
+	d.expect("chroot --userspec=65534:65534 / kvstore config check 2>&1 | grep -o 'cannot read [^;]*'", "cannot read "+configFile+": permission denied")
 	if out := run(t, "systemd-analyze", "verify", "--recursive-errors=no", "--root="+d.root, d.root+unitFile); out != "" {
 		t.Errorf("systemd objects to the unit: %s", out)
 	}
