@@ -104,8 +104,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: A node is ill
-          description: "{{ $labels.node }} is ill, and the cause is: {{ $labels.cause }}"
+          summary: A node is degraded
+          description: "{{ $labels.node }} is degraded, and the cause is: {{ $labels.cause }}"
           guide: docs/failures.md#a-node-or-its-network-is-slow
 
       - alert: KvstoreNodeSuspect

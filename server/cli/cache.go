@@ -47,6 +47,6 @@ func cacheSampler(cache *evict.Evictor) admin.Sampler {
 		emit(admin.Sample{Name: "kvstore_cache_bytes", Help: "Keys and values that count towards cache.max_size.", Kind: admin.Gauge, Value: float64(s.Bytes)})
 		emit(admin.Sample{Name: "kvstore_cache_backlog_bytes", Help: "Tombstones, hints and other data that evictions cannot free.", Kind: admin.Gauge, Value: float64(s.Backlog)})
 		emit(admin.Sample{Name: "kvstore_cache_full", Help: "1 while writes get OOM, because this node is at cache.max_size and nothing can be evicted.", Kind: admin.Gauge, Value: full})
-		emit(admin.Sample{Name: "kvstore_evicted_keys_total", Help: "Keys that this node has evicted as their soft primary.", Value: float64(s.Evicted)})
+		emit(admin.Sample{Name: "kvstore_evicted_keys_total", Help: "Keys that this node has evicted as their primary.", Value: float64(s.Evicted)})
 	}
 }

@@ -19,7 +19,7 @@ func clusterSampler(n *cluster.Node) admin.Sampler {
 		}{
 			{"requests_writes_total", "Writes coordinated here.", m.Writes.Load()},
 			{"requests_reads_total", "Reads coordinated here.", m.Reads.Load()},
-			{"requests_forwarded_total", "Writes forwarded to the soft primary.", m.Forwards.Load()},
+			{"requests_forwarded_total", "Writes forwarded to the primary.", m.Forwards.Load()},
 			{"requests_served_total", "Requests on keys from other nodes.", m.Served.Load()},
 			{"requests_noquorum_total", "Requests refused because too few replicas were reachable.", m.NoQuorum.Load()},
 			{"requests_timeout_total", "Requests not answered by enough replicas in time.", m.Timeouts.Load()},
@@ -31,7 +31,7 @@ func clusterSampler(n *cluster.Node) admin.Sampler {
 			{"spread_scripts_total", "Scripts that used keys of other primaries, and so waited for other nodes.", m.SpreadScripts.Load()},
 			{"wrong_guesses_total", "Runs of scripts repeated because a primary replied otherwise than the local replica.", m.WrongGuesses.Load()},
 			{"gathered_writes_total", "Writes that shared one record and one message with other writes of their key.", m.Gathered.Load()},
-			{"transaction_redos_total", "Transactions that succeeded although a soft primary was lost during their commit.", m.TransactionRedos.Load()},
+			{"transaction_redos_total", "Transactions that succeeded although a primary was lost during their commit.", m.TransactionRedos.Load()},
 			{"journal_votes_total", "Parts of strict transactions that this node has written to journals.", m.JournalVotes.Load()},
 			{"journal_recoveries_total", "Attempts to finish a strict transaction from its journals after a failure.", m.JournalRecoveries.Load()},
 			{"transaction_conflicts_total", "Runs of transactions repeated because a key was in use or had changed.", m.TransactionConflicts.Load()},
@@ -89,7 +89,7 @@ func clusterSampler(n *cluster.Node) admin.Sampler {
 		gauge("disk_slow", "1 while the node's disk is slow. Other nodes are preferred then.", slow)
 		_, levels := n.Replication()
 		gauge("mode", "1 for the node's replication.mode.", 1, "mode", levels.Mode.String())
-		const ill = "1 for each member that runs but is ill, according to this node. The series without labels is always 0."
+		const ill = "1 for each member that runs but is degraded, according to this node. The series without labels is always 0."
 		gauge("node_ill", ill, 0)
 		for _, f := range n.Illnesses() {
 			gauge("node_ill", ill, 1, "node", n.NameOf(f.Node), "cause", f.Cause.String())

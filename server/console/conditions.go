@@ -36,7 +36,7 @@ var (
 	nodeDead      = Condition{"NodeDead", Warning, "A node is dead", "failures.md#a-node-is-killed"}
 	notRemoved    = Condition{"NotRemoved", Warning, "A dead node is not removed", "failures.md#a-dead-node-is-not-removed"}
 	noSpareNode   = Condition{"NoSpareNode", Warning, "No further node may stop", "failures.md#no-further-node-may-stop"}
-	nodeIll       = Condition{"NodeIll", Warning, "A node is ill", "failures.md#a-node-or-its-network-is-slow"}
+	nodeIll       = Condition{"NodeIll", Warning, "A node is degraded", "failures.md#a-node-or-its-network-is-slow"}
 	nodeSuspect   = Condition{"NodeSuspect", Warning, "A node is suspect", "failures.md#a-node-hangs"}
 	nodeSilent    = Condition{"NodeSilent", Warning, "A node does not answer", "failures.md#a-node-cannot-be-reached"}
 	linkCut       = Condition{"LinkCut", Warning, "Nodes disagree about which nodes are alive", "failures.md#a-link-is-cut-one-way"}

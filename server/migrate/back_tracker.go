@@ -151,7 +151,7 @@ func (t *tracker) track(ctx context.Context, a client.Address) (err error) {
 func (t *tracker) blindSpots() (warnings []string) {
 	if t.untracked != nil {
 		warnings = append(warnings, fmt.Sprintf("Redis refuses CLIENT TRACKING (%v), so the export cannot see which keys it evicts or drops; "+
-			"the cut-over compares only the counts of keys without deadlines", t.untracked))
+			"the cut-over compares only the counts of keys without a TTL", t.untracked))
 	}
 	if t.hidesCalls {
 		warnings = append(warnings, "Redis shows no INFO commandstats, so the export cannot see the writes of other clients, and overwrites them; "+

@@ -235,7 +235,7 @@ func (c *census) print(out io.Writer) {
 	}
 	fmt.Fprintln(table)
 	_ = table.Flush() // the next line fails too
-	fmt.Fprintf(out, "%s, %d with a deadline; libraries of functions: %d\n", counted(c.total, "key"), c.expiring, len(c.libraries))
+	fmt.Fprintf(out, "%s, %d with a TTL; libraries of functions: %d\n", counted(c.total, "key"), c.expiring, len(c.libraries))
 	for db := len(c.keys) - 1; db >= storagekey.FirstDatabases; db-- {
 		if len(c.keys[db]) > 0 {
 			fmt.Fprintf(out, "kvstore needs server.databases = %d or more for them\n", db+1)

@@ -55,7 +55,7 @@ func (s *schedule) seal() error {
 		}
 	}
 	if s.seen = nil; len(s.near) > scheduleRoom {
-		return errors.New("the file has too many different deadlines for a replay; import an RDB file")
+		return errors.New("the file has too many different expiry times for a replay; import an RDB file")
 	}
 	return nil
 }
@@ -134,7 +134,7 @@ type postponement struct {
 	names map[uint64]uint8
 }
 
-var errOverdue = fmt.Errorf("the replay is so slow that deadlines could pass: %w", errNotNow)
+var errOverdue = fmt.Errorf("the replay is so slow that keys could expire: %w", errNotNow)
 
 // postpone reads all deadlines of the files, for an attempt that takes at most the allowed time.
 func (in *input) postpone(s *session, allowed time.Duration) (*postponement, error) {

@@ -54,7 +54,7 @@ func TestImportReadsAllBeforeItWrites(t *testing.T) {
 		skip       bool
 		says, fail string
 	}{
-		"a snapshot":                {files: files{"f": dump}, says: "8 keys, 4 with a deadline"},
+		"a snapshot":                {files: files{"f": dump}, says: "8 keys, 4 with a TTL"},
 		"a snapshot before a log":   {files: files{"f": dump + log}, says: "2 commands to replay"},
 		"a directory":               {files: files{"a.manifest": manifest, "base.rdb": dump, "1.aof": log, "2.aof": log}, says: "4 commands to replay"},
 		"a cut last command":        {files: files{"f": cut}, says: "dropped an unfinished last command"},

@@ -315,7 +315,7 @@ func TestExportOfALongBitmap(t *testing.T) {
 	}
 	target.do("PEXPIREAT", "bits", far)
 	target.do("SET", "empty", "")
-	kvstore(t, dir, "export", "dump.rdb", "--from", node.Client).expect(t, 0, "2 keys, 1 with a deadline")
+	kvstore(t, dir, "export", "dump.rdb", "--from", node.Client).expect(t, 0, "2 keys, 1 with a TTL")
 	back := startRedis(t, firstServer(), dir)
 	if n, at := back.do("BITCOUNT", "bits").Int, back.do("BITPOS", "bits", 1, last/16+1).Int; n != 3 || at != last {
 		t.Errorf("%d bits are set, the last one at %d", n, at)

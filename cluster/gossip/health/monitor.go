@@ -376,7 +376,7 @@ func (m *Monitor) act(a actions) {
 		if m.o.SetOutlier(f.Node, f.Cause != None); f.Cause == None {
 			m.o.Logger.Info().Str("node", m.o.Name(f.Node)).Msg("a node is well again, and takes its share")
 		} else {
-			m.o.Logger.Warn().Str("node", m.o.Name(f.Node)).Stringer("cause", f.Cause).Msg("a node is ill: others lead its keys")
+			m.o.Logger.Warn().Str("node", m.o.Name(f.Node)).Stringer("cause", f.Cause).Msg("a node is degraded: others lead its keys")
 		}
 	}
 	for _, id := range a.ping {
