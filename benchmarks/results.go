@@ -28,7 +28,7 @@ var (
 	tailBlock     = publish.Block{Page: resultsPage, Name: "tail"}
 	memoryBlock   = publish.Block{Page: resultsPage, Name: "memory"}
 	jobsBlock     = publish.Block{Page: "docs/use/queues.md", Name: "jobs"}
-	jsonBlock     = publish.Block{Page: "docs/use/types.md", Name: "json"}
+	jsonBlock     = publish.Block{Page: "docs/reference/json.md", Name: "json"}
 	scaleBlock    = publish.Block{Page: publish.ScalePage, Name: "nodes"}
 	allBlocks     = []publish.Block{headlineBlock, stringsBlock, typesBlock, clusterBlock, copiesBlock, tailBlock, memoryBlock, jobsBlock, jsonBlock, scaleBlock}
 )

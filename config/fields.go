@@ -308,10 +308,10 @@ func Fields() []Field {
 			Doc: "If it is true, every write runs in strict mode at a majority, whatever its connection says. It holds for the whole cluster while any member has it. Once all have it, commands on absent keys are as fast with a node down as without.",
 			at:  func(c *Config) value { return boolean{&c.Replication.StrictOnly} }},
 		{Key: "replication.read_timeout", Default: "500ms", Runtime: true,
-			Doc: "Timeout of a read. It then fails with TIMEOUT.",
+			Doc: "A read gets TIMEOUT when the nodes that it needs make no progress for this time. Waits behind other work do not count.",
 			at:  func(c *Config) value { return duration{&c.Replication.ReadTimeout, time.Millisecond, maxTimeout} }},
 		{Key: "replication.write_timeout", Default: "1s", Runtime: true,
-			Doc: "Timeout of a write. It then fails with TIMEOUT, and its outcome is unknown.",
+			Doc: "The same for a write, a transaction or a script. After TIMEOUT its outcome is unknown.",
 			at:  func(c *Config) value { return duration{&c.Replication.WriteTimeout, time.Millisecond, maxTimeout} }},
 
 		{Key: "hints.max_bytes", Default: "4GiB", Runtime: true,
@@ -401,7 +401,7 @@ func Fields() []Field {
 			Doc: "Maximum size of the keys and values that this node holds on its disk, before compression: maxmemory of Redis. The disk must be twice as large. 0 means no limit.",
 			at:  func(c *Config) value { return size{&c.Cache.MaxSize, 0, 1024 * TiB} }},
 		{Key: "cache.policy", Default: "noeviction", Runtime: true,
-			Doc: "What happens near cache.max_size: maxmemory-policy of Redis. allkeys-lru deletes the keys that were used longest ago, and volatile-lru only those with a deadline. If nothing can be deleted, writes that add data get OOM.",
+			Doc: "What happens near cache.max_size: maxmemory-policy of Redis. allkeys-lru deletes the keys that were used longest ago, and volatile-lru only those with a TTL. If nothing can be deleted, writes that add data get OOM.",
 			at: func(c *Config) value {
 				return choice{&c.Cache.Policy, []string{"noeviction", "allkeys-lru", "volatile-lru"}}
 			}},

@@ -54,6 +54,7 @@ func Reference() string {
 	b.WriteString("# Configuration\n\n" +
 		"This page is generated from `config/fields.go`: `go test ./config -update`.\n\n" +
 		"A node reads `kvstore.toml` in its working directory, or the file given by `--config` or `KVSTORE_CONFIG`. " +
+		"Other commands [also find the package's file](../start/cluster.md#which-file-a-command-reads). " +
 		"Each setting `section.key` is also a flag `--section.key=value` and an environment variable `KVSTORE_SECTION_KEY`. " +
 		"A flag overrides a variable, and a variable overrides the file. The node does not start with an unknown key or an invalid value, and prints an error for each. " +
 		"It also takes [a `redis.conf` and the flags of `redis-server`](../start/moving.md#redisconf-and-flags).\n\n" +

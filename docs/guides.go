@@ -15,22 +15,18 @@ var pages embed.FS
 
 // joined has the names that no page has any more, with the pages that took their sections.
 var joined = map[string][]string{
-	"blocking.md":        {"use/queues.md"},
-	"cluster-clients.md": {"use/clients.md"},
-	"data-centres.md":    {"use/consistency.md"},
-	"disks.md":           {"operate/sizing.md"},
-	"fallbacks.md":       {"use/consistency.md"},
-	"hot-keys.md":        {"operate/monitoring.md"},
-	"json.md":            {"use/types.md"},
-	"locks.md":           {"use/strict.md"},
-	"memory.md":          {"operate/sizing.md"},
-	"networks.md":        {"start/cluster.md"},
-	"operating.md":       {"start/cluster.md", "operate/sizing.md", "operate/nodes.md", "operate/monitoring.md"},
-	"primaries.md":       {"use/transactions.md"},
-	"rebalancing.md":     {"operate/nodes.md"},
-	"repair.md":          {"operate/nodes.md"},
-	"streams.md":         {"use/types.md"},
-	"users.md":           {"operate/security.md"},
+	"data-centres.md": {"use/consistency.md", "reference/replication.md"},
+	"disks.md":        {"operate/sizing.md"},
+	"fallbacks.md":    {"use/consistency.md", "reference/replication.md"},
+	"hot-keys.md":     {"operate/monitoring.md"},
+	"locks.md":        {"use/strict.md"},
+	"memory.md":       {"operate/sizing.md"},
+	"networks.md":     {"start/cluster.md"},
+	"operating.md":    {"start/cluster.md", "operate/sizing.md", "operate/nodes.md", "operate/monitoring.md"},
+	"primaries.md":    {"use/transactions.md"},
+	"rebalancing.md":  {"operate/nodes.md"},
+	"repair.md":       {"operate/nodes.md"},
+	"users.md":        {"operate/security.md"},
 }
 
 // Guide returns the text for a file name such as "backup.md", and the path of its page below docs/.

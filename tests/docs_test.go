@@ -43,7 +43,7 @@ func TestEveryKeyIsDocumented(t *testing.T) {
 var (
 	codeBlock   = regexp.MustCompile("(?s)```[a-z]*\n(.*?)```")
 	makeCommand = regexp.MustCompile(`^\$? ?make ([a-z-]+)`)
-	ownCommand  = regexp.MustCompile(`^\$? ?(?:go run \.|\./kvstore|kvstore) ([a-z]+)`)
+	ownCommand  = regexp.MustCompile(`^\$? ?(?:sudo (?:-u kvstore )?)?(?:go run \.|\./kvstore|kvstore) ([a-z]+)`)
 	cliCommand  = regexp.MustCompile(`^\$? ?redis-cli (?:-[a-z3]( [0-9][^ ]*)? )*([a-zA-Z]+)`)
 )
 
@@ -90,5 +90,26 @@ func TestMapNamesFilesThatExist(t *testing.T) {
 				t.Errorf("%s names %s", page, named[1])
 			}
 		}
+	}
+}
+
+// The pages for users stay short, and keep to the words that a user of Redis knows.
+func TestPagesForUsersStayReadable(t *testing.T) {
+	const mostInPage, mostInAll = 3000, 30000
+	isForUsers := regexp.MustCompile(`^docs/(start/|use/|operate/|failures.md)`).MatchString
+	ownWord := regexp.MustCompile(`(?i)\b(deadlines?|soft primar\w+|ill|outliers?|orderly)\b`)
+	all := 0
+	for _, name := range slices.DeleteFunc(manual(t), func(name string) bool { return !isForUsers(name) }) {
+		page := text(t, name)
+		words := len(strings.Fields(page))
+		if all += words; words > mostInPage {
+			t.Errorf("%s has %d words; move details to docs/reference", name, words)
+		}
+		if word := ownWord.FindString(page); word != "" {
+			t.Errorf("%s says %q; docs/internals/words.md has the word for users", name, word)
+		}
+	}
+	if all == 0 || all > mostInAll {
+		t.Errorf("the pages for users have %d words", all)
 	}
 }

@@ -21,20 +21,20 @@ func fieldDeadlineCommands() []*Command {
 	f := familyOf(op.Hash)
 	f.protocol = deadlinesProtocol
 	get := f.op("hgetex key ["+until+" | PERSIST]"+fields, "8.0.0", fastWrite, keyUpdated|KeyAccess, runHGetEx,
-		"Returns the value of each field, or nil, and sets or removes its deadline. From Redis 8.")
+		"Returns the value of each field, or nil, and sets or removes its TTL. From Redis 8.")
 	get.KeyNote = "RW and UPDATE because it changes the TTL"
 	return []*Command{
 		f.op("hexpire key seconds"+when, "7.4.0", fastWrite, keyUpdated, expireFields("hexpire", optEX), "Lets fields expire after some seconds. From Redis 7.4, like its relatives."),
 		f.op("hpexpire key milliseconds"+when, "7.4.0", fastWrite, keyUpdated, expireFields("hpexpire", optPX), "Lets fields expire after some milliseconds."),
 		f.op("hexpireat key unix-time-seconds"+when, "7.4.0", fastWrite, keyUpdated, expireFields("hexpireat", optEXAT), "Lets fields expire at a Unix time in seconds."),
 		f.op("hpexpireat key unix-time-milliseconds"+when, "7.4.0", fastWrite, keyUpdated, expireFields("hpexpireat", optPXAT), "Lets fields expire at a Unix time in milliseconds."),
-		f.op("hpersist key"+fields, "7.4.0", fastWrite, keyUpdated, runHPersist, "Removes the deadlines of fields."),
+		f.op("hpersist key"+fields, "7.4.0", fastWrite, keyUpdated, runHPersist, "Removes the TTLs of fields."),
 		f.op("httl key"+fields, "7.4.0", fastRead, keyRead, replyFieldDeadlines(optEX), "Returns the seconds that each field has left.").random(),
 		f.op("hpttl key"+fields, "7.4.0", fastRead, keyRead, replyFieldDeadlines(optPX), "Returns the milliseconds that each field has left.").random(),
-		f.op("hexpiretime key"+fields, "7.4.0", fastRead, keyRead, replyFieldDeadlines(optEXAT), "Returns the deadline of each field as a Unix time in seconds."),
-		f.op("hpexpiretime key"+fields, "7.4.0", fastRead, keyRead, replyFieldDeadlines(optPXAT), "Returns the deadline of each field as a Unix time in milliseconds."),
+		f.op("hexpiretime key"+fields, "7.4.0", fastRead, keyRead, replyFieldDeadlines(optEXAT), "Returns the expiry time of each field as a Unix time in seconds."),
+		f.op("hpexpiretime key"+fields, "7.4.0", fastRead, keyRead, replyFieldDeadlines(optPXAT), "Returns the expiry time of each field as a Unix time in milliseconds."),
 		f.op("hsetex key [FNX|FXX] ["+until+" | KEEPTTL] FIELDS numfields (field value) ...", "8.0.0", fastGrows, keyUpdated, runHSetEx,
-			"Sets fields and their deadline, with `FNX` only if none exists, and with `FXX` only if all do. From Redis 8."),
+			"Sets fields and their TTL, with `FNX` only if none exists, and with `FXX` only if all do. From Redis 8."),
 		get,
 	}
 }

@@ -60,7 +60,7 @@ func jsonCommands() []*Command {
 	power := write("numpowby key path exponent", grows, calculating(document.Power), "Raises numbers to a power.")
 	power.Protocol, power.Op.Protocol = jsonFormatProtocol, jsonFormatProtocol
 	return append(jsonCommandsOnKeys(f), jsonDebugCommand(f),
-		write("set key path value [NX|XX] [FORMAT JSON|STRING] [FPHA FP16|BF16|FP32|FP64]", grows, runJSONSet, "Sets a document, replaces values in it, or adds a member. The key keeps its deadline. `FPHA` has no effect."),
+		write("set key path value [NX|XX] [FORMAT JSON|STRING] [FPHA FP16|BF16|FP32|FP64]", grows, runJSONSet, "Sets a document, replaces values in it, or adds a member. The key keeps its TTL. `FPHA` has no effect."),
 		write("merge key path value [FORMAT JSON|STRING]", grows, runJSONMerge, "Applies a patch of RFC 7396 to each match: objects merge, and `null` in an object removes a member. Without a match it is `JSON.SET`."),
 		write("del key [path]", Write, runJSONDel, "Removes values, and returns their number. The key goes with the root, or with the last member or item of the root."),
 		write("forget key [path]", Write, runJSONDel, "Is `JSON.DEL`."),

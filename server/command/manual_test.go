@@ -38,8 +38,8 @@ Replies and errors are those of Redis 7.2, and for later commands and options th
 change keys. Commands on several keys work across slots on any node. [Transactions](../use/transactions.md#several-keys) says which of them are atomic.
 Commands on a whole database cover all nodes. With [redirects](../use/clients.md#counting-and-listing-keys) they cover only one node.
 
-A complexity counts the records that a command reads. A plain string is one record, which [each write to it reads whole](../use/types.md#bits-and-long-strings), and EXPIRE and PERSIST store again.
-So is a [JSON document](../use/types.md#json-documents).
+A complexity counts the records that a command reads. A plain string is one record, which [each write to it reads whole](collections.md#bits-and-long-strings), and EXPIRE and PERSIST store again.
+So is a [JSON document](json.md).
 
 A key has at most 64 KiB, and a reply that can repeat an element 512 MiB. LINSERT between the two latest insertions works about
 2,000 times in a row. [Data types](../use/types.md#limits) has all limits.
@@ -94,7 +94,7 @@ func (t *Table) writeCompatibility(b *strings.Builder) {
 	}
 	fmt.Fprintf(b, "\n## Compatibility with Redis 8.8\n\nkvstore has %d of the %d commands and subcommands of Redis 8.8. "+
 		"The others return `ERR unknown command` or `ERR unknown subcommand`.\n\n"+
-		"Of its modules kvstore has [JSON](../use/types.md#json-documents). Search, time series, Bloom filters and the other probabilistic types, and vector sets are missing.\n\n"+
+		"Of its modules kvstore has [JSON](json.md). Search, time series, Bloom filters and the other probabilistic types, and vector sets are missing.\n\n"+
 		"| group | supported | not supported |\n|---|---|---|\n%s", known, total, rows.String())
 	var own []string
 	for _, c := range t.all {

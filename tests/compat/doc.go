@@ -58,7 +58,8 @@
 //
 // # The tour
 //
-// A test runs the commands of docs/start/tour.md against the demo, with other ports.
+// A test runs the commands of docs/start/tour.md against the demo, with other ports. Another
+// types the sessions of all pages, and runs the programs of docs/use/recipes.md.
 //
 // A test fails if its client is not installed, and names the package. `make test-all` installs missing
 // clients first.

@@ -15,26 +15,18 @@ import (
 	"kvstore/tests/process"
 )
 
-// tour lists the output that each code block of docs/start/tour.md must contain, in this order.
-var tour = [][]string{
-	{"OK", "hello", "slot"},
-	{"quorum", "OK", "hi"},
-	{"pears", "apples"},
-	{"apples,pears"},
-	{"requests per second", "101\n101", "n3"},
-	{"NOQUORUM"},
-	{"101", "3 nodes, all alive"},
-	{"blue\nred", "purple"},
-	{"SET: ", "GET: "},
-	nil, // starts the fourth node, which keeps running
-	{"n4", "commit: done", "purple", "decommission: done"},
-}
+// The blocks of docs/start/tour.md that need another terminal.
+const (
+	afterRestart = 6 // n3 is started before it
+	fourthNode   = 9 // keeps running
+	tourBlocks   = 11
+)
 
 // demoLine matches the commands that the demo prints, each on its own line.
 var demoLine = regexp.MustCompile(`^  (\S.*)$`)
 
-// TestTour runs the commands of docs/start/tour.md. It changes only the ports, and answers questions
-// by --yes. It also runs the commands that the demo prints.
+// TestTour runs the commands of docs/start/tour.md, and compares their output with the page. It changes
+// only the ports, and answers questions by --yes. It also runs the commands that the demo prints.
 func TestTour(t *testing.T) {
 	// Not parallel: it has short timeouts.
 	program(t, "redis-cli", "Debian's redis-tools")
@@ -66,17 +58,20 @@ func TestTour(t *testing.T) {
 		block = regexp.MustCompile(`\b1?[789]00[1-4]\b`).ReplaceAllStringFunc(block, func(port string) string { return ports[port] })
 		block = strings.ReplaceAll(block, "go run .", process.Binary())
 		block = regexp.MustCompile(`cluster (commit|decommission n4) `).ReplaceAllString(block, "cluster $1 --yes ")
+		commands, output := splitTranscript(block)
 		switch i {
-		case 6:
+		case afterRestart:
 			background(t, printed[5])
-			process.Await(t, func() bool { return strings.HasPrefix(shell(t, block), "101\n") }, func() string { return "n3 has not got what it missed" })
-		case 9:
-			n4 = background(t, block)
+			process.Await(t, func() bool { return output.MatchString(shell(t, commands)) }, func() string { return "n3 has not got what it missed" })
+		case fourthNode:
+			n4 = background(t, strings.TrimPrefix(block, "$ "))
 			status := process.Binary() + " cluster status --admin.listen=127.0.0.1:" + ports["19001"]
 			process.Await(t, func() bool { return strings.Contains(shell(t, status), "n4") }, func() string { return "n4 has not joined" })
-			continue
+		default:
+			if got := shell(t, commands); !output.MatchString(got) {
+				t.Fatalf("the tour shows:\n%s\nand the commands print:\n%s", block, got)
+			}
 		}
-		wantInOrder(t, shell(t, block), tour[i]...)
 	}
 	if err := n4.Wait(); err != nil {
 		t.Errorf("the fourth node ended with %v", err)
@@ -94,17 +89,27 @@ func TestTour(t *testing.T) {
 // blocksOfTour returns the code blocks of the tour.
 func blocksOfTour(t *testing.T) (blocks []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/start/tour.md")
-	if err != nil {
-		t.Fatal(err)
+	for _, b := range blocksOf(t, "../../docs/start/tour.md") {
+		blocks = append(blocks, b.text)
 	}
-	for _, m := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
-		blocks = append(blocks, m[1])
-	}
-	if len(blocks) != len(tour) {
-		t.Fatalf("the tour has %d blocks, and %d are known", len(blocks), len(tour))
+	if len(blocks) != tourBlocks {
+		t.Fatalf("the tour has %d blocks, and %d are known", len(blocks), tourBlocks)
 	}
 	return blocks
+}
+
+// splitTranscript returns the commands of a block, and a pattern for their output. In the commands,
+// redis-cli prints as it does in a terminal.
+func splitTranscript(block string) (commands string, output *regexp.Regexp) {
+	commands, shown := "redis-cli() { command redis-cli --no-raw \"$@\"; }\n", ""
+	for line := range strings.Lines(block) {
+		if command, isTyped := strings.CutPrefix(line, "$ "); isTyped {
+			commands += command
+		} else {
+			shown += line
+		}
+	}
+	return commands, regexp.MustCompile("^(?s)" + strings.ReplaceAll(regexp.QuoteMeta(shown), `\.\.\.`, ".*") + "$")
 }
 
 // portsOfTour maps the ports in the tour to the actual ones.

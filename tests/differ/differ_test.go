@@ -63,7 +63,7 @@ func TestANewCommandNeedsNoForms(t *testing.T) {
 }
 
 func TestEachExcuseHasItsRow(t *testing.T) {
-	page, err := os.ReadFile("../../docs/use/guarantees.md")
+	page, err := os.ReadFile("../../docs/reference/exceptions.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func TestEachExcuseHasItsRow(t *testing.T) {
 	}
 	for _, e := range excuses {
 		if n := strings.Count(string(page), "\n| "+string(e)); n != 1 {
-			t.Errorf("%d rows of the guarantees begin with %q", n, e)
+			t.Errorf("%d rows of the exceptions begin with %q", n, e)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"kvstore/docs"
 )
 
-// mergeRow is a row of the table in "Two data centres" of docs/use/conflicts.md, with a key of its own.
+// mergeRow is a row of the table in "Two data centres" of docs/reference/merging.md, with a key of its own.
 type mergeRow struct {
 	key, first, east, west, result string
 	swapped                        bool // the data centres change their parts, so that each has the key's first writer once
@@ -24,7 +24,7 @@ type mergeRow struct {
 var codeSpan = regexp.MustCompile("`([^`]+)`")
 
 func mergeRows(t *testing.T) (rows []mergeRow) {
-	page, _, _ := docs.Guide("conflicts.md")
+	page, _, _ := docs.Guide("merging.md")
 	_, section, _ := strings.Cut(string(page), "## Two data centres")
 	section, _, _ = strings.Cut(section, "\n## ")
 	for line := range strings.Lines(section) {
