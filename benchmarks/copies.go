@@ -66,3 +66,30 @@ func (b *bench) startCopies(ctx context.Context, dir string) (targets []target, 
 func copyStages() []stage {
 	return []stage{{workloads: []workload{{"write", 1}, {"write", 16}, {"read", 1}, {"read", 16}}}}
 }
+
+// startEqualCopies starts the servers of startSizes, and then Redis and the profile redis with three copies too.
+func (b *bench) startEqualCopies(ctx context.Context, dir string) ([]target, error) {
+	targets, err := b.startSizes(ctx, dir)
+	if err != nil {
+		return targets, err
+	}
+	more, err := b.startBesideProfile(ctx, filepath.Join(dir, "equal"))
+	return append(targets, more...), err
+}
+
+// startBesideProfile starts a Redis with two replicas, whose clients wait for neither, and three nodes with the profile
+// redis. The clients use the server that runs the writes.
+func (b *bench) startBesideProfile(ctx context.Context, dir string) ([]target, error) {
+	servers, address, err := harness.StartReplicated(ctx, harness.StartOneRedis, dir, 2)
+	if err != nil {
+		return nil, err
+	}
+	targets := []target{{name: "redis, two replicas", address: address, servers: servers, close: func() { harness.Kill(servers) }}}
+	if targets, err = b.addNodes(ctx, targets, dir, "kvstore, profile redis", 3, "cluster.profile=redis"); err != nil {
+		return targets, err
+	}
+	profile := &targets[1]
+	leader, err := harness.Leader(profile.nodes)
+	profile.address = profile.nodes[leader].Client
+	return targets, err
+}

@@ -35,7 +35,7 @@ import (
 )
 
 // allParts are the values of -only.
-const allParts = "headline, types, one, three, copies, tail, strict, programs, jobs, json, loops, tls, client, fsync, hot, pipeline, suite, steady, large, memory, overload, scale"
+const allParts = "headline, types, one, three, copies, tail, strict, programs, jobs, bullmq, json, loops, tls, client, fsync, hot, pipeline, suite, steady, large, memory, overload, scale"
 
 const usualRounds = 5
 
@@ -187,7 +187,7 @@ func (b *bench) all(ctx context.Context) (err error) {
 		earlier := len(b.comparisons)
 		switch {
 		case part == "headline":
-			err = b.part(ctx, "strings", b.startSizes)
+			err = b.part(ctx, "strings", b.startEqualCopies)
 		case part == "types":
 			err = b.partOf(ctx, "types", b.startSizes, typeStages())
 		case part == "copies":
@@ -202,6 +202,8 @@ func (b *bench) all(ctx context.Context) (err error) {
 			err = b.partOf(ctx, "programs", b.startSizes, programStages())
 		case part == "jobs":
 			err = b.partOf(ctx, "job queue", b.startPrimaries, []stage{{workloads: []workload{{"jobs", 1}, {"jobs, hash tag", 1}}}})
+		case part == "bullmq":
+			err = b.bullMQ(ctx)
 		case part == "json":
 			err = b.partOf(ctx, "json", b.startWithJSON, documentStages(b.publish))
 		case part == "loops", part == "tls", part == "client", part == "fsync":

@@ -23,7 +23,7 @@ func TestParse(t *testing.T) {
 		{"-only memory", 5, "memory", ""},
 		{"-only three -memory", 5, "three", ""},
 		{"-only two", 0, "", `-only = "two": allowed are ` + allParts},
-		{"-publish", 5, "headline types three copies tail memory jobs json", ""},
+		{"-publish", 5, "headline types three copies tail memory jobs bullmq json", ""},
 		{"-publish -only headline", 5, "headline", ""},
 		{"-publish -only tls", 0, "", "-publish goes with"},
 		{"-publish -only scale", 5, "scale", ""},

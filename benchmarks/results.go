@@ -28,13 +28,14 @@ var (
 	tailBlock     = publish.Block{Page: resultsPage, Name: "tail"}
 	memoryBlock   = publish.Block{Page: resultsPage, Name: "memory"}
 	jobsBlock     = publish.Block{Page: "docs/use/queues.md", Name: "jobs"}
+	bullMQBlock   = publish.Block{Page: publish.Readme, Name: "bullmq"}
 	jsonBlock     = publish.Block{Page: "docs/reference/json.md", Name: "json"}
 	scaleBlock    = publish.Block{Page: publish.ScalePage, Name: "nodes"}
-	allBlocks     = []publish.Block{headlineBlock, stringsBlock, typesBlock, clusterBlock, copiesBlock, tailBlock, memoryBlock, jobsBlock, jsonBlock, scaleBlock}
+	allBlocks     = []publish.Block{headlineBlock, stringsBlock, typesBlock, clusterBlock, copiesBlock, tailBlock, memoryBlock, jobsBlock, bullMQBlock, jsonBlock, scaleBlock}
 )
 
 // publishedParts are the parts that -publish measures without -only.
-var publishedParts = []string{"headline", "types", "three", "copies", "tail", "memory", "jobs", "json"}
+var publishedParts = []string{"headline", "types", "three", "copies", "tail", "memory", "jobs", "bullmq", "json"}
 
 // typeStages has a write to each kind of collection, a stream and a script.
 func typeStages() (list []stage) {
@@ -65,7 +66,7 @@ func (b *bench) published(part string) publish.Run {
 }
 
 // writePages replaces the blocks of a part, which has made comparisons and printed output. The parts
-// scale and tail write their own.
+// scale, tail and bullmq write their own.
 func (b *bench) writePages(part string, comparisons []*comparison, output string) error {
 	run := b.published(part)
 	switch part {

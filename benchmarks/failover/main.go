@@ -7,8 +7,9 @@
 //	go run ./benchmarks/failover -ill [-dir DIR] [-v] [-publish]
 //
 // Each server is a process on a host of its own (package lab), and the clients are on another host.
-// Three systems do the same work:
+// Four systems do the same work:
 //
+//	profile           three nodes with cluster.profile = "redis", which lose their leader
 //	kvstore           three nodes, N=3 R=2 W=2, all settings at their defaults
 //	redis             three masters and three replicas, appendonly, the default
 //	                  cluster-node-timeout of 15 s
@@ -32,7 +33,7 @@
 //
 // A node, or the first master, is lost during the work: by kill -9, by SIGSTOP, or by a switch that
 // drops all packets from and to its host. The fault ends after a time in which the system can
-// recover. The last fault is an orderly restart: SIGTERM and a start. Before it Redis runs CLUSTER
+// recover. The last fault is a graceful restart: SIGTERM and a start. Before it Redis runs CLUSTER
 // FAILOVER on the replica, as its manual advises.
 //
 // # The table
@@ -74,7 +75,7 @@ const (
 
 var (
 	allFaults  = []string{"kill", "pause", "blackhole", "restart"}
-	allSystems = []string{"kvstore", "redis", "redis-1s"}
+	allSystems = []string{"profile", "kvstore", "redis", "redis-1s"}
 )
 
 // bench is one run of the program.
@@ -108,7 +109,7 @@ func parse(args []string, stderr io.Writer) (*bench, error) {
 	}
 	for _, name := range b.systems {
 		if !slices.Contains(allSystems, name) {
-			return nil, fmt.Errorf("-systems: %q is none of kvstore, redis, redis-1s", name)
+			return nil, fmt.Errorf("-systems: %q is none of %s", name, strings.Join(allSystems, ", "))
 		}
 	}
 	if b.publish {

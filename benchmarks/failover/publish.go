@@ -21,8 +21,9 @@ var (
 
 // titles are the names of faults and systems in the pages.
 var titles = map[string]string{
-	"pause": "SIGSTOP", "blackhole": "unreachable", "restart": "orderly restart",
-	"kvstore": "kvstore, three nodes", "redis": "Redis Cluster", "redis-1s": "Redis Cluster, node timeout of 1 s",
+	"pause": "SIGSTOP", "blackhole": "unreachable", "restart": "graceful restart",
+	"profile": "kvstore, profile `redis`: the leader", "kvstore": "kvstore, profile `dynamo`",
+	"redis": "Redis Cluster", "redis-1s": "Redis Cluster, node timeout of 1 s",
 }
 
 // outcome is the result of one fault in one system.

@@ -25,7 +25,7 @@ func TestPublish(t *testing.T) {
 	if err := writePages("a machine\n", []outcome{kill, {"pause", "kvstore", result{errors: 7}}}); err != nil {
 		t.Fatal(err)
 	}
-	if got := publishtest.Text(t, faultsBlock); !strings.Contains(got, "| SIGSTOP | kvstore, three nodes | 0.00 s | 7 |") || strings.Contains(got, "4,321") {
+	if got := publishtest.Text(t, faultsBlock); !strings.Contains(got, "| SIGSTOP | kvstore, profile `dynamo` | 0.00 s | 7 |") || strings.Contains(got, "4,321") {
 		t.Errorf("the other faults are\n%s", got)
 	}
 }

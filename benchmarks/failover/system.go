@@ -28,7 +28,8 @@ type systemType struct {
 }
 
 var systems = [...]systemType{
-	{"kvstore", 10 * time.Second, startKvstore},
+	{"profile", 10 * time.Second, kvstoreWith(harness.Leader, "cluster.profile=redis")},
+	{"kvstore", 10 * time.Second, kvstoreWith(secondNode)},
 	{"redis", 35 * time.Second, redisWith(15 * time.Second)},
 	{"redis-1s", 10 * time.Second, redisWith(time.Second)},
 }
@@ -37,30 +38,39 @@ var systems = [...]systemType{
 type system struct {
 	victim     *lab.Server
 	newClient  func(number int) harness.Client
-	prepare    func(ctx context.Context) error // before an orderly restart of the victim
+	prepare    func(ctx context.Context) error // before a graceful restart of the victim
 	awaitWhole func(ctx context.Context) error // until all servers take part again
 	close      func()
 }
 
-func startKvstore(ctx context.Context, n *lab.Net, program, dir string) (*system, error) {
-	nodes, err := n.Cluster(ctx, program, dir, 3)
-	kill := func() {
-		for _, n := range nodes {
-			n.Kill()
+// kvstoreWith returns a function that starts three nodes. victim chooses the index of one.
+func kvstoreWith(victim func([]*lab.Node) (int, error), settings ...string) func(context.Context, *lab.Net, string, string) (*system, error) {
+	return func(ctx context.Context, n *lab.Net, program, dir string) (*system, error) {
+		nodes, err := n.Cluster(ctx, program, dir, 3, settings...)
+		kill := func() {
+			for _, n := range nodes {
+				n.Kill()
+			}
 		}
+		var lost int
+		if err == nil {
+			lost, err = victim(nodes)
+		}
+		if err != nil {
+			kill()
+			return nil, err
+		}
+		return &system{
+			victim:     &nodes[lost].Server,
+			newClient:  clientsOf(nodes),
+			prepare:    func(context.Context) error { return nil },
+			awaitWhole: func(ctx context.Context) error { return lab.AwaitWhole(ctx, nodes) },
+			close:      kill,
+		}, nil
 	}
-	if err != nil {
-		kill()
-		return nil, err
-	}
-	return &system{
-		victim:     &nodes[1].Server,
-		newClient:  clientsOf(nodes),
-		prepare:    func(context.Context) error { return nil },
-		awaitWhole: func(ctx context.Context) error { return lab.AwaitWhole(ctx, nodes) },
-		close:      kill,
-	}, nil
 }
+
+func secondNode([]*lab.Node) (int, error) { return 1, nil }
 
 // clientsOf returns a function that makes clients of some nodes.
 func clientsOf(nodes []*lab.Node) func(number int) harness.Client {

@@ -189,3 +189,28 @@ func parseMetric(text []byte, name string) (float64, error) {
 	}
 	return 0, fmt.Errorf("no metric %s", name)
 }
+
+// Leader returns the index of the node that runs all writes in a whole cluster with the profile redis.
+func Leader(nodes []*lab.Node) (int, error) {
+	reply, err := Ask(nodes[0].Client, "QUORUM", "KEY", "any")
+	if err != nil {
+		return 0, fmt.Errorf("ask for the leader: %w", err)
+	}
+	if replicas := valueOf(reply, "replicas").Items; len(replicas) > 0 {
+		name := valueOf(replicas[0], "name").Text
+		if i := slices.IndexFunc(nodes, func(n *lab.Node) bool { return n.Name == name }); i >= 0 {
+			return i, nil
+		}
+	}
+	return 0, fmt.Errorf("QUORUM KEY names no leader: %v", reply)
+}
+
+// valueOf returns a value of a map in RESP2, or an empty reply.
+func valueOf(pairs lab.Reply, name string) lab.Reply {
+	for i := 0; i+1 < len(pairs.Items); i += 2 {
+		if pairs.Items[i].Text == name {
+			return pairs.Items[i+1]
+		}
+	}
+	return lab.Reply{}
+}

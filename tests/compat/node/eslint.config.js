@@ -6,5 +6,5 @@ export default [
   js.configs.recommended,
   { rules: { 'no-unused-vars': ['error', { varsIgnorePattern: '^_$' }] } },
   { files: ['server/console/**'], languageOptions: { globals: globals.browser } },
-  { files: ['tests/**'], languageOptions: { globals: globals.node } },
+  { files: ['tests/**', 'benchmarks/**'], languageOptions: { globals: globals.node } },
 ];
