@@ -123,6 +123,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		if err := b.table.Write(out); err != nil || !b.publish {
 			return err
 		}
+		for i, row := range b.table.Rows {
+			b.table.Rows[i] = row[:2] // the aims are for developers
+		}
 		return publish.Run{Command: "make bench-datacenters FLAGS=-publish", Machine: machine.String()}.Write(block, b.table.Markdown())
 	})
 }
