@@ -138,6 +138,10 @@ func TestDemoOfTwoDataCentres(t *testing.T) {
 			t.Fatalf("the demo printed the commands %q", printed)
 		}
 		typeIn(t, dir, fmt.Sprintf("%s\n%s\n%s # %d\n%s | grep west", printed[0], printed[1], printed[2], 3*round+2, printed[3]))
+		if round == 0 {
+			ports := strings.NewReplacer("7001", strings.Fields(printed[0])[2], "7004", strings.Fields(printed[1])[2])
+			typeIn(t, dir, ports.Replace(blocksOf(t, "bash", 1)[0]))
+		}
 		east := process.Dial(t, "127.0.0.1:"+strings.Fields(printed[0])[2])
 		began := time.Now()
 		if east.Expect("QUORUM CALL - each_quorum SET k v", "OK"); time.Since(began) < 100*time.Millisecond {
