@@ -2,6 +2,7 @@ package term
 
 import (
 	"slices"
+	"sync"
 
 	"kvstore/cluster/ring"
 )
@@ -139,21 +140,50 @@ func (k *Keeper) sweep(r *ring.Ring, ps []ring.Partition) {
 	})
 }
 
+// distantComparisons is how many partitions are compared at a time if there are several data centres. A comparison
+// then mostly waits for round trips. The replicas of a data centre together stay below the calls that a node serves.
+const distantComparisons = 64
+
 // compare compares the local copies with their sources, where those are enough. It calls done for each
-// partition in which no copy has lost anything since the poll.
+// partition in which no copy has lost anything since the poll. The calls of done do not overlap.
 func (k *Keeper) compare(r *ring.Ring, polls []*poll, sources func(*poll) ([]ring.NodeID, bool), done func(*poll)) {
+	atOnce := 1
+	if r.SpansDCs() {
+		atOnce = distantComparisons
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	ending := make(chan struct{}, 1) // no mutex, because done waits for the disk
+	slots := make(chan struct{}, atOnce)
 	for _, p := range polls {
 		ids, enough := sources(p)
-		if !enough || slices.ContainsFunc(ids, func(id ring.NodeID) bool { return k.host.Compare(k.work.Context(), p.Partition, id) != nil }) {
+		if !enough {
 			continue
 		}
-		unchanged := func(now *poll) bool {
-			return !slices.ContainsFunc(append(ids, k.self), func(id ring.NodeID) bool {
-				return !now.answers[id].Valid || now.answers[id].Edition != p.answers[id].Edition
-			})
-		}
-		if unchanged(k.survey(r, []ring.Partition{p.Partition}, unchanged)[0]) {
-			done(p)
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() { <-slots }()
+			if k.catchUp(r, p, ids) {
+				ending <- struct{}{}
+				done(p)
+				<-ending
+			}
+		})
+	}
+}
+
+// catchUp gives the local copy all that some sources have. It returns false if a copy has lost anything since the poll.
+// Near sources come first, so that a record crosses no line in vain.
+func (k *Keeper) catchUp(r *ring.Ring, p *poll, sources []ring.NodeID) bool {
+	for _, id := range r.NearestFirst(k.self, sources) {
+		if k.host.Compare(k.work.Context(), p.Partition, id) != nil {
+			return false
 		}
 	}
+	unchanged := func(now *poll) bool {
+		return !slices.ContainsFunc(append(sources, k.self), func(id ring.NodeID) bool {
+			return !now.answers[id].Valid || now.answers[id].Edition != p.answers[id].Edition
+		})
+	}
+	return unchanged(k.survey(r, []ring.Partition{p.Partition}, unchanged)[0])
 }
