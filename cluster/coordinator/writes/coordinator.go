@@ -51,6 +51,7 @@ type Transactions interface {
 func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordinator) *Coordinator {
 	c := &Coordinator{node: node, replicas: replicas, reads: r}
 	c.queries.running, c.queries.replies = make(chan struct{}, runningQueries), make(map[uint64]*reply)
+	c.queries.views.last = make(map[viewKind]*viewRound)
 	c.batcher.ended.L = &c.batcher.mu
 	c.writeOps.New = func() any { return newWriteOp(c) }
 	c.jobs.New = func() any { return &Job{c: c} }

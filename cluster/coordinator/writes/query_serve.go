@@ -32,6 +32,7 @@ var errReplyGone = errors.New("the rest of a long reply was not read in time")
 type queries struct {
 	count   atomic.Int64  // that wait or run
 	running chan struct{} // holds a token for each that runs
+	views   viewRounds
 
 	mu      sync.Mutex
 	replies map[uint64]*reply // guarded by mu; those that wait for a request

@@ -1,6 +1,7 @@
 package writes
 
 import (
+	"sync"
 	"time"
 
 	"kvstore/cluster/coordinator/message"
@@ -10,27 +11,98 @@ import (
 	"kvstore/cluster/rpc/wire"
 )
 
-// confirmView gives a reply a view that R replicas hold, and that has all they had. It runs as a
-// write without effect, which holds the key while it reads the quorum. Without that, the heads of a
-// key that is written all the time would never be equal.
+// viewRounds lets the queries of a key share their confirmations. One after the other, they would hold a busy key for
+// longer than they take to arrive. A key has one round at a time, and the next one collects the queries meanwhile.
+type viewRounds struct {
+	mu   sync.Mutex
+	last map[viewKind]*viewRound // guarded by mu
+}
+
+// viewKind is what the queries of a round have in common.
+type viewKind struct {
+	key    message.KeyName
+	levels op.Levels
+}
+
+type viewRound struct {
+	replies  []*reply // guarded by viewRounds.mu until the round has begun
+	hasBegun bool     // guarded by viewRounds.mu
+	err      error    // the outcome, once ended is closed
+	ended    chan struct{}
+}
+
+// share returns the outcome of a round that begins after the call. The first query of a round runs confirm for all.
+func (s *viewRounds) share(kind viewKind, r *reply, confirm func([]*reply) error) error {
+	round, before, isFirst := s.join(kind, r)
+	if !isFirst {
+		<-round.ended
+		return round.err
+	}
+	if before != nil {
+		<-before.ended
+	}
+	s.mu.Lock()
+	round.hasBegun = true
+	s.mu.Unlock()
+	round.err = confirm(round.replies)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if close(round.ended); s.last[kind] == round {
+		delete(s.last, kind)
+	}
+	return round.err
+}
+
+// join adds a reply to the next round. The first one also gets the round that runs, if there is one.
+func (s *viewRounds) join(kind viewKind, r *reply) (round, before *viewRound, isFirst bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	round = s.last[kind]
+	if isFirst = round == nil || round.hasBegun; isFirst {
+		before, round = round, &viewRound{ended: make(chan struct{})}
+		s.last[kind] = round
+	}
+	round.replies = append(round.replies, r)
+	return round, before, isFirst
+}
+
+// confirmView gives a reply a view that R replicas hold, and that has all they had. The leader of a strict key
+// confirms without holding it, so such queries do not wait for each other.
 func (c *Coordinator) confirmView(v *quorum.View, r *reply, key replica.Key, q *wire.Message) error {
 	l := op.Levels{R: op.Level(q.R), W: op.Level(q.R), Mode: op.Mode(q.Mode), Timeout: q.Timeout}
+	flags, now := q.Flags&(queryPending|queryInsists), time.Now()
+	confirm := func(replies []*reply) error { return c.confirmViews(replies, key, l, flags, now) }
+	if flags != 0 || r.object.Term != 0 && c.node.IsLinearizable(v, v.Ring.PartitionOf(key.Token), l.Mode, l.R) {
+		return confirm([]*reply{r})
+	}
+	return c.queries.views.share(viewKind{message.KeyName{DB: key.DB, Name: string(key.Name)}, l}, r, confirm)
+}
+
+// confirmViews runs as a write without effect, which holds the key while it reads the quorum. Without that, the heads
+// of a key that is written all the time would never be equal. The timeout counts from asked.
+func (c *Coordinator) confirmViews(replies []*reply, key replica.Key, l op.Levels, flags wire.Flags, asked time.Time) error {
 	operation := &op.Op{Write: true, Run: func(call *op.Call) {
-		r.close()
-		r.view, r.object = c.node.Options.Replica.NewView(key), call.Object.Clone()
-		if call.Strict() {
-			if r.now, r.end = call.Now, call.Deadline; !call.Exists {
-				r.end = r.now - 1
+		for _, r := range replies {
+			r.close()
+			r.view, r.object = c.node.Options.Replica.NewView(key), call.Object.Clone()
+			if call.Strict() {
+				if r.now, r.end = call.Now, call.Deadline; !call.Exists {
+					r.end = r.now - 1
+				}
 			}
 		}
 	}}
-	done, now := make(chan error, 1), time.Now()
+	v := c.node.View()
+	if v.Local[v.Ring.PartitionOf(key.Token)] < 0 {
+		return op.ErrChanging
+	}
+	done := make(chan error, 1)
 	w := c.getWrite(queryView(done))
 	w.set(v, key, operation, nil, l)
-	w.Cmd.Kept, w.Cmd.Began, w.To.Deadline = true, now, c.node.Deadline(now, l.Timeout)
-	w.onlyReads, w.single, w.takesLead = true, true, q.Flags&queryInsists != 0
+	w.Cmd.Kept, w.Cmd.Began, w.To.Deadline = true, time.Now(), c.node.Deadline(asked, l.Timeout)
+	w.onlyReads, w.single, w.takesLead = true, true, flags&queryInsists != 0
 	next := writeApplying
-	if q.Flags&queryPending != 0 {
+	if flags&queryPending != 0 {
 		if err := w.rep.BecomeStrict(false); err != nil {
 			next = w.end(err)
 		}
@@ -44,7 +116,7 @@ func (c *Coordinator) confirmView(v *quorum.View, r *reply, key replica.Key, q *
 	return err
 }
 
-// queryView is the purpose of the write of confirmView. It gets the outcome.
+// queryView is the purpose of the write of confirmViews. It gets the outcome.
 type queryView chan<- error
 
 // isStrict needs both a strict key and a linearizable read: a query makes no key strict.
