@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"maps"
 	"time"
 
 	"kvstore/cluster/replica"
@@ -22,6 +23,9 @@ const (
 	// second. No shipment waits longer than maxPatience.
 	patience, maxPatience = 3 * time.Second, time.Minute
 	slowestRate           = 32 << 10
+
+	// spreadWithin is how long the other replicas of a data centre may take after the first. One that takes longer hangs.
+	spreadWithin = time.Second
 )
 
 type state uint8
@@ -46,12 +50,20 @@ type entry struct {
 	state state
 }
 
+// spreading is a shipment that has arrived, and that further replicas of the data centre are about to store.
+type spreading struct {
+	at, arrivedAt time.Time
+	left          int // acknowledgements
+}
+
 // line has the shipments for one data centre. It has no lock and no clock.
 type line struct {
 	queue  []*entry          // by age; the first has not ended
 	sent   map[uint64]*entry // those under way, by id
 	failed []*entry          // those whose hints are not begun
 	bytes  int               // under way
+
+	spreading map[uint64]spreading // by id
 
 	movedAt  time.Time // of the last acknowledgement, or of a shipment when none was under way
 	newest   time.Time // when the newest acknowledged shipment was added
@@ -104,6 +116,25 @@ func (l *line) arrive(e *entry, now time.Time) {
 	}
 	l.giveUp(e)
 	l.end(e)
+	l.spreading[e.ID] = spreading{e.at, now, e.Replicas}
+}
+
+// spread counts an acknowledgement of a shipment that has arrived.
+func (l *line) spread(id uint64) {
+	if s := l.spreading[id]; s.left > 1 {
+		s.left--
+		l.spreading[id] = s
+	} else {
+		delete(l.spreading, id)
+	}
+}
+
+// oldest returns when the oldest shipment that has not ended was added, or now.
+func (l *line) oldest(now time.Time) time.Time {
+	if len(l.queue) > 0 {
+		return l.queue[0].at
+	}
+	return now
 }
 
 // giveUp ends the wait for the acknowledgement of a shipment.
@@ -119,6 +150,7 @@ func (l *line) fail(e *entry) {
 
 // expire fails the shipments that are overtaken or too old, and all of them if the line stands still.
 func (l *line) expire(now time.Time) {
+	maps.DeleteFunc(l.spreading, func(_ uint64, s spreading) bool { return now.Sub(s.arrivedAt) > spreadWithin })
 	wait := min(patience+time.Duration(l.bytes/slowestRate)*time.Second, maxPatience)
 	standsStill := now.Sub(l.movedAt) > wait
 	for _, e := range l.queue {

@@ -21,6 +21,7 @@
 // # Invariant
 //
 // A write that was added before Oldest is in its data centre, or has stored hints, or was passed to Options.Lost.
+// Before OldestUnspread, all replicas there have it that do not hang, in place of one.
 //
 // All methods may be called concurrently.
 package outbox
@@ -53,6 +54,8 @@ type Shipment struct {
 	Via ring.NodeID
 	// HintsFor are the nodes for which it becomes hints.
 	HintsFor []ring.NodeID
+	// Replicas is how many nodes acknowledge it, if that is known; see OldestUnspread.
+	Replicas int
 }
 
 // maxHintsAtOnce bounds the shipments that one call of Expire turns into hints, to some milliseconds.
@@ -81,6 +84,9 @@ func (b *Box) NewID() uint64 {
 	return n>>31<<32 | 1<<31 | n&(1<<31-1)
 }
 
+// IsUnawaited reports whether the id of a message comes from NewID.
+func IsUnawaited(id uint64) bool { return id&(1<<31) != 0 }
+
 // Add adds a shipment of some objects. It copies their keys.
 func (b *Box) Add(s Shipment, objects iter.Seq2[replica.Key, []byte]) {
 	e := &entry{Shipment: s, at: time.Now()}
@@ -91,7 +97,7 @@ func (b *Box) Add(s Shipment, objects iter.Seq2[replica.Key, []byte]) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.lines[s.DC] == nil {
-		b.lines[s.DC] = &line{sent: make(map[uint64]*entry)}
+		b.lines[s.DC] = &line{sent: make(map[uint64]*entry), spreading: make(map[uint64]spreading)}
 		b.isUsed.Store(true)
 	}
 	b.lines[s.DC].add(e)
@@ -111,9 +117,14 @@ func (b *Box) IsFull(dc string) bool {
 func (b *Box) Arrived(dc string, id uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if l := b.lines[dc]; l != nil && l.sent[id] != nil {
-		l.arrive(l.sent[id], time.Now())
+	l := b.lines[dc]
+	if l == nil {
+		return
 	}
+	if e := l.sent[id]; e != nil {
+		l.arrive(e, time.Now())
+	}
+	l.spread(id)
 }
 
 // Refused turns a shipment with a Via into hints. It ignores other ids.
@@ -191,8 +202,24 @@ func (b *Box) hint(e *entry) {
 func (b *Box) Oldest(dc string) time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if l := b.lines[dc]; l != nil && len(l.queue) > 0 {
-		return l.queue[0].at
+	if l := b.lines[dc]; l != nil {
+		return l.oldest(time.Now())
 	}
 	return time.Now()
+}
+
+// OldestUnspread is Oldest, but a shipment counts until Shipment.Replicas nodes have acknowledged it.
+func (b *Box) OldestUnspread(dc string) time.Time {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	oldest := time.Now()
+	if l := b.lines[dc]; l != nil {
+		oldest = l.oldest(oldest)
+		for _, s := range l.spreading {
+			if s.at.Before(oldest) {
+				oldest = s.at
+			}
+		}
+	}
+	return oldest
 }

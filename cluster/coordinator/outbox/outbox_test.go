@@ -9,7 +9,7 @@ import (
 	"kvstore/cluster/ring"
 )
 
-const west, relay = "west", ring.NodeID(7)
+const west, relay, replicas = "west", ring.NodeID(7), 3
 
 // bench is a box whose hints are stored when the test says so.
 type bench struct {
@@ -29,7 +29,7 @@ func newBench() *bench {
 
 func (b *bench) ship(size int) uint64 {
 	id := b.NewID()
-	b.Add(Shipment{ID: id, DC: west, Via: relay, HintsFor: []ring.NodeID{relay}}, func(yield func(replica.Key, []byte) bool) {
+	b.Add(Shipment{ID: id, DC: west, Via: relay, HintsFor: []ring.NodeID{relay}, Replicas: replicas}, func(yield func(replica.Key, []byte) bool) {
 		yield(replica.Key{Name: []byte("k")}, make([]byte, size))
 	})
 	return id
@@ -88,6 +88,29 @@ func TestFullLine(t *testing.T) {
 			}
 			if wait := time.Duration(longest/carried) * step; sent < 2900*carried || wait > 2*maxDelay || len(b.storing) > 0 {
 				t.Errorf("at %d a step: %d are sent, they wait for up to %v, and %d are given up", carried, sent, wait, len(b.storing))
+			}
+		})
+	}
+}
+
+func TestShipmentSpreadsUntilAllReplicasHaveIt(t *testing.T) {
+	for name, end := range map[string]func(*bench, uint64){
+		"the last replica answers": func(b *bench, id uint64) { b.Arrived(west, id) },
+		"the last replica hangs":   func(*bench, uint64) { time.Sleep(spreadWithin) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b, sent := newBench(), time.Now()
+			id := b.ship(1)
+			for range replicas - 1 {
+				time.Sleep(time.Millisecond)
+				b.Arrived(west, id)
+				if b.Expire(); !b.Oldest(west).Equal(time.Now()) || !b.OldestUnspread(west).Equal(sent) {
+					t.Errorf("%s: the oldest shipments are of %v and %v", name, b.Oldest(west), b.OldestUnspread(west))
+				}
+			}
+			end(b, id)
+			if b.Expire(); !b.OldestUnspread(west).Equal(time.Now()) {
+				t.Errorf("%s: the shipment still spreads", name)
 			}
 		})
 	}

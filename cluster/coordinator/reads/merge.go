@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/outbox"
 	"kvstore/cluster/coordinator/progress"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
@@ -42,6 +43,7 @@ type mergeTask struct {
 	uncounted bool          // the answer to a strict object does not count toward a majority
 	decided   bool          // the object is an effect of a committed entry; its message has the term to obey
 	many      bool          // the object is a list of entries
+	isShipped bool          // it comes from another data centre, and no write waits for it
 	pulls     uint8         // how often it has waited; see awaitGap
 	repaired  bool          // the local copy was damaged, and the other replicas were asked
 	msg       wire.Message  // the answer; here, because it would escape to the heap
@@ -64,7 +66,7 @@ func (c *Coordinator) AcceptReplicate(v *quorum.View, from ring.NodeID, m *wire.
 	t.key = replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}
 	t.object, t.origin, t.epoch, t.body, t.links = m.Object, m.Origin, m.Epoch, m.Body, m.Lineage
 	t.kept, t.stale, t.repaired, t.finished, t.target = m.Lasting, false, false, nil, m.Target
-	t.holder = holderOf(v, from, m)
+	t.holder, t.isShipped = holderOf(v, from, m), outbox.IsUnawaited(m.ID)
 	k := t.key
 	if m.Flags&wire.Relay != 0 {
 		t.target = 0
@@ -247,7 +249,8 @@ func (t *mergeTask) Done(err error) {
 		return
 	}
 	// A refused part of a collection may be missing under a later one. Strict versions have no such holes.
-	leavesNoHole := err == nil || err == replica.ErrGap || errors.Is(err, term.ErrSuperseded)
+	isStrictGap := err == replica.ErrGap && !t.isShipped
+	leavesNoHole := err == nil || isStrictGap || errors.Is(err, term.ErrSuperseded)
 	if leavesNoHole && len(t.links) > 0 {
 		c.node.Links.Add(t.links, c.node.Options.Clock.Last())
 	}
@@ -306,13 +309,16 @@ func (c *Coordinator) putMerge(t *mergeTask) {
 	}
 	t.v, t.object, t.body, t.key.Name, t.finished = nil, nil, nil, nil, nil
 	t.msg, t.differs, t.links = wire.Message{}, false, nil
-	t.uncounted, t.pulls = false, 0
+	t.uncounted, t.isShipped, t.pulls = false, false, 0
 	c.merges.Put(t)
 }
 
 // mergeCollection is merge where either side has a collection. Only siblings make a write stale: a
 // replica that has missed earlier parts still acknowledges this one.
 func (t *mergeTask) mergeCollection(s *replica.Scratch) ([]byte, error) {
+	if err := t.checkStream(s); err != nil {
+		return nil, err
+	}
 	held, sent := &s.Object, &s.Other
 	leavesSiblings := t.flags&wire.Covering != 0 && !sent.CoversSiblings(held)
 	t.stale = leavesSiblings && (!held.CoversSiblings(sent) || hasUnseenSibling(held, sent))

@@ -10,10 +10,11 @@ import (
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
 )
 
-// gaps has the strict collections of which this replica has missed a part. It pulls such a collection
-// from the leader. Later parts wait meanwhile, so that the copy catches up however busy the key is.
+// gaps has the strict collections and the streams of which this replica has missed a part. It pulls such a
+// collection from its writer. Later parts wait meanwhile, so that the copy catches up however busy the key is.
 type gaps struct {
 	pulls sync.Map // by message.KeyName: a channel that is closed when the pull ends
 
@@ -36,7 +37,7 @@ const (
 	pullStepWithin = 5 * time.Second
 )
 
-// HasGaps reports whether this node is fetching a strict collection of which it has missed a part.
+// HasGaps reports whether this node is fetching a collection of which it has missed a part.
 func (c *Coordinator) HasGaps() bool {
 	c.gaps.mu.Lock()
 	defer c.gaps.mu.Unlock()
@@ -50,6 +51,10 @@ func (t *mergeTask) awaitGap() bool {
 	}
 	t.pulls++
 	t.Keep()
+	if t.isShipped && t.flags&wire.NoAck == 0 { // a late answer would make the line seem full, and cause the next gap
+		t.c.node.Reject(t.from, &wire.Message{Kind: wire.Replicate, ID: t.id, Token: t.key.Token}, wire.Failed, replica.ErrGap.Error())
+		t.flags |= wire.NoAck
+	}
 	c, g, key, name := t.c, &t.c.gaps, t.key, message.KeyName{DB: t.key.DB, Name: string(t.key.Name)}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -89,7 +94,7 @@ func (c *Coordinator) closeGap(ctx context.Context, key replica.Key, name messag
 			c.awaitArriving(t.from)
 			c.node.Metrics.Repairs.Add(1)
 			if err := c.Pull(ctx, key, t.from, replica.MergeRule{}); err != nil {
-				c.node.Options.Logger.Debug().Bytes("key", key.Name).Err(err).Msg("a strict collection cannot be fetched from its leader")
+				c.node.Options.Logger.Debug().Bytes("key", key.Name).Err(err).Msg("a collection cannot be fetched from its writer")
 			}
 		}
 		if t.many {

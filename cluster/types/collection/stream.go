@@ -22,6 +22,14 @@ type Situation struct {
 	First  bool // the node is the first replica, and the partition is settled
 	// Unsettled says that another node may have made events which this one has not seen, and which would merge.
 	Unsettled bool
+	// Centres is nil unless other data centres get the writes of the key later.
+	Centres Centres
+}
+
+// Centres tells where the events of a key come from.
+type Centres interface {
+	// IsDistant reports whether an incarnation is known to write in another data centre.
+	IsDistant(vclock.Incarnation) bool
 }
 
 // Situation returns that of the copy's writer.

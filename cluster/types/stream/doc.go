@@ -32,6 +32,8 @@
 //     NOGROUP by creating the group again at $.
 //  7. Absent is not removed. An entry stays pending until its removal is known.
 //  8. MINID spares late entries: those below a group's last delivered ID that the group has yet to get.
+//  9. A write from another data centre is merged only after those that it builds on (LeavesGap). The writers
+//     of a data centre follow each other in the order of their IDs: a primary that returns begins a new one.
 //
 // # Copies
 //

@@ -234,6 +234,9 @@ func TestHistories(t *testing.T) {
 			w.padding = strings.Repeat("x", 100*w.IntN(3))
 			for i := range 5 {
 				w.nodes = append(w.nodes, newNode(t, vclock.Incarnation(i+1)))
+				if seed%2 == 1 {
+					w.nodes[i].situation.Centres = home(i + 1)
+				}
 			}
 			w.nodes[0].run(func(s Stream) {
 				s.Create()

@@ -45,13 +45,17 @@ type tip struct {
 	dot    vclock.Dot
 }
 
+func tipOf(e collection.Keyed) tip {
+	key, r := afterSection(e.Key), reader{codec.NewReader(e.Value)}
+	return tip{Tip{r.id(), r.id(), r.number()}, key.writer(), e.Dot}
+}
+
 func (s Stream) appendTips(tips []tip) []tip {
 	for e := range s.c.Peek(0, s.c.Len()) {
 		if !vclock.InSection(e.Key, vclock.StreamTips) {
 			break
 		}
-		key, r := afterSection(e.Key), reader{codec.NewReader(e.Value)}
-		tips = append(tips, tip{Tip{r.id(), r.id(), r.number()}, key.writer(), e.Dot})
+		tips = append(tips, tipOf(e))
 	}
 	return tips
 }
@@ -124,6 +128,10 @@ func (s Stream) Add(fields Fields, choose func(last ID) (ID, bool)) (id ID, adde
 	tips := s.appendTips(make([]tip, 0, fewTips))
 	if id, added = choose(s.joinTips(tips).Last); added {
 		own := s.ownTip(tips)
+		if s.isInterrupted(own, tips) {
+			s.c.Delete(tipKey(nil, own.writer))
+			own.writer = nameOf(s.c.NewDot())
+		}
 		s.writeEntry(own.writer, id, own.Last, fields)
 		own.join(Tip{Last: id, Added: 1})
 		s.writeTip(own)
