@@ -15,13 +15,17 @@ import (
 // elements returns the other copy as the peer of an exchange of elements.
 func (c *pair) elements(ctx context.Context) replica.Peer {
 	return func(request []byte) ([]byte, error) {
-		if _, use, _ := replica.ParseRequest(request); use == replica.AsTarget {
+		_, use, _ := replica.ParseRequest(request)
+		if use == replica.AsTarget {
 			if err := c.k.checkEdition(c.p, c.own); err != nil {
 				return nil, err
 			}
 		}
 		m, err := c.ask(ctx, append(c.records(opElements), request...))
 		c.reportMoved(0, len(m.Rest()))
+		if err == nil && use == replica.AsSource && c.k.o.PassOn != nil {
+			c.k.o.PassOn(ctx, c.peer, request, m.Rest())
+		}
 		return m.Rest(), err
 	}
 }
@@ -53,9 +57,9 @@ func (c *pair) pushElements(ctx context.Context, name []byte) error {
 }
 
 // serveElements answers opElements. The edition must be the same before a write and after a read.
-func (k *Keeper) serveElements(ctx context.Context, r *ring.Ring, m *reader) (answer []byte, err error) {
+func (k *Keeper) serveElements(ctx context.Context, r *ring.Ring, from ring.NodeID, m *reader) (answer []byte, err error) {
 	edition := m.Uint32()
-	of, _, err := replica.ParseRequest(m.Rest())
+	of, use, err := replica.ParseRequest(m.Rest())
 	if err != nil {
 		return nil, err
 	}
@@ -69,5 +73,8 @@ func (k *Keeper) serveElements(ctx context.Context, r *ring.Ring, m *reader) (an
 		}
 		return k.checkEdition(p, edition)
 	})
+	if err == nil && use == replica.AsTarget && k.o.PassOn != nil {
+		k.o.PassOn(ctx, from, m.Rest(), nil)
+	}
 	return answer, err
 }

@@ -48,7 +48,7 @@ func (k *Keeper) serve(ctx context.Context, r *ring.Ring, from ring.NodeID, body
 	case opPush:
 		return nil, k.servePush(r, m)
 	case opElements:
-		return k.serveElements(ctx, r, m)
+		return k.serveElements(ctx, r, from, m)
 	case opAgree, opAgreeWithout:
 		return nil, k.serveAgree(m, op == opAgree)
 	case opShed:

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 )
@@ -31,6 +34,42 @@ func (c *collections) AskElements(ctx context.Context, to ring.NodeID, request [
 		err = fmt.Errorf("node %s: %w", e.Node, op.ErrFull)
 	}
 	return answer, err
+}
+
+// serveElements answers call.Elements.
+func (c *collections) serveElements(ctx context.Context, from ring.NodeID, request []byte) ([]byte, error) {
+	answer, err := c.n.coord.ServeElements(ctx, from, request)
+	if _, use, _ := replica.ParseRequest(request); err == nil && use == replica.AsTarget {
+		c.passOn(ctx, from, request, nil)
+	}
+	return answer, err
+}
+
+// passOnWithin bounds how long a part of a collection waits for the other replicas of this data centre.
+const passOnWithin = time.Second
+
+// passOn follows each step of a repair that brings elements here. A part from another data centre goes on to the
+// replicas beside this one. So they never differ by more than a part, which is all that a local request may have to
+// copy. If one misses the part, the end of the repair brings it.
+func (c *collections) passOn(ctx context.Context, from ring.NodeID, request, answer []byte) {
+	n, r := c.n, c.n.ring.Load()
+	k, _, err := replica.ParseRequest(request)
+	if err != nil || !r.AreDistant(n.id.Node, from) || !n.state.Filled(k.Token) {
+		return
+	}
+	merge := replica.MergeOf(request, answer)
+	if merge == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, passOnWithin)
+	defer cancel()
+	var asked sync.WaitGroup
+	defer asked.Wait()
+	for _, id := range r.ReplicasBeside(r.PartitionOf(k.Token), n.id.Node) {
+		if n.state.ReachOf(id) > quorum.Down {
+			asked.Go(func() { _, _ = c.AskElements(ctx, id, merge) })
+		}
+	}
 }
 
 // AskQuery implements nodestate.Collections.

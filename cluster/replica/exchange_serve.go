@@ -107,6 +107,21 @@ func ParseRequest(request []byte) (k Key, use Use, err error) {
 	return k, use, nil
 }
 
+// MergeOf returns a request that brings a third replica the part which a request or its answer has carried. It returns
+// nil if there is none, or if it is strict.
+func MergeOf(request, answer []byte) []byte {
+	k, _, err := ParseRequest(request)
+	switch op, _, _ := vclock.Elements(request).Cut(); {
+	case err != nil || len(op) != 1:
+	case op[0] == opMerge:
+		return request
+	case op[0] == opRead:
+		_, part, _ := vclock.Elements(answer).Cut()
+		return append(appendRequest(opMerge, k, nil), part...)
+	}
+	return nil
+}
+
 // ServeElements answers a request of another replica's Pull or Push. It may block.
 func (r *Replica) ServeElements(request []byte, rule MergeRule) (answer []byte, err error) {
 	k, _, err := ParseRequest(request)
