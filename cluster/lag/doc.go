@@ -17,6 +17,11 @@
 // complete comparison. The marks of a member that has left the ring count until then, too. It
 // has taken its copies along, so the lag of its own data centre is not known meanwhile.
 //
+// # Messages
+//
+// A published message waits until the data centre of its subscriber can read the writes before it. Readable says
+// when that is.
+//
 // # Invariant
 //
 // The lag is never too low. Nodes exchange ages, and count them from the time of their question, so neither clock

@@ -67,6 +67,14 @@ func decode(b []byte) (all []report, err error) {
 // candidate is a mark that holds once the hints which existed at a time are delivered.
 type candidate struct{ mark, at time.Time }
 
+// propose returns the next candidate for a data centre, and the time for candidates.take. A write moves from the outbox
+// to hints, and from there to doubts. In this order it is seen in one of them.
+func propose(dc string, oldest, delivered func(dc string) time.Time) (candidate, time.Time) {
+	next := candidate{mark: oldest(dc)}
+	next.at = time.Now()
+	return next, delivered(dc)
+}
+
 // candidates are in the order of their times.
 type candidates []candidate
 

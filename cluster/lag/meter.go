@@ -233,10 +233,7 @@ func (m *Meter) advance() {
 	centres := maps.Clone(m.centres)
 	m.mu.Unlock()
 	for dc, c := range centres {
-		// A write moves from the outbox to hints, and from there to doubts. In this order it is seen in one of them.
-		next := candidate{mark: m.o.Oldest(dc)}
-		next.at = time.Now()
-		delivered := m.o.Delivered(dc)
+		next, delivered := propose(dc, m.o.Oldest, m.o.Delivered)
 		m.mu.Lock()
 		if c.next.add(next); !c.inDoubt {
 			c.marks.raise(m.o.Self, c.next.take(delivered))

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/lag"
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -17,6 +18,7 @@ import (
 type notices struct {
 	*pubsub.Hub
 	n         *Node
+	readable  *lag.Readable
 	deadlines atomic.Bool   // expired keys are wanted
 	wanted    chan struct{} // holds a token after deadlines was set
 }
@@ -28,9 +30,9 @@ const expireEvery = 100 * time.Millisecond
 func (n *Node) Hub() *pubsub.Hub { return n.notices.Hub }
 
 func newNotices(n *Node) *notices {
-	s := &notices{n: n, wanted: make(chan struct{}, 1)}
+	s := &notices{n: n, readable: n.newReadable(), wanted: make(chan struct{}, 1)}
 	s.Hub = pubsub.New(pubsub.Options{
-		Self: n.id.Node, EndTurn: n.commits.endTurn, Demand: s.demand, Living: s.living,
+		Self: n.id.Node, EndTurn: n.commits.endTurn, Demand: s.demand, Living: s.living, Readable: s.readableAt,
 		Send: func(to ring.NodeID, m *wire.Message) error {
 			return n.rpc.Send(to, rpc.Foreground, m)
 		},
@@ -52,6 +54,17 @@ func (s *notices) living() (ids []ring.NodeID) {
 		}
 	}
 	return ids
+}
+
+// readableAt implements pubsub.Options.Readable.
+func (s *notices) readableAt(ctx context.Context) func(ring.NodeID) time.Time {
+	upTo, r := s.readable.UpTo(ctx), s.n.ring.Load()
+	return func(id ring.NodeID) time.Time {
+		if !r.AreDistant(s.n.id.Node, id) {
+			return time.Now() // it has left the ring
+		}
+		return upTo[r.Member(id).DC]
+	}
 }
 
 func (s *notices) demand(d pubsub.Demand) {
@@ -109,6 +122,7 @@ func (s *notices) awaitMet(ctx context.Context) {
 
 func (s *notices) start() {
 	s.n.work.Go(func() { s.Run(s.n.work.Context()) })
+	s.n.work.Go(func() { s.SendDelayed(s.n.work.Context()) })
 	s.n.work.Go(s.reportExpired)
 }
 

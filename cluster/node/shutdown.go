@@ -70,6 +70,7 @@ func (n *Node) part(ctx context.Context) {
 func (n *Node) stop(ctx context.Context) error {
 	var errs []error
 	n.stopLeading(ctx)
+	n.notices.AwaitDelayed(share(ctx, finishWithin))
 	n.part(ctx)
 	n.handOver(ctx)
 	n.work.Cancel()

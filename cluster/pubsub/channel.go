@@ -81,7 +81,7 @@ func (h *Hub) publish(kind Kind, channel, payload []byte, everywhere bool) (rece
 	}
 	for _, p := range peers {
 		head := append(make([]byte, 0, 16), byte(kind))
-		p.out.send(noticeMessage, binary.AppendUvarint(head, uint64(len(channel))), channel, payload)
+		p.out.sendMessage(binary.AppendUvarint(head, uint64(len(channel))), channel, payload)
 	}
 	return receivers
 }

@@ -29,9 +29,12 @@
 // A node that falls behind makes the hub Congested, so that publishers wait. A node that does not
 // answer for silentAfter delays nobody; notices for it are dropped at maxBehind.
 //
+// A message for another data centre with its own primaries enters the stream only when that data centre
+// can read the earlier writes of this one (delay.go). Its publisher does not wait for that.
+//
 // # Concurrency
 //
-// All methods may be called concurrently, and only Deposit and Redeem block. Notices leave at the end
-// of the caller's turn. Subscribers, the Cache and callbacks may be called under the hub's locks and
-// under the lock of a key. They must not block, and must not call the hub.
+// All methods may be called concurrently. Only Deposit, Redeem, AwaitDelayed and those with a context block.
+// Notices leave at the end of the caller's turn. Subscribers, the Cache and callbacks may be called under the
+// hub's locks and under the lock of a key. They must not block, and must not call the hub.
 package pubsub

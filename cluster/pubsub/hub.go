@@ -25,6 +25,8 @@ type Options struct {
 	// IsApart reports whether a node is in another data centre with primaries of its own. No client waits for such a
 	// node, nor behind its clients. It may be nil.
 	IsApart func(ring.NodeID) bool
+	// Readable finds out up to when nodes that are apart can read the writes of this data centre. It may block.
+	Readable func(context.Context) (upTo func(ring.NodeID) time.Time)
 	// ClientOf returns the client of a request that this node has forwarded, or 0.
 	ClientOf func(request uint64) uint64
 }
@@ -42,6 +44,7 @@ type Hub struct {
 	queues  atomic.Int32 // the sum of awaited
 
 	meeting meeting
+	delays  chan struct{} // holds a token after a message was delayed
 
 	started     uint64        // when the hub was made, in Unix nanoseconds
 	lastDeposit atomic.Uint64 // the numbers of deposits follow started
@@ -69,6 +72,7 @@ func New(o Options) *Hub {
 		o.IsApart = func(ring.NodeID) bool { return false }
 	}
 	h := &Hub{o: o, peers: make(map[ring.NodeID]*peer), sources: make(map[Queue][]string), started: uint64(time.Now().UnixNano())}
+	h.delays = make(chan struct{}, 1)
 	h.lastDeposit.Store(h.started)
 	if h.meeting.over = make(chan struct{}); o.Send != nil {
 		h.meeting.acquaintance.Store(uint32(Outside))

@@ -49,6 +49,8 @@ type stream struct {
 	roundTrip           time.Duration // the shortest on this connection
 	syncs               []pendingSync
 	congested           bool
+	delayed             []delayedMessage // by age
+	delayedSize         uint64
 	body                []byte       // reused
 	msg                 wire.Message // here, because it would escape to the heap
 }
@@ -87,7 +89,7 @@ func (s *stream) restart() {
 func (s *stream) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.state = streamClosed
+	s.state, s.delayed, s.delayedSize = streamClosed, nil, 0
 	s.settle()
 }
 
@@ -110,12 +112,17 @@ func (s *stream) patience() time.Duration {
 
 // send sends a notice whose body is the concatenation of fields.
 func (s *stream) send(what notice, fields ...[]byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sendLocked(what, fields...)
+}
+
+// sendLocked is send for a caller that holds mu.
+func (s *stream) sendLocked(what notice, fields ...[]byte) {
 	size := 0
 	for _, f := range fields {
 		size += len(f)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	if s.state == streamClosed {
 		return
 	}

@@ -112,6 +112,8 @@ const (
 	HandoffNearby Method = 131
 	// HandoffOffer is HandoffNearby with digests in place of the objects.
 	HandoffOffer Method = 132
+	// Readable asks up to when other data centres can read the callee's writes; see package lag. Since protocol 12.
+	Readable Method = 133
 	// Backups carries the steps of backups to repositories, and of checkpoints; see package node.
 	Backups Method = 140
 	// Hold and Unhold begin and end the hold of a flush; see package keyspace. Since protocol 12.
