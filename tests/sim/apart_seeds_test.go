@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -11,7 +12,10 @@ import (
 	"kvstore/cluster/op"
 )
 
-var centreSeeds = flag.Uint64("centres", 1, "how many seeds TestCentres runs")
+var (
+	centreSeeds = flag.Uint64("centres", 1, "how many seeds TestCentres runs")
+	centreCount = flag.Int("dcs", 0, "2 or 3 data centres in all seeds of TestCentres and TestFollowers; 0 draws the number")
+)
 
 // TestCentres runs seeds in which two or three data centres have their own primaries.
 func TestCentres(t *testing.T) {
@@ -27,6 +31,9 @@ func TestCentres(t *testing.T) {
 
 func centresFromSeed(seed uint64) Config {
 	all := centreProfiles()
+	if *centreCount == 3 {
+		all = slices.DeleteFunc(all, func(p profile) bool { return p.config(seed).OneSide })
+	}
 	c := all[seed%uint64(len(all))].config(seed)
 	r := rand.New(rand.NewPCG(seed, 12))
 	c.LocalPrimaries, c.GatherFor = true, time.Duration(r.IntN(3))*2*time.Millisecond
@@ -49,7 +56,8 @@ func centresFromSeed(seed uint64) Config {
 
 // spread distributes the machines over two or three data centres, with clients in all of them.
 func spread(c *Config, r *rand.Rand) {
-	shape := [][2]int{{2, 2}, {2, 3}, {2, 3}, {3, 1}, {3, 2}}[r.IntN(5)]
+	shapes := slices.DeleteFunc([][2]int{{2, 2}, {2, 3}, {2, 3}, {3, 1}, {3, 2}}, func(s [2]int) bool { return s[0] != cmp.Or(*centreCount, s[0]) })
+	shape := shapes[r.IntN(len(shapes))]
 	c.Centres, c.PerCentre, c.Skew = shape[0], shape[1], 0
 	c.N, c.Keys, c.Ops = c.Centres*c.PerCentre, slices.Concat(centreKeys(), contendedKeys()), c.Ops/2
 	c.Machines, c.Distance = c.N+r.IntN(2), time.Duration(r.IntN(3)*r.IntN(60))*time.Millisecond

@@ -17,10 +17,16 @@ const wanRoundTrip = 200 * time.Millisecond
 // the first one.
 func inTwoCentres(t *testing.T, act func(s *scene)) {
 	t.Helper()
+	inTwoCentresWith(t, func(*Config) {}, act)
+}
+
+func inTwoCentresWith(t *testing.T, change func(*Config), act func(s *scene)) {
+	t.Helper()
 	runScene(t, func(c *Config) {
 		c.Machines, c.Centres, c.PerCentre, c.N, c.Earlier, c.Preferred = 6, 2, 3, 6, nil, nil
 		c.Mode, c.Pipeliners, c.Loops, c.Unrecorded = op.Sloppy, 1, 2, true
 		c.Apart = Apart{LocalPrimaries: true, LocalDefaults: true, Distance: wanRoundTrip}
+		change(c)
 	}, func(s *scene) {
 		s.runFor(time.Second)
 		act(s)

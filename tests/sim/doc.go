@@ -90,6 +90,7 @@
 // Machines may be distributed over data centres (Config.Centres, faults_centres.go). Faults then
 // separate or kill whole data centres. In TestCentres they are distant and have their own primaries, which an
 // operator switches off and on (apart.go). Pipeliners that stay in one of them keep all their guarantees.
+// TestFollowers checks in which order the other data centres see the writes and messages of one client.
 //
 // In a quarter of the seeds, some machines speak the earlier protocol until they have restarted once or
 // twice (Config.Earlier). The last of them finalizes the upgrade.
