@@ -200,7 +200,7 @@ func (s span) end() totals {
 	return totals{time.Since(s.began).Seconds(), float64(s.d.done.Load() - s.done), s.d.refused.Load() - s.refused, s.d.lastRefusal.Load()}
 }
 
-func (t totals) rate() float64 { return t.commands / t.seconds }
+func (t totals) rate() float64 { return t.commands / max(t.seconds, 1e-9) }
 
 func (t totals) String() string {
 	text := fmt.Sprintf("%.1f s, %.0f commands/s, %d refused", t.seconds, t.rate(), t.refused)

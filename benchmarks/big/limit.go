@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -72,6 +73,23 @@ func ioOf(field string, servers ...*lab.Server) (sum float64) {
 		n, _ := strconv.ParseFloat(harness.Field(text, field), 64)
 		sum += n
 	}
+	return sum
+}
+
+// cpuOf returns the processor time of servers, in microseconds.
+func cpuOf(servers ...*lab.Server) float64 {
+	used, _ := harness.CPUTime(servers) // the clients notice a server that has ended
+	return float64(used.Since(nil).Microseconds())
+}
+
+// sizeOf returns the bytes of all files below a directory.
+func sizeOf(dir string) (sum int64) {
+	_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
+		if err == nil && !info.IsDir() { // files come and go
+			sum += info.Size()
+		}
+		return nil
+	})
 	return sum
 }
 

@@ -23,14 +23,14 @@ var (
 type step struct {
 	part, name string
 	totals
-	disk   float64 // bytes written for each byte of a load, or KB read for each command
+	disk   float64 // bytes written for each byte of a load, KB read for each command, or the size over the live data
 	result string
 }
 
 // checkPublishable returns an error unless the run measures whole blocks.
 func checkPublishable(ctx context.Context, only string, ratio float64) error {
 	switch {
-	case only == "kvstore" || only == "kvrocks" || ratio != usualRatio:
+	case slices.Contains([]string{"kvstore", "kvrocks", "blobs"}, only) || ratio != usualRatio:
 		return errors.New("-publish goes with -only single or cluster, but not with other parts or -ratio")
 	case only != "cluster" && harness.KvrocksVersion(ctx) == "":
 		return errors.New("-publish needs the program kvrocks in the path")
@@ -54,6 +54,9 @@ func (b *bench) hasRun(part string) bool {
 
 // withRange formats the median of rates, with the least and the greatest.
 func withRange(rates []float64) string {
+	if len(rates) == 1 {
+		return publish.Count(rates[0])
+	}
 	return fmt.Sprintf("%s (%s–%s)", publish.Count(harness.Median(rates)), publish.Count(slices.Min(rates)), publish.Count(slices.Max(rates)))
 }
 
@@ -88,19 +91,26 @@ func (b *bench) writePages(machine string) (err error) {
 // singleTables returns the tables of one node beside Kvrocks.
 func (b *bench) singleTables(size string) (rates, disk harness.Table) {
 	rates.Text, disk.Text = 1, 1
-	rates.Add(size+", commands/s (min–max)", "Kvrocks", "kvstore, one node")
-	disk.Add(size, "Kvrocks", "kvstore, one node")
+	rates.Add(size+", commands/s (min–max)", "Kvrocks", "Kvrocks, blob files", "kvstore, one node")
+	disk.Add(size, "Kvrocks", "Kvrocks, blob files", "kvstore, one node")
 	for _, row := range []struct{ name, rate, disk string }{
 		{"load", "`SET` of new keys", "bytes written for each byte loaded"},
 		{"overwrite", "`SET` of existing keys", "bytes written for each byte overwritten"},
 		{"one overwriting client", "the same, one client", ""},
+		{"steady overwrite", "`SET` of all keys, three times", "the same, all keys three times"},
+		{"size", "", "disk over live data after that"},
 		{"cold GET", "`GET` of random keys", "KB from the disk for each `GET`"},
 	} {
-		theirs, theirDisk := b.figures("kvrocks", row.name)
-		ours, ourDisk := b.figures("kvstore", row.name)
-		rates.Add(row.rate, withRange(theirs), withRange(ours))
+		rateCells, diskCells := []string{row.rate}, []string{row.disk}
+		for _, part := range []string{"kvrocks", "blobs", "kvstore"} {
+			all, costs := b.figures(part, row.name)
+			rateCells, diskCells = append(rateCells, withRange(all)), append(diskCells, harness.Decimals(harness.Median(costs), 1))
+		}
+		if row.rate != "" {
+			rates.Add(rateCells...)
+		}
 		if row.disk != "" {
-			disk.Add(row.disk, harness.Decimals(harness.Median(theirDisk), 1), harness.Decimals(harness.Median(ourDisk), 1))
+			disk.Add(diskCells...)
 		}
 	}
 	return rates, disk
