@@ -87,7 +87,7 @@ func (q *queue) observe(bytes int64, took time.Duration) {
 func (d *DB) noteCompactionRate(tables []*table, took time.Duration) {
 	bytes := int64(0)
 	for _, t := range tables {
-		bytes += t.Size
+		bytes += t.weight()
 	}
 	d.mu.Lock()
 	d.backpressure.tables.observe(bytes, took)

@@ -12,7 +12,6 @@ import (
 	"kvstore/storage/compaction"
 	"kvstore/storage/entry"
 	"kvstore/storage/manifest"
-	"kvstore/storage/sstable"
 	"kvstore/storage/vfs"
 )
 
@@ -33,6 +32,8 @@ type compactor struct {
 	idle sync.Cond
 	// workedBelow is the time of the merges since the last one of level 0, in nanoseconds.
 	workedBelow atomic.Int64
+	// valueLag holds the bits of lag.
+	valueLag atomic.Uint64
 	// failed reports that the last compaction failed, so that flushes do not wait for the next one.
 	failed atomic.Bool
 	// backoff delays merges after one found too little disk space. It is nil otherwise.
@@ -45,8 +46,8 @@ func (c *compactor) init() {
 	c.idle.L = &c.mu
 }
 
-// job is one change of the tree: a picked compaction, or a rewrite for a range deletion or for the
-// reclaimer. A job without inputs only forgets the range deletions in unranged.
+// job is one change of the tree: a picked compaction, a collection, or a rewrite for a range deletion or
+// for the reclaimer. A job without inputs only forgets the range deletions in unranged.
 type job struct {
 	inputs   []*table
 	level    int // of the first inputs
@@ -61,6 +62,8 @@ type job struct {
 	// overlay, if set, makes the job drop the records of its single input that newer records in the
 	// overlay hide.
 	overlay *overlay
+	// firstFile is at most the number of any file that the job makes.
+	firstFile uint64
 }
 
 // chooser picks a job. It must not use busy tables.
@@ -129,7 +132,7 @@ func (d *DB) runJob(choose chooser) (ran bool, err error) {
 	}
 	j, ok := choose(s, c.pickerLevels(s.version, d.salvager.pending()))
 	if ok {
-		c.running = append(c.running, j)
+		j.firstFile, c.running = d.nextFile.Load(), append(c.running, j)
 		for _, t := range j.inputs {
 			c.busy[t.Number] = true
 		}
@@ -151,7 +154,7 @@ func (d *DB) runJob(choose chooser) (ran bool, err error) {
 	c.idle.Broadcast()
 	c.mu.Unlock()
 	if err == nil {
-		if j.overlay == nil {
+		if j.overlay == nil && j.level != valueLevel {
 			c.failed.Store(false)
 		}
 		d.flusher.notify()
@@ -168,7 +171,7 @@ func (c *compactor) pickerLevels(v *version, damaged map[uint64]bool) compaction
 		l[level] = make([]compaction.File, 0, len(tables))
 		for _, t := range tables {
 			l[level] = append(l[level], compaction.File{
-				Num: t.Number, Size: t.Size, Smallest: t.Smallest, Largest: t.Largest, MaxSeq: t.MaxSeq,
+				Num: t.Number, Size: t.weight(), Smallest: t.Smallest, Largest: t.Largest, MaxSeq: t.MaxSeq,
 				Entries: t.Entries, Deletes: t.Deletes, Busy: c.busy[t.Number] || damaged[t.Number],
 			})
 		}
@@ -177,14 +180,21 @@ func (c *compactor) pickerLevels(v *version, damaged map[uint64]bool) compaction
 }
 
 // chooseUrgent prefers jobs that free space without any writing, then the picker's choice, then
-// rewrites for range deletions.
+// collections, then rewrites for range deletions. An overdue collection goes before the picker's choice.
 func (d *DB) chooseUrgent(s *readState, l compaction.Levels) (*job, bool) {
 	if j, ok := d.chooseCovered(s, l); ok {
 		return j, true
 	}
+	collection := d.pickCollection(s)
+	if d.compactor.lag() == 1 && !d.compactor.failed.Load() {
+		return collection, true
+	}
 	if j := d.pickMerge(s, l); j != nil && (j.move || d.fitsOnDisk(j.size())) {
 		j.paced = true
 		return j, true
+	}
+	if collection != nil {
+		return collection, true
 	}
 	return d.chooseRewrite(s, l)
 }
@@ -225,7 +235,10 @@ func (d *DB) chooseAll(s *readState, l compaction.Levels) (*job, bool) {
 	if p, ok := compaction.PickAll(l, d.pickOptions(s.version)); ok {
 		return d.newJob(s.version, &p), true
 	}
-	return d.chooseRewrite(s, l)
+	if j, ok := d.chooseRewrite(s, l); ok {
+		return j, true
+	}
+	return d.chooseAnyGarbage(s)
 }
 
 func (d *DB) pickOptions(v *version) compaction.Options {
@@ -236,7 +249,7 @@ func (d *DB) pickOptions(v *version) compaction.Options {
 func (d *DB) newJob(v *version, p *compaction.Plan) *job {
 	j := &job{
 		level: p.Level, upper: len(p.Inputs), output: p.Output, bottom: p.Bottom, move: p.Move,
-		cutter: compaction.NewCutter(p, d.tableSize(v.sizes[p.Output])),
+		cutter: compaction.NewCutter(p, d.tableSize(v.weights[p.Output])),
 	}
 	j.inputs = append(tablesOf(v.levels[p.Level], p.Inputs), tablesOf(v.levels[p.Output], p.Overlaps)...)
 	return j
@@ -254,6 +267,9 @@ func tablesOf(tables []*table, files []compaction.File) []*table {
 
 // perform runs a job on the read state from which it was chosen.
 func (d *DB) perform(j *job, s *readState) error {
+	if j.level == valueLevel && !j.discard {
+		return d.collect(j, s)
+	}
 	began := time.Now()
 	c := change{edit: manifest.Edit{Unranged: j.unranged}}
 	if j.move {
@@ -264,7 +280,13 @@ func (d *DB) perform(j *job, s *readState) error {
 		c.edit.Removed = append(c.edit.Removed, t.Number)
 	}
 	b, free := d.builderOf(j, s), d.freeSpace()
-	if len(j.inputs) > 0 && !j.move && !j.discard {
+	if j.discard {
+		if err := c.released.noteAll(j.inputs); err != nil {
+			d.noticeDamage(err)
+			return err
+		}
+	} else if len(j.inputs) > 0 && !j.move {
+		b.separate(s.version)
 		filter := d.newRecordFilter(s, s.version.flushed, j.bottom)
 		filter.overlay = j.overlay
 		it := compaction.NewMerge(j.iterators(b.uncached)...)
@@ -290,7 +312,7 @@ func (d *DB) perform(j *job, s *readState) error {
 		} else {
 			d.compactor.backoff.Store(nil)
 		}
-		c.added = tables
+		c.added, c.released = tables, b.released
 		d.metrics.compactionRead.Add(read)
 		d.metrics.compactionWrites.Add(b.bytes)
 	}
@@ -365,36 +387,6 @@ func (j *job) iterators(uncached bool) []entry.Iterator {
 		all = append(all, &levelIter{tables: lower, scan: true, uncached: uncached})
 	}
 	return all
-}
-
-// recordFilter decides which records a flush or compaction keeps.
-type recordFilter struct {
-	*compaction.Filter
-	// appliedRange is the sequence number of the newest range deletion up to which the filter drops
-	// all deleted records.
-	appliedRange uint64
-	// overlay, if set, also drops the records that newer ones in the overlay hide.
-	overlay *overlay
-}
-
-// newRecordFilter returns a filter that keeps every record that current and later readers can see,
-// open snapshots included. It applies range deletions up to the sequence number upTo. Later ones
-// may not be in the manifest yet. They can be lost with the log, and the records that they hide
-// must then still exist.
-func (d *DB) newRecordFilter(s *readState, upTo uint64, bottom bool) recordFilter {
-	snapshots := d.openSnapshots()
-	var ranges []sstable.RangeDel
-	clean := uint64(0)
-	for _, r := range s.ranges.list() {
-		if r.Seq > upTo {
-			break
-		}
-		ranges = append(ranges, sstable.RangeDel{Lo: r.Lo, Hi: r.Hi, Seq: r.Seq})
-		if len(snapshots) == 0 || r.Seq <= snapshots[0] {
-			clean = r.Seq
-		}
-	}
-	return recordFilter{Filter: compaction.NewFilter(snapshots, bottom, ranges), appliedRange: clean}
 }
 
 // Compact merges all data into the lowest level that has any, and returns when that is done. Writes

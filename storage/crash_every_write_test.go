@@ -304,7 +304,7 @@ func (w *crashChecker) checkCrash(what string, crashed *vfs.Mem, floor, copied i
 			w.t.Errorf("%s: %d operations after %d and one more", what, n, v.last)
 		}
 	}
-	if err := db.Close(); err != nil {
+	if err := errors.Join(auditValues(db), db.Close()); err != nil {
 		w.t.Errorf("%s: close: %v", what, err)
 	}
 	switch {
@@ -420,6 +420,7 @@ func crashAtEveryWrite(t *testing.T, seed uint64, policy SyncPolicy) {
 		}
 		h.db = db
 		db.PatchIf(isEdited)
+		db.SeparateIf(isLong)
 		engine.Store(db)
 	}
 	tell := func(flushed bool) {

@@ -184,7 +184,7 @@ func (d *DB) salvageTable(number uint64) (done bool, err error) {
 
 // tableAndLevel returns the version's table with that number, and its level.
 func (v *version) tableAndLevel(number uint64) (*table, int) {
-	for level, tables := range v.levels {
+	for level, tables := range v.all() {
 		for _, t := range tables {
 			if t.Number == number {
 				return t, level
@@ -198,12 +198,19 @@ func (v *version) tableAndLevel(number uint64) (*table, int) {
 func (d *DB) replaceDamagedTable(s *readState, t *table, level int) error {
 	b := builder{db: d, level: level, cutter: compaction.NewCutter(&compaction.Plan{}, d.options.TableSize)}
 	walk := t.reader.NewSalvage()
-	tables, err := b.build(walk, d.newRecordFilter(s, s.version.flushed, false), d.quit)
+	c, err := change{}, error(nil)
+	if level == valueLevel {
+		c.inherited = []*table{t}
+		c.added, err = b.buildValues(walk, true)
+	} else {
+		c.added, err = b.build(walk, d.newRecordFilter(s, s.version.flushed, false), d.quit)
+		c.edit.Removed, c.released = []uint64{t.Number}, b.released
+	}
 	if closed := walk.Close(); err == nil {
 		err = closed
 	}
 	if err != nil {
-		d.dropTables(tables)
+		d.dropTables(c.added)
 		return err
 	}
 	d.salvager.mu.Lock()
@@ -213,7 +220,7 @@ func (d *DB) replaceDamagedTable(s *readState, t *table, level int) error {
 		// All records are readable. But the indexes in memory date from the opening of the table,
 		// and may be damaged in the file.
 		if err := t.reader.Verify(); !IsCorrupt(err) {
-			d.dropTables(tables)
+			d.dropTables(c.added)
 			if err == nil {
 				d.logger.Warn().Err(damage.Err).Msg("the damaged table is readable now; the damage was temporary or not on the disk")
 			}
@@ -221,13 +228,12 @@ func (d *DB) replaceDamagedTable(s *readState, t *table, level int) error {
 		}
 		d.logger.Warn().Err(damage.Err).Msg("all records of the damaged table are readable; rewriting the table")
 	}
-	c := change{edit: manifest.Edit{Removed: []uint64{t.Number}}, added: tables}
 	for _, l := range walk.Lost {
 		c.edit.Marks = append(c.edit.Marks, d.newMark(l.Lo, l.Hi, t.MaxSeq))
 		damage.Lost = append(damage.Lost, Range{l.Lo, l.Hi})
 	}
 	if err := d.quarantineTable(t.Number); err != nil {
-		d.dropTables(tables)
+		d.dropTables(c.added)
 		return err
 	}
 	if err := d.apply(c); err != nil {
@@ -254,17 +260,24 @@ func (d *DB) reportDamage(m manifest.Table, damage Damage, lost []sstable.Lost) 
 }
 
 // dropDamagedTable removes a table that cannot be opened from the tree. It is called before the
-// tree is published. The manifest that Open writes then includes the change.
-func (d *DB) dropDamagedTable(m manifest.Table, damage *CorruptError) error {
+// tree is published. The manifest that Open writes then includes the change. For a value table it
+// returns the empty one that takes its place.
+func (d *DB) dropDamagedTable(m manifest.Table, damage *CorruptError) (empty *table, err error) {
 	if err := d.quarantineTable(m.Number); err != nil {
-		return err
+		return nil, err
 	}
 	sum := d.tree.state
+	if m.Level == valueLevel {
+		if empty, err = d.emptyValueTable(m); err != nil {
+			return nil, err
+		}
+		sum.Tables[empty.Number] = empty.Table
+	}
 	delete(sum.Tables, m.Number)
 	mark := d.newMark(m.Smallest, append(bytes.Clone(m.Largest), 0), m.MaxSeq)
 	sum.Marks[mark.ID] = mark
 	d.salvager.noticed.Add(1)
 	d.logger.Error().Err(damage).Msg("cannot open a table; continuing without it")
 	d.reportDamage(m, Damage{Err: damage, Lost: []Range{{mark.Lo, mark.Hi}}}, nil)
-	return nil
+	return empty, nil
 }

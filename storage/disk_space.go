@@ -48,7 +48,7 @@ func (d *DB) minFreeSpace() int64 { return min(openSpace, d.options.MemtableSize
 func (d *DB) baseSize(v *version) int64 {
 	const freeShare = 8
 	o := &d.options
-	size := slices.Max(v.sizes[1:]) / int64(o.LevelRatio)
+	size := slices.Max(v.weights[1:]) / int64(o.LevelRatio)
 	if o.MaxLevelSize <= o.LevelSize {
 		return o.LevelSize
 	}

@@ -42,13 +42,16 @@
 // are stored like sums (tallies.go). Tables have the heads of their records apart from the values
 // (iter_heads.go). An Ingest adds sorted records as a table (ingest.go). The first two wait for Upgrade.
 //
+// The records that SeparateIf selects go to value tables, and the tree has only references to them (package
+// values). values_separate.go writes them, values.go reads them, and values_collect.go frees their space.
+//
 // # Files
 //
 //	LOCK             locked while the engine is open; holds the process id
 //	CURRENT          names the current manifest
 //	MANIFEST-000007  the tables of the tree, and the first log to replay (package manifest)
 //	000008.log       operations that are not in a table yet (package wal)
-//	000005.sst       a table (package sstable)
+//	000005.sst       a table of the tree, or a value table (package sstable)
 //	SCRUB            the position of the scrubber
 //	RESERVE          disk space that is released for deletions when the disk is full
 //	RESERVE-WORK     the same, for reclaiming what they delete
@@ -76,7 +79,7 @@
 //	preparer    creates the logs and memtables of the next rotations
 //	populator   allocates the memory of the block cache
 //	flusher     writes immutable memtables to tables
-//	compactors  merge tables
+//	compactors  merge tables, and collect value tables
 //	reclaimer   rewrites tables that are mostly obsolete
 //	scrubber    searches for damaged tables
 //	salvager    replaces damaged tables

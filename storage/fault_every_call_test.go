@@ -267,6 +267,7 @@ func (i *injected) run() bool {
 	i.checkError("Open", err)
 	if err == nil {
 		i.db = db
+		db.SeparateIf(isLong)
 		if int(db.Metrics().Visible) != len(i.model.ops) {
 			i.fatalf("%d operations recovered of %d", db.Metrics().Visible, len(i.model.ops))
 		}
@@ -304,7 +305,7 @@ func (i *injected) reopen(disk *vfs.Mem, floor int) {
 	if err != nil || got != digestMap(then.now) {
 		i.fatalf("the content is not that of the first %d operations (%v)", last, err)
 	}
-	if err := db.Close(); err != nil {
+	if err := errors.Join(auditValues(db), db.Close()); err != nil {
 		i.fatalf("close again: %v", err)
 	}
 	names, err := disk.List("/db")

@@ -69,6 +69,7 @@ func (d *DB) flush(m *memoryTable) error {
 		filter.overlay = d.overlayOfOldest(s)
 		b.splitLevel0, b.cutter = true, d.smallTableCutter()
 	}
+	b.separate(s.version)
 	tables, err := b.build(it, filter, d.quit)
 	it.Close()
 	if err != nil {

@@ -28,8 +28,10 @@ type Ingest struct {
 	seq     uint64
 	limit   int64 // of the table's size
 	builder builder
-	records []ingested
-	bytes   []byte // the key and the note of each record
+	// firstFile is at most the number of any file that the Ingest makes.
+	firstFile uint64
+	records   []ingested
+	bytes     []byte // the key and the note of each record
 }
 
 // ingested is a record of an Ingest. Its key and its note end at these offsets.
@@ -68,6 +70,7 @@ func (d *DB) NewIngest(lo, hi []byte) (*Ingest, error) {
 	defer s.release()
 	g := &Ingest{db: d, span: Range{bytes.Clone(lo), bytes.Clone(hi)}, seq: s.version.flushed, limit: d.tableSize(math.MaxInt64)}
 	g.builder = builder{db: d, level: levels - 1, minFree: d.mergeMargin() + g.limit}
+	g.builder.separate(s.version)
 	if err := g.check(s); err != nil {
 		return nil, err
 	}
@@ -77,7 +80,7 @@ func (d *DB) NewIngest(lo, hi []byte) (*Ingest, error) {
 	if slices.ContainsFunc(c.ingests, func(o *Ingest) bool { return o.span.overlaps(lo, hi) }) {
 		return nil, ErrNoIngest
 	}
-	c.ingests = append(c.ingests, g)
+	g.firstFile, c.ingests = d.nextFile.Load(), append(c.ingests, g)
 	if len(within(s.version.levels[levels-1], lo, hi)) == 0 {
 		c.keepLastUntil = time.Now().Add(lastLevelKept)
 	}
@@ -116,13 +119,7 @@ func (g *Ingest) Add(key, value, note []byte) (taken bool, err error) {
 	if r, _, err := s.newest(nil, key, entry.MaxSeq, true); r.seq != 0 || err != nil {
 		return false, nil // an ordinary write meets the same error
 	}
-	b := &g.builder
-	if b.writer == nil {
-		if err := b.begin(); err != nil {
-			return false, err
-		}
-	}
-	if err := b.writer.Add(key, g.seq, entry.KindSet, value); err != nil {
+	if err := g.builder.add(key, g.seq, entry.KindSet, value); err != nil {
 		return false, err
 	}
 	g.bytes = append(append(g.bytes, key...), note...)
@@ -151,13 +148,12 @@ func (g *Ingest) record(i int) (key, note []byte) {
 // IsFull reports whether it is time to Commit.
 func (g *Ingest) IsFull() bool {
 	w := g.builder.writer
-	return w != nil && (w.EstimatedSize() >= g.limit || int64(len(g.bytes)) >= min(maxIngestNotes, budget.Room()/64))
+	return w != nil && (w.EstimatedSize()+w.Referenced() >= g.limit || int64(len(g.bytes)) >= min(maxIngestNotes, budget.Room()/64))
 }
 
 // Close ends the Ingest, and drops its table unless that is committed.
 func (g *Ingest) Close() {
 	g.builder.abandon()
-	g.builder.done = nil
 	c := &g.db.compactor
 	c.mu.Lock()
 	defer c.mu.Unlock()

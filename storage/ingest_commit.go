@@ -63,12 +63,14 @@ func (g *Ingest) Commit(p Publisher) error {
 		return err
 	}
 	v := d.state.Load().version.edited(&change{added: tables})
-	d.releaseTable(t)
+	for _, added := range tables {
+		d.releaseTable(added)
+	}
 	defer d.releaseVersion(v)
 	if !p.Exclusively(func() { g.publish(p, v, leaves, &last) }) {
-		return d.withdraw(t, &last)
+		return d.withdraw(tables, &last)
 	}
-	d.metrics.flushBytes.Add(t.Size)
+	d.metrics.flushBytes.Add(g.builder.bytes)
 	return d.recordSums(leaves, &last)
 }
 
@@ -95,7 +97,7 @@ func (g *Ingest) place(t *table, running []*job) (level int, err error) {
 		}
 	}
 	for _, j := range running {
-		if j.spans(t) {
+		if j.level != valueLevel && j.spans(t) {
 			above = max(above, j.output)
 		}
 	}
@@ -125,7 +127,7 @@ func (g *Ingest) markHidden(t *table) (hides bool, err error) {
 		case err != nil:
 			g.db.noticeDamage(err)
 			return false, err
-		case found && r.kind != kindSet:
+		case found && r.kind == entry.KindDelete:
 			return false, ErrNoIngest
 		case found:
 			g.records[i].isHidden, hides = true, true
@@ -184,14 +186,18 @@ func (d *DB) recordSums(leaves sum.Range, last *change) error {
 }
 
 // withdraw takes the first step back.
-func (d *DB) withdraw(t *table, last *change) error {
-	last.edit.Removed = []uint64{t.Number}
+func (d *DB) withdraw(tables []*table, last *change) error {
+	for _, t := range tables {
+		last.edit.Removed = append(last.edit.Removed, t.Number)
+	}
 	if err := d.record(last); err != nil {
 		// The manifest has a table that compactions do not know.
 		d.tree.unknown = d.refusePermanently(err)
 		return d.tree.unknown
 	}
-	t.obsolete.Store(true)
+	for _, t := range tables {
+		t.obsolete.Store(true)
+	}
 	return ErrNoIngest
 }
 

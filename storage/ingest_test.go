@@ -57,6 +57,7 @@ func openCounted(fs vfs.FS, dir string, policy SyncPolicy) (*DB, error) {
 	if err == nil {
 		db.Upgrade()
 		db.PatchIf(func(_, value []byte) bool { return value[0]%4 == 0 })
+		db.SeparateIf(func(_, value []byte) bool { return len(value) > 500 })
 	}
 	return db, err
 }
@@ -161,6 +162,7 @@ func (c *counted) round() {
 // whether all tallies are exact.
 func checkCounted(t *testing.T, db *DB) (records map[string]string, allExact bool) {
 	t.Helper()
+	must(t, auditValues(db))
 	records, allExact = map[string]string{}, true
 	var rows [countedSlots]tally.Row
 	it, err := db.NewIter(IterOptions{})

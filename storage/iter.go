@@ -6,6 +6,7 @@ import (
 	"kvstore/storage/compaction"
 	"kvstore/storage/entry"
 	"kvstore/storage/sstable"
+	"kvstore/storage/values"
 )
 
 // IterOptions are the bounds of an iterator. It returns the keys from Lower up to and excluding
@@ -36,6 +37,8 @@ type Iter struct {
 	// is before all records of the returned key, because the oldest record of a key comes first.
 	// key and value are then copies.
 	key, value []byte
+	// isResolved says that inner is at a reference, and that value has what it stands for.
+	isResolved bool
 	err        error
 	// lost holds the ranges that the iterator must not skip silently, or nil. origin is the key at
 	// which the current move began.
@@ -239,7 +242,14 @@ func (i *Iter) advance(ok, skip bool) bool {
 		if i.inner.Seq() > i.seq || skip && bytes.Compare(key, i.key) <= 0 {
 			continue
 		}
-		if i.live() {
+		live := i.live()
+		if i.isResolved = live && i.inner.Kind() == entry.KindRef; i.isResolved {
+			i.value = append(i.value[:0], i.inner.Value()...)
+			if live = i.resolve(key, i.inner.Seq()); i.err != nil {
+				return false
+			}
+		}
+		if live {
 			i.position = onRecord
 			return true
 		}
@@ -261,16 +271,19 @@ func (i *Iter) retreat(ok bool) bool {
 		if i.lower != nil && bytes.Compare(i.key, i.lower) < 0 {
 			return false
 		}
-		live := false
+		live, kind, seq := false, entry.KindDelete, uint64(0)
 		for ok && bytes.Equal(i.inner.Key(), i.key) {
 			if i.inner.Seq() <= i.seq {
 				if live = i.live(); live {
-					i.value = append(i.value[:0], i.inner.Value()...)
+					i.value, kind, seq = append(i.value[:0], i.inner.Value()...), i.inner.Kind(), i.inner.Seq()
 				}
 			}
 			ok = i.inner.Prev()
 		}
-		if i.err = i.inner.Err(); i.err != nil {
+		if i.err = i.inner.Err(); i.err == nil && live && kind == entry.KindRef {
+			live = i.resolve(i.key, seq)
+		}
+		if i.err != nil {
 			return false
 		}
 		if live {
@@ -287,7 +300,23 @@ func (i *Iter) retreat(ok bool) bool {
 
 // live reports whether the key has a value. inner must be at the newest visible record of the key.
 func (i *Iter) live() bool {
-	return i.inner.Kind() == entry.KindSet && i.inner.Seq() >= i.state.ranges.newest(i.inner.Key(), i.seq)
+	return i.inner.Kind() != entry.KindDelete && i.inner.Seq() >= i.state.ranges.newest(i.inner.Key(), i.seq)
+}
+
+// resolve replaces the reference in i.value by its value, or by its head in an iterator of heads. It returns false
+// if the value is lost, and after an error.
+func (i *Iter) resolve(key []byte, seq uint64) (live bool) {
+	ref, wantsHead := values.ParseRef(i.value), i.buffers.heads != nil
+	if wantsHead && i.state.version.values.isSure(ref) {
+		i.value = append(i.value[:0], ref.Head...)
+		return true
+	}
+	var r record
+	r, _, i.err = i.state.resolve(0, key, record{value: i.value, seq: seq}, true)
+	if i.value, live = r.value, r.kind == entry.KindSet; live && wantsHead {
+		i.value = append(i.value[:0], i.buffers.heads.HeadOf(key, r.value)...)
+	}
+	return live
 }
 
 // Valid reports whether the iterator is at a key.
@@ -303,7 +332,7 @@ func (i *Iter) Key() []byte {
 
 // Value returns the key's value, valid until the next move. The iterator must be valid.
 func (i *Iter) Value() []byte {
-	if i.position == onRecord {
+	if i.position == onRecord && !i.isResolved {
 		return i.inner.Value()
 	}
 	return i.value

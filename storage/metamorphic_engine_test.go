@@ -56,6 +56,10 @@ func (e *engine) open() {
 	if e.db = db; e.r.IntN(3) > 0 {
 		db.Upgrade()
 	}
+	if least := e.r.IntN(60); least < 40 {
+		db.SeparateIf(func(_, value []byte) bool { return len(value) >= least })
+	}
+	e.check(auditValues(db))
 }
 
 func (e *engine) apply(ops []modelOp, alone bool) {

@@ -36,6 +36,8 @@ func (c *counters) stalled(took time.Duration) {
 type Metrics struct {
 	// Levels describes the levels of the tree, from level 0 on.
 	Levels [levels]LevelMetrics
+	// Values describes the value tables, which hold long values apart from the levels.
+	Values LevelMetrics
 	// MemtableBytes is the size of the active memtable. ImmutableBytes is the total size of the
 	// memtables that wait for a flush, and Immutable their number.
 	MemtableBytes, ImmutableBytes int64
@@ -101,10 +103,10 @@ func (m *Metrics) WriteAmplification() float64 {
 // tables, which holds each key once. It is 0 without tables. It means little for a small store with
 // few levels.
 func (m *Metrics) SpaceAmplification() float64 {
-	total, lowest := int64(0), int64(0)
+	total, lowest := m.Values.Bytes, int64(0)
 	for _, l := range m.Levels {
 		if l.Tables > 0 {
-			total, lowest = total+l.Bytes, l.Bytes
+			total, lowest = total+l.Bytes, l.Bytes+l.Referenced
 		}
 	}
 	if lowest == 0 {
@@ -113,11 +115,22 @@ func (m *Metrics) SpaceAmplification() float64 {
 	return float64(total) / float64(lowest)
 }
 
+// ObsoleteValues returns about the part of Values.Bytes to which no level refers.
+func (m *Metrics) ObsoleteValues() int64 {
+	bytes := m.Values.Bytes
+	for _, l := range m.Levels {
+		bytes -= l.Referenced
+	}
+	return max(bytes, 0)
+}
+
 // LevelMetrics describes one level of the tree.
 type LevelMetrics struct {
 	Tables  int
 	Bytes   int64
 	Entries int64
+	// Referenced is about the part of Metrics.Values.Bytes to which the level refers.
+	Referenced int64
 }
 
 // Histogram counts durations by powers of two. Counts[i] is the number of durations below
@@ -205,7 +218,13 @@ func (d *DB) Metrics() Metrics {
 		m.ImmutableBytes += i.table.Bytes()
 	}
 	m.RangeDeletions = len(s.ranges.list())
-	for level, tables := range s.version.levels {
+	v, plain := s.version, int64(1)
+	m.Values = LevelMetrics{Tables: len(v.values), Bytes: v.sizes[valueLevel], Entries: int64(v.valueEntries)}
+	for _, t := range v.values {
+		plain += t.Values.Bytes
+	}
+	for level, tables := range v.levels {
+		m.Levels[level].Referenced = int64(float64(v.weights[level]-v.sizes[level]) / float64(plain) * float64(m.Values.Bytes))
 		for _, t := range tables {
 			m.Levels[level].Tables++
 			m.Levels[level].Bytes += t.Size

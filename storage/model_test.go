@@ -61,7 +61,7 @@ func tinyOptions(fs vfs.FS, policy SyncPolicy) Options {
 	return Options{
 		FS: fs, Fsync: policy, MemtableSize: 8 << 10, CacheSize: 256 << 10,
 		BlockSize: 256, TableSize: 4 << 10, LevelSize: 16 << 10, LevelRatio: 3, L0Trigger: 2, L0Stop: 8, CompactionWorkers: 2,
-		stageFrom: 4200,
+		Heads: testHeads{}, stageFrom: 4200,
 	}
 }
 
@@ -101,10 +101,14 @@ func (w *world) open() {
 	}
 	w.db = db
 	db.PatchIf(isEdited)
+	db.SeparateIf(isLong)
 }
 
 // isEdited selects the values of editOp, and some others.
 func isEdited(key, value []byte) bool { return len(value)%8 != 0 }
+
+// isLong selects some values for value tables. Others of the same lengths stay in the tree.
+func isLong(_, value []byte) bool { return len(value) > 40 && len(value)%3 != 0 }
 
 func (w *world) key() string {
 	// Some keys are prefixes of others, some share long prefixes, and some are system keys.
@@ -342,6 +346,7 @@ func (w *world) checkpoint() {
 	db, err := Open(dir, tinyOptions(w.disk.View(), w.policy))
 	w.check(err)
 	compareAll(w.t, db, w.model.now)
+	w.check(auditValues(db))
 	w.check(db.Close())
 	names, err := w.disk.List(dir)
 	w.check(err)
@@ -380,6 +385,7 @@ func (w *world) restart() {
 	w.model.cut(last)
 	w.floor, w.committed = last, last
 	compareAll(w.t, w.db, w.model.now)
+	w.check(auditValues(w.db))
 }
 
 // closeDead closes an engine whose disk is gone. Close must return, with any error.

@@ -40,13 +40,17 @@ func newPacer(d *DB, headroom func(records int) float64) *pacer {
 }
 
 // compactionHeadroom returns the headroom of a compaction. It shrinks as level 0 approaches the
-// size at which flushes wait.
+// size at which flushes wait, and as collections fall behind.
 func (d *DB) compactionHeadroom(int) float64 {
 	tables := 0
 	if s := d.state.Load(); s != nil {
 		tables = len(s.version.levels[0])
 	}
-	return compaction.Room(d.options.L0Trigger, d.options.L0Stop, tables)
+	room := compaction.Room(d.options.L0Trigger, d.options.L0Stop, tables)
+	if lag := d.compactor.lag(); lag > 0 {
+		return min(room, 1-lag)
+	}
+	return room
 }
 
 // flushHeadroom returns the headroom function for the flush of m. The headroom is 0 if a caller

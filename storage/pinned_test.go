@@ -197,3 +197,30 @@ func TestPinned030Files(t *testing.T) {
 		}
 	}
 }
+
+// A table with references, a value table that has inherited its origin, and a manifest that releases values.
+func TestPinned050Files(t *testing.T) {
+	d := openPinned(t, "values.json", func() map[string][]byte {
+		disk := vfs.NewMem()
+		d, err := Open("db", Options{FS: disk, Heads: initials("stored ")})
+		must(t, err)
+		d.Upgrade()
+		d.SeparateIf(func(_, _ []byte) bool { return true })
+		for _, keys := range [][]int{{0, 1, 2}, {1, 3}} {
+			for _, i := range keys {
+				mustSet(t, d, string(pinnedKey(0, i)), string(pinnedValue(i)))
+			}
+			must(t, d.Compact())
+		}
+		must(t, d.Close())
+		return pinnedFiles(t, disk)
+	})
+	defer d.Close()
+	for i := range 4 {
+		got, _, err := d.Get(nil, pinnedKey(0, i))
+		if head, _ := d.GetHead(nil, pinnedKey(0, i), true); err != nil || !bytes.Equal(got, pinnedValue(i)) || string(head) != "stored "+string(got[:1]) {
+			t.Errorf("key %d is %.20q with the head %q, %v", i, got, head, err)
+		}
+	}
+	must(t, auditValues(d))
+}

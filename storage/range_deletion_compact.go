@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"errors"
+	"slices"
 
 	"kvstore/storage/compaction"
 	"kvstore/storage/manifest"
@@ -21,11 +22,13 @@ func (d *DB) requestDropFlush(lo, hi []byte) {
 	}
 	defer s.release()
 	covered := int64(0)
-	s.version.eachTable(func(t *table) {
+	for _, t := range slices.Concat(s.version.levels[:]...) {
 		if bytes.Compare(lo, t.Smallest) <= 0 && bytes.Compare(t.Largest, hi) < 0 {
-			covered += t.Size
+			covered += t.weight()
+		} else if t.overlapsRange(lo, hi) {
+			covered += t.Referenced // its rewrite costs little
 		}
-	})
+	}
 	if covered >= d.options.MemtableSize/minDropShare {
 		d.cleaner.dropPending.Store(true)
 		d.cleaner.notify()
@@ -50,9 +53,12 @@ func (d *DB) flushForDrop() {
 	}
 }
 
-// chooseCovered picks tables that a range deletion covers completely. If there are none, it picks
-// range deletions that no longer hide any record.
+// chooseCovered picks value tables without references, or tables that a range deletion covers
+// completely. If there are none, it picks range deletions that no longer hide any record.
 func (d *DB) chooseCovered(s *readState, l compaction.Levels) (*job, bool) {
+	if j, ok := d.chooseUnreferenced(s); ok {
+		return j, true
+	}
 	snapshots := d.openSnapshots()
 	var done []uint64
 	for _, r := range s.ranges.list() {
@@ -83,7 +89,7 @@ func (d *DB) chooseRewrite(s *readState, l compaction.Levels) (*job, bool) {
 		for level, files := range l {
 			for i, f := range files {
 				if t := s.version.levels[level][i]; !f.Busy && t.holdsOlder(r) {
-					cutter := compaction.NewCutter(&compaction.Plan{}, d.tableSize(s.version.sizes[level]))
+					cutter := compaction.NewCutter(&compaction.Plan{}, d.tableSize(s.version.weights[level]))
 					return &job{inputs: []*table{t}, level: level, upper: 1, output: level, cutter: cutter}, true
 				}
 			}
@@ -109,18 +115,12 @@ func (t *table) holdsOlder(r manifest.Range) bool {
 
 // holdsOlder reports whether any table may hold records that r hides.
 func (v *version) holdsOlder(r manifest.Range) (holds bool) {
-	v.eachTable(func(t *table) { holds = holds || t.holdsOlder(r) })
+	v.eachTable(func(t *table) { holds = holds || t.Level != valueLevel && t.holdsOlder(r) })
 	return holds
 }
 
 // tableByNumber returns the version's table with that number, or nil.
 func (v *version) tableByNumber(number uint64) *table {
-	for _, tables := range v.levels {
-		for _, t := range tables {
-			if t.Number == number {
-				return t
-			}
-		}
-	}
-	return nil
+	t, _ := v.tableAndLevel(number)
+	return t
 }

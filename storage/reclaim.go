@@ -3,6 +3,7 @@ package storage
 import (
 	"cmp"
 	"errors"
+	"iter"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -226,8 +227,8 @@ func (d *DB) estimateGarbage(p *sampler, t placedTable) (garbage, error) {
 		t.sampling.isSuspect = 2*hidden >= n
 	} else if hidden*sampleSize >= urgency.minHidden()*n {
 		t.sampling.isSuspect = true
-		g.hidden = t.Size * int64(hidden) / int64(n)
-		g.rest = t.Size - g.hidden
+		g.hidden = t.weight() * int64(hidden) / int64(n)
+		g.rest = min(t.weight()-g.hidden, t.Size)
 	}
 	return g, nil
 }
@@ -240,7 +241,7 @@ func (d *DB) reclaim(found []garbage) (some bool) {
 			d.cleaner.notify()
 		}
 	}()
-	for _, g := range found {
+	for g := range d.withValueGarbage(found) {
 		if d.closing() {
 			break
 		}
@@ -263,6 +264,23 @@ func (d *DB) reclaim(found []garbage) (some bool) {
 		}
 	}
 	return some
+}
+
+// withValueGarbage iterates over tables of the tree, and then over value tables for as long as space is short. The
+// rewrites of the former make values obsolete.
+func (d *DB) withValueGarbage(found []garbage) iter.Seq[garbage] {
+	return func(yield func(garbage) bool) {
+		for _, g := range found {
+			if !yield(g) {
+				return
+			}
+		}
+		for _, g := range d.valueGarbage() {
+			if !d.LowOnSpace() || !yield(g) {
+				return
+			}
+		}
+	}
 }
 
 // hasTablesAbove reports whether a level between 0 and this one, both exclusive, has tables.
@@ -310,10 +328,15 @@ func (d *DB) flushLiveRecords() {
 // rewrite rewrites a table without its hidden records, unless a compaction uses the table.
 func (d *DB) rewrite(t *table) (ran bool, err error) {
 	var above *overlay
-	ran, err = d.runJob(func(s *readState, l compaction.Levels) (*job, bool) {
+	ran, err = d.runJob(func(s *readState, _ compaction.Levels) (*job, bool) {
 		now, level := s.version.tableAndLevel(t.Number)
-		if now == nil || slices.ContainsFunc(l[level], func(f compaction.File) bool { return f.Num == t.Number && f.Busy }) {
+		if now == nil || d.compactor.busy[t.Number] || d.salvager.pending()[t.Number] {
 			return nil, false
+		}
+		if level == valueLevel {
+			j := newCollection(now)
+			j.discard, j.paced = now.live.Load() == 0, !d.isFull()
+			return j, true
 		}
 		s.retain()
 		above = d.overlayOf(s, now, level)

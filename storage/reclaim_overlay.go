@@ -5,6 +5,7 @@ import (
 
 	"kvstore/storage/entry"
 	"kvstore/storage/sstable"
+	"kvstore/storage/values"
 )
 
 // overlay is everything above a table, or above an immutable memtable: the memtables and tables
@@ -100,14 +101,14 @@ func (o *overlay) newestIn(t *table, key []byte, probe sstable.Probe) (seq uint6
 	if t.reader.Excludes(probe) || !t.mayHold(key) {
 		return 0, 0, nil
 	}
-	value, _, seq, found, err := t.reader.Get(o.buffer[:0], key, entry.MaxSeq)
+	value, kind, seq, found, err := t.reader.Get(o.buffer[:0], key, entry.MaxSeq)
 	if cap(value) <= maxKeptBuffer {
 		o.buffer = value
 	}
 	if o.state.db.noticeDamage(err); !found {
 		return 0, 0, err
 	}
-	return seq, len(value), err
+	return seq, values.Length(kind, value), err
 }
 
 // visibleLayer returns by. It returns layerNone if a snapshot sees the record at seq but not the

@@ -56,11 +56,11 @@ func newSampler(s *readState, u urgency, durable uint64) *sampler {
 	if u >= urgencyHigh {
 		p.credit *= urgentFactor
 	}
-	s.version.eachTable(func(t *table) {
+	for _, t := range slices.Concat(s.version.levels[:]...) {
 		if p.tables++; t.sampling.kept != nil {
 			p.keeping++
 		}
-	})
+	}
 	return p
 }
 
@@ -95,11 +95,13 @@ func (p *sampler) samples(t placedTable) (samples []sstable.Sampled, isGlance bo
 	n, r := sampleSize, &p.state.db.reclaimer
 	isGlance = m.last.IsZero() && t.Number < r.firstTable && p.urgency < urgencyHigh
 	m.last, m.durable, m.urgency, m.isSuspect = time.Now(), p.durable, p.urgency, false
+	sample := t.reader.SampleWithValues
 	if isGlance {
-		n, m.durable, p.deferred = int(min(t.Size/glanceBytes+1, sampleSize)), r.firstSeq, true
+		n, m.durable, p.deferred = int(min(t.weight()/glanceBytes+1, sampleSize)), r.firstSeq, true
+		sample = t.reader.Sample
 	}
 	p.credit -= min(n, int(t.Size/sstable.DefaultBlockSize)+1)
-	if samples, err = t.reader.Sample(n); !isGlance && p.keeping < maxKeptSamples {
+	if samples, err = sample(n); !isGlance && p.keeping < maxKeptSamples {
 		m.kept, p.keeping = samples, p.keeping+1
 	}
 	return samples, isGlance, err

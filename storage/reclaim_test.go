@@ -16,7 +16,7 @@ import (
 
 // reclaimOptions returns options for tables of 64 KiB and more.
 func reclaimOptions(fs vfs.FS, policy SyncPolicy) Options {
-	return Options{FS: fs, Fsync: policy, MemtableSize: 64 << 10, TableSize: 32 << 10, LevelSize: 256 << 10, CacheSize: 1 << 20, Reserve: 64 << 10, CompactionWorkers: 1}
+	return Options{FS: fs, Fsync: policy, MemtableSize: 64 << 10, TableSize: 32 << 10, LevelSize: 256 << 10, CacheSize: 1 << 20, Reserve: 64 << 10, CompactionWorkers: 1, Heads: testHeads{}}
 }
 
 func numbered(n int) []byte {
@@ -185,17 +185,18 @@ func TestReclaimOnFullDisk(t *testing.T) {
 		for _, size := range []int{100, 1000, 20_000} {
 			for _, every := range []int{1, 2} {
 				t.Run(fmt.Sprintf("%d bytes, values of %d, every %d deleted", capacity, size, every), func(t *testing.T) {
-					synctest.Test(t, func(t *testing.T) { fillAndDelete(t, capacity, size, every) })
+					synctest.Test(t, func(t *testing.T) { fillAndDelete(t, capacity, size, every, nil) })
 				})
 			}
 		}
 	}
 }
 
-func fillAndDelete(t *testing.T, capacity int64, size, every int) {
+func fillAndDelete(t *testing.T, capacity int64, size, every int, separates func(key, value []byte) bool) {
 	disk := vfs.NewMem()
 	db, err := Open("/db", reclaimOptions(disk, SyncEverySecond))
 	must(t, err)
+	db.SeparateIf(separates)
 	synctest.Wait() // for the reserve
 	disk.SetCapacity(capacity)
 	defer db.Close() // a bubble waits for the engine's goroutines

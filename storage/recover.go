@@ -74,7 +74,7 @@ func (d *DB) checkNew(files fileSet) error {
 // openTables opens the tables of the manifest. It publishes a read state with them and an empty
 // memtable.
 func (d *DB) openTables() error {
-	var byLevel [levels][]*table
+	var byLevel [levels + 1][]*table
 	var opened []*table
 	err := error(nil)
 	for _, m := range d.tree.state.Edit().Added {
@@ -90,10 +90,11 @@ func (d *DB) openTables() error {
 			if !ok {
 				break
 			}
-			if err = d.dropDamagedTable(m, damage); err != nil {
+			if t, err = d.dropDamagedTable(m, damage); err != nil {
 				break
+			} else if t == nil {
+				continue
 			}
-			continue
 		}
 		opened = append(opened, t)
 		byLevel[m.Level] = append(byLevel[m.Level], t)
@@ -120,7 +121,7 @@ func (d *DB) newMemoryTable(sums *sumLayer) *memoryTable {
 }
 
 // checkLevels verifies that the tables of each level below 0 do not overlap. Lookups rely on that.
-func checkLevels(byLevel [levels][]*table) error {
+func checkLevels(byLevel [levels + 1][]*table) error {
 	for level := 1; level < levels; level++ {
 		tables := slices.SortedFunc(slices.Values(byLevel[level]), func(a, b *table) int {
 			return bytes.Compare(a.Smallest, b.Smallest)

@@ -123,7 +123,7 @@ func (d *DB) publish(active *memoryTable, immutable []*memoryTable, v *version, 
 	s := &readState{db: d, active: active, immutable: immutable, version: v, ranges: ranges}
 	s.refs.Store(1)
 	d.backpressure.update(s)
-	d.headsPay.Store(headsPay(v.headBytes, v.size, d.options.CacheSize))
+	d.headsPay.Store(headsPay(v.headBytes, v.size-v.sizes[valueLevel], d.options.CacheSize) || v.refsPay())
 	d.publishOwed(float64(len(immutable)))
 	if old := d.state.Swap(s); old != nil {
 		old.release()
@@ -162,7 +162,7 @@ func (s *readState) get(dst, key []byte, seq uint64, io bool) (value []byte, fou
 		if t.reader.Excludes(probe) || t.MaxSeq < deleted || !t.mayHold(key) {
 			continue
 		}
-		v, live, known, ready, err := t.get(dst, key, seq, deleted, io)
+		v, live, known, ready, err := s.getIn(t, dst, key, seq, deleted, io)
 		if known || !ready || err != nil {
 			s.db.noticeDamage(err)
 			return v, live, ready, err
@@ -174,7 +174,7 @@ func (s *readState) get(dst, key []byte, seq uint64, io bool) (value []byte, fou
 		if t == nil || t.MaxSeq < deleted || t.reader.Excludes(probe) {
 			continue
 		}
-		v, live, known, ready, err := t.get(dst, key, seq, deleted, io)
+		v, live, known, ready, err := s.getIn(t, dst, key, seq, deleted, io)
 		if known || !ready || err != nil {
 			s.db.noticeDamage(err)
 			return v, live, ready, err

@@ -3,6 +3,7 @@ package storage
 import (
 	"kvstore/storage/entry"
 	"kvstore/storage/sstable"
+	"kvstore/storage/values"
 )
 
 // HeadResult is the outcome of GetHead.
@@ -30,8 +31,14 @@ func headsPay(heads, tables, cache int64) bool {
 	return 0 < heads && heads <= cache
 }
 
+// refsPay reports whether references are worth a lookup of their own. A record of another kind is then read twice.
+func (v *version) refsPay() bool {
+	const recordsPerRef = 10
+	return 0 < v.valueEntries && v.entries <= recordsPerRef*v.valueEntries
+}
+
 // GetHead appends the head of a key's record to dst, if a table has that record. It reads no value. The result is
-// HeadUnknown unless headsPay.
+// HeadUnknown unless headsPay or refsPay.
 func (d *DB) GetHead(dst, key []byte, wait bool) ([]byte, HeadResult) {
 	if !d.headsPay.Load() {
 		return dst, HeadUnknown
@@ -51,8 +58,13 @@ func (d *DB) GetHead(dst, key []byte, wait bool) ([]byte, HeadResult) {
 			continue
 		}
 		switch head, kind, at, result := t.reader.GetHead(dst, key, seq, wait); {
-		case result == HeadFound && (kind != entry.KindSet || at < deleted):
+		case result == HeadFound && (kind == entry.KindDelete || at < deleted):
 			return dst, HeadAbsent
+		case result == HeadFound && kind == entry.KindRef:
+			if ref := values.ParseRef(head[len(dst):]); s.version.values.isSure(ref) {
+				return append(head[:len(dst)], ref.Head...), HeadFound
+			}
+			return dst, HeadUnknown
 		case result != HeadAbsent:
 			return head, result
 		}

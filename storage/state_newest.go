@@ -35,6 +35,9 @@ func (s *readState) newest(dst, key []byte, seq uint64, io bool) (r record, read
 			continue
 		}
 		r, found, ready, err := t.newest(dst, key, seq, io)
+		if found && r.kind == entry.KindRef {
+			r, ready, err = s.resolve(len(dst), key, r, io)
+		}
 		if found || !ready || err != nil {
 			s.db.noticeDamage(err)
 			return r, ready, err
@@ -43,7 +46,7 @@ func (s *readState) newest(dst, key []byte, seq uint64, io bool) (r record, read
 	return record{value: dst}, true, nil
 }
 
-// newest is get that returns the record with its sequence number.
+// newest returns the table's newest record of key at the sequence number seq. It does not resolve a reference.
 func (t *table) newest(dst, key []byte, seq uint64, io bool) (r record, found, ready bool, err error) {
 	ready = true
 	if io {

@@ -3,7 +3,6 @@ package storage
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"runtime"
 
 	"kvstore/storage/compaction"
@@ -11,30 +10,24 @@ import (
 	"kvstore/storage/entry"
 	"kvstore/storage/manifest"
 	"kvstore/storage/sstable"
+	"kvstore/storage/values"
 	"kvstore/storage/vfs"
 )
 
-// get looks up key in one table at the sequence number seq. Records older than deleted are hidden.
+// getIn looks up key in one table at the sequence number seq. Records older than deleted are hidden.
 // known reports whether the table decides the result, and live whether the key has a value.
-func (t *table) get(dst, key []byte, seq, deleted uint64, io bool) (value []byte, live, known, ready bool, err error) {
-	var kind entry.Kind
-	var at uint64
-	ready = true
-	if io {
-		value, kind, at, known, err = t.reader.Get(dst, key, seq)
-	} else {
-		value, kind, at, known, ready, err = t.reader.TryGet(dst, key, seq)
+func (s *readState) getIn(t *table, dst, key []byte, seq, deleted uint64, io bool) (value []byte, live, known, ready bool, err error) {
+	r, known, ready, err := t.newest(dst, key, seq, io)
+	if known && r.kind == entry.KindRef && r.seq >= deleted {
+		r, ready, err = s.resolve(len(dst), key, r, io)
 	}
-	if err != nil {
-		return dst, false, false, ready, fmt.Errorf("get: %w", err)
+	if !known || r.kind != entry.KindSet || r.seq < deleted {
+		return dst, false, known, ready, err
 	}
-	if !known || kind != entry.KindSet || at < deleted {
-		return dst, false, known, ready, nil
+	if len(r.value)-len(dst) > maxTryGetValue && seq >= t.MaxSeq {
+		t.long.noteLong(key, r.value[len(dst):], r.seq)
 	}
-	if len(value)-len(dst) > maxTryGetValue && seq >= t.MaxSeq {
-		t.long.noteLong(key, value[len(dst):], at)
-	}
-	return value, true, true, ready, nil
+	return r.value, true, true, ready, nil
 }
 
 // openTable opens a table of the manifest.
@@ -49,7 +42,7 @@ func (d *DB) openTable(m manifest.Table) (*table, error) {
 	}
 	var r *sstable.Reader
 	if err == nil {
-		r, err = sstable.Open(f, size, sstable.ReaderOptions{Cache: d.cache, Decoder: &d.decoder, FileNum: m.Number, Name: name, Hot: m.Level <= 1})
+		r, err = sstable.Open(f, size, sstable.ReaderOptions{Cache: d.cache, Decoder: &d.decoder, FileNum: m.Number, Name: name, Hot: m.Level <= 1 || m.Referenced > 0})
 	}
 	if err != nil {
 		f.Close()
@@ -57,6 +50,7 @@ func (d *DB) openTable(m manifest.Table) (*table, error) {
 	}
 	t := &table{Table: m, reader: r}
 	t.refs.Store(1)
+	t.live.Store(m.Values.Live)
 	return t, nil
 }
 
@@ -80,7 +74,12 @@ type builder struct {
 	pacer *pacer
 	// minFree is the free disk space required to start a table, or 0 for no check.
 	minFree int64
+	// apart takes the long values, or is nil.
+	apart *separator
+	// released collects the references that the filter drops.
+	released releases
 
+	valueBytes   int64 // of the open table
 	number       uint64
 	file         vfs.File
 	writer       *sstable.Writer
@@ -90,8 +89,8 @@ type builder struct {
 	bytes        int64
 }
 
-// build writes the records that filter keeps to tables, and returns them open and durable. After an
-// error it removes them.
+// build writes the records that filter keeps to tables, and returns them open and durable, value
+// tables last. After an error it removes them.
 func (b *builder) build(it entry.Iterator, filter recordFilter, stop <-chan struct{}) ([]*table, error) {
 	return b.end(b.run(it, filter, stop))
 }
@@ -100,6 +99,10 @@ func (b *builder) build(it entry.Iterator, filter recordFilter, stop <-chan stru
 func (b *builder) end(err error) ([]*table, error) {
 	if err == nil {
 		err = b.finish()
+	}
+	if a := b.apart; a != nil && err == nil {
+		err = a.finish()
+		b.done, b.bytes, a.done = append(b.done, a.done...), b.bytes+a.bytes, nil
 	}
 	if err == nil && len(b.done) > 0 {
 		// The names must be durable before the manifest refers to them.
@@ -135,7 +138,7 @@ func (b *builder) run(it entry.Iterator, filter recordFilter, stop <-chan struct
 				return ErrClosed
 			default:
 			}
-			if err := b.pacer.rest(n, b.file, stop); err != nil {
+			if err := b.pacer.rest(n, b.busiestFile(), stop); err != nil {
 				return err
 			}
 			if steps, inStep = steps+1, 0; steps%yieldSteps == 0 {
@@ -143,30 +146,19 @@ func (b *builder) run(it entry.Iterator, filter recordFilter, stop <-chan struct
 			}
 		}
 		key := it.Key()
-		if !filter.Keep(key, it.Seq(), it.Kind()) {
+		if keeps, err := filter.keeps(key, it.Seq(), it.Kind()); err != nil {
+			return err
+		} else if !keeps {
+			b.released.note(it)
 			continue
-		}
-		if filter.overlay != nil {
-			by, _, err := filter.overlay.hidingLayer(key, it.Seq())
-			if err != nil {
-				return err
-			}
-			if by != layerNone {
-				continue
-			}
 		}
 		if b.writer != nil && b.endsBefore(key) {
 			if err := b.finish(); err != nil {
 				return err
 			}
 		}
-		if b.writer == nil {
-			if err := b.begin(); err != nil {
-				return err
-			}
-		}
 		value := it.Value()
-		if err := b.writer.Add(key, it.Seq(), it.Kind(), value); err != nil {
+		if err := b.add(key, it.Seq(), it.Kind(), value); err != nil {
 			return err
 		}
 		b.last = append(b.last[:0], key...)
@@ -179,11 +171,40 @@ func (b *builder) run(it entry.Iterator, filter recordFilter, stop <-chan struct
 	return it.Err()
 }
 
+// add adds a record to the open table, or to a new one.
+func (b *builder) add(key []byte, seq uint64, kind entry.Kind, value []byte) (err error) {
+	if b.writer == nil {
+		if err := b.begin(); err != nil {
+			return err
+		}
+	}
+	if kind == entry.KindSet && b.apart.takes(key, value) {
+		if value, err = b.apart.put(key, seq, value); err != nil {
+			return err
+		}
+		kind = entry.KindRef
+	}
+	b.valueBytes += int64(len(value))
+	return b.writer.Add(key, seq, kind, value)
+}
+
+// busiestFile returns the open file that probably gets most bytes, or nil.
+func (b *builder) busiestFile() vfs.File {
+	if b.apart != nil && b.apart.valueBytes > b.valueBytes {
+		return b.apart.file
+	}
+	return b.file
+}
+
+// referencedShare divides the values to which a table refers, where they count towards its size. So tables of
+// references are few, but small enough to be read whole for a sample.
+const referencedShare = 8
+
 // endsBefore reports whether the open table must end before key. All records of a key stay in one
 // table, because lookups below level 0 rely on it.
 func (b *builder) endsBefore(key []byte) bool {
-	splits := b.level > 0 || b.splitLevel0
-	return splits && !bytes.Equal(b.last, key) && b.cutter.Before(key, b.writer.EstimatedSize())
+	splits := b.level > 0 && b.level != valueLevel || b.splitLevel0
+	return splits && !bytes.Equal(b.last, key) && b.cutter.Before(key, b.writer.EstimatedSize()+b.writer.Referenced()/referencedShare)
 }
 
 func (b *builder) begin() error {
@@ -196,14 +217,16 @@ func (b *builder) begin() error {
 	if err != nil {
 		return err
 	}
-	b.file = f
+	b.file, b.valueBytes = f, 0
 	o := sstable.WriterOptions{BlockSize: b.db.options.BlockSize, Compression: b.db.options.Compression}
 	if b.level == 0 {
 		// Flushed tables are soon merged into lower levels. Until then the time for compression
 		// matters more than the space.
 		o.Compression = "none"
 	}
-	if b.db.Upgraded() {
+	if b.level == valueLevel {
+		o.IsValues, o.BloomBitsPerKey = true, -1
+	} else if b.db.Upgraded() {
 		o.Heads = b.db.options.Heads
 		if b.level == 0 {
 			o.BloomBitsPerKey = level0BloomBits
@@ -228,11 +251,7 @@ func (b *builder) finish() error {
 	}
 	if b.file = nil; err == nil {
 		var t *table
-		t, err = b.db.openTable(manifest.Table{
-			Number: b.number, Level: b.level, Size: info.Size, MinSeq: info.MinSeq, MaxSeq: info.MaxSeq,
-			Entries: info.Entries, Deletes: info.Deletes, Smallest: info.Smallest, Largest: info.Largest,
-		})
-		if err == nil {
+		if t, err = b.db.openTable(b.describe(&info)); err == nil {
 			t.appliedRange = b.appliedRange
 			b.done = append(b.done, t)
 			b.bytes += info.Size
@@ -246,8 +265,23 @@ func (b *builder) finish() error {
 	return err
 }
 
+// describe returns the manifest's entry for the table that was just finished.
+func (b *builder) describe(info *sstable.Info) manifest.Table {
+	m := manifest.Table{
+		Number: b.number, Level: b.level, Size: info.Size, MinSeq: info.MinSeq, MaxSeq: info.MaxSeq,
+		Entries: info.Entries, Deletes: info.Deletes, Smallest: info.Smallest, Largest: info.Largest, Referenced: info.Referenced,
+	}
+	if info.IsValues {
+		m.Values = values.Extent{First: b.number, Last: b.number, Bytes: b.valueBytes, Live: b.valueBytes}
+	}
+	return m
+}
+
 // abandon removes the written tables.
 func (b *builder) abandon() {
+	if b.apart != nil {
+		b.apart.abandon()
+	}
 	if b.writer != nil {
 		b.writer = nil
 		// The build has already failed, and the file is removed.
@@ -255,4 +289,5 @@ func (b *builder) abandon() {
 		b.db.cleaner.remove(b.db.name(tableName(b.number)))
 	}
 	b.db.dropTables(b.done)
+	b.done = nil
 }

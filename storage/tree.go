@@ -22,6 +22,10 @@ type change struct {
 	// moved is a table among edit.Removed that moves to the level movedTo, or nil.
 	moved   *table
 	movedTo int
+	// released holds the references that the removed tables have, and the added ones lack.
+	released releases
+	// inherited holds the value tables that are removed, and whose origins go to the one in added.
+	inherited []*table
 	// consistentAt is the lowest sequence number at which the tables are a consistent state; see
 	// tree.consistentAt.
 	consistentAt uint64
@@ -74,6 +78,8 @@ func (d *DB) record(c *change) error {
 	for _, m := range c.edit.Marks {
 		c.edit.Inexact = c.edit.Inexact.With(sum.Touched(m.Lo, m.Hi))
 	}
+	c.inherit()
+	c.edit.Released = c.released.byTable(d.state.Load().version.values)
 	c.edit.Next = d.nextFile.Load()
 	for _, t := range c.added {
 		c.edit.Added = append(c.edit.Added, t.Table)
@@ -123,6 +129,9 @@ func (d *DB) install(c *change) {
 	d.publish(s.active, immutable, v, s.ranges.without(c.edit.Unranged))
 	d.stallCond.Broadcast()
 	d.mu.Unlock()
+	if v.values.release(c.released); len(c.released) > 0 {
+		d.compactor.notify()
+	}
 	// The state now refers to the version, and the version to the tables. The references of their
 	// creator are no longer needed.
 	d.releaseVersion(v)

@@ -25,6 +25,8 @@ type table struct {
 	// appliedRange is the sequence number of the newest range deletion up to which the table has no
 	// deleted records left.
 	appliedRange uint64
+	// live is the present Values.Live of a value table. It changes under the tree's mutex.
+	live atomic.Int64
 	// sampling belongs to the reclaimer.
 	sampling sampling
 	long     beginnings
@@ -44,10 +46,15 @@ type version struct {
 	levels [levels][]*table
 	// bounds holds the key bounds of the tables of each level below 0.
 	bounds [levels]bounds
-	// sizes holds the bytes of each level. size and entries are the bytes and the records of all.
-	sizes   [levels]int64
-	size    int64
-	entries uint64
+	// values holds the value tables, to which the levels refer.
+	values valueTables
+	// sizes holds the bytes of each level and of the value tables, and size their sum.
+	sizes [levels + 1]int64
+	size  int64
+	// weights holds the sum of table.weight for each level.
+	weights [levels]int64
+	// entries counts the records of the levels, and valueEntries those of the value tables.
+	entries, valueEntries uint64
 	// headBytes is the size of all head blocks.
 	headBytes int64
 	// flushed is the last sequence number in the tables.
@@ -58,9 +65,14 @@ type version struct {
 
 // newVersion returns a version with a reference to each table. The version itself has one
 // reference, for the caller.
-func newVersion(byLevel [levels][]*table, flushed uint64) *version {
-	v := &version{levels: byLevel, flushed: flushed}
+func newVersion(byLevel [levels + 1][]*table, flushed uint64) *version {
+	v := &version{levels: [levels][]*table(byLevel[:levels]), values: byLevel[valueLevel], flushed: flushed}
 	v.refs.Store(1)
+	v.values.sort()
+	for _, t := range v.values {
+		t.refs.Add(1)
+		v.sizes[valueLevel], v.size, v.valueEntries = v.sizes[valueLevel]+t.Size, v.size+t.Size, v.valueEntries+t.Entries
+	}
 	for level, tables := range v.levels {
 		if level == 0 {
 			slices.SortFunc(tables, func(a, b *table) int { return cmp.Compare(b.MaxSeq, a.MaxSeq) })
@@ -71,6 +83,7 @@ func newVersion(byLevel [levels][]*table, flushed uint64) *version {
 		for _, t := range tables {
 			t.refs.Add(1)
 			v.sizes[level], v.size, v.entries = v.sizes[level]+t.Size, v.size+t.Size, v.entries+t.Entries
+			v.weights[level] += t.weight()
 			v.headBytes += t.reader.HeadBytes()
 		}
 	}
@@ -79,9 +92,9 @@ func newVersion(byLevel [levels][]*table, flushed uint64) *version {
 
 // edited returns the version after a change, and marks the tables that it removes as obsolete.
 func (v *version) edited(c *change) *version {
-	var byLevel [levels][]*table
+	var byLevel [levels + 1][]*table
 	removed := slices.Sorted(slices.Values(c.edit.Removed))
-	for level, tables := range v.levels {
+	for level, tables := range v.all() {
 		for _, t := range tables {
 			if _, isRemoved := slices.BinarySearch(removed, t.Number); !isRemoved {
 				byLevel[level] = append(byLevel[level], t)
@@ -153,9 +166,16 @@ func firstNotBefore(tables []*table, key []byte) int {
 	return low
 }
 
-// eachTable calls do for every table.
+// all returns the tables of each level, and then the value tables.
+func (v *version) all() (byLevel [levels + 1][]*table) {
+	copy(byLevel[:], v.levels[:])
+	byLevel[valueLevel] = v.values
+	return byLevel
+}
+
+// eachTable calls do for every table, value tables included.
 func (v *version) eachTable(do func(*table)) {
-	for _, tables := range v.levels {
+	for _, tables := range v.all() {
 		for _, t := range tables {
 			do(t)
 		}

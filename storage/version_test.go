@@ -27,7 +27,7 @@ func TestFindTable(t *testing.T) {
 		if bound = slices.CompactFunc(bound, bytes.Equal); len(bound)%2 == 1 {
 			bound = bound[1:]
 		}
-		var byLevel [levels][]*table
+		var byLevel [levels + 1][]*table
 		for pair := range slices.Chunk(bound, 2) {
 			t := &table{reader: new(sstable.Reader)}
 			t.Smallest, t.Largest = pair[0], pair[1]

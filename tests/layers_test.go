@@ -72,7 +72,7 @@ storage/offline
 storage
 storage/compaction storage/manifest storage/memtable
 storage/sstable storage/wal
-storage/cache
+storage/cache storage/values
 storage/budget storage/corrupt storage/entry storage/key storage/pieces storage/prefetch storage/sum storage/tally storage/vfs
 `
 

@@ -136,7 +136,8 @@ func TestOverwritesReadNoValues(t *testing.T) {
 				}
 				c.round(opReplace)
 				for _, o := range []*op.Op{opExpiring, opReplace, opRemove} {
-					if share := c.round(o); share > 0.1 {
+					// A block has the references to some 30 values, and a write misses it up to three times.
+					if share := c.round(o); share > 0.2 {
 						t.Errorf("%s missed the cache %.2f times for each value", o.Name, share)
 					}
 				}

@@ -21,9 +21,12 @@ func storageLines(read func() (storage.Metrics, error)) func() [][2]string {
 			}
 			tables, bytes, records = tables+int64(l.Tables), bytes+l.Bytes, records+l.Entries
 		}
-		line("tables", tables)
-		line("table_bytes", bytes)
+		line("tables", tables+int64(m.Values.Tables))
+		line("table_bytes", bytes+m.Values.Bytes)
 		line("table_records", records)
+		line("value_tables", m.Values.Tables)
+		line("value_table_bytes", m.Values.Bytes)
+		line("value_table_obsolete_bytes", m.ObsoleteValues())
 		line("memtable_bytes", m.MemtableBytes)
 		line("flushing_memtables", m.Immutable)
 		line("flushing_bytes", m.ImmutableBytes)

@@ -27,6 +27,9 @@ func storageSampler(read func() storage.Metrics) admin.Sampler {
 			gauge("level_bytes", "Bytes of a level on disk.", l.Bytes, "level", level)
 			gauge("level_entries", "Records of a level, including deleted and replaced ones.", l.Entries, "level", level)
 		}
+		gauge("value_tables", "Tables that hold long values apart from the levels.", int64(m.Values.Tables))
+		gauge("value_table_bytes", "Bytes of the value tables on disk.", m.Values.Bytes)
+		gauge("value_table_obsolete_bytes", "Bytes of the value tables that wait for a collection.", m.ObsoleteValues())
 		gauge("memtable_bytes", "Bytes in the active memtable.", m.MemtableBytes)
 		gauge("flushing_memtables", "Full memtables that wait for a flush.", int64(m.Immutable))
 		gauge("flushing_bytes", "Bytes in memtables that wait for a flush.", m.ImmutableBytes)

@@ -16,6 +16,8 @@ const (
 	KindDelete Kind = 0
 	// KindSet gives the key its value.
 	KindSet Kind = 1
+	// KindRef gives the key a value that lies in another table (package values). Only tables have it.
+	KindRef Kind = 2
 )
 
 // String returns the kind's name for messages.
@@ -25,6 +27,8 @@ func (k Kind) String() string {
 		return "delete"
 	case KindSet:
 		return "set"
+	case KindRef:
+		return "reference"
 	}
 	return "unknown"
 }

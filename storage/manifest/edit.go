@@ -24,6 +24,9 @@
 //	9 exact     first leaf, and the leaf after the last, whose sums become exact
 //	10 inexact  first leaf, and the leaf after the last, whose sums become inexact
 //	11 tallies  the change of the slots' counters: length, list of package tally
+//	12 add      as 4, then the bytes of the values to which the table refers
+//	13 add      a value table: as 4 with level 7, then first and last origin, bytes, live bytes, 1 if holed
+//	14 release  number of a value table, bytes that are no longer live
 //	16 mark     id, sequence number, lower bound, upper bound of keys that lost records
 //	17 unmark   id
 //	18 repaired 1: repaired, writes may be lost; 2: acknowledged by the user
@@ -39,12 +42,13 @@ import (
 
 	"kvstore/storage/sum"
 	"kvstore/storage/tally"
+	"kvstore/storage/values"
 )
 
 // Levels is the number of levels of the tree.
 const Levels = 7
 
-// Table describes one table of the tree.
+// Table describes one table of the tree, or a value table.
 type Table struct {
 	Number uint64
 	Level  int
@@ -56,6 +60,10 @@ type Table struct {
 	Entries, Deletes uint64
 	// Smallest and Largest are the first and the last key.
 	Smallest, Largest []byte
+	// Referenced is the sum of the lengths of the values to which the table refers.
+	Referenced int64
+	// Values describes a table of ValueLevel.
+	Values values.Extent
 }
 
 // Range is a range deletion: it hides records of the keys from Lo up to and excluding Hi whose
@@ -70,6 +78,7 @@ type Edit struct {
 	Next, Log, Flushed uint64
 	Added              []Table
 	Removed            []uint64
+	Released           []Release
 	Ranges             []Range
 	Unranged           []uint64
 	Marks              []Mark
@@ -105,10 +114,13 @@ func (e *Edit) Append(dst []byte) []byte {
 		}
 	}
 	for i := range e.Added {
-		dst = e.Added[i].append(append(dst, tagAdd))
+		dst = e.Added[i].appendField(dst)
 	}
 	for _, n := range e.Removed {
 		dst = binary.AppendUvarint(append(dst, tagRemove), n)
+	}
+	for _, r := range e.Released {
+		dst = binary.AppendUvarint(binary.AppendUvarint(append(dst, tagRelease), r.Number), uint64(r.Bytes))
 	}
 	for _, r := range e.Ranges {
 		dst = binary.AppendUvarint(append(dst, tagRange), r.Seq)
@@ -168,8 +180,10 @@ func Decode(payload []byte) (Edit, error) {
 			e.Log = d.uvarint()
 		case tagFlushed:
 			e.Flushed = d.uvarint()
-		case tagAdd:
-			e.Added = append(e.Added, d.table())
+		case tagAdd, tagAddReferring, tagAddValues:
+			e.Added = append(e.Added, d.table(tag))
+		case tagRelease:
+			e.Released = append(e.Released, Release{Number: d.uvarint(), Bytes: d.size()})
 		case tagRemove:
 			e.Removed = append(e.Removed, d.uvarint())
 		case tagRange:
@@ -240,19 +254,4 @@ func (d *decoder) leaves() sum.Range {
 		return sum.Range{}
 	}
 	return sum.Range{Lo: uint32(lo), Hi: uint32(hi)}
-}
-
-func (d *decoder) table() Table {
-	var n [7]uint64
-	for i := range n {
-		n[i] = d.uvarint()
-	}
-	t := Table{
-		Level: int(n[0]), Number: n[1], Size: int64(n[2]), MinSeq: n[3], MaxSeq: n[4], Entries: n[5], Deletes: n[6],
-		Smallest: d.bytes(), Largest: d.bytes(),
-	}
-	if n[0] >= Levels || t.Size < 0 {
-		d.failed = true
-	}
-	return t
 }

@@ -18,7 +18,7 @@ type State struct {
 	Log uint64
 	// Flushed is the last sequence number that tables hold. The logs from Log on begin after it.
 	Flushed uint64
-	// Tables are the tree's tables by number.
+	// Tables are the tree's tables and the value tables, by number.
 	Tables map[uint64]Table
 	// Ranges are the range deletions that are still needed, by sequence number.
 	Ranges map[uint64]Range
@@ -59,6 +59,9 @@ func (s *State) Apply(e *Edit) error {
 			return fmt.Errorf("the edit adds table %d, which already exists", t.Number)
 		}
 		s.Tables[t.Number] = t
+	}
+	if err := s.release(e.Released); err != nil {
+		return err
 	}
 	for _, r := range e.Ranges {
 		s.Ranges[r.Seq] = r

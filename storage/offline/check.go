@@ -2,6 +2,7 @@ package offline
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -108,13 +109,20 @@ func (c *checker) manifest() (*manifest.State, error) {
 	return state, nil
 }
 
-// overlaps returns an error for each pair of overlapping tables in the levels below 0.
+// overlaps returns an error for each pair of overlapping tables in the levels below 0, and of value tables.
 func overlaps(name string, state *manifest.State) (found []*corrupt.Error) {
-	var levels [manifest.Levels][]manifest.Table
+	var levels [manifest.ValueLevel + 1][]manifest.Table
 	for _, t := range state.Tables {
 		levels[t.Level] = append(levels[t.Level], t)
 	}
-	for level, tables := range levels[1:] {
+	apart := levels[manifest.ValueLevel]
+	slices.SortFunc(apart, func(a, b manifest.Table) int { return cmp.Compare(a.Values.First, b.Values.First) })
+	for i := 1; i < len(apart); i++ {
+		if a, b := apart[i-1], apart[i]; a.Values.Last >= b.Values.First {
+			found = append(found, corrupt.New(name, 0, "value tables %d and %d have the same origins", a.Number, b.Number))
+		}
+	}
+	for level, tables := range levels[1:manifest.Levels] {
 		slices.SortFunc(tables, func(a, b manifest.Table) int { return bytes.Compare(a.Smallest, b.Smallest) })
 		for i := 1; i < len(tables); i++ {
 			if a, b := tables[i-1], tables[i]; bytes.Compare(a.Largest, b.Smallest) >= 0 {
@@ -178,7 +186,7 @@ func (c *checker) table(f *File, number uint64, want *manifest.Table) error {
 	info := r.Info()
 	f.Text = plural(int(info.Entries), "record")
 	if want != nil {
-		f.Text = fmt.Sprintf("level %d, %s", want.Level, f.Text)
+		f.Text = levelName(want.Level) + ", " + f.Text
 		f.Damage = append(f.Damage, differences(c.name(f.Name), &info, want)...)
 	}
 	lost, err := r.VerifyAll()
@@ -196,8 +204,10 @@ func differences(name string, info *sstable.Info, want *manifest.Table) (found [
 	if info.Size != want.Size {
 		found = append(found, corrupt.New(name, info.Size, "the table has %d bytes, but the manifest says %d", info.Size, want.Size))
 	}
-	if info.Entries != want.Entries || info.Deletes != want.Deletes || info.MinSeq != want.MinSeq || info.MaxSeq != want.MaxSeq ||
-		!bytes.Equal(info.Smallest, want.Smallest) || !bytes.Equal(info.Largest, want.Largest) {
+	sameCounts := info.Entries == want.Entries && info.Deletes == want.Deletes && info.Referenced == want.Referenced
+	sameKeys := bytes.Equal(info.Smallest, want.Smallest) && bytes.Equal(info.Largest, want.Largest)
+	samePlace := info.MinSeq == want.MinSeq && info.MaxSeq == want.MaxSeq && info.IsValues == (want.Level == manifest.ValueLevel)
+	if !sameCounts || !sameKeys || !samePlace {
 		found = append(found, corrupt.New(name, 0, "its properties differ from those in the manifest"))
 	}
 	return found
@@ -250,6 +260,14 @@ func (c *checker) logs(state *manifest.State) error {
 		c.addFile(f)
 	}
 	return nil
+}
+
+// levelName returns the name of a level, or that of the value tables.
+func levelName(level int) string {
+	if level == manifest.ValueLevel {
+		return "long values"
+	}
+	return fmt.Sprint("level ", level)
 }
 
 // plural returns a count with its noun.

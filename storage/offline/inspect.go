@@ -13,6 +13,7 @@ import (
 	"kvstore/storage/entry"
 	"kvstore/storage/manifest"
 	"kvstore/storage/sstable"
+	"kvstore/storage/values"
 	"kvstore/storage/vfs"
 	"kvstore/storage/wal"
 )
@@ -109,10 +110,13 @@ func describeEdit(e *manifest.Edit) string {
 	var parts []string
 	add := func(format string, args ...any) { parts = append(parts, fmt.Sprintf(format, args...)) }
 	for _, t := range e.Added {
-		add("adds table %d to level %d", t.Number, t.Level)
+		add("adds table %d to %s", t.Number, levelName(t.Level))
 	}
 	for _, n := range e.Removed {
 		add("removes table %d", n)
+	}
+	if len(e.Released) > 0 {
+		add("releases values of %s", plural(len(e.Released), "table"))
 	}
 	for _, r := range e.Ranges {
 		add("adds range deletion %d", r.Seq)
@@ -147,7 +151,7 @@ func describeEdit(e *manifest.Edit) string {
 // levels prints the tables by level.
 func (i *inspector) levels(state *manifest.State) {
 	tables := state.Edit().Added
-	for level := range manifest.Levels {
+	for level := range manifest.ValueLevel + 1 {
 		n, size := 0, int64(0)
 		for _, t := range tables {
 			if t.Level == level {
@@ -158,7 +162,7 @@ func (i *inspector) levels(state *manifest.State) {
 		if n == 0 {
 			continue
 		}
-		i.line("  level %d: %s, %d bytes", level, plural(n, "table"), size)
+		i.line("  %s: %s, %d bytes", levelName(level), plural(n, "table"), size)
 		for _, t := range tables {
 			if t.Level == level {
 				i.line("    table %d: %d bytes, %s, %s, operations %d to %d, from %s to %s", t.Number, t.Size,
@@ -268,9 +272,13 @@ func (i *inspector) blocks(r *sstable.Reader) error {
 func (i *inspector) records(r *sstable.Reader) error {
 	walk := r.NewSalvage()
 	for ok := walk.First(); ok; ok = walk.Next() {
-		if walk.Kind() == entry.KindDelete {
+		switch walk.Kind() {
+		case entry.KindDelete:
 			i.line("  %d delete %s", walk.Seq(), Key(walk.Key()))
-		} else {
+		case entry.KindRef:
+			ref := values.ParseRef(walk.Value())
+			i.line("  %d set %s = %d bytes, first stored in table %d", walk.Seq(), Key(walk.Key()), ref.Length, ref.Origin)
+		default:
 			i.line("  %d set %s = %d bytes", walk.Seq(), Key(walk.Key()), len(walk.Value()))
 		}
 	}

@@ -2,6 +2,7 @@ package offline
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io/fs"
 
@@ -40,7 +41,7 @@ func (r *repair) rebuild(partial *manifest.State) error {
 		readers, walks, used = append(readers, reader), append(walks, reader.NewSalvage()), append(used, n)
 		last = max(last, reader.Info().MaxSeq)
 	}
-	tables, err := r.merge(walks)
+	tables, err := r.merge(walks, readers)
 	if err != nil {
 		return err
 	}
@@ -69,13 +70,18 @@ const rebuiltLevel = manifest.Levels - 1
 // tableSize is the approximate size of a rebuilt table.
 const tableSize = 32 << 20
 
-// merge writes the newest record of each key to new tables.
-func (r *repair) merge(walks []*sstable.Salvage) (tables []manifest.Table, err error) {
-	children := make([]entry.Iterator, len(walks))
+// merge writes the newest record of each key to new tables, with its value in place of a reference.
+func (r *repair) merge(walks []*sstable.Salvage, readers []*sstable.Reader) (tables []manifest.Table, err error) {
+	var tree, apart []entry.Iterator
 	for i, w := range walks {
-		children[i] = w
+		if readers[i].Info().IsValues {
+			apart = append(apart, w)
+		} else {
+			tree = append(tree, w)
+		}
 	}
-	it := compaction.NewMerge(children...)
+	it := &joined{Merge: compaction.NewMerge(tree...), values: compaction.NewMerge(apart...)}
+	it.hasValue = it.values.First()
 	keep := compaction.NewFilter(nil, false, nil)
 	var w *tableWriter
 	var last []byte
@@ -95,10 +101,11 @@ func (r *repair) merge(walks []*sstable.Salvage) (tables []manifest.Table, err e
 			}
 		}
 		last = append(last[:0], it.Key()...)
-		err = w.Add(it.Key(), it.Seq(), it.Kind(), it.Value())
+		kind, value := it.record()
+		err = w.Add(it.Key(), it.Seq(), kind, value)
 	}
 	if err == nil {
-		err = it.Err()
+		err = cmp.Or(it.Err(), it.values.Err())
 	}
 	if w != nil {
 		if err != nil {
@@ -107,9 +114,32 @@ func (r *repair) merge(walks []*sstable.Salvage) (tables []manifest.Table, err e
 		tables, err = w.finish(tables)
 	}
 	if err == nil {
-		err = errors.Join(it.Close(), r.fs.SyncDir(r.path))
+		err = errors.Join(it.Close(), it.values.Close(), r.fs.SyncDir(r.path))
 	}
 	return tables, err
+}
+
+// joined iterates forward over the records of the tree, and over those of the value tables beside them. A value to
+// which nothing refers was deleted or overwritten.
+type joined struct {
+	*compaction.Merge
+	values   *compaction.Merge
+	hasValue bool // values is at a record
+}
+
+// record returns the kind and the value of the present record. A reference whose value is lost becomes a deletion.
+func (j *joined) record() (entry.Kind, []byte) {
+	if j.Kind() != entry.KindRef {
+		return j.Kind(), j.Value()
+	}
+	for ; j.hasValue; j.hasValue = j.values.Next() {
+		if c := cmp.Or(bytes.Compare(j.values.Key(), j.Key()), cmp.Compare(j.Seq(), j.values.Seq())); c == 0 {
+			return entry.KindSet, j.values.Value()
+		} else if c > 0 {
+			break
+		}
+	}
+	return entry.KindDelete, nil
 }
 
 // tableWriter writes one rebuilt table.

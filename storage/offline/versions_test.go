@@ -94,10 +94,10 @@ func TestNewerFilesAreUnchanged(t *testing.T) {
 		{"manifest: state of the store", manifests[0], appendRecord(2, 18, 3), "field 18 of the edit at offset"},
 		{"table", tables[0], func(_ *testing.T, _ string, b []byte) []byte {
 			footer := b[len(b)-52:]
-			binary.LittleEndian.PutUint32(footer[36:], 3)
+			binary.LittleEndian.PutUint32(footer[36:], 4)
 			binary.LittleEndian.PutUint32(footer[40:], castagnoli(footer[:40]))
 			return b
-		}, "table format 3"},
+		}, "table format 4"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			disk := whole.Clone()

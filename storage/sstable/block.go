@@ -206,7 +206,7 @@ func (b *block) row(i int) (r rowView, ok bool) {
 	}
 	r.suffix, r.value = data[:keyLen:keyLen], data[keyLen:keyLen+valueLen:keyLen+valueLen]
 	r.seq, r.kind = b.base+head>>2, entry.Kind(head&3)
-	return r, r.kind <= entry.KindSet
+	return r, r.kind <= entry.KindRef
 }
 
 // fetch prefetches the cache lines after the beginning of a row. The caller then waits for all

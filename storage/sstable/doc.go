@@ -78,6 +78,13 @@
 // top index the handle is followed by the length of the head block or 0 (u32), and the tags of all records of
 // the partition (u32). A head follows from its record, so damage to a head block loses nothing.
 //
+// # Long values
+//
+// Format 3 is that of a value table, and of a table with references to values (package values). A value table has
+// ordinary records, and no filter. A reference is a record of kind 2, and is its own head in a head block. The
+// properties end with a byte of flags (1: the top index is that of format 2; 2: a value table), and the sum of the
+// lengths in the references as a uvarint.
+//
 // # Damage
 //
 // A read of a damaged table returns either the correct result or a *corrupt.Error with file and

@@ -12,7 +12,11 @@ import (
 
 const (
 	// formatPlain is the format of all releases. formatHeads adds head blocks and tags, from 0.3.0 on.
-	formatPlain, formatHeads = 1, 2
+	// formatValues is that of value tables and of tables that refer to them, from 0.5.0 on.
+	formatPlain, formatHeads, formatValues = 1, 2, 3
+
+	// The flags in the properties of formatValues.
+	flagHeads, flagValues = 1, 2
 
 	magic      = "kvstable"
 	footerSize = 52
@@ -62,7 +66,7 @@ func (f *footer) append(dst []byte) []byte {
 	return append(dst, magic...)
 }
 
-func (f *footer) isKnown() bool { return f.format == formatPlain || f.format == formatHeads }
+func (f *footer) isKnown() bool { return formatPlain <= f.format && f.format <= formatValues }
 
 // version returns the format version in a footer. Every version keeps the last 16 bytes of the
 // footer, including the checksum.
@@ -102,6 +106,23 @@ type Info struct {
 	MinSeq, MaxSeq uint64
 	// Entries counts all records, Deletes the deletions among them, and Ranges the range deletions.
 	Entries, Deletes, Ranges uint64
+	// Referenced is the sum of the lengths in its records of entry.KindRef.
+	Referenced int64
+	// IsValues says that it is a value table.
+	IsValues bool
+
+	hasHeads bool // the top index has tags and the lengths of head blocks
+}
+
+// format returns the oldest format that can hold the table.
+func (i *Info) format() uint32 {
+	switch {
+	case i.IsValues || i.Referenced > 0:
+		return formatValues
+	case i.hasHeads:
+		return formatHeads
+	}
+	return formatPlain
 }
 
 // RangeDel hides the records with Lo <= key < Hi and a sequence number below Seq.
@@ -133,10 +154,20 @@ func (i *Info) appendTo(dst []byte) []byte {
 		dst = binary.AppendUvarint(dst, uint64(len(key)))
 		dst = append(dst, key...)
 	}
-	return dst
+	if i.format() < formatValues {
+		return dst
+	}
+	flags := byte(0)
+	if i.hasHeads {
+		flags |= flagHeads
+	}
+	if i.IsValues {
+		flags |= flagValues
+	}
+	return binary.AppendUvarint(append(dst, flags), uint64(i.Referenced))
 }
 
-func (i *Info) parse(data []byte) bool {
+func (i *Info) parse(data []byte, format uint32) bool {
 	for _, x := range []*uint64{&i.Entries, &i.Deletes, &i.Ranges, &i.MinSeq, &i.MaxSeq} {
 		v, n := binary.Uvarint(data)
 		if n <= 0 {
@@ -151,5 +182,12 @@ func (i *Info) parse(data []byte) bool {
 		}
 		*key, data = bytes.Clone(data[n:n+int(v)]), data[n+int(v):]
 	}
-	return len(data) == 0 && i.MaxSeq <= entry.MaxSeq
+	if i.hasHeads = format == formatHeads; format == formatValues && len(data) > 0 {
+		v, n := binary.Uvarint(data[1:])
+		if n <= 0 || int64(v) < 0 {
+			return false
+		}
+		i.hasHeads, i.IsValues, i.Referenced, data = data[0]&flagHeads != 0, data[0]&flagValues != 0, int64(v), data[1+n:]
+	}
+	return len(data) == 0 && i.format() == format && i.MaxSeq <= entry.MaxSeq
 }

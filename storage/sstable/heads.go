@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"kvstore/storage/entry"
+	"kvstore/storage/values"
 )
 
 // Heads describes records for work that does not need their values. Both methods are pure functions of the
@@ -38,12 +39,15 @@ type headBuilder struct {
 func (b *headBuilder) add(key []byte, seq uint64, kind entry.Kind, value []byte) {
 	b.bytes += len(value)
 	b.isValue = append(b.isValue, kind == entry.KindSet && len(value) < minHeaded)
-	if kind == entry.KindSet {
+	switch kind {
+	case entry.KindSet:
 		b.tags |= b.heads.Tags(key, value)
-	} else {
+	case entry.KindRef:
+		b.tags |= values.ParseRef(value).Tags
+	default:
 		b.tags = AllTags
 	}
-	if len(value) >= minHeaded {
+	if kind == entry.KindSet && len(value) >= minHeaded {
 		b.buf = b.heads.AppendHead(b.buf[:0], key, value)
 		value = b.buf
 	}
@@ -79,8 +83,8 @@ func (w *Writer) finishHeads(dst []byte) []byte {
 const headsSuffix = 8
 
 // parse decodes the value of a row in the top index. The blocks end at the offset end.
-func (p *part) parse(value []byte, format uint32, end uint64) (ok bool) {
-	if p.tags = AllTags; format == formatHeads {
+func (p *part) parse(value []byte, hasHeads bool, end uint64) (ok bool) {
+	if p.tags = AllTags; hasHeads {
 		n := len(value) - headsSuffix
 		if n < 0 {
 			return false

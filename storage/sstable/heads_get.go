@@ -13,7 +13,8 @@ const (
 	HeadFound
 )
 
-// GetHead is Get for the head of a record, and reads no data block. It reports no errors: Get finds those that matter.
+// GetHead is Get for the head of a record, or for its reference, which has the head. It reads a data block only in a
+// table with references. It reports no errors: Get finds those that matter.
 func (r *Reader) GetHead(dst, key []byte, seq uint64, wait bool) (head []byte, kind entry.Kind, entrySeq uint64, _ HeadResult) {
 	failed := func(err error) ([]byte, entry.Kind, uint64, HeadResult) {
 		if err == errNotReady {
@@ -25,17 +26,21 @@ func (r *Reader) GetHead(dst, key []byte, seq uint64, wait bool) (head []byte, k
 	switch {
 	case err == nil && data.length == 0:
 		return dst, 0, 0, HeadAbsent
-	case err != nil || in.headsLength == 0:
+	case err != nil || in.headsLength == 0 && r.info.Referenced == 0:
 		return failed(err)
+	case in.headsLength > 0:
+		data = in.heads()
 	}
-	held, err := r.dataBlock(in.heads(), !wait)
+	held, err := r.dataBlock(data, !wait)
 	defer r.releaseData(&held)
 	if err != nil {
 		return failed(err)
 	}
-	switch v, where, err := r.searchData(held.data, in.heads(), key, seq); {
+	switch v, where, err := r.searchData(held.data, data, key, seq); {
 	case err != nil, where == afterBlock && more:
 		return failed(err)
+	case where == inBlock && v.kind == entry.KindSet && in.headsLength == 0:
+		return failed(nil)
 	case where == inBlock:
 		return append(dst, v.value...), v.kind, v.seq, HeadFound
 	}

@@ -26,7 +26,7 @@ func (s *HeadScan) HeadOf(key, value []byte) []byte {
 	return s.buf
 }
 
-// HeadIter is an iterator whose values are heads. Only First, SeekGE and Next may be used to move.
+// HeadIter is an iterator whose values are heads, except for entry.KindRef. Only First, SeekGE and Next may be used to move.
 type HeadIter struct {
 	Iter
 	shared  *HeadScan
@@ -62,7 +62,7 @@ func (i *HeadIter) Next() bool {
 
 // Value implements entry.Iterator.
 func (i *HeadIter) Value() []byte {
-	if i.inHeads {
+	if i.inHeads || i.row.kind == entry.KindRef {
 		return i.row.value
 	}
 	return i.shared.HeadOf(i.key, i.row.value)

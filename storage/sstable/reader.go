@@ -78,7 +78,7 @@ func (r *Reader) open() error {
 	if err != nil {
 		return err
 	}
-	if !r.info.parse(properties.Data()) {
+	if !r.info.parse(properties.Data(), r.footer.format) {
 		return r.damage(r.footer.properties.offset, "the properties cannot be read")
 	}
 	r.info.Size = int64(r.size)
@@ -119,7 +119,7 @@ func (r *Reader) decodeTopIndex() error {
 	largest := make([]uint64, r.top.n)
 	for i := range r.parts {
 		v, ok := r.top.row(i)
-		if !ok || !r.parts[i].parse(v.value, r.footer.format, r.size-footerSize) {
+		if !ok || !r.parts[i].parse(v.value, r.info.hasHeads, r.size-footerSize) {
 			return r.damage(r.footer.top.offset, "a row of the top index cannot be read")
 		}
 		r.headBytes += int64(r.parts[i].headsLength)

@@ -47,6 +47,9 @@ func (r *Reader) searchUnpinned(part *part, key []byte, cachedOnly bool) (h hand
 // release held.
 func (r *Reader) pin(part *part, p *partition, held cache.Handle) bool {
 	c := r.options.Cache
+	if r.info.IsValues {
+		return false // it has no filter, and its many small blocks would leave no gap for those that have one
+	}
 	if c == nil || part.pinned.Load() != nil || !c.Pin(&held, r.options.Hot) {
 		return false
 	}

@@ -3,13 +3,16 @@ package sstable
 import (
 	"slices"
 	"sort"
+
+	"kvstore/storage/entry"
+	"kvstore/storage/values"
 )
 
 // Sampled identifies one record of a table.
 type Sampled struct {
 	Key  []byte
 	Seq  uint64
-	Size int // of the value
+	Size int // of the value, wherever that is
 }
 
 // maxSampleBytes limits the total size of a sample's keys, because the caller may keep them as long
@@ -23,7 +26,7 @@ func (r *Reader) Sample(n int) ([]Sampled, error) {
 	if len(r.parts) == 0 {
 		return nil, nil
 	}
-	n = max(1, min(n, maxSampleBytes/(len(r.info.Smallest)+1)))
+	n = r.boundSample(n)
 	i := r.newIter()
 	i.scan = &scan{r: r, noReadAhead: true}
 	samples := make([]Sampled, 0, n)
@@ -33,9 +36,44 @@ func (r *Reader) Sample(n int) ([]Sampled, error) {
 		if !i.seekOffset(end * uint64(2*s+1) / uint64(2*n)) {
 			return nil, i.err
 		}
-		samples = append(samples, Sampled{slices.Clone(i.key), i.row.seq, len(i.Value())})
+		samples = append(samples, i.sampled())
 	}
 	return samples, i.Close()
+}
+
+// SampleWithValues is Sample for the file together with the values to which it refers. It reads the whole file,
+// unless those values hardly count.
+func (r *Reader) SampleWithValues(n int) ([]Sampled, error) {
+	const hardly = 8
+	if r.info.Referenced <= r.info.Size/hardly {
+		return r.Sample(n)
+	}
+	n = r.boundSample(n)
+	i := r.newIter()
+	i.scan = &scan{r: r}
+	samples := make([]Sampled, 0, n)
+	step, referenced := float64(r.info.Size+r.info.Referenced)/float64(n), 0
+	for ok := i.First(); ok; ok = i.Next() {
+		if i.row.kind == entry.KindRef {
+			referenced += values.ParseRef(i.row.value).Length
+		}
+		passed := float64(i.dataAt.offset) + float64(i.dataAt.length)*float64(i.inData+1)/float64(i.data.n) + float64(referenced)
+		for len(samples) < n && (float64(len(samples))+0.5)*step <= passed {
+			samples = append(samples, i.sampled())
+		}
+	}
+	if err := i.Close(); err != nil {
+		return nil, err
+	}
+	return samples, nil
+}
+
+func (r *Reader) boundSample(n int) int {
+	return max(1, min(n, maxSampleBytes/(len(r.info.Smallest)+1)))
+}
+
+func (i *Iter) sampled() Sampled {
+	return Sampled{slices.Clone(i.key), i.row.seq, values.Length(i.row.kind, i.row.value)}
 }
 
 // seekOffset moves to the record at a file offset. If the offset is in a partition, it moves to a

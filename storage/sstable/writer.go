@@ -8,6 +8,7 @@ import (
 
 	"kvstore/storage/cache"
 	"kvstore/storage/entry"
+	"kvstore/storage/values"
 	"kvstore/storage/vfs"
 )
 
@@ -42,8 +43,10 @@ type WriterOptions struct {
 	// in the cache.
 	Cache   *cache.Cache
 	FileNum uint64
-	// Heads, if not nil, makes it a table of format 2.
+	// Heads, if not nil, gives the table head blocks and tags.
 	Heads Heads
+	// IsValues makes it a value table.
+	IsValues bool
 }
 
 // Writer writes one table. After an error of any method the file is unusable.
@@ -85,12 +88,16 @@ func NewWriter(f vfs.File, o WriterOptions) *Writer {
 		o.BloomBitsPerKey = DefaultBloomBits
 	}
 	w := &Writer{file: f, options: o, heads: headBuilder{heads: o.Heads}}
+	w.info.IsValues, w.info.hasHeads = o.IsValues, o.Heads != nil
 	w.encoder, w.err = newEncoder(o.Compression)
 	return w
 }
 
 // EstimatedSize returns the approximate length of the file so far, in bytes.
 func (w *Writer) EstimatedSize() int64 { return int64(w.offset) + int64(w.data.size()) }
+
+// Referenced returns Info.Referenced so far.
+func (w *Writer) Referenced() int64 { return w.info.Referenced }
 
 // Add appends a record. The caller passes records ordered by key ascending and sequence number
 // descending.
@@ -125,8 +132,11 @@ func (w *Writer) Add(key []byte, seq uint64, kind entry.Kind, value []byte) erro
 	}
 	w.last, w.lastSeq = append(w.last[:0], key...), seq
 	w.info.Entries++
-	if kind == entry.KindDelete {
+	switch kind {
+	case entry.KindDelete:
 		w.info.Deletes++
+	case entry.KindRef:
+		w.info.Referenced += int64(values.ParseRef(value).Length)
 	}
 	w.countSeq(seq)
 	return w.err
@@ -158,10 +168,7 @@ func (w *Writer) Finish() (Info, error) {
 	if len(w.index.rows) > 0 {
 		w.finishPartition()
 	}
-	f := footer{format: formatPlain}
-	if w.options.Heads != nil {
-		f.format = formatHeads
-	}
+	f := footer{format: w.info.format()}
 	f.top = w.seal(w.top.finish(w.out))
 	f.ranges = w.writeRanges()
 	f.properties = w.seal(w.info.appendTo(w.out))

@@ -79,7 +79,7 @@ func (m *Meter) Room() Room {
 // Stored returns how many bytes the engine takes on the disk, or is about to take.
 func (m *Meter) Stored() int64 {
 	s := m.o.DB.Metrics()
-	bytes := s.MemtableBytes + s.ImmutableBytes
+	bytes := s.MemtableBytes + s.ImmutableBytes + s.Values.Bytes
 	for _, l := range s.Levels {
 		bytes += l.Bytes
 	}

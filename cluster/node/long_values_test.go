@@ -1,0 +1,47 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"kvstore/cluster/vclock"
+	"kvstore/storage/key"
+	"kvstore/storage/vfs"
+)
+
+// Long values go to value tables only once the upgrade is final. A backup has these tables.
+func TestLongValuesWaitForTheUpgrade(t *testing.T) {
+	t.Parallel()
+	var object vclock.Object
+	if _, err := object.Update(vclock.Dot{Node: 1, Time: 1}, nil, vclock.Sibling{Kind: vclock.String, Value: make([]byte, longValue)}); err != nil {
+		t.Fatal(err)
+	}
+	record, k := object.Append(nil), key.AppendUser(nil, 1, 0, []byte("long"))
+	for isEarlier, want := range map[bool]int64{true: 0, false: 1} {
+		o := aloneOptions(vfs.NewMem())
+		o.Earlier = isEarlier
+		n, err := Open(o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, set := n.db.Set(k, record)
+		_, own := n.db.Set(key.AppendSystem(nil, 0xfe, nil), record)
+		_, backedUp := n.backUp(t, "/backup")
+		if got := n.Storage().Values.Entries; got != want {
+			t.Errorf("before the upgrade: %v; value tables have %d records, want %d", isEarlier, got, want)
+		}
+		o.Dir = "restored"
+		stopped := n.Shutdown(context.Background())
+		_, restored := Restore(t.Context(), RestoreOptions{FS: o.Storage.FS, Backup: "/backup", Dir: o.Dir, Now: time.Now})
+		n, err = Open(o)
+		if err := errors.Join(set, own, backedUp, stopped, restored, err); err != nil {
+			t.Fatal(err)
+		}
+		if got, _, err := n.db.Get(nil, k); errors.Join(err, n.Shutdown(context.Background())) != nil || !bytes.Equal(got, record) {
+			t.Errorf("the restored record has %d bytes, %v", len(got), err)
+		}
+	}
+}

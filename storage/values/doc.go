@@ -1,0 +1,21 @@
+// Package values keeps long values out of compactions. It has the vocabulary and the decisions, and does no I/O.
+//
+// # The life of a long value
+//
+// A flush writes the record to a value table: a table (package sstable) that belongs to no level. The tree gets
+// a record with the same key and sequence number, whose value is a Ref. Compactions copy only that.
+//
+// A Ref names the origin of its value, which is the number of the value table that first held it. A read finds
+// the table whose Extent has that origin, and looks the key and the sequence number up there.
+//
+// A compaction that drops a Ref releases its bytes. Pick chooses value tables with many released bytes. A
+// collection merges these into one table, without the values to which no table of the tree refers. That table
+// inherits their origins. So a collection changes no Ref, and needs space only for its one output.
+//
+// # Invariants
+//
+//   - The extents of an engine do not overlap.
+//   - Extent.Live is at least the sum of the lengths in all Refs of the tree to that extent. It is greater only
+//     after damage to the tree.
+//   - Each Ref of the tree finds its value, unless the extent is Holed. A Ref without a value counts as a deletion.
+package values

@@ -1,0 +1,244 @@
+package storage
+
+import (
+	"cmp"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"kvstore/storage/compaction"
+	"kvstore/storage/entry"
+	"kvstore/storage/manifest"
+	"kvstore/storage/sstable"
+	"kvstore/storage/values"
+	"kvstore/storage/vfs"
+)
+
+// A collection is a job whose inputs are value tables. Compaction workers run it while there is space, and the
+// reclaimer when the disk is nearly full.
+
+func newCollection(inputs ...*table) *job {
+	return &job{inputs: inputs, level: valueLevel, upper: len(inputs)}
+}
+
+// valueFiles returns the value tables in the form that package values expects. The caller holds mu.
+func (c *compactor) valueFiles(v *version) values.Files {
+	files := make(values.Files, len(v.values))
+	for i, t := range v.values {
+		files[i] = values.File{Extent: t.extent(), Size: t.Size, Busy: c.busy[t.Number]}
+	}
+	return files
+}
+
+// collectOptions returns the options for a choice. The caller holds the compactor's mutex.
+func (d *DB) collectOptions(s *readState) values.Options {
+	// Larger tables cost each value another rewrite, so they are made only where the files would be many.
+	const manyFiles, memtablesPerJob = 4096, 4
+	memtable, most := d.options.MemtableSize, d.tableSize(math.MaxInt64)
+	o := values.Options{Unsettled: math.MaxUint64}
+	o.Small = min(max(memtable/values.MergeWidth, s.version.sizes[valueLevel]/manyFiles), most/values.MergeWidth)
+	o.MaxSize = min(max(memtablesPerJob*memtable, values.MergeWidth*o.Small), most)
+	for _, m := range s.immutable {
+		o.Unsettled = min(o.Unsettled, m.log) // which was made before its flush
+	}
+	for _, j := range d.compactor.running {
+		o.Unsettled = min(o.Unsettled, j.firstFile)
+	}
+	for _, g := range d.compactor.ingests {
+		o.Unsettled = min(o.Unsettled, g.firstFile)
+	}
+	return o
+}
+
+// pickCollection returns the collection that is due, or nil, and notes how far collections lag.
+func (d *DB) pickCollection(s *readState) *job {
+	d.compactor.valueLag.Store(0)
+	if len(s.version.values) == 0 || d.salvager.pending() != nil {
+		return nil
+	}
+	files, o := d.compactor.valueFiles(s.version), d.collectOptions(s)
+	from, to := files.Pick(o)
+	j := newCollection(s.version.values[from:to]...)
+	if from == to || d.freeSpace() < j.size()+d.mergeMargin() {
+		return nil
+	}
+	d.compactor.valueLag.Store(math.Float64bits(files.Lag(o)))
+	j.paced = true
+	return j
+}
+
+// lag returns the last result of values.Files.Lag.
+func (c *compactor) lag() float64 { return math.Float64frombits(c.valueLag.Load()) }
+
+// chooseUnreferenced picks the value tables to which nothing refers. They are removed without being read.
+func (d *DB) chooseUnreferenced(s *readState) (*job, bool) {
+	j := job{level: valueLevel, discard: true}
+	for _, t := range s.version.values {
+		if t.live.Load() == 0 && !d.compactor.busy[t.Number] {
+			j.inputs = append(j.inputs, t)
+		}
+	}
+	return &j, len(j.inputs) > 0
+}
+
+// chooseAnyGarbage picks a value table that has obsolete values, however few.
+func (d *DB) chooseAnyGarbage(s *readState) (*job, bool) {
+	damaged := d.salvager.pending()
+	for _, t := range s.version.values {
+		if t.extent().Obsolete() > 0 && !d.compactor.busy[t.Number] && !damaged[t.Number] {
+			return newCollection(t), true
+		}
+	}
+	return nil, false
+}
+
+// valueGarbage returns the value tables that the reclaimer should rewrite, those that cost least first.
+func (d *DB) valueGarbage() (found []garbage) {
+	s := d.acquire()
+	if s == nil {
+		return nil
+	}
+	defer s.release()
+	if len(s.version.values) == 0 {
+		return nil
+	}
+	u := d.currentUrgency(s, 0, 0)
+	if err := d.WriteError(); u < urgencyHigh || err != nil && !errors.Is(err, ErrFull) {
+		return nil
+	}
+	for _, t := range s.version.values {
+		if f := (values.File{Extent: t.extent(), Size: t.Size}); f.Obsolete()*sampleSize >= float64(u.minHidden()) {
+			found = append(found, garbage{table: t, hidden: f.Garbage(), rest: f.Size - f.Garbage()})
+		}
+	}
+	share := func(g garbage) float64 { return float64(g.hidden) / float64(g.table.Size) }
+	slices.SortStableFunc(found, func(a, b garbage) int { return cmp.Compare(share(b), share(a)) })
+	return found
+}
+
+// collect runs a collection on the read state from which it was chosen.
+func (d *DB) collect(j *job, s *readState) error {
+	began, b := time.Now(), d.valueBuilder(s.version)
+	if j.paced {
+		b.pacer = newPacer(d, d.compactionHeadroom)
+	}
+	var sources []entry.Iterator
+	for _, t := range j.inputs {
+		sources = append(sources, &referenced{Iterator: t.reader.NewScanIter(), tree: s.version, extent: t.Values})
+	}
+	it := compaction.NewMerge(sources...)
+	tables, err := b.buildValues(it, j.inputs[0].Values.Holed)
+	d.metrics.compactionRest.Add(int64(b.pacer.rested()))
+	if err = cmp.Or(err, it.Close()); err != nil {
+		d.dropTables(tables)
+		if d.noticeDamage(err); vfs.IsFull(err) {
+			return refusal(err)
+		}
+		return err
+	}
+	if err := d.apply(change{added: tables, inherited: j.inputs}); err != nil {
+		return err
+	}
+	if j.paced { // level 0 waits for the workers
+		d.compactor.workedBelow.Add(int64(time.Since(began)-b.pacer.rested()) / int64(d.options.CompactionWorkers))
+	}
+	d.metrics.compactions.Add(1)
+	d.metrics.compactionRead.Add(j.size())
+	d.metrics.compactionWrites.Add(b.bytes)
+	d.logger.Debug().Int("tables", len(j.inputs)).Int64("read", j.size()).Int64("written", b.bytes).Msg("values collected")
+	return nil
+}
+
+// buildValues writes all records to one value table. Without records there is none, unless it has to stand for
+// lost values.
+func (b *builder) buildValues(it entry.Iterator, isHoled bool) ([]*table, error) {
+	err := error(nil)
+	if isHoled {
+		err = b.begin()
+	}
+	if err == nil {
+		err = b.run(it, recordFilter{}, b.db.quit)
+	}
+	return b.end(err)
+}
+
+// inherit completes a change that replaces value tables. The caller holds the tree's mutex, so nothing is released
+// meanwhile.
+func (c *change) inherit() {
+	var from []values.Extent
+	for _, t := range c.inherited {
+		from, c.edit.Removed = append(from, t.extent()), append(c.edit.Removed, t.Number)
+	}
+	if len(from) > 0 && len(c.added) > 0 {
+		t := c.added[0]
+		t.Values = values.Inherit(from, t.Values.Bytes, len(c.edit.Marks) > 0)
+		t.live.Store(t.Values.Live)
+	}
+}
+
+// emptyValueTable returns an empty value table for the origins of one that cannot be opened.
+func (d *DB) emptyValueTable(lost manifest.Table) (*table, error) {
+	b := builder{db: d, level: valueLevel}
+	tables, err := b.end(b.begin())
+	if err != nil {
+		return nil, err
+	}
+	t := tables[0]
+	t.Values = values.Inherit([]values.Extent{lost.Values}, 0, true)
+	t.live.Store(t.Values.Live)
+	return t, nil
+}
+
+// referenced iterates over those records of a value table to which the tree refers. Only First and Next may be used
+// to move.
+//
+// A Ref counts even if a newer record hides it. So snapshots, range deletions and the durability of newer writes
+// are left to the rules for dropping records from the tree.
+type referenced struct {
+	entry.Iterator
+	tree   *version
+	extent values.Extent
+	buf    []byte
+	err    error
+}
+
+// First implements entry.Iterator.
+func (r *referenced) First() bool { return r.skip(r.Iterator.First()) }
+
+// Next implements entry.Iterator.
+func (r *referenced) Next() bool { return r.skip(r.Iterator.Next()) }
+
+// Err implements entry.Iterator.
+func (r *referenced) Err() error { return cmp.Or(r.err, r.Iterator.Err()) }
+
+func (r *referenced) skip(ok bool) bool {
+	for ; ok; ok = r.Iterator.Next() {
+		var has bool
+		if has, r.err = r.hasRef(r.Key(), r.Seq()); has || r.err != nil {
+			return has
+		}
+	}
+	return false
+}
+
+func (r *referenced) hasRef(key []byte, seq uint64) (bool, error) {
+	probe := sstable.NewProbe(key)
+	for t := range r.tree.tablesFor(key) {
+		if seq < t.MinSeq || seq > t.MaxSeq || t.reader.Excludes(probe) {
+			continue
+		}
+		at, found, _, err := t.newest(r.buf[:0], key, seq, true)
+		if err != nil {
+			return false, err
+		}
+		if cap(at.value) <= maxKeptBuffer {
+			r.buf = at.value
+		}
+		isRef := found && at.seq == seq && at.kind == entry.KindRef
+		if isRef && r.extent.Has(values.ParseRef(at.value).Origin) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
