@@ -9,10 +9,8 @@ import (
 
 	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/nodestate"
-	"kvstore/cluster/coordinator/reads"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
-	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
@@ -70,14 +68,6 @@ func (s *txnScene) awaitingTerm(submit func() *clientRequest, reply string) wait
 		n.node.Options.Elections = heldElections{n, released}
 	}
 	return wait{submit(), reply, s.a, func(envelope) bool { return false }, released.Done}
-}
-
-func (s *txnScene) query(key string) *clientRequest {
-	r, name := &clientRequest{done: make(chan struct{})}, []byte(s.tags.Replace(key))
-	r.Op, r.Owner = s.a.node.Options.Ops["get"], r
-	k := replica.Key{Token: ring.TokenOf(0, name), Name: name}
-	s.a.writes.StartQuery(&r.Request, reads.Query{Key: k, Strict: true, Pending: true})
-	return r
 }
 
 func sentBy(n *testNode) func(envelope) bool { return func(e envelope) bool { return e.from == n.id } }
@@ -148,7 +138,7 @@ func TestRequestsWaitWhileABacklogMoves(t *testing.T) {
 			return s.awaitingTerm(func() *clientRequest { return s.run(s.a, "alone A1; incr A1") }, "1,")
 		}},
 		"a query for a term": {inStrictScene, func(s *txnScene) wait {
-			return s.awaitingTerm(func() *clientRequest { return s.query("A1") }, "")
+			return s.awaitingTerm(func() *clientRequest { return s.queryAt(s.a, "A1") }, "")
 		}},
 		"a commit for a journal": {inStrictScene, func(s *txnScene) wait {
 			s.expect(s.run(s.a, "incr A1; incr B1"), "1,1,")

@@ -1,0 +1,131 @@
+package coordinator
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"kvstore/cluster/coordinator/deadline"
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/coordinator/reads"
+	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+)
+
+// The tests of this file continue timeouts_test.go with queries, fallbacks, branches and recoveries at other nodes.
+
+// heldQueries passes no query on until it is released.
+type heldQueries struct {
+	nodestate.Collections
+	released chan struct{}
+}
+
+func (h heldQueries) AskQuery(ctx context.Context, to ring.NodeID, request []byte) ([]byte, error) {
+	select {
+	case <-h.released:
+		return h.Collections.AskQuery(ctx, to, request)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// inFallbackScene has four nodes. Of the replicas of A1 only a is up, and b is the fallback.
+func inFallbackScene(t *testing.T, test func(s *txnScene)) {
+	synctest.Test(t, func(t *testing.T) {
+		tc := newTestClusterOf(t, 4, 3, func(o *Options) { o.Defaults.Mode = op.Sloppy })
+		list := tc.preferenceList("A1")
+		tc.takeDown(list[1], list[2])
+		fallback := ring.NodeID(1)
+		for slices.Contains(list, tc.nodes[fallback]) {
+			fallback++
+		}
+		test(&txnScene{testCluster: tc, a: list[0], b: tc.nodes[fallback], tags: strings.NewReplacer()})
+	})
+}
+
+func TestRequestsWaitForTheBacklogOfOtherNodes(t *testing.T) {
+	withAndWithout(t, map[string]waitCase{
+		"a query at its leader": {inStrictScene, func(s *txnScene) wait {
+			s.expect(s.plain(s.a, "incr A1"), "1")
+			released := make(chan struct{})
+			s.b.node.Options.Collections = heldQueries{s.b.node.Options.Collections, released}
+			return wait{s.queryAt(s.b, "A1"), "1", s.a, func(envelope) bool { return false }, func() { close(released) }}
+		}},
+		"a write at a fallback": {inFallbackScene, func(s *txnScene) wait {
+			return wait{s.plain(s.a, "incr A1"), "1", s.b, anyMessage, nil}
+		}},
+	}, func(*txnScene) func(*testNode) { return func(at *testNode) { at.node.Progress.Moved() } })
+}
+
+func (s *txnScene) queryAt(n *testNode, key string) *clientRequest {
+	r, name := &clientRequest{done: make(chan struct{})}, []byte(s.tags.Replace(key))
+	r.Op, r.Owner = n.node.Options.Ops["get"], r
+	k := replica.Key{Token: ring.TokenOf(0, name), Name: name}
+	n.writes.StartQuery(&r.Request, reads.Query{Key: k, Strict: true, Pending: true})
+	return r
+}
+
+// refusedQueries answers as other replicas do while none of them can use its lead.
+type refusedQueries struct{ nodestate.Collections }
+
+func (refusedQueries) AskQuery(context.Context, ring.NodeID, []byte) ([]byte, error) {
+	return wire.Append(nil, &wire.Message{Kind: wire.WriteReply, Status: message.StatusOf(op.ErrChanging)}), nil
+}
+
+func TestQueryTakesNoLeadFromALeaderWithABacklog(t *testing.T) {
+	for _, getsOn := range []bool{true, false} {
+		inStrictScene(t, func(s *txnScene) {
+			s.expect(s.plain(s.a, "incr A1"), "1")
+			s.b.node.Options.Collections = refusedQueries{s.b.node.Options.Collections}
+			pass := func() {
+				s.holdFor(500*time.Millisecond, func(envelope) bool { return false }, func() {
+					if getsOn {
+						s.a.node.Progress.Moved()
+					}
+				})
+			}
+			pass()
+			r := s.queryAt(s.b, "A1")
+			if pass(); r.finished() == getsOn {
+				t.Errorf("with a backlog: %v; a replica has answered in the leader's place: %v", getsOn, r.finished())
+			}
+			s.flowFor(longWait)
+		})
+	}
+}
+
+func TestSlowBranchShowsThatItRuns(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		time.Sleep(longWait)
+		if s.expect(s.run(s.a, "alone A1; slow B1; incr B1"), ",1,") > 4*time.Second {
+			s.t.Error("the slow step has run twice")
+		}
+	})
+}
+
+// The keys of a transaction leave the cache after its vote. So its effects are merged from the journal, and that
+// takes longer than a timeout.
+func TestRecoveryHasItsTimeAfterASlowMerge(t *testing.T) {
+	inStrictScene(t, func(s *txnScene) {
+		s.expect(s.run(s.a, "incr A1; incr A2"), "1,1,")
+		s.flow()
+		r := s.run(s.a, "incr A1; incr A2")
+		s.holdFor(deadline.Every, anyMessage, func() {}) // the vote is stored and sent
+		release := s.a.hangDisk()
+		s.flowFor(longWait)
+		release()
+		s.holdFor(5*deadline.Every, anyMessage, func() {})
+		s.expect(r, "2,2,")
+		s.flowFor(longWait)
+		recoveries, hinted := s.a.node.Metrics.JournalRecoveries.Load(), s.a.hintTargets(s.tags.Replace("A1"))
+		if recoveries != 1 || len(hinted) > 0 {
+			t.Errorf("%d recoveries and hints for %v, want one that reaches all replicas", recoveries, hinted)
+		}
+	})
+}
