@@ -100,7 +100,7 @@ func (l *lister) visit(_ []byte, h *replica.Head) bool {
 			l.err = fmt.Errorf("%w: %w", op.ErrCorrupt, l.err)
 		}
 	case h.Newest.Time <= l.k.o.Replica.Horizon(l.q.db):
-	case !l.isDead(h):
+	case !l.isDead(h) && !l.showsNothing(h):
 		l.add(h, h.Type)
 	case l.q.selects != matchingKeys:
 		l.add(h, vclock.TypeNone)
@@ -117,6 +117,22 @@ func (l *lister) add(h *replica.Head, shown vclock.Type) {
 }
 
 func (l *lister) isDead(h *replica.Head) bool { return h.Deleted || vclock.Expired(h.Deadline, l.now) }
+
+// showsNothing reports whether commands find no key, although its head counts elements. A deadline or a flush may have
+// removed those while another node wrote. A key that cannot be read counts as present.
+func (l *lister) showsNothing(h *replica.Head) bool {
+	if mayBeFlushed := h.Collection && h.Oldest != 0 && h.Oldest <= l.k.o.Replica.Horizon(l.q.db); !h.Doubtful && !mayBeFlushed {
+		return false
+	}
+	view := l.k.o.Replica.NewView(h.Key)
+	defer view.Close()
+	o, err := view.Load()
+	if err != nil {
+		return false
+	}
+	shown, err := op.TypeOf(o, view, l.now)
+	return view.Check(err) == nil && shown == op.None
+}
 
 func (l *lister) isFull() bool { return l.listed+l.unmatched/unmatchedPerKey >= l.q.limit }
 

@@ -34,6 +34,7 @@ type Call struct {
 
 	strict, forced bool // see Strict and ForceWrite
 	implied        bool // see Run.Imply
+	alters         bool // see Alter
 	extends        bool // see Extend
 	upkeep         bool // the effect changes nothing that clients see
 
@@ -60,7 +61,15 @@ func (c *Call) Type() Type {
 
 // Put replaces all versions that were seen by value, which may alias Buf, Args or Value.
 func (c *Call) Put(value []byte, deadline int64) {
-	c.effect, c.newValue, c.newDeadline = Puts, value, deadline
+	c.effect, c.newValue, c.newDeadline, c.alters = Puts, value, deadline, false
+}
+
+// Alter is Put for a command that leaves the deadline as it is. That includes one which another node sets meanwhile.
+func (c *Call) Alter(value []byte) {
+	c.Put(value, 0)
+	if c.alters = true; c.Exists {
+		c.newDeadline = c.Deadline
+	}
 }
 
 // Remove leaves a tombstone that covers all versions that were seen.
@@ -70,7 +79,23 @@ func (c *Call) Remove() { c.effect = Removes }
 func (c *Call) RemoveExpired() { c.effect, c.upkeep = Removes, true }
 
 // Add increments the key by delta as a counter, and keeps its deadline.
-func (c *Call) Add(delta int64) { c.effect, c.delta = Adds, delta }
+func (c *Call) Add(delta int64) { c.effect, c.delta, c.newValue = Adds, delta, nil }
+
+// AddUpTo is Alter for the result of an increment by any number. Where it can, it adds the difference as a counter,
+// so that concurrent increments all count.
+func (c *Call) AddUpTo(sum []byte) {
+	var from *vclock.Object
+	if c.Exists {
+		from = c.Object
+	}
+	if rules := collection.RulesOf(c.opener); rules.Fractions && c.shown == None {
+		if step := rules.StepTo(from, sum); step != nil {
+			c.effect, c.delta, c.newValue = Adds, 0, step
+			return
+		}
+	}
+	c.Alter(sum)
+}
 
 // Expire keeps the value and changes its deadline; 0 removes the deadline.
 func (c *Call) Expire(deadline int64) {

@@ -9,9 +9,9 @@ import (
 
 // This file decides which unseen events a write of the whole key hides; see vclock.Object.Hide.
 
-// Extend is Put for a HyperLogLog that contains the present one. It joins with all concurrent ones.
-func (c *Call) Extend(sketch []byte, deadline int64) {
-	c.Put(sketch, deadline)
+// Extend is Alter for a HyperLogLog that contains the present one. It joins with all concurrent ones.
+func (c *Call) Extend(sketch []byte) {
+	c.Alter(sketch)
 	c.extends = c.Exists
 }
 
@@ -54,11 +54,4 @@ func (c *Call) hiddenBefore(rules vclock.Rules, o *vclock.Object, at hlc.Timesta
 		return 0
 	}
 	return last.Time
-}
-
-// isLateConversion reports whether the chunks that show are those of a deleted plain string. Its tombstone has
-// no collection that could have cleared them.
-func isLateConversion(o *vclock.Object, shown Type) bool {
-	last := o.Newest()
-	return shown == Chunks && last != nil && last.Kind == vclock.Tombstone
 }

@@ -40,7 +40,7 @@ func (c *Run) Load(o *vclock.Object, now int64, buf []byte) {
 		v.Data = o.Joined(v.Data)
 	}
 	if o.Collection.Used {
-		if t, deadline := o.Shown(); t.IsCollection() && !vclock.Expired(deadline, now) && !isLateConversion(o, t) {
+		if t, deadline := o.Shown(); t.IsCollection() && !vclock.Expired(deadline, now) && !o.IsLateConversion(t) {
 			v, c.shown = vclock.Value{Exists: true, Deadline: o.OwnDeadline()}, t
 		}
 	}
@@ -102,6 +102,15 @@ func (c *Run) do(o *Op) error {
 	})
 }
 
+// TypeOf returns the type that operations see of an object at a Unix time in milliseconds.
+func TypeOf(o *vclock.Object, from Opener, now int64) (Type, error) {
+	var c Run
+	c.OpenWith(from, nil)
+	c.Load(o, now, nil)
+	err := c.Do(&Op{Run: func(*Call) {}})
+	return c.Type(), err
+}
+
 // refuses reports whether the operation does not run on a key of a type.
 func (o *Op) refuses(t Type) bool { return o.Type != None && t != None && t != o.Type }
 
@@ -152,15 +161,14 @@ func (c *Run) Apply(o *vclock.Object, dot vclock.Dot) (dropped int, err error) {
 	rules := collection.RulesOf(c.opener)
 	switch c.hideReplaced(rules, o, dot.Time); c.effect {
 	case Puts:
-		s := vclock.Sibling{Kind: vclock.String, Value: c.newValue, Deadline: c.newDeadline}
-		dropped, err = rules.Put(o, dot, c.context, s, !c.Exists || c.newDeadline != c.Deadline)
+		dropped, err = c.put(rules, o, dot)
 	case Removes:
 		dropped, err = rules.Put(o, dot, c.context, vclock.Sibling{Kind: vclock.Tombstone}, false)
 	case Adds:
 		if c.Exists {
-			dropped, err = rules.Increment(o, dot, c.delta, c.Deadline, false)
+			dropped, err = rules.Add(o, dot, vclock.Sibling{Delta: c.delta, Value: c.newValue, Deadline: c.Deadline}, false)
 		} else {
-			dropped, err = rules.Put(o, dot, nil, vclock.Sibling{Kind: vclock.Counter, Delta: c.delta}, false)
+			dropped, err = rules.Put(o, dot, nil, vclock.Sibling{Kind: vclock.Counter, Delta: c.delta, Value: c.newValue}, false)
 		}
 	case Expires:
 		dropped, err = c.expire(rules, o, dot)
@@ -172,10 +180,21 @@ func (c *Run) Apply(o *vclock.Object, dot vclock.Dot) (dropped int, err error) {
 	return dropped, err
 }
 
+func (c *Run) put(rules vclock.Rules, o *vclock.Object, dot vclock.Dot) (int, error) {
+	if c.alters {
+		return rules.Alter(o, dot, c.newValue, c.Exists, c.newDeadline)
+	}
+	s := vclock.Sibling{Kind: vclock.String, Value: c.newValue, Deadline: c.newDeadline}
+	return rules.Put(o, dot, c.context, s, !c.Exists || c.newDeadline != c.Deadline)
+}
+
 // expire gives the key another deadline. A counter stays the sum of its siblings: an increment by
 // zero carries the deadline.
 func (c *Run) expire(rules vclock.Rules, o *vclock.Object, dot vclock.Dot) (int, error) {
-	if c.Counter {
+	switch {
+	case c.Exists && c.newDeadline == 0 && c.Deadline == 0: // there is none to remove
+		return c.restore(rules, o, dot)
+	case c.Counter:
 		return rules.Increment(o, dot, 0, c.newDeadline, true)
 	}
 	return rules.Expire(o, dot, c.Value, c.newDeadline)
@@ -189,5 +208,5 @@ func (c *Run) restore(rules vclock.Rules, o *vclock.Object, dot vclock.Dot) (int
 	case c.Counter:
 		return rules.Increment(o, dot, 0, c.Deadline, false)
 	}
-	return rules.Put(o, dot, nil, vclock.Sibling{Kind: vclock.String, Value: c.Value, Deadline: c.Deadline}, false)
+	return rules.Alter(o, dot, c.Value, true, c.Deadline)
 }

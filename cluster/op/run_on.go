@@ -9,9 +9,14 @@ import (
 // RunOn runs an operation on an object without a node, for tests and checks of syntax, and applies its
 // effect to the object. The caller sets the arguments of the call. stamp returns rising dots.
 func RunOn(op *Op, call *Call, o *vclock.Object, now int64, stamp func() vclock.Dot) error {
+	return RunByRules(vclock.Rules{}, op, call, o, now, stamp)
+}
+
+// RunByRules is RunOn for an object that has other writers too.
+func RunByRules(rules vclock.Rules, op *Op, call *Call, o *vclock.Object, now int64, stamp func() vclock.Dot) error {
 	c := &Run{*call}
 	defer func() { *call = c.Call }()
-	c.opener = stamps(stamp)
+	c.opener = stamps{stamp, rules}
 	c.Load(o, now, nil)
 	before := o.Clone()
 	err := c.Do(op)
@@ -37,14 +42,19 @@ func RunOn(op *Op, call *Call, o *vclock.Object, now int64, stamp func() vclock.
 }
 
 // stamps is the opener and the collection.Writer of RunOn.
-type stamps func() vclock.Dot
+type stamps struct {
+	next  func() vclock.Dot
+	rules vclock.Rules
+}
 
-func (s stamps) NextDot(hlc.Timestamp) (vclock.Dot, error) { return s(), nil }
+func (s stamps) Rules() vclock.Rules { return s.rules }
+
+func (s stamps) NextDot(hlc.Timestamp) (vclock.Dot, error) { return s.next(), nil }
 
 func (s stamps) Alone() bool { return false }
 
 func (s stamps) Situation() collection.Situation {
-	return collection.Situation{Self: s().Node, First: true}
+	return collection.Situation{Self: s.next().Node, First: true}
 }
 
 func (s stamps) Collection(o *vclock.Object) *collection.Copy {

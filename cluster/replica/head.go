@@ -28,6 +28,7 @@ type Head struct {
 	Collection bool // it has or had elements
 	Short      bool // a tombstone would take about as much space
 	Unreadable bool // only Key, Bytes and Sum are known
+	Doubtful   bool // see vclock.Object.MayShowNothing
 
 	outline []byte // as it is stored; valid during the call
 }
@@ -69,14 +70,15 @@ func (h *Head) expiry() expiry {
 //
 //	flags 1 | type 1 | dot 16 | sum 8 | uvarints: bytes, deadline, time of the dot - oldest, removed, field end | outline
 //
-// The flags are, from the lowest bit on: deleted, strict, collection, short, unreadable. From release 0.4.0 on, a long
-// string has its vclock.BareOutline, or the byte 0 if the dot and the deadline say all of it. Earlier releases ignore that.
+// The flags are, from the lowest bit on: deleted, strict, collection, short, unreadable, and from release 0.5.0 on
+// doubtful. From release 0.4.0 on, a long string has its vclock.BareOutline, or the byte 0 if the dot and the deadline
+// say all of it. Earlier releases ignore both.
 type Describer struct{}
 
 const headFixed = 26
 
-func (h *Head) flags() [5]*bool {
-	return [...]*bool{&h.Deleted, &h.Strict, &h.Collection, &h.Short, &h.Unreadable}
+func (h *Head) flags() [6]*bool {
+	return [...]*bool{&h.Deleted, &h.Strict, &h.Collection, &h.Short, &h.Unreadable, &h.Doubtful}
 }
 
 // Tags implements storage.Heads.
@@ -119,6 +121,7 @@ const plainOutline = 0
 func (h *Head) describe(dst, stored, record []byte) []byte {
 	if h.peek(stored, record); !h.Unreadable {
 		h.Type, h.Strict, h.Oldest = vclock.PeekType(record), vclock.IsStrictOnPurpose(record), vclock.PeekOldest(record)
+		h.Doubtful = vclock.PeekMayShowNothing(record)
 	}
 	flags := byte(0)
 	for i, set := range h.flags() {

@@ -96,7 +96,9 @@ func (o *Object) appendSiblings(dst []byte) []byte {
 	}
 	if o.plain() {
 		s := &o.Siblings[0]
-		dst = s.appendHead(append(dst, formPlain|s.tag()))
+		if dst = s.appendHead(append(dst, formPlain|s.tag())); s.Kind == Counter {
+			return dst // its value is among its notes
+		}
 		return pieces.Append(dst, s.Value)
 	}
 	form := byte(formFull)

@@ -75,6 +75,9 @@ type Collection struct {
 type Expiry struct {
 	Dot
 	At int64 // Unix milliseconds, 0 for none
+	// Void says that the event has only emptied the collection, or begun it anew. At is 0 then, and concurrent
+	// edits keep their deadline.
+	Void bool
 }
 
 // Floor returns the time up to which elements expire with the deadline.
@@ -161,11 +164,33 @@ func (o *Object) Shown() (t Type, deadline int64) {
 func (o *Object) Outlives() bool {
 	e := o.Expiry()
 	for i := range o.Siblings {
-		if s := &o.Siblings[i]; e.At != 0 && s.Kind == Edit && s.Deadline != e.At && s.Time > e.Floor() {
+		s := &o.Siblings[i]
+		if isLate := e.At != 0 && s.Time > e.Floor(); isLate && s.Deadline != e.At && o.leftElements(s) {
 			return true
 		}
 	}
 	return false
+}
+
+// leftElements reports whether a sibling is an edit that is not known to have emptied the collection.
+func (o *Object) leftElements(s *Sibling) bool {
+	e := &o.Collection.Expiry
+	return s.Kind == Edit && (!e.Void || e.Dot != s.Dot)
+}
+
+// IsLateConversion reports whether the type that shows is the chunks of a deleted plain string. Its tombstone has
+// no collection that could have cleared them.
+func (o *Object) IsLateConversion(shown Type) bool {
+	last := o.Newest()
+	return shown == TypeChunks && last != nil && last.Kind == Tombstone
+}
+
+// MayShowNothing reports whether commands may find no element, although Shown has a collection that has not expired.
+func (o *Object) MayShowNothing() bool {
+	t, _ := o.Shown()
+	s := &o.Collection.Summary
+	mayEndEarly := t == TypeHash && s.Deadlines.Count == s.Counts[t] && s.Counts[t] < s.Len()
+	return mayEndEarly || t.IsCollection() && (o.Outlives() || o.IsLateConversion(t))
 }
 
 // Edited returns the type that a sibling of kind Edit has changed, and TypeNone for other siblings.
@@ -176,14 +201,14 @@ func (s *Sibling) Edited() Type {
 	return Type(s.Value[0])
 }
 
-// Clear removes the deadline of the collection with the event dot, and the elements that seen
+// Clear ends the deadline of the collection with the event dot, and removes the elements that seen
 // covers. It takes constant time if seen covers the whole object.
-func (o *Object) Clear(dot Dot, seen *Context) {
+func (r Rules) Clear(o *Object, dot Dot, seen *Context) {
 	c := &o.Collection
 	c.Used = true
 	c.Cleared.Join(&Context{Floor: seen.Floor, Entries: seen.Entries})
 	if dot.Compare(c.Expiry.Dot) > 0 {
-		c.Expiry = Expiry{Dot: dot}
+		c.Expiry = r.NoDeadline(dot)
 	}
 	switch {
 	case c.Clears(&o.Context):

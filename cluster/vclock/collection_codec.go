@@ -20,9 +20,10 @@ import (
 //
 // Replicas with equal elements have equal heads, whether or not they keep the elements in pages. So
 // they compare heads only. Reads also leave out the last two fields, because replicas collect
-// removed elements at different times.
+// removed elements at different times. The first byte has voidBit if the expiry is void.
 const (
 	formCollection = 0x40
+	voidBit        = 0x02
 	headStart      = 1 + 4
 	removalsSize   = 8 + 4
 )
@@ -32,7 +33,7 @@ var countedTypes = [...]Type{TypeHash, TypeSet, TypeSortedSet, TypeList}
 
 // HasCollection reports whether an encoded object has a collection.
 func HasCollection(b []byte) bool {
-	return len(b) > 0 && (b[0] == formCollection || b[0] == formExtended)
+	return len(b) > 0 && (b[0]&^voidBit == formCollection || b[0]&^voidBit == formExtended)
 }
 
 // Head returns the bytes of an encoded object that are equal at replicas with equal data.
@@ -118,6 +119,9 @@ func (o *Object) appendHead(dst []byte) []byte {
 			dst = binary.AppendUvarint(dst, uint64(s.Counts[t]))
 		}
 	}
+	if c.Expiry.Void {
+		dst[head-headStart] |= voidBit
+	}
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(s.Bytes)), uint64(s.Oldest))
 	dst = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, s.Living), s.Digest)
 	dst = binary.BigEndian.AppendUint32(dst, s.Removed)
@@ -159,8 +163,11 @@ func (o *Object) decodeUnchecked(b []byte) (err error) {
 		return err
 	}
 	c.Expiry.Time, c.Expiry.Node, c.Expiry.At = hlc.Timestamp(f.uvarint()), Incarnation(f.uvarint()), f.size()
+	if c.Expiry.Void = b[0]&voidBit != 0; c.Expiry.Void && c.Expiry.At != 0 {
+		f.fail("void deadline")
+	}
 	c.Replaced = hlc.Timestamp(f.uvarint())
-	if c.Extended = b[0] == formExtended; c.Extended {
+	if c.Extended = b[0]&^voidBit == formExtended; c.Extended {
 		c.decodeExtension(&f)
 	} else {
 		for _, t := range countedTypes {

@@ -67,6 +67,9 @@ func (o *Object) Protocol() uint16 {
 	if o.Incidental || o.Barred != 0 {
 		protocol = IncidentalProtocol
 	}
+	if o.Collection.Expiry.Void {
+		protocol = RulesProtocol
+	}
 	if o.Collection.Extended {
 		protocol = max(protocol, ExtendedProtocol)
 		for t, n := range o.Collection.Summary.Counts {

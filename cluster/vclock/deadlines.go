@@ -97,7 +97,7 @@ func (o *Object) ElementsEnd() int64 {
 // PeekFieldDeadline returns the first deadline among the fields of an encoded object that shows a hash, or 0.
 // It needs only the Head.
 func PeekFieldDeadline(b []byte) int64 {
-	if len(b) <= headStart || b[0] != formExtended || Type(b[headStart]) != TypeHash {
+	if len(b) <= headStart || b[0]&^voidBit != formExtended || Type(b[headStart]) != TypeHash {
 		return 0
 	}
 	f := fields{rest: b}

@@ -63,12 +63,24 @@
 // value is the last reset, plus the increments that no reset has seen. An event inherits the spent sums
 // of the siblings that it has seen, until the horizon passes them and no counter continues them.
 //
+// Increments with fractions are summed as exact decimal numbers, by the same rules (fractions.go).
+//
 // # Deadlines
 //
 // The deadline of the newest sibling holds, unless the siblings have timers (Rules.Distant). A timer is
 // the event that has set a deadline. An event notes its timer and those that it has replaced, so a
 // reader can tell a shortened deadline from a concurrent one. The latest deadline that nobody has
 // replaced holds. A value that was written after it, without knowing it, begins anew.
+//
+// Only an event that asks for it takes a deadline from a concurrent one (Rules.KeepsDeadlines). A removal is no
+// timer. It makes the deadline of a collection void, and then the edits that it has not seen say which one holds:
+//
+//	A: HSET k f 1, EXPIRE k 60   siblings (A,11) edit, 60 by timer (A,10)   expiry (A,10) 60
+//	B: DEL k                     siblings (B,12) tombstone                  expiry (B,12) void
+//	merged anywhere              both siblings                              expiry (B,12) void: f ends with 60
+//
+// A string or a collection that is written without a deadline ends the timers that its writer has seen, and
+// yields to all others. So a key that begins anew does not get its old deadline back.
 //
 // # Hiding
 //

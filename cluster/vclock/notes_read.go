@@ -20,9 +20,9 @@ type reading struct {
 // read returns the reading of an object with siblings.
 func (o *Object) read() (r reading) {
 	last := o.lastOfClients()
-	r.expiry = Expiry{last.Timer, last.Deadline}
-	// A value without a timer is a plain SET, which removes the deadline, or its writer makes no notes.
-	if last.Timer != (Dot{}) || last.Kind != String && last.Deadline == 0 {
+	r.expiry = last.expiry()
+	// Any other value without a timer is a plain SET, which removes the deadline, or its writer makes no notes.
+	if last.Timer != (Dot{}) || last.leavesDeadlineOpen() {
 		r.expiry, r.lapsed = o.agreedExpiry(r.expiry)
 	}
 	for i := range o.Siblings {
@@ -37,6 +37,14 @@ func (o *Object) read() (r reading) {
 	return r
 }
 
+func (s *Sibling) expiry() Expiry { return Expiry{Dot: s.Timer, At: s.Deadline} }
+
+// leavesDeadlineOpen reports whether an event has found no deadline, and has not asked to remove any. A string says
+// so by ending the timers that it has seen; see Rules.Alter.
+func (s *Sibling) leavesDeadlineOpen() bool {
+	return s.Deadline == 0 && s.Timer == (Dot{}) && (s.Kind != String || len(s.past().Timers) > 0)
+}
+
 // agreedExpiry returns the latest deadline whose timer no sibling has replaced, or otherwise if there is none.
 func (o *Object) agreedExpiry(otherwise Expiry) (agreed, lapsed Expiry) {
 	longest, found := o.longestTimer(false)
@@ -45,7 +53,7 @@ func (o *Object) agreedExpiry(otherwise Expiry) (agreed, lapsed Expiry) {
 	}
 	for i := len(o.Siblings) - 1; i >= 0 && longest.At != 0 && o.Siblings[i].Time > longest.Floor(); i-- {
 		if s := &o.Siblings[i]; s.isValue() && s.Timer != longest.Dot {
-			return Expiry{s.Timer, s.Deadline}, longest
+			return s.expiry(), longest
 		}
 	}
 	return longest, Expiry{}
@@ -58,7 +66,7 @@ func (o *Object) longestTimer(ofEdits bool) (longest Expiry, found bool) {
 		if s.Timer == (Dot{}) || (s.Kind == Edit) != ofEdits || o.hasReplacedTimer(s.Timer) {
 			continue
 		}
-		if e := (Expiry{s.Timer, s.Deadline}); !found || e.outlasts(longest) {
+		if e := s.expiry(); !found || e.outlasts(longest) {
 			longest, found = e, true
 		}
 	}
@@ -103,32 +111,37 @@ func (s *Sibling) isValue() bool { return s.Kind == String || s.Kind == Counter 
 // written returns the time at which a client has written the content of a string or a tombstone.
 func (s *Sibling) written() hlc.Timestamp { return cmp.Or(s.Since, s.Time) }
 
-// count returns the sum of the increments that nothing has replaced or ended.
+// count returns the sum of the whole increments that nothing has replaced or ended.
 func (o *Object) count(r *reading) (total int128) {
 	for i := range o.Siblings {
 		s := &o.Siblings[i]
 		if s.Kind != Counter || r.hasLapsed(s) {
 			continue
 		}
-		var spent Sum
-		consider := func(sums []Sum) {
-			for _, sum := range sums {
-				if s.continues(sum) && sum.Time > spent.Time {
-					spent = sum
-				}
-			}
-		}
-		for j := range o.Siblings {
-			t := &o.Siblings[j]
-			if consider(t.past().Spent); r.hasLapsed(t) {
-				consider(t.past().Expiring)
-			}
-		}
+		spent := o.spentOf(s, r)
 		total.add(s.Delta)
 		total.add(^spent.Delta) // with the 1 its negative, which may not fit 64 bits
 		total.add(1)
 	}
 	return total
+}
+
+// spentOf returns the part of a counter that something has replaced or ended.
+func (o *Object) spentOf(s *Sibling, r *reading) (spent Sum) {
+	consider := func(sums []Sum) {
+		for _, sum := range sums {
+			if s.continues(sum) && sum.Time > spent.Time {
+				spent = sum
+			}
+		}
+	}
+	for j := range o.Siblings {
+		t := &o.Siblings[j]
+		if consider(t.past().Spent); r.hasLapsed(t) {
+			consider(t.past().Expiring)
+		}
+	}
+	return spent
 }
 
 // Counted returns the value from which the counters of an object with siblings count, or nil, and their sum.
@@ -157,10 +170,11 @@ func (o *Object) Front() (kind Kind, deadline int64) {
 	return Tombstone, 0
 }
 
-// DeadlineOf returns the time at which a sibling ends, or 0. The parts of a counter with timers end together.
+// DeadlineOf returns the time at which a sibling ends, or 0. The parts of a counter with timers end together,
+// and a string that has left its deadline open ends with the key.
 func (o *Object) DeadlineOf(s *Sibling) int64 {
 	if len(o.Siblings) > 1 && o.hasTimers() {
-		if kind, deadline := o.Front(); kind == Counter {
+		if kind, deadline := o.Front(); kind == Counter || s.leavesDeadlineOpen() {
 			return deadline
 		}
 	}
@@ -176,15 +190,40 @@ func (o *Object) hasTimers() bool {
 	return false
 }
 
-// Expiry returns the deadline of the collection. That is Collection.Expiry, unless its event has not seen a later
-// deadline.
+// Expiry returns the deadline of the collection. That is Collection.Expiry, unless it is void or its event has not
+// seen a later deadline.
 func (o *Object) Expiry() Expiry {
 	e := o.Collection.Expiry
-	if e.At == 0 || e.Time > o.NewestDot().Time { // the latter during an edit, which has seen all
+	switch {
+	case e.At == 0 && !e.Void, e.Time > o.NewestDot().Time: // the latter during an edit, which has seen all
 		return e
+	case e.Void:
+		return o.keptExpiry()
 	}
 	if longest, found := o.longestTimer(true); found && longest.outlasts(e) {
 		return longest
 	}
 	return e
+}
+
+// keptExpiry is Expiry if Collection.Expiry is void. The edits carry the deadline then. Without timers, that of the
+// last edit holds.
+func (o *Object) keptExpiry() Expiry {
+	if longest, found := o.longestTimer(true); found {
+		return longest
+	}
+	if longest, found := o.longestTimer(false); found && o.Collection.Summary.Counts[TypeChunks] > 0 {
+		return longest // of the plain string that the chunks continue
+	}
+	for i := len(o.Siblings) - 1; i >= 0; i-- {
+		s := &o.Siblings[i]
+		if !o.leftElements(s) {
+			continue
+		}
+		if s.Deadline != 0 && s.Timer == (Dot{}) {
+			return Expiry{Dot: s.Dot, At: s.Deadline}
+		}
+		break
+	}
+	return o.Collection.Expiry
 }

@@ -13,7 +13,7 @@ type Kind uint8
 // The kinds of siblings.
 const (
 	String    Kind = iota + 1 // Value
-	Counter                   // Delta: the sum of one node's increments
+	Counter                   // Delta and Value: the sum of one node's increments; see fractions.go
 	Tombstone                 // nothing: the key was deleted
 	Edit                      // Value: one byte, the Type of the collection that the event changed
 )

@@ -142,7 +142,7 @@ func (o *Object) Digest() uint64 {
 	if o.Collection.Used {
 		return DigestOf(o.appendHead(stack[:0]))
 	}
-	if !o.plain() || o.Term != 0 {
+	if !o.plain() || o.Term != 0 || o.Siblings[0].hasFraction() {
 		return pieces.Hash(o.Append(stack[:0]))
 	}
 	s := &o.Siblings[0]

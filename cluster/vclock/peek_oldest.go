@@ -16,3 +16,13 @@ func PeekOldest(b []byte) hlc.Timestamp {
 	}
 	return o.Oldest()
 }
+
+// PeekMayShowNothing is Object.MayShowNothing for an encoded object.
+func PeekMayShowNothing(b []byte) bool {
+	hasOneWriter := siblingsTag(b)&formMask == formPlain
+	if !HasCollection(b) || hasOneWriter && PeekFieldDeadline(b) == 0 {
+		return false
+	}
+	var o Object
+	return o.decodeUnchecked(b) == nil && o.MayShowNothing()
+}

@@ -51,7 +51,7 @@ func TestPinnedRecords(t *testing.T) {
 	}
 	elements = elements.Append([]byte{byte(TypeList), 'z'}, plain(Sibling{Kind: Tombstone}).Append(nil))
 	o := plain(Sibling{Kind: Edit, Value: []byte{byte(TypeSet)}})
-	o.Collection = Collection{Used: true, Cleared: Context{Floor: 5, Entries: []Dot{a}}, Expiry: Expiry{b, 2e12}, Replaced: a.Time}
+	o.Collection = Collection{Used: true, Cleared: Context{Floor: 5, Entries: []Dot{a}}, Expiry: Expiry{Dot: b, At: 2e12}, Replaced: a.Time}
 	o.Collection.SetElements(elements)
 	check("collection", o)
 	p.Check("part", o.AppendPart(nil, elements))
@@ -84,7 +84,7 @@ func TestPinned020Records(t *testing.T) {
 	c.Used, c.Extended = true, true
 	c.SetElements(elements)
 	check("no options")
-	c.Cleared, c.Expiry, c.Replaced = Context{Floor: 5, Entries: []Dot{a}}, Expiry{b, 2e12}, a.Time
+	c.Cleared, c.Expiry, c.Replaced = Context{Floor: 5, Entries: []Dot{a}}, Expiry{Dot: b, At: 2e12}, a.Time
 	c.Trimmed, c.Acked = Context{Entries: []Dot{{0xa2, 6}}}, Context{Entries: []Dot{{0xa3, 7}}}
 	c.SetElements(append(Elements(nil).Append([]byte{byte(TypeHash), 'a'}, element(3e12)).Append([]byte{byte(TypeHash), 'b'}, element(4e12)), elements...))
 	check("all options")
@@ -112,7 +112,7 @@ func TestPinned030Records(t *testing.T) {
 func TestPinned040Notes(t *testing.T) {
 	p := pinned.Open(t)
 	a, b := Dot{0xa0, 0x018bcfe568000001}, Dot{0xa1, 0x018bcfe568000007}
-	past := &Past{Spent: []Sum{{a, -3, b.Time}}, Expiring: []Sum{{Dot{0xa2, 5}, 4, 6}}, Timers: []Dot{a}}
+	past := &Past{Spent: []Sum{{Dot: a, Delta: -3, Seen: b.Time}}, Expiring: []Sum{{Dot: Dot{0xa2, 5}, Delta: 4, Seen: 6}}, Timers: []Dot{a}}
 	for name, s := range map[string]Sibling{
 		"counter":     {Kind: Counter, Delta: 5, Notes: Notes{Since: a.Time}},
 		"own timer":   {Kind: String, Value: []byte("v"), Deadline: 2e12, Notes: Notes{Timer: b}},

@@ -15,10 +15,18 @@ type Rules struct {
 	// Distant says that the key has writers in several data centres, so that concurrent events are common. Events
 	// then note their timers, and hide no counters. It needs Sums.
 	Distant bool
+	// KeepsDeadlines lets only an event that asks for it remove the deadline of a concurrent one. It needs
+	// RulesProtocol.
+	KeepsDeadlines bool
+	// Fractions lets counters add other numbers than whole ones. It needs Sums and RulesProtocol.
+	Fractions bool
 	// Horizon is a time up to which all replicas have seen all events. No counter continues a sum that was spent
 	// by then, unless the object has that counter.
 	Horizon hlc.Timestamp
 }
+
+// RulesProtocol is the first protocol version whose nodes can read the events of all Rules.
+const RulesProtocol = 12
 
 // maxTimers bounds the replaced timers that an event notes, beside those of the siblings that stay. A timer that is
 // forgotten too early can only prolong a value.
@@ -35,8 +43,37 @@ func (r Rules) Put(o *Object, dot Dot, ctx *Context, s Sibling, sets bool) (drop
 		s.Timer = r.timer(o, dot, sets)
 	}
 	r.notePast(o, &s, func(t *Sibling) bool { return ctx != nil && !ctx.Covers(t.Dot) })
-	return o.Update(dot, ctx, s)
+	return r.update(o, dot, ctx, s)
 }
+
+// Alter is Put for a string whose command says nothing about deadlines. exists and deadline describe the key as
+// the command has found it.
+func (r Rules) Alter(o *Object, dot Dot, value []byte, exists bool, deadline int64) (dropped int, err error) {
+	s := Sibling{Dot: dot, Kind: String, Value: value, Deadline: deadline}
+	if deadline != 0 || !r.KeepsDeadlines || !r.notesTimers(o) {
+		return r.Put(o, dot, nil, s, !exists)
+	}
+	if exists {
+		s.Timer = r.timer(o, dot, false)
+	}
+	if r.notePast(o, &s, func(*Sibling) bool { return false }); s.Timer == (Dot{}) {
+		s.endSeenTimers(o)
+	}
+	return r.update(o, dot, nil, s)
+}
+
+// endSeenTimers notes in the next event of o that all timers which it has seen have ended. A removal keeps no
+// timers, so the context stands in for them.
+func (s *Sibling) endSeenTimers(o *Object) {
+	seen := Context{Entries: slices.Clone(o.Context.Entries)}
+	seen.Add(s.Dot)
+	p := s.past()
+	p.Timers = dropOldest(seen.Entries, maxTimers, func(Dot) bool { return false }, Dot.Compare)
+	s.setPast(p)
+}
+
+// NoDeadline returns the Collection.Expiry of an event that empties a collection or begins it anew.
+func (r Rules) NoDeadline(dot Dot) Expiry { return Expiry{Dot: dot, Void: r.KeepsDeadlines} }
 
 // Expire gives the string that o shows another deadline; 0 removes it. The event repeats the value, but is no
 // newer than its write: a concurrent SET or DEL holds.
@@ -48,7 +85,7 @@ func (r Rules) Expire(o *Object, dot Dot, value []byte, deadline int64) (dropped
 		}
 	}
 	r.notePast(o, &s, func(*Sibling) bool { return false })
-	return o.Update(dot, nil, s)
+	return r.update(o, dot, nil, s)
 }
 
 // Edit concludes the edits of a collection of a type. timer is the last event that has set or removed its deadline
@@ -64,7 +101,10 @@ func (r Rules) Edit(o *Object, dot Dot, kind []byte, timer Dot) (dropped int, er
 		s.Timer = e.Dot
 	}
 	r.notePast(o, &s, func(*Sibling) bool { return false })
-	return o.Update(dot, nil, s)
+	if e.Void && e.Dot != dot && r.notesTimers(o) {
+		s.endSeenTimers(o)
+	}
+	return r.update(o, dot, nil, s)
 }
 
 // Increment adds delta to the increments of dot's node. They form one counter sibling, which only increments of
@@ -73,10 +113,15 @@ func (r Rules) Edit(o *Object, dot Dot, kind []byte, timer Dot) (dropped int, er
 // The first increment of an absent or expired key must be a Put of a Counter instead, because it replaces the old
 // siblings.
 func (r Rules) Increment(o *Object, dot Dot, delta, deadline int64, sets bool) (dropped int, err error) {
+	return r.Add(o, dot, Sibling{Delta: delta, Deadline: deadline}, sets)
+}
+
+// Add is Increment by the Delta and the Value of step, with its deadline.
+func (r Rules) Add(o *Object, dot Dot, step Sibling, sets bool) (dropped int, err error) {
 	if err := o.checkDot(dot, nil); err != nil {
 		return 0, err
 	}
-	s := Sibling{Dot: dot, Kind: Counter, Delta: delta, Deadline: deadline}
+	s := Sibling{Dot: dot, Kind: Counter, Delta: step.Delta, Deadline: step.Deadline}
 	if err := s.normalize(); err != nil {
 		return 0, err
 	}
@@ -88,14 +133,18 @@ func (r Rules) Increment(o *Object, dot Dot, delta, deadline int64, sets bool) (
 		s.Since = dot.Time
 	}
 	var own Dot
+	s.Value = step.Value
 	for i := range o.Siblings {
 		if t := &o.Siblings[i]; t.Kind == Counter && t.Node == dot.Node && !seen.hasLapsed(t) {
-			sum, ok := addInt64(t.Delta, delta)
+			sum, ok := addInt64(t.Delta, step.Delta)
 			if !ok {
 				return 0, ErrOverflow
 			}
-			own, s.Delta, s.Since = t.Dot, sum, t.Since
+			own, s.Delta, s.Since, s.Value = t.Dot, sum, t.Since, addFractions(t.Value, step.Value)
 		}
+	}
+	if s.hasFraction() {
+		s.Since = max(s.Since, beforeAll) // a sum from before there were notes needs some now
 	}
 	s.Timer = r.timer(o, dot, sets)
 	stays := func(t *Sibling) bool { return t.Dot != own && !seen.hasLapsed(t) }
@@ -140,7 +189,7 @@ func (r Rules) notePast(o *Object, s *Sibling, stays func(*Sibling) bool) {
 	if s.Kind == Counter && s.Timer != (Dot{}) && s.Deadline != 0 {
 		for i := range o.Siblings {
 			if t := &o.Siblings[i]; t.Kind == Counter && stays(t) {
-				p.Expiring = withSums(p.Expiring, Sum{t.Dot, t.Delta, s.Time})
+				p.Expiring = withSums(p.Expiring, t.sum(s.Time))
 			}
 		}
 	}

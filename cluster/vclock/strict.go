@@ -28,6 +28,9 @@ type Strict struct {
 // Blank is the incarnation of a tombstone that has removed nothing. It lets an absent key have a term.
 const Blank Incarnation = math.MaxUint64
 
+// Contested is the incarnation of the tombstones by which a cache evicts the keys that its data centres disagree about.
+const Contested = Blank - 1
+
 // IncidentalProtocol is the first protocol version with Strict.Incidental and Strict.Barred.
 const IncidentalProtocol = 10
 

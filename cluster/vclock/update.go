@@ -41,6 +41,10 @@ var (
 //
 // Update returns the number of entries that it dropped to bound the context, for a metric.
 func (o *Object) Update(dot Dot, ctx *Context, s Sibling) (dropped int, err error) {
+	return Rules{}.update(o, dot, ctx, s)
+}
+
+func (r Rules) update(o *Object, dot Dot, ctx *Context, s Sibling) (dropped int, err error) {
 	if ctx == nil {
 		o.Omitted = 0 // the event replaces that value
 	}
@@ -53,7 +57,7 @@ func (o *Object) Update(dot Dot, ctx *Context, s Sibling) (dropped int, err erro
 	s.Dot = dot
 	if ctx == nil {
 		if o.Collection.Used && s.Kind != Edit {
-			o.Clear(dot, &o.Context)
+			r.Clear(o, dot, &o.Context)
 		}
 		clear(o.Siblings)
 		o.Siblings = append(o.Siblings[:0], s)
@@ -63,7 +67,7 @@ func (o *Object) Update(dot Dot, ctx *Context, s Sibling) (dropped int, err erro
 		return 0, ErrTooManySiblings
 	}
 	if o.Collection.Used {
-		o.Clear(dot, ctx)
+		r.Clear(o, dot, ctx)
 	}
 	all, before := ctx.CoversAll(&o.Context), o.Context.lastOf(dot.Node)
 	kept := o.Siblings[:0]
@@ -131,7 +135,9 @@ func (s *Sibling) normalize() error {
 	case String, Edit:
 		s.Delta = 0
 	case Counter:
-		s.Value = nil
+		if s.Notes == (Notes{}) {
+			s.Value = nil // only notes have room for it
+		}
 	case Tombstone:
 		s.Value, s.Delta, s.Deadline = nil, 0, 0
 	default:

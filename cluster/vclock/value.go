@@ -14,8 +14,8 @@ type Value struct {
 	Exists   bool
 	Data     []byte
 	Deadline int64 // Unix milliseconds, 0 for none
-	Counter  bool  // Data is the decimal form of Int
-	Int      int64
+	Counter  bool  // Data is a sum
+	Int      int64 // that sum, if it is an integer
 }
 
 // Value returns the result of a plain GET at the given Unix time in milliseconds: the value that
@@ -42,6 +42,9 @@ func (o *Object) Value(nowMillis int64, buf []byte) Value {
 	case !r.counts:
 		return r.base.value(r.expiry.At)
 	}
+	if o.HasFractions() {
+		return o.fractionalValue(&r, buf)
+	}
 	sum := o.count(&r)
 	if r.base != nil && r.base.Kind == String {
 		n, ok := ParseInt(r.base.Value)
@@ -52,6 +55,17 @@ func (o *Object) Value(nowMillis int64, buf []byte) Value {
 	}
 	v := Value{Exists: true, Counter: true, Int: sum.clamp(), Deadline: r.expiry.At}
 	v.Data = strconv.AppendInt(buf[:0], v.Int, 10)
+	return v
+}
+
+// fractionalValue is Value for counters with fractions, which count from any decimal number.
+func (o *Object) fractionalValue(r *reading, buf []byte) Value {
+	n, ok := o.Number()
+	if !ok {
+		return r.base.value(r.expiry.At)
+	}
+	v := Value{Exists: true, Counter: true, Data: n.Append(buf[:0]), Deadline: r.expiry.At}
+	v.Int, _ = ParseInt(v.Data)
 	return v
 }
 

@@ -22,6 +22,7 @@ type fakeNode struct {
 	Cluster // nil, so other methods panic
 
 	id      vclock.Incarnation
+	rules   vclock.Rules
 	now     int64 // Unix milliseconds
 	clock   hlc.Timestamp
 	objects map[fakeKey]*vclock.Object
@@ -64,7 +65,7 @@ func (n *fakeNode) run(r *op.Request) []byte {
 		return n.records.run(r.Op, k, &op.Run{Call: c})
 	}
 	before := n.clock
-	if err := op.RunOn(r.Op, &c, o, n.now, n.nextDot); err != nil {
+	if err := op.RunByRules(n.rules, r.Op, &c, o, n.now, n.nextDot); err != nil {
 		panic(err)
 	}
 	if n.clock == before {

@@ -21,7 +21,7 @@ func hashCommands() []*Command {
 		f.op("hsetnx key field value", "2.0.0", fastGrows, keyInserted, lookUpOne(setNewField), "Sets a field unless it exists."),
 		f.naming(2, 1, f.op("hdel key field ...", "2.0.0", fastWrite, keyReduced, removeNames("hdel"), "Removes fields, and returns how many existed.")),
 		f.op("hincrby key field increment", "2.0.0", fastGrows, keyUpdated|KeyAccess, runHIncrBy, "Adds an integer to a field. Concurrent increments all count."),
-		f.op("hincrbyfloat key field amount", "2.6.0", fastGrows, keyUpdated|KeyAccess, runHIncrByFloat, "Adds a number to a field, and stores the sum."),
+		f.op("hincrbyfloat key field amount", "2.6.0", fastGrows, keyUpdated|KeyAccess, runHIncrByFloat, "Adds a number to a field."),
 		f.op("hget key field", "2.0.0", fastRead, keyRead, lookUpOne(replyField), "Returns the value of a field, or nil."),
 		f.op("hmget key field ...", "2.0.0", fastRead, keyRead, lookUpEach(replyField), "Returns the value of each field, or nil."),
 		f.op("hexists key field", "2.0.0", fastRead, KeyRO, lookUpOne(replyHasName), "Returns 1 if a field exists."),
@@ -106,8 +106,7 @@ func runHIncrByFloat(c elementCall) {
 			if delta, ok := wholeStep(value, sum); ok {
 				col.Add(c.Args[2], delta)
 			} else {
-				deadline, _ := col.Deadline(c.Args[2])
-				col.PutUntil(c.Args[2], sum, deadline)
+				col.AddUpTo(c.Args[2], sum)
 			}
 			c.notify("hincrbyfloat")
 			c.bulk(sum)

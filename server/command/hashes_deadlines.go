@@ -273,15 +273,14 @@ func runHSetEx(c elementCall) {
 		}
 	}
 	for i := 0; i < len(o.fields); i += 2 {
-		name, deadline := o.fields[i], o.deadline
-		if o.given&optKeepTTL != 0 {
-			deadline, _ = col.Deadline(name)
-		}
-		if vclock.Expired(deadline, c.Now) {
+		switch name := o.fields[i]; {
+		case o.given&optKeepTTL != 0:
+			col.Alter(name, o.fields[i+1])
+		case vclock.Expired(o.deadline, c.Now):
 			col.Put(name, nil) // an edit even if the field is new, because Redis has events then
 			col.Remove(name)
-		} else {
-			col.PutUntil(name, o.fields[i+1], deadline)
+		default:
+			col.PutUntil(name, o.fields[i+1], o.deadline)
 		}
 	}
 	if c.Notify(op.EventHash, "hset"); o.deadline != 0 {

@@ -31,7 +31,7 @@ func (c elementCall) isSketch(err error) bool {
 }
 
 func putSketch(c *op.Call, value []byte) {
-	c.Extend(value, currentDeadline(c))
+	c.Extend(value)
 	c.Notify(op.EventString, "pfadd")
 }
 

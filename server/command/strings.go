@@ -180,7 +180,7 @@ func counterCommands() []*Command {
 		}),
 		oneKey(use, &Command{
 			Name: "incrbyfloat", Arity: 3, Flags: Write | DenyOOM | Fast, Since: "2.6.0", Complexity: "O(1)",
-			Summary: "Adds a number to the floating point value of a key. The result is a plain value, not a counter.",
+			Summary: "Adds a number to the floating point value of a key.",
 			Args:    []Arg{keyArg("key"), doubleArg("increment")},
 			Op:      &op.Op{Name: "incrbyfloat", Type: op.String, Write: true, Run: runIncrByFloat},
 		}),

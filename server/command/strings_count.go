@@ -57,7 +57,7 @@ func count(c *op.Call, delta int64) {
 		c.Add(delta)
 	} else {
 		c.Buf = strconv.AppendInt(c.Buf[:0], value+delta, 10)
-		c.Put(c.Buf, currentDeadline(c))
+		c.Alter(c.Buf)
 	}
 	c.Notify(op.EventString, "incrby")
 	replyInt(c, value+delta)
@@ -102,14 +102,14 @@ func runIncrByFloat(c *op.Call) {
 	if delta, ok := wholeStep(value, sum); ok && c.Chunked() == nil && fitsCounter(c.Object, delta) {
 		c.Add(delta)
 	} else {
-		c.Put(sum, currentDeadline(c))
+		c.AddUpTo(sum)
 	}
 	c.Notify(op.EventString, "incrbyfloat")
 	c.Out = redcon.AppendBulk(c.Out, sum)
 }
 
-// wholeStep returns the difference of two numbers, if both are integers. Such an increment by a float merges as a
-// counter. One with a fraction cannot, because the order of additions changes its digits.
+// wholeStep returns the difference of two numbers, if both are integers. Every release can store such an increment
+// as a counter.
 func wholeStep(from, to []byte) (delta int64, ok bool) {
 	a, isWhole := resp.ParseInt64(from)
 	b, staysWhole := resp.ParseInt64(to)

@@ -42,11 +42,3 @@ func runSetRange(c *op.Call) {
 	replyInt(c, int64(t.size))
 	c.Notify(op.EventString, "setrange")
 }
-
-// currentDeadline returns the deadline of a key that is changed, not replaced.
-func currentDeadline(c *op.Call) int64 {
-	if c.Exists {
-		return c.Deadline
-	}
-	return 0
-}

@@ -226,7 +226,7 @@ func runSet(c *op.Call) {
 	}
 	switch {
 	case set && o.has(optKeepTTL):
-		c.Put(c.Args[2], currentDeadline(c))
+		c.Alter(c.Args[2])
 		c.Notify(op.EventString, "set")
 	case set:
 		setValue(c, c.Args[2], deadline)

@@ -101,10 +101,9 @@ func (t *text) chunk(further int) {
 		return
 	}
 	t.c.Reserve(t.size)
-	deadline := currentDeadline(t.c)
 	t.chunks = t.c.Replace(op.Chunks)
-	if t.chunks.WriteText(0, t.plain, collection.Copied); deadline != 0 {
-		t.chunks.Expire(deadline)
+	if t.chunks.WriteText(0, t.plain, collection.Copied); t.c.Exists && t.c.Deadline != 0 {
+		t.chunks.Expire(t.c.Deadline)
 	}
 }
 
@@ -136,7 +135,7 @@ func (t *text) write(at int, part []byte, by collection.Origin) {
 	t.c.Buf = append(t.c.Buf, make([]byte, size-t.size)...)
 	t.chunks, t.plain, t.size, t.copied = nil, t.c.Buf, size, true
 	copy(t.plain[at:], part)
-	t.c.Put(t.plain, currentDeadline(t.c))
+	t.c.Alter(t.plain)
 }
 
 // putChunk adds a copy of a chunk.

@@ -19,8 +19,8 @@ var resetSeeds = flag.Int("resets", 1, "the number of seeds of TestResets")
 // the reply to read must be the same before and after that node has returned.
 var resets = []struct{ before, late, reset, read string }{
 	{"incrby K 1000000", "incr K|expire K 9000", "set K 0|del K|getset K 0|del K;incr K|set K a;set K 1|rename K K2|multi;del K;incr K;exec", "get K"},
-	{"incrby K 1000000", "incr K", "pexpire K 0;incr K|incrbyfloat K 0.5|sadd K2 a;sunionstore K K2;del K", "get K"},
-	{"set K 1000000", "append K 1|expire K 9000|incrbyfloat K 0.5", "del K|del K;incr K", "get K"},
+	{"incrby K 1000000", "incr K|incrbyfloat K 0.5", "pexpire K 0;incr K|sadd K2 a;sunionstore K K2;del K", "get K"},
+	{"set K 1000000", "append K 1|expire K 9000", "del K|del K;incr K", "get K"},
 	{"hincrby K f 1000000", "hincrby K f 1|hexpire K 9000 fields 1 f", "hset K f 0|hdel K f|del K|del K;hincrby K f 1|hdel K f;set K a;del K", "hgetall K"},
 	{"hset K f 1000000 g LONG", "hincrbyfloat K f 0.5|hexpire K 9000 fields 1 f", "hdel K f|del K|hdel K f;hincrby K f 1", "hget K f"},
 	{"zincrby K 1000000 m", "zincrby K 1 m|zincrby K 0.5 m", "zadd K 0 m|zrem K m|zpopmin K|del K|zadd K2 1 n;zunionstore K 1 K2", "zscore K m"},

@@ -1,6 +1,7 @@
 package writes
 
 import (
+	"bytes"
 	"errors"
 
 	"kvstore/cluster/coordinator/lineage"
@@ -242,10 +243,15 @@ func (w *writeOp) noteNoEffect(o *vclock.Object) error {
 func (w *writeOp) keepBefore(o *vclock.Object) {
 	w.before = w.before[:0]
 	if w.call.Does() != op.Adds && w.depends && !w.To.IsAlone() {
-		if _, isNumber := vclock.ParseInt(w.call.Value); isNumber || o.HasSums(0) {
+		if _, isInteger := vclock.ParseInt(w.call.Value); isInteger || mayBeFraction(w.call.Value) || o.HasSums(0) {
 			w.before = o.Append(w.before)
 		}
 	}
+}
+
+// mayBeFraction reports whether a value looks like a decimal number.
+func mayBeFraction(value []byte) bool {
+	return len(value) > 0 && len(bytes.TrimLeft(value, "+-.0123456789eE")) == 0
 }
 
 // moved decides what follows when the partition has changed before a run, of which nothing was stored.

@@ -78,7 +78,7 @@ func (w *writeOp) cover(o *vclock.Object, replaced bool) {
 		o.Hide(w.Cmd.Dot.Time)
 	}
 	if w.seen.Collection.Used {
-		o.Clear(w.Cmd.Dot, &w.seen.Context)
+		rules.Clear(o, w.Cmd.Dot, &w.seen.Context)
 	}
 	for i := range w.seen.Siblings {
 		if s := &w.seen.Siblings[i]; rules.Sums && s.Dot != w.Cmd.Dot && o.Has(s.Dot) {

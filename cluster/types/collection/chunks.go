@@ -148,10 +148,13 @@ func (c *Copy) WriteText(at int, part []byte, by Origin) {
 				size = copy(room[:], c.chunk(held))
 			}
 			room[0] = byte(by)
-			clears := size > 0 && clearsBits(room[1+offset:], part[:n])
+			as := assigns
+			if size > 0 && clearsBits(room[1+offset:], part[:n]) {
+				as = resets
+			}
 			size = max(size, 1+offset+copy(room[1+offset:], part[:n]))
 			c.chunkValue = append(c.chunkValue[:0], room[:size]...)
-			c.replaceValues(key, held, c.nextDot(), vclock.Sibling{Kind: vclock.String, Value: c.chunkValue}, clears)
+			c.writeAs(as, key, held, c.nextDot(), vclock.Sibling{Kind: vclock.String, Value: c.chunkValue})
 		}
 		at, part = at+n, part[n:]
 	}

@@ -182,8 +182,7 @@ func (c *Copy) SetDeadline(name []byte, deadline int64) {
 	if v := c.values(held).Value(0, nil); !v.Counter {
 		s.Kind, s.Value = vclock.String, v.Data
 	}
-	s.Timer = c.nextDot()
-	c.write(key, held, s.Timer, s)
+	c.writeAs(retimes, key, held, c.nextDot(), s)
 }
 
 // removedPerWrite bounds the expired fields that one write removes beside its own work.

@@ -29,7 +29,7 @@ func (c *Copy) Clear() {
 	if e := o.Expiry(); e.At != 0 && e.Floor() < dot.Time {
 		seen.Join(&vclock.Context{Floor: e.Floor()}) // unseen elements have expired too
 	}
-	o.Clear(dot, seen)
+	RulesOf(c.env.Writer).Clear(o, dot, seen)
 	c.Reload()
 	c.load()
 	c.edited = true
@@ -45,11 +45,16 @@ func (c *Copy) beginEdit() {
 	switch h := &c.object.Collection; {
 	case c.fresh && h.Summary.Oldest != 0:
 		c.Clear()
-	case h.Expiry.At != 0 && (c.fresh || c.object.Outlives()):
-		h.Expiry = vclock.Expiry{Dot: c.nextDot()}
+	case c.fresh && c.hasDeadline(), c.object.Outlives():
+		h.Expiry = RulesOf(c.env.Writer).NoDeadline(c.nextDot())
 	}
 	c.load()
 	c.object.Collection.Used, c.fresh, c.edited = true, false, true
+}
+
+// hasDeadline reports whether the head has a deadline, even one that a concurrent PERSIST overrules.
+func (c *Copy) hasDeadline() bool {
+	return c.object.Collection.Expiry.At != 0 || c.object.Expiry().At != 0
 }
 
 // noteHorizon tells other replicas what this one may have collected before a new collection.
@@ -61,7 +66,9 @@ func (c *Copy) noteHorizon() {
 
 // Expire sets the deadline in Unix milliseconds; 0 removes it.
 func (c *Copy) Expire(deadline int64) {
-	c.beginEdit()
+	if c.beginEdit(); deadline == 0 && !c.hasDeadline() {
+		return // nobody has asked to remove one that this copy does not know
+	}
 	c.timer = c.nextDot()
 	c.object.Collection.Expiry = vclock.Expiry{Dot: c.timer, At: deadline}
 }
@@ -72,11 +79,11 @@ func (c *Copy) Edited() bool { return c.edited }
 // Seal concludes the edits of a command with an event of the key, whose dot it returns. It includes
 // Flush. Further commands may follow.
 func (c *Copy) Seal() vclock.Dot {
-	h, dot := &c.object.Collection, c.nextDot()
-	if c.elements.living == 0 && h.Expiry.At != 0 {
-		h.Expiry = vclock.Expiry{Dot: dot}
+	h, dot, rules := &c.object.Collection, c.nextDot(), RulesOf(c.env.Writer)
+	if c.elements.living == 0 && (h.Expiry.At != 0 || h.Expiry.Void) {
+		h.Expiry = rules.NoDeadline(dot)
 	}
-	if _, err := RulesOf(c.env.Writer).Edit(c.object, dot, c.keep([]byte{byte(c.kind)}), c.timer); err != nil {
+	if _, err := rules.Edit(c.object, dot, c.keep([]byte{byte(c.kind)}), c.timer); err != nil {
 		abort(err)
 	}
 	c.edited, c.superseded = false, vclock.Dot{}
@@ -95,15 +102,25 @@ func (c *Copy) nextDot() vclock.Dot {
 // write gives an element a new sibling in place of those that it has: held, which may be nil. A
 // counter is added to a living element instead. write returns false if the counter overflows.
 func (c *Copy) write(key, held []byte, dot vclock.Dot, s vclock.Sibling) bool {
-	return c.replaceValues(key, held, dot, s, s.Kind != vclock.String)
+	return c.writeAs(assigns, key, held, dot, s)
 }
 
-// replaceValues is write. takesAway says that an older concurrent value would show beside the new one.
-func (c *Copy) replaceValues(key, held []byte, dot vclock.Dot, s vclock.Sibling, takesAway bool) bool {
+// intent is what the write of an element means for concurrent ones.
+type intent uint8
+
+const (
+	assigns intent = iota
+	resets         // an older concurrent value would show beside the new one
+	retimes        // it only changes the deadline
+	alters         // it says nothing about the deadline
+)
+
+// writeAs is write with an intent.
+func (c *Copy) writeAs(as intent, key, held []byte, dot vclock.Dot, s vclock.Sibling) bool {
 	c.decode(&c.one, held)
 	c.one.Context.Add(c.superseded)
 	c.one.Hide(c.repeated + 1)
-	err := c.addEvent(key, held, dot, s, takesAway)
+	err := c.addEvent(as, key, held, dot, s)
 	switch {
 	case err == vclock.ErrOverflow:
 		return false
@@ -133,28 +150,30 @@ func (c *Copy) replaceValues(key, held []byte, dot vclock.Dot, s vclock.Sibling,
 	return true
 }
 
-// addEvent adds a sibling to the element in c.one. A sibling with a timer only changes the deadline.
-func (c *Copy) addEvent(key, held []byte, dot vclock.Dot, s vclock.Sibling, takesAway bool) (err error) {
+// addEvent adds a sibling to the element in c.one.
+func (c *Copy) addEvent(as intent, key, held []byte, dot vclock.Dot, s vclock.Sibling) (err error) {
 	var rules vclock.Rules
 	if vclock.Type(key[0]).IsCounting() {
 		rules = RulesOf(c.env.Writer)
 	}
-	retimes := s.Timer == dot
 	if s.Kind == vclock.Counter && c.shows(held) {
-		_, err = rules.Increment(&c.one, dot, s.Delta, s.Deadline, retimes)
+		_, err = rules.Add(&c.one, dot, s, as == retimes)
 		return err
 	}
-	hides := takesAway
+	hides := as == resets || s.Kind != vclock.String
 	if s.Kind == vclock.Counter || c.one.HasCounter() {
 		hides = !rules.Distant
 	}
 	if hides {
 		c.hideReplaced(key, held, dot.Time)
 	}
-	if retimes {
+	switch as {
+	case retimes:
 		c.one.DropTombstones()
 		_, err = rules.Expire(&c.one, dot, s.Value, s.Deadline)
-	} else {
+	case alters:
+		_, err = rules.Alter(&c.one, dot, s.Value, c.shows(held), s.Deadline)
+	default:
 		_, err = rules.Put(&c.one, dot, nil, s, s.Deadline != 0 && s.Deadline != vclock.FieldDeadline(held))
 	}
 	return err

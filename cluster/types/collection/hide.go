@@ -41,7 +41,7 @@ func (c *Copy) hideReplaced(key, held []byte, at hlc.Timestamp) {
 // Reset is Write for a value that takes something away, which older concurrent values must not bring back.
 func (c *Copy) Reset(key, value []byte) {
 	c.beginEdit()
-	c.replaceValues(key, c.find(&c.elements, key), c.nextDot(), vclock.Sibling{Kind: vclock.String, Value: value}, true)
+	c.writeAs(resets, key, c.find(&c.elements, key), c.nextDot(), vclock.Sibling{Kind: vclock.String, Value: value})
 }
 
 // clearsBits reports whether new bytes lack a bit of the old ones in their place.

@@ -91,22 +91,41 @@ func (c *Copy) PutUntil(name, value []byte, deadline int64) (added bool) {
 	return added
 }
 
+// Alter is Put for a command that leaves the field's deadline as it is.
+func (c *Copy) Alter(name, value []byte) {
+	c.beginEdit()
+	deadline, _ := c.Deadline(name)
+	key, held := c.lookUp(name)
+	c.writeAs(alters, key, held, c.nextDot(), vclock.Sibling{Kind: vclock.String, Value: value, Deadline: deadline})
+}
+
 // Add increments a field as a counter, so that concurrent increments all count. The field must be
 // absent or an integer, and the sum must fit 64 bits. It keeps its deadline.
 func (c *Copy) Add(name []byte, delta int64) {
-	if !c.increment(name, delta) {
+	if !c.increment(name, delta, nil) {
 		value, _ := c.Get(name)
 		n, _ := vclock.ParseInt(value)
-		deadline, _ := c.Deadline(name)
-		c.PutUntil(name, strconv.AppendInt(nil, n+delta, 10), deadline)
+		c.Alter(name, strconv.AppendInt(nil, n+delta, 10))
 	}
 }
 
-// increment returns false if the sum of this node's increments would overflow.
-func (c *Copy) increment(name []byte, delta int64) bool {
+// AddUpTo is Alter for the result of an increment by any number. Where it can, it adds the difference as a counter.
+func (c *Copy) AddUpTo(name, sum []byte) {
+	var from *vclock.Object
+	if _, held := c.lookUp(name); c.shows(held) {
+		from = c.values(held)
+	}
+	if step := RulesOf(c.env.Writer).StepTo(from, sum); step == nil || !c.increment(name, 0, step) {
+		c.Alter(name, sum)
+	}
+}
+
+// increment adds a whole number, and the text of any other. It returns false if the sum of this node's whole
+// increments would overflow.
+func (c *Copy) increment(name []byte, delta int64, fraction []byte) bool {
 	c.beginEdit()
 	key, held := c.lookUp(name)
-	s := vclock.Sibling{Kind: vclock.Counter, Delta: delta}
+	s := vclock.Sibling{Kind: vclock.Counter, Delta: delta, Value: fraction}
 	if c.HasDeadlines() && c.shows(held) {
 		s.Deadline = vclock.FieldDeadline(held)
 	}

@@ -45,11 +45,30 @@ func (c *Copy) scoreOf(object []byte) float64 {
 	if _, value, plain := vclock.PeekString(object); plain {
 		return decodeScore(value)
 	}
-	base, sum := c.values(object).Counted()
+	o := c.values(object)
+	if o.HasFractions() {
+		if exact, isFinite := exactScore(o); isFinite {
+			return exact.Float()
+		}
+	}
+	base, sum := o.Counted()
 	if base == nil {
 		return float64(sum)
 	}
 	return decodeScore(base.Value) + float64(sum)
+}
+
+// exactScore returns the sum of the values of a member, unless its score was set to an infinite one.
+func exactScore(o *vclock.Object) (score vclock.Decimal, isFinite bool) {
+	base, sum := o.CountedExactly()
+	if base == nil {
+		return sum, true
+	}
+	set := decodeScore(base.Value)
+	if math.IsInf(set, 0) {
+		return vclock.Decimal{}, false
+	}
+	return sum.Plus(vclock.DecimalOf(set)), true
 }
 
 // Score returns the score of a member, and whether it exists.
@@ -66,16 +85,29 @@ func (c *Copy) SetScore(name []byte, score float64) (added bool) {
 	return c.Put(name, c.keep(binary.BigEndian.AppendUint64(b[:0], sortable(score))))
 }
 
-// AddScore adds to the score of a member and returns the sum, which must be a number. Whole numbers
-// are added as a counter, so that concurrent increments all count. Fractions are not, because the
-// order of additions changes their digits.
+// AddScore adds to the score of a member and returns the sum, which must be a number. Where it can, it adds as a
+// counter, so that concurrent increments all count.
 func (c *Copy) AddScore(name []byte, delta float64) float64 {
 	whole := func(f float64) bool { return f == math.Trunc(f) && math.Abs(f) <= maxWhole }
 	score, _ := c.Score(name)
-	if !whole(score) || !whole(delta) || !whole(score+delta) || !c.increment(name, int64(delta)) {
+	isWhole := whole(score) && whole(delta) && whole(score+delta)
+	if isCounted := isWhole && c.increment(name, int64(delta), nil); !isCounted && !c.stepTo(name, score+delta) {
 		c.SetScore(name, score+delta)
 	}
 	return score + delta
+}
+
+// stepTo increments a member so that it has a score, and reports whether it could.
+func (c *Copy) stepTo(name []byte, score float64) bool {
+	if !RulesOf(c.env.Writer).Fractions || math.IsInf(score, 0) {
+		return false
+	}
+	var from vclock.Decimal
+	isFinite := true
+	if _, held := c.lookUp(name); lives(held) {
+		from, isFinite = exactScore(c.values(held))
+	}
+	return isFinite && c.increment(name, 0, vclock.DecimalOf(score).Minus(from).Append(nil))
 }
 
 // Rank returns the index of a member, and whether it exists.
