@@ -72,6 +72,11 @@
 //
 // Such a round settles nothing.
 //
+// A cache with several data centres abandons up to half of the replicas, so it outlasts the loss of one of two regions.
+// That keeps all strict writes, but not the others, so its policy has to allow the eviction of every key. Both halves
+// may go on then (apart.go). When they meet, the one with the lower collected horizon is filled. Its fill evicts each
+// key that it has changed meanwhile, or may have deleted, instead of taking the older value back.
+//
 // # Filling
 //
 // A copy is filled when it is behind in this way, when it was emptied, and when damage has cost it

@@ -192,7 +192,7 @@ func (f *filling) copyFrom(ctx context.Context, id ring.NodeID, replaceUpTo hlc.
 	}
 	c := k.newPair(f.n, id, s)
 	c.deathHorizon, c.replaceUpTo, c.skipRecheck, c.moved = f.horizon, replaceUpTo, true, k.addCopied
-	c.pace, c.reached = k.movePace, f.reach
+	c.pace, c.reached, c.contest = k.movePace, f.reach, k.contestOf(f.n, replaceUpTo)
 	if f.moved != nil {
 		c.moved = func(keys int, bytes int64) {
 			k.addCopied(keys, bytes)
@@ -265,7 +265,7 @@ func (k *Keeper) endFill(r *ring.Ring, n ring.Partition, edition uint32, horizon
 	err := k.change([]ring.Partition{n}, true, func(_ int, p *partition) {
 		if ended = p.filling && p.edition == edition && p.clean >= p.reported; ended {
 			p.filling, p.sources, p.reason = false, nil, ""
-			p.agreed, p.collected = p.clean, horizon
+			p.agreed, p.collected, p.parted = p.clean, horizon, 0
 		}
 	})
 	if err == nil && !ended {

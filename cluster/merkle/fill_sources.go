@@ -58,6 +58,9 @@ func (k *Keeper) findSources(ctx context.Context, r *ring.Ring, n ring.Partition
 		}
 	}
 	o.need = min(k.sources(len(list)), o.living)
+	if o.isAfterParting() && k.evictable() != nil { // half of the replicas have all strict writes, and the rest is a cache
+		o.need = min(o.need, (len(list)+1)/2)
+	}
 	return o
 }
 

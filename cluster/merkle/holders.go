@@ -47,8 +47,8 @@ func (k *Keeper) askHolders(ctx context.Context, r *ring.Ring, op byte, ps []rin
 // checkSteady asks for hints. It must run before the comparison, because a hint that is delivered
 // during a round may reach a replica after its comparison.
 func (k *Keeper) checkSteady(ctx context.Context, r *ring.Ring, tries []*attempt) {
-	if id := k.abandoned(r); id != 0 {
-		k.checkSteadyWithout(ctx, r, tries, id)
+	if ids := k.abandoned(r); ids != nil {
+		k.checkSteadyWithout(ctx, r, tries, ids)
 		return
 	}
 	ps := make([]ring.Partition, len(tries))

@@ -82,6 +82,10 @@ const (
 	// opCompared asks for complete rounds: partitions (2), each with the time in nanoseconds within which one has to
 	// have begun (8). The answer: 1 if it has, else 0 (1) each.
 	opCompared byte = 23
+	// opApart is opWithout for several data centres: the number of absent members (2), their ids (8), then partitions.
+	opApart byte = 26
+	// opAgreeApart is opAgreeWithout after such a round. Each partition also has the time of partition.parted (8).
+	opAgreeApart byte = 27
 	// opDoubled precedes every request of a cluster whose partitions were doubled. It has how often that was (1),
 	// and the epoch of the ring (8).
 	opDoubled byte = 30
@@ -94,6 +98,7 @@ const (
 	flagNotReplica                  // the node is no replica
 	flagDamaged                     // damage has cost it records, so neither its records nor its sums are reliable
 	flagSound                       // it is being filled, and lacks only lost records: see state.sound
+	flagParted                      // its last agreement was made without some replicas; see partition.parted
 )
 
 // flagHidden in the answer to opList: some records were skipped.

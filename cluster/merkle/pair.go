@@ -30,6 +30,8 @@ type pair struct {
 	// replaceUpTo is the horizon up to which this copy is not trusted, or 0. Older data here is
 	// replaced by the other copy's, not merged with it.
 	replaceUpTo hlc.Timestamp
+	// contest evicts the keys in which this copy may know better than the other. It may be nil.
+	contest *contest
 	// replaceMissing makes data up to replaceUpTo yield even if the other copy has no record of the
 	// key, because it may be salvaged from below lost records.
 	replaceMissing bool
@@ -365,6 +367,9 @@ func (c *pair) fetch(ctx context.Context, wanted []entry) error {
 		records := m.records()
 		if m.Failed() || done < 1 || done > n {
 			return errMalformed
+		}
+		if err := c.contest.screen(records); err != nil {
+			return err
 		}
 		if err := c.k.o.Store.Repair(records, c.replaceUpTo); err != nil {
 			return fmt.Errorf("merge records: %w", err)

@@ -102,6 +102,9 @@ func (c *pair) merge(ctx context.Context, s span, p pulledPage, arrival *replica
 			c.differing[leafOf(ring.Token(binary.BigEndian.Uint64(r.Key)))] = true
 		}
 	}
+	if err := c.contest.screen(p.records); err != nil {
+		return err
+	}
 	for slice := range slices.Chunk(p.records, sliceKeys) {
 		if err := c.k.lane.run(ctx, func() error { return c.k.o.Store.Repair(arrival.Take(slice), c.replaceUpTo) }); err != nil {
 			return fmt.Errorf("merge records: %w", err)

@@ -23,6 +23,9 @@ type partition struct {
 	ended int64
 	// filling means that the copy lacks data that it once held, and answers no reads.
 	filling bool
+	// parted is 0 unless the copy has agreed to a horizon without replicas that may have gone on by themselves. No
+	// write after that time has passed between the two sides; see apart.go.
+	parted hlc.Timestamp
 
 	// The fields below are not durable.
 
@@ -42,15 +45,15 @@ type partition struct {
 }
 
 // marks returns the durable part of a partition: agreed (8), collected (8), ended (8), filling (1),
-// big endian.
+// and parted (8) unless it is 0, big endian.
 func (p *partition) marks() []byte {
 	b := binary.BigEndian.AppendUint64(nil, uint64(p.agreed))
 	b = binary.BigEndian.AppendUint64(b, uint64(p.collected))
 	b = binary.BigEndian.AppendUint64(b, uint64(p.ended))
-	if p.filling {
-		return append(b, 1)
+	if b = append(b, flag(p.filling, 1)); p.parted != 0 {
+		b = binary.BigEndian.AppendUint64(b, uint64(p.parted))
 	}
-	return append(b, 0)
+	return b
 }
 
 // renew begins a new edition of a copy, which is not clean at all. Requests that are based on the
@@ -73,6 +76,9 @@ func (p *partition) known() hlc.Timestamp { return max(p.collected, p.reported) 
 func (p *partition) sound() bool { return p.agreed != 0 && p.agreed >= p.known() }
 
 func (p *partition) setMarks(b []byte) error {
+	if len(b) == 33 {
+		p.parted, b = hlc.Timestamp(binary.BigEndian.Uint64(b[25:])), b[:25]
+	}
 	if len(b) != 25 || b[24] > 1 {
 		return errMalformed
 	}
@@ -235,6 +241,9 @@ func (k *Keeper) stateOf(r *ring.Ring, n ring.Partition) state {
 			s.flags |= flagSound
 		}
 	}
+	if p.parted != 0 {
+		s.flags |= flagParted
+	}
 	if k.lostRecoverable(r, n) {
 		s.flags |= flagDamaged
 	}
@@ -274,6 +283,9 @@ func (k *Keeper) learnHorizon(n ring.Partition, from ring.NodeID, collected hlc.
 		return nil
 	}
 	p := &k.parts[n]
+	if p.hasLostTo(collected) {
+		p.agreed = p.collected
+	}
 	p.reported = max(p.reported, collected)
 	behind := p.agreed < collected
 	old := behind && !p.filling

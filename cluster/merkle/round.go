@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -62,7 +63,8 @@ type attempt struct {
 	steady       bool                   // no node had hints for it
 	disturbances map[ring.NodeID]uint32 // of the replicas, at the start of the round
 
-	absent      ring.NodeID   // the abandoned member, or 0
+	absent      []ring.NodeID // the abandoned members
+	isApart     bool          // they may go on by themselves; see apart.go
 	least, most hlc.Timestamp // the horizons that the members allow
 
 	editions map[ring.NodeID]uint32 // of the copies, at their last comparison
@@ -98,7 +100,7 @@ func (t *attempt) exclude(id ring.NodeID, name string, err error) {
 func (t *attempt) includes(id ring.NodeID) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return !t.unfit && id != t.absent && t.excluded[id] == nil
+	return !t.unfit && !slices.Contains(t.absent, id) && t.excluded[id] == nil
 }
 
 func (t *attempt) failed() bool {

@@ -16,11 +16,11 @@ func (k *Keeper) finishRound(ctx context.Context, r *ring.Ring, tries []*attempt
 	horizons := make(map[*attempt]hlc.Timestamp, len(tries)) // one for each partition, so that all replicas get the same
 	var complete, partial []*attempt
 	for _, t := range tries {
-		l, horizon := leavesOf(r, t.p), min(before(t.begun, age), t.most)
+		l, horizon := leavesOf(r, t.p), t.onSide(r, min(before(t.begun, age), t.most))
 		if t.steady && horizon >= t.least && k.o.Store.Sum(l.lo, l.hi) != 0 { // otherwise there is nothing to remove
 			horizons[t] = horizon
 		}
-		if !t.failed() && r.Holds(t.p, t.absent) {
+		if !t.failed() && countHolders(r, t.p, t.absent) > 0 {
 			partial = append(partial, t)
 		} else {
 			complete = append(complete, t)
@@ -32,7 +32,13 @@ func (k *Keeper) finishRound(ctx context.Context, r *ring.Ring, tries []*attempt
 		return binary.BigEndian.AppendUint64(body, uint64(horizons[t]))
 	}
 	k.tellAll(ctx, r, complete, true, agreement, opAgree)
-	k.tellAll(ctx, r, partial, true, agreement, opAgreeWithout)
+	if len(partial) > 0 && partial[0].isApart {
+		k.tellAll(ctx, r, partial, true, func(t *attempt, id ring.NodeID, body []byte) []byte {
+			return binary.BigEndian.AppendUint64(agreement(t, id, body), uint64(t.least))
+		}, opAgreeApart)
+	} else {
+		k.tellAll(ctx, r, partial, true, agreement, opAgreeWithout)
+	}
 	for _, t := range complete {
 		if !t.failed() {
 			k.o.Requests.SyncPartition(t.p, t.disturbances[k.o.Self])
@@ -45,7 +51,7 @@ func (k *Keeper) finishRound(ctx context.Context, r *ring.Ring, tries []*attempt
 		return binary.BigEndian.AppendUint64(body, uint64(horizons[t]))
 	}, opCollect)
 	for _, t := range partial {
-		t.exclude(t.absent, k.o.Peers.Name(t.absent), errUnreachable)
+		t.exclude(t.absent[0], k.o.Peers.Name(t.absent[0]), errUnreachable)
 	}
 }
 

@@ -49,13 +49,15 @@ func (k *Keeper) serve(ctx context.Context, r *ring.Ring, from ring.NodeID, body
 		return nil, k.servePush(r, m)
 	case opElements:
 		return k.serveElements(ctx, r, from, m)
-	case opAgree, opAgreeWithout:
-		return nil, k.serveAgree(m, op == opAgree)
+	case opAgree, opAgreeWithout, opAgreeApart:
+		return nil, k.serveAgree(m, op)
 	case opShed:
 		k.shed(r)
 		return nil, nil
 	case opWithout:
-		return k.serveWithout(ctx, r, m)
+		return k.serveWithout(ctx, r, 1, m)
+	case opApart:
+		return k.serveWithout(ctx, r, int(m.Uint16()), m)
 	case opCollect:
 		return nil, k.serveCollect(r, m)
 	case opHints:
@@ -288,21 +290,24 @@ func (k *Keeper) servePush(r *ring.Ring, m *reader) error {
 
 // serveAgree records that this copy has everything that all replicas had at the start of a round.
 // complete says that the round has left out none of them.
-func (k *Keeper) serveAgree(m *reader, complete bool) error {
+func (k *Keeper) serveAgree(m *reader, op byte) error {
 	var ps []ring.Partition
 	var editions, disturbances []uint32
-	var horizons []hlc.Timestamp
+	var horizons, parted []hlc.Timestamp
 	for m.More() {
 		ps, editions = append(ps, ring.Partition(m.Uint16())), append(editions, m.Uint32())
 		disturbances, horizons = append(disturbances, m.Uint32()), append(horizons, m.horizon())
+		if op == opAgreeApart {
+			parted = append(parted, m.horizon())
+		}
 	}
 	if m.Failed() {
 		return errMalformed
 	}
-	return k.agree(ps, editions, disturbances, horizons, complete)
+	return k.agree(ps, editions, disturbances, horizons, parted, op == opAgree)
 }
 
-func (k *Keeper) agree(ps []ring.Partition, editions, disturbances []uint32, horizons []hlc.Timestamp, complete bool) error {
+func (k *Keeper) agree(ps []ring.Partition, editions, disturbances []uint32, horizons, parted []hlc.Timestamp, complete bool) error {
 	k.collecting <- struct{}{}
 	defer func() { <-k.collecting }()
 	sync := false
@@ -323,7 +328,9 @@ func (k *Keeper) agree(ps []ring.Partition, editions, disturbances []uint32, hor
 		}
 		p.agreed = max(p.agreed, horizons[i])
 		if complete {
-			p.ended, p.reason = now, ""
+			p.ended, p.reason, p.parted = now, "", 0
+		} else if parted != nil && horizons[i] != 0 {
+			p.parted = max(p.parted, parted[i])
 		}
 	})
 	if err == nil && gone {

@@ -40,7 +40,6 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -116,7 +115,7 @@ type Handoff struct {
 	wake     chan struct{} // holds a token when a node may be back
 	counted  chan struct{} // closed once the hints on disk are counted
 
-	abandoned atomic.Uint64 // the id of a member, or 0; see Abandon
+	abandoned sync.Map // its keys are the ids of members; see Abandon
 
 	mu      sync.Mutex
 	targets map[ring.NodeID]*target // guarded by mu
