@@ -79,9 +79,11 @@ test-rest: ## run what test-all adds to test
 	$(TEST) -timeout 30m ./tests/sim -run '$(FAMILIES)' $(MORE_SEEDS) & failed=0; \
 	$(TEST) -timeout 30m -run '$(REST_TESTS)' ./tests/sim $(REST_TESTED) || failed=1; wait $$! || failed=1; exit $$failed
 
-test-alerts: ## check deploy/alerts.yml against made-up series; needs promtool, of Prometheus
-	promtool check rules deploy/alerts.yml
-	promtool test rules tests/operating/testdata/alerts.yml
+test-alerts: ## check deploy/alerts.yml against made-up series, with promtool
+	tests/install
+	cases=tests/operating/testdata/alerts.yml; for alert in $$(sed -n 's/^ *- alert: //p' deploy/alerts.yml); do \
+		grep -q "alertname=\"$$alert\"" $$cases || { echo "$$cases has no case for $$alert"; exit 1; }; done; \
+	promtool check rules deploy/alerts.yml; promtool test rules $$cases
 
 test-packages: ## install and use the packages of this machine's architecture; needs Debian, and root or sudo
 	tests/install

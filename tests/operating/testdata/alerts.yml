@@ -1,4 +1,4 @@
-# Cases for deploy/alerts.yml, which `make test-alerts` gives to promtool.
+# Cases for deploy/alerts.yml, which `make test-alerts` gives to promtool. Each alert fires in one of them.
 rule_files: [../../../deploy/alerts.yml]
 tests:
   - name: a healthy cluster
@@ -159,3 +159,97 @@ tests:
           - {labels: '{alertname="KvstoreNoSpareNode", job="kvstore-a", severity="warning"}', value: 1}
           - {labels: '{alertname="KvstoreNoSpareNode", job="kvstore-b", severity="warning"}', value: 1}
           - {labels: '{alertname="KvstoreRackHoldsQuorum", job="kvstore-c", severity="warning"}', value: 1}
+
+  - name: one of two nodes is not ready, has a wrong clock, and fails requests
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kvstore", instance="n1"}', values: 1+0x30}
+      - {series: 'kvstore_ready{job="kvstore", instance="n1"}', values: 0+0x30}
+      - {series: 'kvstore_ready{job="kvstore", instance="n2"}', values: 1+0x30}
+      - {series: 'kvstore_clocks_ahead_total{job="kvstore", instance="n1"}', values: 0+60x30}
+      - {series: 'kvstore_clocks_ahead_total{job="kvstore", instance="n2"}', values: 7+0x30}
+      - {series: 'kvstore_requests_noquorum_total{job="kvstore", instance="n1"}', values: 0+60x30}
+      - {series: 'kvstore_requests_noquorum_total{job="kvstore", instance="n2"}', values: 7+0x30}
+      - {series: 'kvstore_requests_timeout_total{job="kvstore", instance="n1"}', values: 0+60x30}
+      - {series: 'kvstore_requests_timeout_total{job="kvstore", instance="n2"}', values: 7+0x30}
+      - {series: 'kvstore_requests_overloaded_total{job="kvstore", instance="n1"}', values: 0+60x30}
+      - {series: 'kvstore_requests_overloaded_total{job="kvstore", instance="n2"}', values: 7+0x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="KvstoreNotReady", job="kvstore", severity="critical"}', value: 1}
+          - {labels: '{alertname="KvstoreClockWrong", job="kvstore", severity="critical"}', value: 1}
+          - {labels: '{alertname="KvstoreNoQuorum", job="kvstore", severity="critical"}', value: 1}
+          - {labels: '{alertname="KvstoreTimeouts", job="kvstore", severity="warning"}', value: 1}
+          - {labels: '{alertname="KvstoreOverloaded", job="kvstore", severity="warning"}', value: 1}
+
+  - name: one of two nodes has a full, slow and damaged disk, and lacks processor time
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kvstore", instance="n1"}', values: 1+0x30}
+      - {series: 'kvstore_disk_free_bytes{job="kvstore", instance="n1"}', values: 10+0x30}
+      - {series: 'kvstore_disk_free_bytes{job="kvstore", instance="n2"}', values: 900+0x30}
+      - {series: 'kvstore_disk_stored_bytes{job="kvstore", instance="n1"}', values: 100+0x30}
+      - {series: 'kvstore_disk_stored_bytes{job="kvstore", instance="n2"}', values: 100+0x30}
+      - {series: 'kvstore_disk_slow{job="kvstore", instance="n1"}', values: 1+0x30}
+      - {series: 'kvstore_disk_slow{job="kvstore", instance="n2"}', values: 0+0x30}
+      - {series: 'kvstore_strained{job="kvstore", instance="n1"}', values: 1+0x30}
+      - {series: 'kvstore_strained{job="kvstore", instance="n2"}', values: 0+0x30}
+      - {series: 'kvstore_storage_damage_found_total{job="kvstore", instance="n1"}', values: 0+0x9 1+0x20}
+      - {series: 'kvstore_storage_damage_found_total{job="kvstore", instance="n2"}', values: 0+0x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="KvstoreDiskLow", job="kvstore", severity="warning"}', value: 1}
+          - {labels: '{alertname="KvstoreDiskSlow", job="kvstore", severity="warning"}', value: 1}
+          - {labels: '{alertname="KvstoreStrained", job="kvstore", severity="warning"}', value: 1}
+          - {labels: '{alertname="KvstoreDamage", job="kvstore", severity="warning"}', value: 1}
+
+  - name: two nodes disagree about a third one, whose hints pile up and whose removal is overdue
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kvstore", instance="n1"}', values: 1+0x30}
+      - {series: 'kvstore_nodes{job="kvstore", instance="n1", state="alive"}', values: 2+0x30}
+      - {series: 'kvstore_nodes{job="kvstore", instance="n2", state="alive"}', values: 3+0x30}
+      - {series: 'kvstore_nodes{job="kvstore", instance="n1", state="suspect"}', values: 1+0x30}
+      - {series: 'kvstore_nodes{job="kvstore", instance="n2", state="suspect"}', values: 0+0x30}
+      - {series: 'kvstore_removal_overdue_nodes{job="kvstore", instance="n1"}', values: 1+0x30}
+      - {series: 'kvstore_removal_overdue_nodes{job="kvstore", instance="n2"}', values: 0+0x30}
+      - {series: 'kvstore_hints{job="kvstore", instance="n1", node="n3"}', values: 0+60x30}
+      - {series: 'kvstore_hints{job="kvstore", instance="n2", node="n3"}', values: 0+0x30}
+      - {series: 'kvstore_hints_dropped_total{job="kvstore", instance="n1", node="n3"}', values: 0+60x30}
+      - {series: 'kvstore_hints_dropped_total{job="kvstore", instance="n2", node="n3"}', values: 7+0x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="KvstoreLinkCut", job="kvstore", severity="warning"}', value: 1}
+          - {labels: '{alertname="KvstoreNodeSuspect", job="kvstore", severity="warning"}', value: 1}
+          - {labels: '{alertname="KvstoreNotRemoved", job="kvstore", severity="warning"}', value: 1}
+          - {labels: '{alertname="KvstoreHintsWaiting", job="kvstore", severity="info"}', value: 1}
+          - {labels: '{alertname="KvstoreHintsDropped", job="kvstore", severity="warning"}', value: 1}
+
+  - name: two nodes have different modes, and one has few partitions, waiting clients and spread scripts
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kvstore", instance="n1"}', values: 1+0x30}
+      - {series: 'kvstore_mode{job="kvstore", instance="n1", mode="strict"}', values: 1+0x30}
+      - {series: 'kvstore_mode{job="kvstore", instance="n2", mode="sloppy"}', values: 1+0x30}
+      - {series: 'kvstore_few_partitions{job="kvstore", instance="n1"}', values: 1+0x30}
+      - {series: 'kvstore_few_partitions{job="kvstore", instance="n2"}', values: 0+0x30}
+      - {series: 'kvstore_client_wait_seconds_total{job="kvstore", instance="n1", for="admission"}', values: 0+60x30}
+      - {series: 'kvstore_client_wait_seconds_total{job="kvstore", instance="n2", for="admission"}', values: 0+6x30}
+      - {series: 'kvstore_spread_scripts_total{job="kvstore", instance="n1"}', values: 0+1200x30}
+      - {series: 'kvstore_spread_scripts_total{job="kvstore", instance="n2"}', values: 0+1200x30}
+      - {series: 'kvstore_transactions_total{job="kvstore", instance="n1"}', values: 0+1500x30}
+      - {series: 'kvstore_transactions_total{job="kvstore", instance="n2"}', values: 0+9000x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="KvstoreModesDiffer", job="kvstore", severity="warning"}', value: 1}
+          - {labels: '{alertname="KvstoreFewPartitions", job="kvstore", severity="warning"}', value: 1}
+          - {labels: '{alertname="KvstoreClientsWait", job="kvstore", severity="info"}', value: 1}
+          - {labels: '{alertname="KvstoreScriptsWait", job="kvstore", severity="info"}', value: 1}
