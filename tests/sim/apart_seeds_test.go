@@ -71,6 +71,8 @@ func contendedKeys() []KeySpec {
 	return []KeySpec{
 		local("a1", Kept, "set", "set", "get", "del"), local("a2", Counted, "incr", "incr", "get"),
 		local("a3", Kept, "setnx", "getset", "del", "get"), local("a4", Kept, "append", "get", "set"),
+		local("t1", Kept, "hset", "hset", "expire", "expire", "hdel", "del"), local("t2", Kept, "sadd", "sadd", "expire", "expire", "srem", "del"),
+		local("t3", Kept, "rpush", "expire", "lpop"),
 	}
 }
 

@@ -80,7 +80,7 @@ func (r *Result) Verify() []Violation {
 	return all
 }
 
-// CheckConverged checks that all replicas of a key hold the same bytes, and that no other machine
+// CheckConverged checks that all replicas of a key hold the same bytes, apart from pages, and that no other machine
 // holds the key. Objects that contain only tombstones may be missing.
 func (r *Result) CheckConverged(key string) error {
 	var want []byte
@@ -97,7 +97,7 @@ func (r *Result) CheckConverged(key string) error {
 		if !slices.Contains(r.Replicas[key], machine) {
 			should = nil
 		}
-		if err != nil || !bytes.Equal(holds, should) && (should != nil || !isDeleted(o, r.Ended)) {
+		if err != nil || !bytes.Equal(vclock.Visible(holds), vclock.Visible(should)) && (should != nil || !isDeleted(o, r.Ended)) {
 			return fmt.Errorf("key %s: machine %d holds %s, want %s", key, machine, describe(holds), describe(should))
 		}
 	}

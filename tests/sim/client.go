@@ -126,6 +126,12 @@ func (c *client) submit(m *machine, command, key string, levels op.Levels) *Op {
 		args = append(args, o.Value)
 	case "incr", "del":
 		args = append(args, opTag(o))
+	case "sadd", "srem", "hdel", "rpush":
+		args = append(args, fmt.Sprint(c.rand.IntN(2)))
+	case "hset":
+		args = append(args, fmt.Sprint(c.rand.IntN(2)), fmt.Sprint(o.ID))
+	case "expire": // beyond the end of the run
+		args = append(args, fmt.Sprint(1_000_000+o.ID))
 	case "vget":
 		args = []string{"vclock", "get", key}
 	case "vset":

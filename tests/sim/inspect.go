@@ -130,7 +130,7 @@ func (p versions) check(name string, o *vclock.Object, unrecorded bool) *Violati
 		s := &o.Siblings[i]
 		made, known := p[s.Dot]
 		byLeader := o.Term != 0 && s.Kind == vclock.Tombstone // which has expired the key, or was forced to write it
-		if !known && (byLeader || unrecorded) {
+		if !known && (byLeader || unrecorded) || s.Node == vclock.Contested {
 			continue
 		}
 		if held := (Written{Key: name, Kind: s.Kind, Payload: payload(s), Deadline: s.Deadline}); !known || !held.same(made) {

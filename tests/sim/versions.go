@@ -122,15 +122,42 @@ func (w *World) recordFound(c *op.Call) {
 	w.mu.Lock()
 	w.found[c] = found
 	err := w.dots.checkSpent(string(c.Key), c.Object)
+	if err == nil && w.c.Centres > 1 {
+		err = w.dots.checkDeadline(c)
+	}
 	w.mu.Unlock()
 	if err != nil {
 		w.fail(err.Invariant, "%s", err.Text)
 	}
 }
 
+// checkDeadline checks that a removal has taken no deadline from the writes that it has not seen.
+func (p versions) checkDeadline(c *op.Call) *Violation {
+	if !c.Exists || c.Deadline != 0 {
+		return nil
+	}
+	hasWrites := false
+	for _, s := range c.Object.Siblings {
+		switch isRemoval := s.Kind == vclock.Tombstone || p[s.Dot].Empties; {
+		case isRemoval && s.Timer == (vclock.Dot{}): // else it carries a PERSIST
+		case s.Deadline <= c.Now:
+			return nil
+		default:
+			hasWrites = true
+		}
+	}
+	if !hasWrites {
+		return nil
+	}
+	return &Violation{"deadline", fmt.Sprintf("key %s never expires, although all its writes do: %s", c.Key, describe(c.Object.Append(nil)))}
+}
+
 // checkSpent checks that a counter does not include what a tombstone beside it has replaced, although the later
-// increments of a node repeat that. It judges only counters that have never fallen.
+// increments of a node repeat that. It judges only whole counters that have never fallen.
 func (p versions) checkSpent(name string, o *vclock.Object) *Violation {
+	if o.HasFractions() {
+		return nil
+	}
 	var replaced []vclock.Dot
 	for _, s := range o.Siblings {
 		if s.Kind == vclock.Tombstone {

@@ -5,6 +5,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing/synctest"
@@ -424,7 +425,7 @@ func (w *World) readAll() bool {
 		if !w.await(time.Minute, "a last read", func() bool { return operation.Return != 0 }) {
 			return false
 		}
-		if operation.Outcome != Acknowledged {
+		if isCollection := strings.HasPrefix(operation.Reply.Text, "WRONGTYPE"); operation.Outcome != Acknowledged && !isCollection {
 			w.fail("available", "key %s cannot be read at R=all: %v", k, operation.Err)
 		}
 	}
