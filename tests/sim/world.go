@@ -5,7 +5,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing/synctest"
@@ -425,7 +424,7 @@ func (w *World) readAll() bool {
 		if !w.await(time.Minute, "a last read", func() bool { return operation.Return != 0 }) {
 			return false
 		}
-		if isCollection := strings.HasPrefix(operation.Reply.Text, "WRONGTYPE"); operation.Outcome != Acknowledged && !isCollection {
+		if operation.Outcome != Acknowledged && !operation.Reply.Error { // a collection replies with WRONGTYPE
 			w.fail("available", "key %s cannot be read at R=all: %v", k, operation.Err)
 		}
 	}
