@@ -65,7 +65,7 @@ func TestMendKeepsNewerFormat(t *testing.T) {
 	for name, c := range map[string]struct {
 		held     string
 		replaced bool
-	}{"newer": {"\x42 of a newer release", false}, "damaged": {"\xff\xff", true}} {
+	}{"newer": {"\x44 of a newer release", false}, "damaged": {"\xff\xff", true}} {
 		d := newDisk()
 		r, k := New(d, Options{Workers: 1}), key.AppendUser(nil, 1, 0, []byte("key"))
 		if err := d.Set(k, []byte(c.held), 0); err != nil {
