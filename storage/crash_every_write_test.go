@@ -420,7 +420,9 @@ func crashAtEveryWrite(t *testing.T, seed uint64, policy SyncPolicy) {
 		}
 		h.db = db
 		db.PatchIf(isEdited)
-		db.SeparateIf(isLong)
+		if seed%2 == 0 {
+			db.SeparateIf(isLong)
+		}
 		engine.Store(db)
 	}
 	tell := func(flushed bool) {
