@@ -104,7 +104,7 @@ func TestConsoleFollowsCluster(t *testing.T) {
 	inspect(t, p, "killed")
 	tabTo(t, p, "#events [data-guide$=killed]")
 	p.Press("Enter")
-	p.Await("#guide[open]", "Start the node with the same directory.")
+	p.Await("#guide[open]", "Start it with the same directory.")
 	inspect(t, p, "guide")
 	p.Press("Escape")
 
