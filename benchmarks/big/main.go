@@ -69,7 +69,8 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	if *size < 0.01 || *ratio <= 0 || !slices.Contains([]string{"", "kvstore", "kvrocks", "blobs", "single", "cluster"}, *only) {
 		return errors.New("-gb must be at least 0.01, -ratio above 0, and -only one of kvstore, kvrocks, blobs, single and cluster")
 	}
-	if isUsual := *rounds == usualRounds && b.passes == usualPasses; *rounds < 1 || *publishes && !isUsual {
+	isUsual := *rounds == usualRounds && b.passes == usualPasses
+	if *rounds < 1 || *publishes && !isUsual {
 		return errors.New("-rounds must be at least 1; neither it nor -passes goes with -publish")
 	}
 	if *publishes {

@@ -121,7 +121,8 @@ func (l *lister) isDead(h *replica.Head) bool { return h.Deleted || vclock.Expir
 // showsNothing reports whether commands find no key, although its head counts elements. A deadline or a flush may have
 // removed those while another node wrote. A key that cannot be read counts as present.
 func (l *lister) showsNothing(h *replica.Head) bool {
-	if mayBeFlushed := h.Collection && h.Oldest != 0 && h.Oldest <= l.k.o.Replica.Horizon(l.q.db); !h.Doubtful && !mayBeFlushed {
+	mayBeFlushed := h.Collection && h.Oldest != 0 && h.Oldest <= l.k.o.Replica.Horizon(l.q.db)
+	if !h.Doubtful && !mayBeFlushed {
 		return false
 	}
 	view := l.k.o.Replica.NewView(h.Key)

@@ -165,7 +165,8 @@ func (o *Object) Outlives() bool {
 	e := o.Expiry()
 	for i := range o.Siblings {
 		s := &o.Siblings[i]
-		if isLate := e.At != 0 && s.Time > e.Floor(); isLate && s.Deadline != e.At && o.leftElements(s) {
+		isLate := e.At != 0 && s.Time > e.Floor()
+		if isLate && s.Deadline != e.At && o.leftElements(s) {
 			return true
 		}
 	}
@@ -189,8 +190,10 @@ func (o *Object) IsLateConversion(shown Type) bool {
 func (o *Object) MayShowNothing() bool {
 	t, _ := o.Shown()
 	s := &o.Collection.Summary
-	mayEndEarly := t == TypeHash && s.Deadlines.Count == s.Counts[t] && s.Counts[t] < s.Len()
-	return mayEndEarly || t.IsCollection() && (o.Outlives() || o.IsLateConversion(t))
+	if t == TypeHash && s.Deadlines.Count == s.Counts[t] && s.Counts[t] < s.Len() { // its fields may end before the rest
+		return true
+	}
+	return t.IsCollection() && (o.Outlives() || o.IsLateConversion(t))
 }
 
 // Edited returns the type that a sibling of kind Edit has changed, and TypeNone for other siblings.

@@ -42,7 +42,8 @@ func (s *Sibling) expiry() Expiry { return Expiry{Dot: s.Timer, At: s.Deadline} 
 // leavesDeadlineOpen reports whether an event has found no deadline, and has not asked to remove any. A string says
 // so by ending the timers that it has seen; see Rules.Alter.
 func (s *Sibling) leavesDeadlineOpen() bool {
-	return s.Deadline == 0 && s.Timer == (Dot{}) && (s.Kind != String || len(s.past().Timers) > 0)
+	hasNone := s.Deadline == 0 && s.Timer == (Dot{})
+	return hasNone && (s.Kind != String || len(s.past().Timers) > 0)
 }
 
 // agreedExpiry returns the latest deadline whose timer no sibling has replaced, or otherwise if there is none.

@@ -109,7 +109,7 @@ func (c *centres) expect(command, want string) {
 	}
 }
 
-// What a removal has not seen keeps its deadline, whichever of the two is later, and within one data centre too.
+// A write that a removal has not seen keeps its deadline, whichever is later, and within one data centre too.
 func TestRemovalTakesNoDeadline(t *testing.T) {
 	const until = "1900000000"
 	for _, kind := range mergedTypes {
