@@ -87,3 +87,21 @@ func TestRunRepeatsOnlyIfItBeganWithItsFlush(t *testing.T) {
 		})
 	}
 }
+
+// The commit of a branch and a flush may come from different nodes, and so in either order.
+func TestFlushDuringTheCommitIsNoConflict(t *testing.T) {
+	for program, want := range map[string]string{"incr A1; incr B1": "2,2,", "incr A1; get B1": "2,1,"} {
+		inTxnScene(t, func(s *txnScene) {
+			s.expect(s.run(s.a, "incr A1; incr B1"), "1,1,")
+			r := s.run(s.a, program)
+			s.exchange(1)
+			commit, _ := s.take(s.a, s.b, wire.Branch)
+			if err := s.flush(); err != nil {
+				t.Fatal(err)
+			}
+			s.handle(commit)
+			s.expect(r, want)
+			s.expect(s.run(s.c, "get A1; get B1"), ",,")
+		})
+	}
+}

@@ -140,7 +140,7 @@ func (b *branch) validate(force bool) error {
 	for _, k := range b.keys {
 		same, err := k.check()
 		baseIsGone := k.changed && k.wrote() && !k.isPurged()
-		if k.changed && k.isChangedFromAfar() {
+		if k.changed && (k.isChangedFromAfar() || k.precedesFlush()) {
 			same, baseIsGone = true, false
 		}
 		mayMerge := force && !k.strict

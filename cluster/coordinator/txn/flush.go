@@ -72,6 +72,15 @@ func (k *workingCopy) isPurged() bool {
 	return k.base == 0 && k.horizon == k.p.b.c.node.Options.Replica.Horizon(k.key.DB)
 }
 
+// precedesFlush reports whether the change that check has found is a flush which has overtaken the commit of several
+// branches. The whole run is before that flush (see hasMetFlush), which removes its effects in all branches.
+func (k *workingCopy) precedesFlush() bool {
+	b := k.p.b
+	horizon := b.c.node.Options.Replica.Horizon(k.key.DB)
+	isAfterSteps := k.horizon < horizon && k.dot.Time <= horizon
+	return isAfterSteps && b.company != alone && !k.strict
+}
+
 var errFlush = errors.New("the transaction has met a flush")
 
 // flushWatch finds out whether a run may have seen some keys before the flush of another client, and some after it.
