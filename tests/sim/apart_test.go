@@ -118,7 +118,7 @@ func TestStrictKeysStayLinearizableAcrossCentres(t *testing.T) {
 					})
 				}
 			}
-			s.runFor(30 * time.Second)
+			s.runFor(10 * time.Second)
 		}
 		for n := range 3 * len(s.machines) {
 			if !replies[fmt.Sprint(n+1)] {

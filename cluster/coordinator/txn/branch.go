@@ -185,7 +185,7 @@ func (b *branch) runClaimed(steps []*op.Step, tags []stepTag) error {
 		if err != nil {
 			return err
 		}
-		if k.probed {
+		if k.mayWrite = k.mayWrite || s.Op.Write; k.probed {
 			continue
 		}
 		if _, err = k.admit(s); err == nil && k.strict && !b.probesFirst() {

@@ -53,6 +53,7 @@ type copyUse struct {
 	record   []byte        // replaces the base; nil until it is encoded
 
 	elements  bool // the first step is on a collection
+	mayWrite  bool // a step under a claim is a write, even if it has not run
 	hasEvents bool // in branchChanges
 
 	mayBeBehind bool // too few replicas have acknowledged that the effect covers what they hold

@@ -66,6 +66,21 @@ func (k *workingCopy) becomeStrict(s *op.Step) error {
 	return k.ready(s)
 }
 
+// raiseIfContended follows a program that has failed. Runs at the primaries of two data centres would take the lead
+// of a strict key from each other, and seldom get as far as rerunStrict. Strict runs meet at one node, and take turns.
+func (d *detached) raiseIfContended() {
+	mayRaise := isConflict(d.err) && d.job.To.IsApart() && d.mayUseJournal()
+	if mayRaise && slices.ContainsFunc(d.local.keys, (*workingCopy).mayWriteStrict) {
+		d.job.RaiseToStrict()
+	}
+}
+
+// mayWriteStrict also knows a key whose probe has failed before its record was loaded.
+func (k *workingCopy) mayWriteStrict() bool {
+	stored := &k.p.b.stored
+	return k.mayWrite && (k.strict || k.load(stored, false) == nil && stored.Object.Term != 0)
+}
+
 // hasStrict reports whether the branch has used a strict key that other nodes replicate.
 func (b *branch) hasStrict() bool {
 	return slices.ContainsFunc(b.partitions, func(p *partitionWrite) bool { return p.tenure != nil && !p.to.IsAlone() })
