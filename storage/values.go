@@ -59,7 +59,7 @@ func (s *readState) resolve(offset int, key []byte, r record, io bool) (_ record
 	if t == nil {
 		return record{value: dst}, true, corrupt.New(s.db.dir, 0, "no table has the values of table %d", ref.Origin)
 	}
-	switch r, found, ready, err := t.newest(dst, key, seq, io); {
+	switch r, found, ready, err := t.value(ref, dst, key, seq, io); {
 	case !ready || err != nil:
 		return record{value: dst}, ready, err
 	case found && r.seq == seq:
@@ -68,6 +68,18 @@ func (s *readState) resolve(offset int, key []byte, r record, io bool) (_ record
 		return record{value: dst, kind: entry.KindDelete, seq: seq}, true, nil
 	}
 	return record{value: dst}, true, corrupt.New(s.db.name(tableName(t.Number)), 0, "the value of operation %d is missing", seq)
+}
+
+// value is newest for the value of a Ref, in the table that has its origin.
+func (t *table) value(ref values.Ref, dst, key []byte, seq uint64, io bool) (r record, found, ready bool, err error) {
+	if t.Number != ref.Origin {
+		return t.newest(dst, key, seq, io)
+	}
+	r.kind = entry.KindSet
+	if r.value, r.seq, found, ready, err = t.reader.GetIn(ref.Block, dst, key, seq, io); err != nil {
+		err = fmt.Errorf("get: %w", err)
+	}
+	return r, found, ready, err
 }
 
 // isSure reports whether a Ref is known to have its value, so that its head is valid.

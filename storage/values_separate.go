@@ -46,8 +46,12 @@ func (s *separator) put(key []byte, seq uint64, value []byte) ([]byte, error) {
 	if err := s.add(key, seq, kindSet, value); err != nil {
 		return nil, err
 	}
+	block, err := s.writer.EndBlock()
+	if err != nil {
+		return nil, err
+	}
 	heads := s.db.options.Heads
-	ref := values.Ref{Origin: s.number, Length: len(value), Tags: heads.Tags(key, value)}
+	ref := values.Ref{Origin: s.number, Block: block, Length: len(value), Tags: heads.Tags(key, value)}
 	s.buf = heads.AppendHead(ref.Append(s.buf[:0]), key, value)
 	return s.buf, nil
 }

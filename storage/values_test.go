@@ -330,3 +330,27 @@ func TestIndexesOfValueTablesLeaveTheCacheToOthers(t *testing.T) {
 		}
 	})
 }
+
+// With little memory an index of values would cost a second access to the disk.
+func TestReadOfAValueNeedsNoIndexOfValues(t *testing.T) {
+	withValues(t, func(t *testing.T, db *DB, _ *vfs.Mem) {
+		fillWith(t, db, 100, longSize)
+		synctest.Wait()
+		blocksFor := func(read func()) uint64 {
+			read() // which pins the partitions of the tree
+			before := db.cache.Metrics()
+			read()
+			after := db.cache.Metrics()
+			return uint64(after.Hits + after.Misses - before.Hits - before.Misses)
+		}
+		head := blocksFor(func() { db.GetHead(nil, numbered(7), true) })
+		whole := blocksFor(func() {
+			if v, _, err := db.Get(nil, numbered(7)); err != nil || len(v) != longSize {
+				t.Errorf("%d bytes, %v", len(v), err)
+			}
+		})
+		if head == 0 || whole != head+1 {
+			t.Errorf("the head needs %d blocks, and the value %d", head, whole)
+		}
+	})
+}

@@ -6,6 +6,7 @@ import (
 
 	"kvstore/storage/entry"
 	"kvstore/storage/pieces"
+	"kvstore/storage/values"
 )
 
 // errNotReady is the internal error of a read that must not wait for the disk and needs a block
@@ -26,6 +27,19 @@ func (r *Reader) TryGet(dst, key []byte, seq uint64) (value []byte, kind entry.K
 		return dst, 0, 0, false, false, nil
 	}
 	return value, kind, entrySeq, found, true, err
+}
+
+// GetIn is Get for a record whose block is known, so it reads no index. Unless wait is set, it is like TryGet.
+func (r *Reader) GetIn(b values.Block, dst, key []byte, seq uint64, wait bool) (value []byte, entrySeq uint64, found, ready bool, err error) {
+	data := handle{b.Offset, b.Length}
+	if !data.within(r.size - footerSize) {
+		return dst, 0, false, true, r.damage(0, "a reference points outside the file")
+	}
+	value, v, where, err := r.copyFrom(data, dst, key, seq, !wait)
+	if err == errNotReady {
+		return dst, 0, false, false, nil
+	}
+	return value, v.seq, where == inBlock, true, err
 }
 
 // locate returns the partition and the data block that hold the key if the table has it, or the zero handle.
@@ -58,20 +72,24 @@ func (r *Reader) get(dst, key []byte, seq uint64, cachedOnly bool) ([]byte, entr
 	if err != nil || data.length == 0 {
 		return dst, 0, 0, false, err
 	}
-	held, err := r.dataBlock(data, cachedOnly)
-	if err != nil {
-		r.releaseData(&held)
-		return dst, 0, 0, false, err
-	}
-	v, where, err := r.searchData(held.data, data, key, seq)
-	if where == inBlock {
-		dst = pieces.Append(dst, v.value)
-	}
-	r.releaseData(&held)
+	dst, v, where, err := r.copyFrom(data, dst, key, seq, cachedOnly)
 	if where == afterBlock && more {
 		return r.getAcrossBlocks(dst, key, seq, cachedOnly)
 	}
 	return dst, v.kind, v.seq, where == inBlock, err
+}
+
+// copyFrom is searchData that reads the block, and appends the value to dst. The row's bytes are no longer valid.
+func (r *Reader) copyFrom(data handle, dst, key []byte, seq uint64, cachedOnly bool) (_ []byte, v rowView, where int, _ error) {
+	held, err := r.dataBlock(data, cachedOnly)
+	if err == nil {
+		v, where, err = r.searchData(held.data, data, key, seq)
+	}
+	if where == inBlock {
+		dst = pieces.Append(dst, v.value)
+	}
+	r.releaseData(&held)
+	return dst, v, where, err
 }
 
 // searchIndex returns the handle of the data block that holds the key if the table has it, or the zero

@@ -142,6 +142,14 @@ func (w *Writer) Add(key []byte, seq uint64, kind entry.Kind, value []byte) erro
 	return w.err
 }
 
+// EndBlock follows Add. It ends the block of that record, and returns its position for Reader.GetIn.
+func (w *Writer) EndBlock() (values.Block, error) {
+	if w.err == nil {
+		w.finishData()
+	}
+	return values.Block{Offset: w.pending.offset, Length: w.pending.length}, w.err
+}
+
 // AddRange adds a range deletion of [lo, hi). Range deletions may be added in any order.
 func (w *Writer) AddRange(lo, hi []byte, seq uint64) {
 	w.ranges = append(w.ranges, RangeDel{bytes.Clone(lo), bytes.Clone(hi), seq})

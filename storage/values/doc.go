@@ -6,7 +6,8 @@
 // a record with the same key and sequence number, whose value is a Ref. Compactions copy only that.
 //
 // A Ref names the origin of its value, which is the number of the value table that first held it. A read finds
-// the table whose Extent has that origin, and looks the key and the sequence number up there.
+// the table whose Extent has that origin. If that is still the first one, the Ref names the Block too. Otherwise
+// the read looks the key and the sequence number up there.
 //
 // A compaction that drops a Ref releases its bytes. Pick chooses value tables with many released bytes. A
 // collection merges these into one table, without the values to which no table of the tree refers. That table

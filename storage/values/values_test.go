@@ -8,9 +8,9 @@ import (
 )
 
 func TestRef(t *testing.T) {
-	ref := Ref{Origin: 7, Length: 1000, Tags: 1, Head: []byte("a")}
+	ref := Ref{Origin: 7, Block: Block{Length: 1040}, Length: 1000, Tags: 1, Head: []byte("a")}
 	data := ref.Append(nil)
-	if hex.EncodeToString(data) != "07e8070161" || !reflect.DeepEqual(ParseRef(data), ref) {
+	if hex.EncodeToString(data) != "07009008e8070161" || !reflect.DeepEqual(ParseRef(data), ref) {
 		t.Errorf("%x decodes to %+v", data, ParseRef(data))
 	}
 	for n := range len(data) - 1 {
