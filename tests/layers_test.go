@@ -62,7 +62,7 @@ cluster/vclock
 cluster/vclock/hlc cluster/vclock/hll
 cluster/ring/consensus cluster/ring/forming cluster/ring/transfer
 cluster/ring
-cluster/internal/codec cluster/internal/invariant cluster/internal/work
+cluster/internal/codec cluster/internal/invariant cluster/internal/pace cluster/internal/work
 
 config resp/client server/admin server/logging server/relay
 server/console resp

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
@@ -281,7 +282,7 @@ func (h *host) Send(_ context.Context, to ring.NodeID, batch []byte) ([]byte, er
 	defer h.mu.Unlock()
 	h.inFlight++
 	h.most = max(h.most, h.inFlight)
-	a := Answer{Grant: new(Granter).Grant(time.Now(), Load{}, 1)}
+	a := Answer{Grant: new(Granter).Grant(time.Now(), pace.Load{}, 1)}
 	for _, it := range items {
 		held := h.refuse == nil || !h.refuse(string(it.Key.Name))
 		a.Held = append(a.Held, held)
@@ -447,11 +448,11 @@ func TestPacer(t *testing.T) {
 // rate.
 func TestGranterRate(t *testing.T) {
 	for _, c := range []struct {
-		load Load
+		load pace.Load
 		rate int // keys a second, 0 for no limit
 	}{
-		{Load{}, 0}, {Load{Requests: 10}, 0}, {Load{Requests: 5000}, busyRate},
-		{Load{Requests: 5000, Late: 5 * time.Millisecond}, busyRate}, {Load{Late: 100 * time.Millisecond}, starvedRate},
+		{pace.Load{}, 0}, {pace.Load{Requests: 10}, 0}, {pace.Load{Requests: 5000}, busyRate},
+		{pace.Load{Requests: 5000, Late: 5 * time.Millisecond}, busyRate}, {pace.Load{Late: 100 * time.Millisecond}, starvedRate},
 	} {
 		for senders, way := range map[int]time.Duration{1: time.Millisecond, 4: 0} {
 			var g Granter
@@ -478,7 +479,7 @@ func TestGranterRate(t *testing.T) {
 // After an idle time the target accepts no more than its rate.
 func TestGranterAfterIdle(t *testing.T) {
 	var g Granter
-	l := Load{Requests: 5000}
+	l := pace.Load{Requests: 5000}
 	now := time.Unix(1000, 0)
 	g.Grant(now, l, maxItems)
 	now = now.Add(time.Hour)

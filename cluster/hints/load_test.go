@@ -3,6 +3,8 @@ package hints
 import (
 	"testing"
 	"time"
+
+	"kvstore/cluster/internal/pace"
 )
 
 // Clients come before hints, and hints before repair: a load that slows hints also slows repair,
@@ -10,16 +12,16 @@ import (
 func TestLoadPriorities(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		load Load
+		load pace.Load
 		busy bool // repair runs at half its rate
 		rate int  // hints a second, 0 for no limit
 	}{
-		{"idle", Load{}, false, 0},
-		{"clients", Load{Requests: 5000}, false, busyRate},
-		{"many clients", Load{Requests: 5000, Waiting: 1000}, true, busyRate},
-		{"late", Load{Requests: 5000, Late: 5 * time.Millisecond}, true, busyRate},
-		{"much too late", Load{Requests: 5000, Late: time.Second}, true, starvedRate},
-		{"a disk that is behind", Load{Requests: 5000, Pressed: true}, true, starvedRate},
+		{"idle", pace.Load{}, false, 0},
+		{"clients", pace.Load{Requests: 5000}, false, busyRate},
+		{"many clients", pace.Load{Requests: 5000, Waiting: 1000}, true, busyRate},
+		{"late", pace.Load{Requests: 5000, Late: 5 * time.Millisecond}, true, busyRate},
+		{"much too late", pace.Load{Requests: 5000, Late: time.Second}, true, starvedRate},
+		{"a disk that is behind", pace.Load{Requests: 5000, Pressed: true}, true, starvedRate},
 	} {
 		var g Granter
 		now := time.Unix(1000, 0)

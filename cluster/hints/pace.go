@@ -3,6 +3,8 @@ package hints
 import (
 	"sync"
 	"time"
+
+	"kvstore/cluster/internal/pace"
 )
 
 // Grant is what a target allows each node that replays hints to it: the number of batches in
@@ -12,34 +14,7 @@ type Grant struct {
 	Pause  time.Duration
 }
 
-// Load describes how busy a node is. All background work slows down by this one signal, hints less
-// than repair. The rate of hints follows it (Granter). Repair runs at half its rate while the node
-// is Busy, which begins before hints are slowed to less than they need.
-type Load struct {
-	Requests float64       // of clients, per second
-	Waiting  int           // number of requests that wait for other nodes
-	Late     time.Duration // recent scheduling delay of the node's goroutines
-	Pressed  bool          // writes wait until the disk has caught up
-}
-
-// Busy reports whether clients need the whole node.
-func (l Load) Busy() bool { return l.Waiting > waitingSome || l.Late >= lateSome || l.Pressed }
-
-// Serves reports whether there is client traffic for which to slow down.
-func (l Load) Serves() bool { return l.Requests >= idleRequests }
-
-// suffers reports whether clients notice the load already.
-func (l Load) suffers() bool { return l.Late >= lateMuch || l.Pressed }
-
 const (
-	// idleRequests is the number of requests a second below which client traffic is ignored.
-	idleRequests = 50
-	// lateSome is a scheduling delay that clients begin to notice. At lateMuch they suffer.
-	lateSome, lateMuch = 2 * time.Millisecond, 20 * time.Millisecond
-	// waitingSome requests under way mean a busy node. A few thousand requests a second do not
-	// reach this number.
-	waitingSome = 64
-
 	// These are the rates in keys a second at which a target accepts hints from all nodes together:
 	// while it serves clients, and while these suffer. At busyRate, three million keys take less
 	// than a minute. That is ten minutes of 5,000 writes a second.
@@ -65,10 +40,10 @@ type Granter struct {
 }
 
 // Grant returns what is allowed after a batch with the given number of keys.
-func (g *Granter) Grant(now time.Time, l Load, keys int) Grant {
+func (g *Granter) Grant(now time.Time, l pace.Load, keys int) Grant {
 	rate, window := 0, maxWindow
 	switch {
-	case l.suffers():
+	case l.Suffers():
 		rate, window = starvedRate, 1
 	case !l.Serves():
 	default:

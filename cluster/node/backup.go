@@ -15,7 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/hints"
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/member"
 	"kvstore/cluster/node/backup"
@@ -65,7 +65,7 @@ type backups struct {
 
 	// For repositories.
 	openBucket func(location string) (repository.Store, error) // may be nil
-	load       func() hints.Load
+	load       func() pace.Load
 	lower      func()       // lowers the priority of a goroutine
 	rate       atomic.Int64 // see uploadRate
 	pacer      backup.Pacer

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/hints"
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/node/backup/repository"
 	"kvstore/cluster/ring"
 	"kvstore/storage/key"
@@ -99,14 +99,14 @@ func TestRepositoryGetsOnlyNewTables(t *testing.T) {
 
 func TestOnlyBusyClientsSlowABackup(t *testing.T) {
 	for _, c := range []struct {
-		load        hints.Load
+		load        pace.Load
 		least, most float64
 	}{
-		{hints.Load{}, 1, 1},
-		{hints.Load{Requests: 1000, Late: time.Second}, 0.8, 1},
-		{hints.Load{Requests: 10_000}, 0.1, 0.2},
-		{hints.Load{Requests: 100, Waiting: 1000}, 0.1, 0.2},
-		{hints.Load{Requests: 100, Pressed: true}, 0.1, 0.2},
+		{pace.Load{}, 1, 1},
+		{pace.Load{Requests: 1000, Late: time.Second}, 0.8, 1},
+		{pace.Load{Requests: 10_000}, 0.1, 0.2},
+		{pace.Load{Requests: 100, Waiting: 1000}, 0.1, 0.2},
+		{pace.Load{Requests: 100, Pressed: true}, 0.1, 0.2},
 	} {
 		if share := uploadShare(c.load); share < c.least || share > c.most {
 			t.Errorf("beside %+v it has %.2f of its rate", c.load, share)

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/hints"
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/node/backup/repository"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -90,7 +90,7 @@ func (b *backups) uploadRate() int64 { return int64(float64(b.rate.Load()) * upl
 
 // uploadShare returns the part of its rate that a backup has beside a load. It falls with the requests, and at once if
 // they pile up. The delay of goroutines does not count: on a busy machine it is there without any client.
-func uploadShare(l hints.Load) float64 {
+func uploadShare(l pace.Load) float64 {
 	const least = 1.0 / besideClients
 	if l.Late = 0; l.Busy() {
 		return least

@@ -45,6 +45,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/hints"
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
@@ -77,7 +78,7 @@ type Options struct {
 	Commit  func() error
 	EndTurn func()
 	// Load returns how busy this node is.
-	Load func() hints.Load
+	Load func() pace.Load
 	// Prompt reports whether a node is connected and answers as it should.
 	Prompt func(ring.NodeID) bool
 	// OutOfDate reports whether the directory may be an old state of itself.

@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/hints"
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
@@ -62,7 +63,7 @@ func newWorld(t *testing.T, change ...func(*Options)) *world {
 	calls.SetTransport(w)
 	o := Options{
 		Self: self, Ring: current, Store: engine.Store{DB: db}, Replica: w.replica, Now: time.Now,
-		Commit: db.Commit, EndTurn: func() { _ = db.Commit() }, Load: func() hints.Load { return hints.Load{} },
+		Commit: db.Commit, EndTurn: func() { _ = db.Commit() }, Load: func() pace.Load { return pace.Load{} },
 		Prompt:    func(id ring.NodeID) bool { return id == self || w.prompt[id] },
 		OutOfDate: func() bool { return false }, Updated: func(ring.NodeID) {}, Calls: calls, Work: group, Logger: zerolog.Nop(),
 	}

@@ -28,7 +28,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/hints"
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -119,8 +119,8 @@ func New(o Options) *Meter {
 }
 
 // Now returns the load as it was last measured.
-func (m *Meter) Now() hints.Load {
-	return hints.Load{
+func (m *Meter) Now() pace.Load {
+	return pace.Load{
 		Requests: float64(m.requests.Load()), Waiting: int(m.waiting.Load()),
 		Late: time.Duration(m.late.Load()), Pressed: m.pressed.Load(),
 	}

@@ -1,0 +1,33 @@
+// Package pace lets background work use what clients leave free.
+package pace
+
+import "time"
+
+// Load describes how busy a node is. All background work slows down by this one signal, hints less
+// than repair. The rate of hints follows it (Granter). Repair runs at half its rate while the node
+// is Busy, which begins before hints are slowed to less than they need.
+type Load struct {
+	Requests float64       // of clients, per second
+	Waiting  int           // number of requests that wait for other nodes
+	Late     time.Duration // recent scheduling delay of the node's goroutines
+	Pressed  bool          // writes wait until the disk has caught up
+}
+
+// Busy reports whether clients need the whole node.
+func (l Load) Busy() bool { return l.Waiting > waitingSome || l.Late >= lateSome || l.Pressed }
+
+// Serves reports whether there is client traffic for which to slow down.
+func (l Load) Serves() bool { return l.Requests >= idleRequests }
+
+// Suffers reports whether clients notice the load already.
+func (l Load) Suffers() bool { return l.Late >= lateMuch || l.Pressed }
+
+const (
+	// idleRequests is the number of requests a second below which client traffic is ignored.
+	idleRequests = 50
+	// lateSome is a scheduling delay that clients begin to notice. At lateMuch they suffer.
+	lateSome, lateMuch = 2 * time.Millisecond, 20 * time.Millisecond
+	// waitingSome requests under way mean a busy node. A few thousand requests a second do not
+	// reach this number.
+	waitingSome = 64
+)
