@@ -12,8 +12,8 @@
 //
 // When B is reachable again, a Replayer walks B's hints in the order of their tokens, reads the
 // current object of each key, and sends them in batches. B merges them like all objects. It answers
-// which of them it now holds, and what it grants next: a window of batches in flight and a pause,
-// which slow the sender down while clients keep B busy.
+// which of them it now holds, and what it grants next: a window of batches in flight and a pause.
+// Both nodes do this work as tasks of their pacers, so each spares its own clients.
 //
 // A hint ends when B has acknowledged the stored object, and has missed nothing since that object
 // was read. If this node is itself a replica of the key, an older version of the object suffices.
@@ -46,5 +46,5 @@
 // it. The target is a node's id and not its incarnation, because a node that comes back with an
 // empty disk misses these keys all the more.
 //
-// Store and Replayer may be used concurrently. Pacer and Granter have no clock and no goroutine.
+// Store and Replayer may be used concurrently.
 package hints

@@ -16,7 +16,7 @@ func TestFillWithoutTarget(t *testing.T) {
 	for _, there := range []bool{false, true} {
 		h.holders = func(of *Hint) ([]ring.NodeID, bool, bool) { return []ring.NodeID{of.Target}, false, there }
 		var b batch
-		if rest := NewReplayer(h.s, h, 7).fill(&b, page); len(rest) > 0 || cap(b.body) > 0 != there {
+		if rest := NewReplayer(h.s, h, 7).fill(t.Context(), &b, page); len(rest) > 0 || cap(b.body) > 0 != there {
 			t.Errorf("its target there %v: %d hints are left, and room for %d bytes", there, len(rest), cap(b.body))
 		}
 	}

@@ -282,7 +282,7 @@ func (h *host) Send(_ context.Context, to ring.NodeID, batch []byte) ([]byte, er
 	defer h.mu.Unlock()
 	h.inFlight++
 	h.most = max(h.most, h.inFlight)
-	a := Answer{Grant: new(Granter).Grant(time.Now(), pace.Load{}, 1)}
+	a := Answer{Grant: GrantFor(pace.Load{}, 1)}
 	for _, it := range items {
 		held := h.refuse == nil || !h.refuse(string(it.Key.Name))
 		a.Held = append(a.Held, held)
@@ -424,8 +424,8 @@ func TestReplayRemovedTarget(t *testing.T) {
 	}
 }
 
-func TestPacer(t *testing.T) {
-	p := NewPacer()
+func TestFlow(t *testing.T) {
+	p := newFlow()
 	for range 10 {
 		p.Succeeded(Grant{Window: maxWindow})
 	}
@@ -441,53 +441,5 @@ func TestPacer(t *testing.T) {
 	}
 	if p.Window() != 1 || p.Pause() != maxBackoff {
 		t.Errorf("after many: %d, %v", p.Window(), p.Pause())
-	}
-}
-
-// With any number of senders and any delays, a target with clients accepts keys at its configured
-// rate.
-func TestGranterRate(t *testing.T) {
-	for _, c := range []struct {
-		load pace.Load
-		rate int // keys a second, 0 for no limit
-	}{
-		{pace.Load{}, 0}, {pace.Load{Requests: 10}, 0}, {pace.Load{Requests: 5000}, busyRate},
-		{pace.Load{Requests: 5000, Late: 5 * time.Millisecond}, busyRate}, {pace.Load{Late: 100 * time.Millisecond}, starvedRate},
-	} {
-		for senders, way := range map[int]time.Duration{1: time.Millisecond, 4: 0} {
-			var g Granter
-			now := time.Unix(1000, 0)
-			taken, free := 0, make([]time.Time, senders)
-			for end := now.Add(10 * time.Second); now.Before(end); now = now.Add(time.Millisecond) {
-				for i := range free {
-					if !now.Before(free[i]) {
-						taken += maxItems
-						free[i] = now.Add(g.Grant(now, c.load, maxItems).Pause + way)
-					}
-				}
-			}
-			switch got := taken / 10; {
-			case c.rate == 0 && got < 60_000:
-				t.Errorf("%d senders, %+v: %d keys a second, without clients", senders, c.load, got)
-			case c.rate != 0 && (got > c.rate*11/10 || got < c.rate*9/10):
-				t.Errorf("%d senders, %+v: %d keys a second, want %d", senders, c.load, got, c.rate)
-			}
-		}
-	}
-}
-
-// After an idle time the target accepts no more than its rate.
-func TestGranterAfterIdle(t *testing.T) {
-	var g Granter
-	l := pace.Load{Requests: 5000}
-	now := time.Unix(1000, 0)
-	g.Grant(now, l, maxItems)
-	now = now.Add(time.Hour)
-	taken := 0
-	for g.Grant(now, l, maxItems).Pause == 0 {
-		taken += maxItems
-	}
-	if most := int(credit.Seconds() * busyRate); taken > most {
-		t.Errorf("%d keys at once after an hour, want at most %d", taken, most)
 	}
 }

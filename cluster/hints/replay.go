@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/ring"
 )
 
@@ -64,7 +65,7 @@ type Replayer struct {
 	parts  int       // 1, or distantParts
 
 	mu         sync.Mutex
-	pacer      *Pacer    // guarded by mu
+	flow       *flow     // guarded by mu
 	fails      int       // guarded by mu: number of failed batches in a row
 	oldestKept time.Time // guarded by mu: lower bound for the creation times of the hints that stay
 	hasSkipped bool      // guarded by mu: an object was not delivered since began
@@ -88,9 +89,9 @@ const giveUpAfter = 5
 // from there, and the one after it starts at the first hint.
 func (r *Replayer) Pass(ctx context.Context) (ended int, err error) {
 	r.mu.Lock()
-	r.ended, r.fails, r.err, r.pacer = 0, 0, nil, NewPacer()
+	r.ended, r.fails, r.err, r.flow = 0, 0, nil, newFlow()
 	if r.parts > 1 {
-		r.pacer = newDistantPacer()
+		r.flow = newDistantFlow()
 	}
 	if r.after == nil {
 		r.began, r.hasSkipped = time.Now(), false
@@ -125,7 +126,7 @@ func (r *Replayer) walk(ctx context.Context) (whole bool, err error) {
 		}
 		for len(page) > 0 {
 			var b batch
-			page = r.fill(&b, page)
+			page = r.fill(ctx, &b, page)
 			if len(b.done) == 0 {
 				continue
 			}
@@ -164,10 +165,13 @@ func sizeOf(page []Hint, overhead int64) int64 {
 const itemOverhead = 16
 
 // fill moves hints from the front of a page to a batch, and returns the rest.
-func (r *Replayer) fill(b *batch, page []Hint) []Hint {
+func (r *Replayer) fill(ctx context.Context, b *batch, page []Hint) []Hint {
+	task := r.store.o.Pacer.Begin(ctx)
+	defer task.Rest()
 	b.done = make([]Done, 0, len(page))
 	var objects []byte
 	for len(page) > 0 && len(b.body) < maxBatch/r.parts {
+		task.Step()
 		h := page[0]
 		to, gone, ok := r.host.Holders(&h)
 		if ok && len(b.done) > 0 && !slices.Equal(to, b.to) {
@@ -234,7 +238,7 @@ func (r *Replayer) keepHints(some []Done, err error) {
 // pause waits until another batch may be sent. It returns false when the pass is over.
 func (r *Replayer) pause(ctx context.Context, slots chan struct{}) bool {
 	r.mu.Lock()
-	wait := r.pacer.Pause()
+	wait := r.flow.Pause()
 	r.mu.Unlock()
 	for {
 		if wait > 0 {
@@ -244,7 +248,7 @@ func (r *Replayer) pause(ctx context.Context, slots chan struct{}) bool {
 			}
 		}
 		r.mu.Lock()
-		window, fails := r.pacer.Window(), r.fails
+		window, fails := r.flow.Window(), r.fails
 		r.mu.Unlock()
 		switch {
 		case fails >= giveUpAfter || ctx.Err() != nil:
@@ -265,7 +269,7 @@ func (r *Replayer) sendBatch(ctx context.Context, b *batch) {
 		a, err := r.sendToAll(ctx, b)
 		if err != nil {
 			r.mu.Lock()
-			r.pacer.Failed()
+			r.flow.Failed()
 			r.fails++
 			r.mu.Unlock()
 			r.keepHints(b.done, err)
@@ -273,6 +277,13 @@ func (r *Replayer) sendBatch(ctx context.Context, b *batch) {
 		}
 		held = r.acceptedHints(b, a, time.Since(sent))
 	}
+	for slice := range pace.Slices(ctx, r.store.o.Pacer, held) {
+		r.endHints(slice)
+	}
+}
+
+// endHints ends hints whose objects the receivers hold.
+func (r *Replayer) endHints(held []Done) {
 	ended, err := r.host.End(held)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -328,11 +339,11 @@ func (r *Replayer) acceptedHints(b *batch, a Answer, took time.Duration) (held [
 	defer r.mu.Unlock()
 	switch {
 	case refused:
-		r.pacer.Failed()
+		r.flow.Failed()
 	case r.parts > 1 && took > queuedAfter:
-		r.pacer.queued(a.Grant)
+		r.flow.queued(a.Grant)
 	default:
-		r.pacer.Succeeded(a.Grant)
+		r.flow.Succeeded(a.Grant)
 	}
 	if r.fails++; len(held) > 0 {
 		r.fails = 0

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
@@ -32,6 +33,8 @@ type Options struct {
 	Dropped func(target ring.NodeID, t ring.Token)
 	// Go runs a function in the background and returns at once; nil starts a goroutine for each.
 	Go func(fn func())
+	// Pacer paces replays; nil is that of an idle node.
+	Pacer *pace.Pacer
 }
 
 const (
@@ -102,6 +105,9 @@ func New(engine Engine, o Options) *Store {
 	}
 	if o.Dropped == nil {
 		o.Dropped = func(ring.NodeID, ring.Token) {}
+	}
+	if o.Pacer == nil {
+		o.Pacer = pace.Idle()
 	}
 	if o.Go == nil {
 		o.Go = func(fn func()) { go fn() }

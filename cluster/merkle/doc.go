@@ -150,10 +150,8 @@
 //
 // # Pace
 //
-// Repair, collection and missing copies each have a pacer for their bytes. Its rate halves while clients
-// need the node or when a peer fails to answer, and then grows again. Clients leave a missing copy a third of
-// its rate. Fills and entering nodes read and merge whole pages of records, which a lane limits. It allows all
-// processors without clients, half of one with clients, and a third of one when the node is busy.
+// Repair, collection and missing copies each have a pace.Limit for their bytes. Both replicas list, read
+// and merge records as tasks of their pacers.
 //
 // A Keeper's methods may be called concurrently. Close ends its goroutines.
 package merkle

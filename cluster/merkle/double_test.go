@@ -34,8 +34,6 @@ type filledCopies struct {
 }
 
 func (f filledCopies) SetFilled(p ring.Partition, filled bool) { f.lacking[p] = !filled }
-func (filledCopies) Busy() bool                                { return false }
-func (filledCopies) Clients() bool                             { return false }
 
 // doubledRings returns a ring of two partitions at node 1, and that ring after two doublings.
 func doubledRings(t *testing.T) (before, after *ring.Ring) {

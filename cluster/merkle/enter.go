@@ -46,7 +46,7 @@ func (k *Keeper) Enter(ctx context.Context, n ring.Partition, from []ring.NodeID
 			continue
 		}
 		c := k.newPair(n, s.id, s.state)
-		c.deathHorizon, c.skipRecheck, c.moved, c.pace = best.collected, true, moved, k.movePace
+		c.deathHorizon, c.skipRecheck, c.moved, c.limit = best.collected, true, moved, k.moveLimit
 		if i == 0 {
 			c.replaceUpTo = best.collected
 		}
@@ -278,7 +278,7 @@ func (k *Keeper) give(ctx context.Context, r *ring.Ring, n ring.Partition, to ri
 		return unfit(s)
 	}
 	c := k.newPair(n, to, s)
-	c.deathHorizon, c.skipRecheck, c.oneWay, c.moved, c.pace = s.collected, true, true, moved, k.movePace
+	c.deathHorizon, c.skipRecheck, c.oneWay, c.moved, c.limit = s.collected, true, true, moved, k.moveLimit
 	if own := k.partitionState(n); own.cleanUpTo() < s.collected {
 		c.sendAfter = s.collected
 	}

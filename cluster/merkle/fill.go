@@ -192,7 +192,7 @@ func (f *filling) copyFrom(ctx context.Context, id ring.NodeID, replaceUpTo hlc.
 	}
 	c := k.newPair(f.n, id, s)
 	c.deathHorizon, c.replaceUpTo, c.skipRecheck, c.moved = f.horizon, replaceUpTo, true, k.addCopied
-	c.pace, c.reached, c.contest = k.movePace, f.reach, k.contestOf(f.n, replaceUpTo)
+	c.limit, c.reached, c.contest = k.moveLimit, f.reach, k.contestOf(f.n, replaceUpTo)
 	if f.moved != nil {
 		c.moved = func(keys int, bytes int64) {
 			k.addCopied(keys, bytes)

@@ -101,7 +101,7 @@ func restAfter(took time.Duration, members int) time.Duration {
 // exchangeKnown sends a node the horizons of partitions, and returns those that it knows. They may
 // show that copies here are outdated.
 func (k *Keeper) exchangeKnown(id ring.NodeID, ps []ring.Partition) (map[ring.Partition]hlc.Timestamp, error) {
-	answer, err := k.askNow(k.ctx, k.pace, id, k.appendKnown([]byte{opKnown}, ps), new(Tally))
+	answer, err := k.askNow(k.ctx, k.repairLimit, id, k.appendKnown([]byte{opKnown}, ps), new(Tally))
 	if err != nil {
 		return nil, err
 	}

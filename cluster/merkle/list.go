@@ -3,6 +3,7 @@ package merkle
 import (
 	"bytes"
 	"cmp"
+	"context"
 
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -101,7 +102,9 @@ func dead(o *vclock.Object, value []byte, below hlc.Timestamp) bool {
 
 // list returns the records of spans from one key up to, but not including, another; an empty key
 // means no bound. If it reaches the limit, next is the key to continue from.
-func (k *Keeper) list(spans []span, from, upTo []byte, below hlc.Timestamp, limit int) (entries []entry, next []byte, hidden bool, err error) {
+func (k *Keeper) list(ctx context.Context, spans []span, from, upTo []byte, below hlc.Timestamp, limit int) (entries []entry, next []byte, hidden bool, err error) {
+	task := k.o.Pacer.Begin(ctx)
+	defer task.Rest()
 	for _, s := range spans {
 		over := false
 		hid, err := k.walkSums(s, from, below, func(t ring.Token, name []byte, sum uint64) bool {
@@ -114,6 +117,7 @@ func (k *Keeper) list(spans []span, from, upTo []byte, below hlc.Timestamp, limi
 				return false
 			}
 			entries = append(entries, entry{t, sum})
+			task.Step()
 			return true
 		})
 		hidden = hidden || hid

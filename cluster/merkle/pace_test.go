@@ -7,51 +7,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/internal/pace"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
-
-// The rate of repair halves with every failure and while clients need the node. It never falls
-// below a minimum, and recovers soon.
-func TestPacerAdapts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		busy := false
-		const full = 64 << 20
-		p := newPacer(full, func() bool { return busy })
-		step := func() float64 {
-			time.Sleep(paceEvery)
-			if !p.take(t.Context(), 1) {
-				t.Fatal("it was stopped")
-			}
-			return p.rate
-		}
-		if got := step(); got != full {
-			t.Fatalf("it begins with %v", got)
-		}
-		busy = true
-		for want := full / 2.0; want > full/slowest/4; want /= 2 {
-			if got := step(); got != max(want, full/slowest) {
-				t.Errorf("busy: %v, want %v", got, max(want, full/slowest))
-			}
-		}
-		busy = false
-		for range 16 {
-			step()
-		}
-		if p.rate != full {
-			t.Errorf("afterwards: %v", p.rate)
-		}
-		p.failed()
-		p.failed()
-		if p.rate != full/4 {
-			t.Errorf("after two failures: %v", p.rate)
-		}
-		began := time.Now()
-		p.take(t.Context(), full)
-		if took := time.Since(began); took < 3*time.Second {
-			t.Errorf("a second's work at a quarter of the pace took %v", took)
-		}
-	})
-}
 
 // answering is a peer that echoes requests, or fails.
 type answering struct {
@@ -67,25 +27,24 @@ func (a *answering) Ask(_ context.Context, _ ring.NodeID, body []byte) ([]byte, 
 // because of clock skew.
 func TestRequestsArePaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const full = 64 << 10
-		other := &answering{}
-		k := &Keeper{o: Options{Ring: func() *ring.Ring { return nil }, Peers: other}, pace: newPacer(full, func() bool { return false })}
-		ask := func() error {
-			_, err := k.ask(t.Context(), 2, make([]byte, full), new(Tally))
-			return err
-		}
-		began := time.Now()
-		if err := ask(); err != nil || time.Since(began) != 2*time.Second-paceBurst {
-			t.Errorf("two seconds' bytes took %v, %v", time.Since(began), err)
-		}
-		for _, c := range []struct {
-			err  error
-			want float64
-		}{{ErrRefused, full}, {errUnreachable, full / 2}, {errUnreachable, full / 4}} {
-			other.err = c.err
-			if err := ask(); !errors.Is(err, c.err) || k.pace.rate != c.want {
-				t.Errorf("after %v the pace is %v, want %v", err, k.pace.rate, c.want)
+		const rate = 64 << 10
+		timeAfter := func(failure error) time.Duration {
+			other := &answering{err: failure}
+			k := New(Options{Ring: func() *ring.Ring { return nil }, Peers: other, Rate: rate})
+			defer k.Close()
+			if _, err := k.ask(t.Context(), 2, []byte{opSums}, new(Tally)); !errors.Is(err, failure) {
+				t.Errorf("%v, want %v", err, failure)
 			}
+			other.err = nil
+			began := time.Now()
+			if _, err := k.ask(t.Context(), 2, make([]byte, rate), new(Tally)); err != nil {
+				t.Error(err)
+			}
+			return time.Since(began).Round(10 * time.Millisecond)
+		}
+		plain, refused, failed := timeAfter(nil), timeAfter(ErrRefused), timeAfter(errUnreachable)
+		if plain.Round(time.Second) != 2*time.Second || refused != plain || failed <= plain {
+			t.Errorf("two seconds' bytes took %v, after a refusal %v, and after a failure %v", plain, refused, failed)
 		}
 	})
 }
@@ -93,11 +52,11 @@ func TestRequestsArePaced(t *testing.T) {
 // Clients cannot push a missing copy below its share.
 func TestACopyKeepsItsShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := New(Options{Ring: func() *ring.Ring { return nil }, Requests: alwaysBusy{}})
+		k := New(Options{Ring: func() *ring.Ring { return nil }, Pacer: pace.New(func() pace.Load { return pace.Load{Pressed: true} }, 1)})
 		defer k.Close()
 		began := time.Now()
 		for range 1000 {
-			k.movePace.take(t.Context(), pageBytes)
+			_ = k.moveLimit.Take(t.Context(), pageBytes) // the context does not end
 		}
 		if rate := 1000 * pageBytes / time.Since(began).Seconds(); rate < float64(k.MoveRate())/4 {
 			t.Errorf("%.0f of %d bytes a second", rate, k.MoveRate())
@@ -105,6 +64,42 @@ func TestACopyKeepsItsShare(t *testing.T) {
 	})
 }
 
-type alwaysBusy struct{ Requests }
+// slowStore takes workOfARecord to read a record for another replica, or to merge one.
+type slowStore struct{ Store }
 
-func (alwaysBusy) Busy() bool { return true }
+const workOfARecord = 30 * time.Microsecond
+
+func (s slowStore) Seen(key, value []byte) ([]byte, bool) {
+	time.Sleep(workOfARecord)
+	return s.Store.Seen(key, value)
+}
+
+func (s slowStore) Repair(records []replica.Record, replaceUpTo hlc.Timestamp) error {
+	time.Sleep(time.Duration(len(records)) * workOfARecord)
+	return s.Store.Repair(records, replaceUpTo)
+}
+
+func TestBothEndsOfACopySpareClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const keys, work = 500, 500 * workOfARecord
+		timeOf := func(end string, clients bool) time.Duration {
+			w, p, a, b, out := outsider(t)
+			w.clients.Store(clients)
+			for _, name := range w.names(p, keys) {
+				w.set(name, "v", a, b)
+			}
+			o := &w.nodes[map[string]int{"source": a, "target": out}[end]].keeper.o
+			o.Store = slowStore{o.Store}
+			began := time.Now()
+			if _, err := w.enter(p, out, 1, a); err != nil {
+				t.Fatal(err)
+			}
+			return time.Since(began)
+		}
+		for _, end := range []string{"source", "target"} {
+			if idle, busy := timeOf(end, false), timeOf(end, true); idle > work || busy < 7*work {
+				t.Errorf("%v of work at the %s took %v without clients, and %v with them", work, end, idle, busy)
+			}
+		}
+	})
+}

@@ -6,11 +6,11 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
@@ -44,7 +44,7 @@ type pair struct {
 	sendAfter hlc.Timestamp
 	moved     func(keys int, bytes int64) // called with the number and size of copied records, unless nil
 	reached   func(leaf uint32)           // called with the leaf up to which a pull has come, unless nil
-	pace      *pacer                      // nil for that of repair
+	limit     *pace.Limit                 // nil for that of repair
 
 	differing map[uint32]bool // leaves with different records
 	skipped   bool            // records were skipped
@@ -71,30 +71,29 @@ func (c *pair) records(op byte) []byte { return binary.BigEndian.AppendUint32([]
 
 // ask sends a request to the other replica, at the pace.
 func (c *pair) ask(ctx context.Context, body []byte) (*reader, error) {
-	pace := c.pace
-	if pace == nil {
-		pace = c.k.pace
-	}
-	answer, err := c.k.askAt(ctx, pace, c.peer, body, c.tally)
+	answer, err := c.k.askAt(ctx, cmp.Or(c.limit, c.k.repairLimit), c.peer, body, c.tally)
 	return &reader{codec.NewReader(answer)}, err
 }
 
 // ask sends a request at the pace of repair, and counts its bytes.
 func (k *Keeper) ask(ctx context.Context, to ring.NodeID, body []byte, t *Tally) ([]byte, error) {
-	return k.askAt(ctx, k.pace, to, body, t)
+	return k.askAt(ctx, k.repairLimit, to, body, t)
 }
 
 // askAt sends a request at a given pace.
-func (k *Keeper) askAt(ctx context.Context, pace *pacer, to ring.NodeID, body []byte, t *Tally) ([]byte, error) {
-	answer, err := k.askNow(ctx, pace, to, body, t)
-	if err == nil && !pace.take(ctx, len(body)+len(answer)) {
+func (k *Keeper) askAt(ctx context.Context, limit *pace.Limit, to ring.NodeID, body []byte, t *Tally) ([]byte, error) {
+	answer, err := k.askNow(ctx, limit, to, body, t)
+	if limit == k.moveLimit { // comparisons do not rest here, because votes may wait for them
+		k.o.Pacer.Exchanged(ctx)
+	}
+	if err == nil && limit.Take(ctx, len(body)+len(answer)) != nil {
 		return nil, ctx.Err()
 	}
 	return answer, err
 }
 
 // askNow sends a request without a pause, because client requests may wait for it.
-func (k *Keeper) askNow(ctx context.Context, pace *pacer, to ring.NodeID, body []byte, t *Tally) ([]byte, error) {
+func (k *Keeper) askNow(ctx context.Context, limit *pace.Limit, to ring.NodeID, body []byte, t *Tally) ([]byte, error) {
 	asking, cancel := context.WithTimeout(ctx, askWithin+time.Duration(len(body)>>20)*time.Second)
 	defer cancel()
 	answer, err := k.send(asking, to, body)
@@ -102,7 +101,7 @@ func (k *Keeper) askNow(ctx context.Context, pace *pacer, to ring.NodeID, body [
 	k.Metrics.Moved.Add(uint64(moved))
 	t.Moved += int64(moved)
 	if err != nil && !errors.Is(err, ErrRefused) {
-		pace.failed()
+		limit.Failed()
 	}
 	return answer, err
 }
@@ -311,13 +310,13 @@ func (c *pair) exchange(ctx context.Context, spans []span) error {
 		if m.Failed() || len(next) > 0 && bytes.Compare(next, from) <= 0 {
 			return errMalformed
 		}
-		mine, _, hidden, err := c.k.list(spans, from, next, c.deathHorizon, int(^uint(0)>>1))
+		mine, _, hidden, err := c.k.list(ctx, spans, from, next, c.deathHorizon, int(^uint(0)>>1))
 		if err != nil {
 			return err
 		}
 		c.skipped = c.skipped || hidden || flags&flagHidden != 0
-		if !cmp.Or(c.pace, c.k.pace).take(ctx, 16*len(mine)) {
-			return ctx.Err()
+		if err := cmp.Or(c.limit, c.k.repairLimit).Take(ctx, 16*len(mine)); err != nil {
+			return err
 		}
 		if err := c.exchangeRecords(ctx, mine, theirs); err != nil {
 			return err
@@ -368,11 +367,8 @@ func (c *pair) fetch(ctx context.Context, wanted []entry) error {
 		if m.Failed() || done < 1 || done > n {
 			return errMalformed
 		}
-		if err := c.contest.screen(records); err != nil {
+		if err := c.store(ctx, records, nil); err != nil {
 			return err
-		}
-		if err := c.k.o.Store.Repair(records, c.replaceUpTo); err != nil {
-			return fmt.Errorf("merge records: %w", err)
 		}
 		if err := c.pullElements(ctx, records); err != nil {
 			return err

@@ -64,15 +64,14 @@ func (k *Keeper) serveElements(ctx context.Context, r *ring.Ring, from ring.Node
 		return nil, err
 	}
 	p := r.PartitionOf(of.Token)
-	err = k.lane.run(ctx, func() error {
-		if err := k.checkEdition(p, edition); err != nil {
-			return err
-		}
-		if answer, err = k.o.Store.ServeElements(m.Rest(), replica.MergeRule{Whole: true}); err != nil {
-			return err
-		}
-		return k.checkEdition(p, edition)
-	})
+	if err := k.checkEdition(p, edition); err != nil {
+		return nil, err
+	}
+	task := k.o.Pacer.Begin(ctx)
+	if answer, err = k.o.Store.ServeElements(m.Rest(), replica.MergeRule{Whole: true}); err == nil {
+		err = k.checkEdition(p, edition)
+	}
+	task.Rest()
 	if err == nil && use == replica.AsTarget && k.o.PassOn != nil {
 		k.o.PassOn(ctx, from, m.Rest(), nil)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
@@ -93,7 +94,7 @@ func (c *pair) page(ctx context.Context, s span, from []byte) (p pulledPage) {
 	return p
 }
 
-// merge merges a page of a span in slices.
+// merge merges a page of a span.
 func (c *pair) merge(ctx context.Context, s span, p pulledPage, arrival *replica.Arrival) error {
 	c.count(len(p.records), len(p.records))
 	c.reportMoved(len(p.records), p.size)
@@ -102,13 +103,8 @@ func (c *pair) merge(ctx context.Context, s span, p pulledPage, arrival *replica
 			c.differing[leafOf(ring.Token(binary.BigEndian.Uint64(r.Key)))] = true
 		}
 	}
-	if err := c.contest.screen(p.records); err != nil {
+	if err := c.store(ctx, p.records, arrival); err != nil {
 		return err
-	}
-	for slice := range slices.Chunk(p.records, sliceKeys) {
-		if err := c.k.lane.run(ctx, func() error { return c.k.o.Store.Repair(arrival.Take(slice), c.replaceUpTo) }); err != nil {
-			return fmt.Errorf("merge records: %w", err)
-		}
 	}
 	arrival.Store(len(p.next) == 0)
 	if c.reached != nil {
@@ -122,6 +118,22 @@ func (c *pair) merge(ctx context.Context, s span, p pulledPage, arrival *replica
 		end = p.next
 	}
 	return c.replaceMissingKeys(p.records, p.from, end)
+}
+
+// store merges records of the other replica in slices. arrival may be nil.
+func (c *pair) store(ctx context.Context, records []replica.Record, arrival *replica.Arrival) error {
+	if err := c.contest.screen(records); err != nil {
+		return err
+	}
+	for slice := range pace.Slices(ctx, c.k.o.Pacer, records) {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := c.k.o.Store.Repair(arrival.Take(slice), c.replaceUpTo); err != nil {
+			return fmt.Errorf("merge records: %w", err)
+		}
+	}
+	return nil
 }
 
 // replaceMissingKeys makes the data of all keys between from and end yield that are not in has, the

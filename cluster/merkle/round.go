@@ -334,7 +334,7 @@ func (k *Keeper) askStates(ctx context.Context, id ring.NodeID, ps []ring.Partit
 	if !k.o.Peers.Connected(id) {
 		return nil, errUnreachable
 	}
-	answer, err := k.askNow(ctx, k.pace, id, k.appendKnown([]byte{opStates}, ps), t)
+	answer, err := k.askNow(ctx, k.repairLimit, id, k.appendKnown([]byte{opStates}, ps), t)
 	if err != nil {
 		return nil, err
 	}

@@ -209,7 +209,7 @@ func (k *Keeper) runCollect() {
 				continue
 			}
 			first, last := r.SlotRange(ring.Partition(p))
-			n, err := k.o.Store.Collect(first, last, func(bytes int) bool { return k.collectPace.take(k.ctx, bytes) })
+			n, err := k.o.Store.Collect(first, last, func(bytes int) bool { return k.collectLimit.Take(k.ctx, bytes) == nil })
 			k.Metrics.Collected.Add(uint64(n))
 			if err != nil {
 				failed, failure = failed+1, err

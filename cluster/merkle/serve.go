@@ -4,9 +4,11 @@ import (
 	"context"
 	"encoding/binary"
 	"slices"
+	"sync"
 	"time"
 
 	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
 )
@@ -46,7 +48,7 @@ func (k *Keeper) serve(ctx context.Context, r *ring.Ring, from ring.NodeID, body
 		}
 		return answer, nil
 	case opPush:
-		return nil, k.servePush(r, m)
+		return nil, k.servePush(ctx, r, m)
 	case opElements:
 		return k.serveElements(ctx, r, from, m)
 	case opAgree, opAgreeWithout, opAgreeApart:
@@ -122,11 +124,11 @@ func (k *Keeper) serveStates(r *ring.Ring, from ring.NodeID, m *reader) (out []b
 func (k *Keeper) serveRecords(ctx context.Context, op byte, m *reader) ([]byte, ring.Token, error) {
 	switch op {
 	case opList:
-		return k.serveList(m)
+		return k.serveList(ctx, m)
 	case opSplit:
 		return k.serveSplit(m)
 	case opFetch:
-		return k.serveFetch(m)
+		return k.serveFetch(ctx, m)
 	}
 	return k.servePull(ctx, m)
 }
@@ -158,7 +160,7 @@ func (k *Keeper) partSums(l leafRange, parts uint32) []uint64 {
 	return out
 }
 
-func (k *Keeper) serveList(m *reader) ([]byte, ring.Token, error) {
+func (k *Keeper) serveList(ctx context.Context, m *reader) ([]byte, ring.Token, error) {
 	below, limit, from := m.horizon(), int(m.Uint32()), m.Bytes()
 	var spans []span
 	for m.More() {
@@ -167,7 +169,7 @@ func (k *Keeper) serveList(m *reader) ([]byte, ring.Token, error) {
 	if m.Failed() || limit < 1 || limit > maxList || len(spans) == 0 {
 		return nil, 0, errMalformed
 	}
-	entries, next, hidden, err := k.list(spans, from, nil, below, limit)
+	entries, next, hidden, err := k.list(ctx, spans, from, nil, below, limit)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -190,13 +192,13 @@ func (k *Keeper) serveSplit(m *reader) (out []byte, at ring.Token, err error) {
 	return out, s.lo, err
 }
 
-func (k *Keeper) serveFetch(m *reader) ([]byte, ring.Token, error) {
+func (k *Keeper) serveFetch(ctx context.Context, m *reader) ([]byte, ring.Token, error) {
 	wanted := m.entries()
 	if m.Failed() || len(wanted) == 0 {
 		return nil, 0, errMalformed
 	}
 	p := page{}
-	done, err := k.fetch(wanted, &p)
+	done, err := k.fetch(ctx, wanted, &p)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -205,8 +207,11 @@ func (k *Keeper) serveFetch(m *reader) ([]byte, ring.Token, error) {
 
 // fetch adds requested records to a page, and returns the number of processed entries. Entries with
 // the same token must be adjacent.
-func (k *Keeper) fetch(wanted []entry, p *page) (done int, err error) {
+func (k *Keeper) fetch(ctx context.Context, wanted []entry, p *page) (done int, err error) {
+	task := k.o.Pacer.Begin(ctx)
+	defer task.Rest()
 	for done < len(wanted) {
+		task.Step()
 		token, same := wanted[done].token, done+1
 		for same < len(wanted) && wanted[same].token == token {
 			same++
@@ -248,20 +253,17 @@ func (k *Keeper) servePull(ctx context.Context, m *reader) ([]byte, ring.Token, 
 	if lo > to {
 		return nil, 0, errMalformed
 	}
-	p, keys := page{}, k.lane.page()
+	room := pageRooms.Get().(*[pageBytes + maxHead]byte)
+	defer pageRooms.Put(room)
+	p, task := page{out: room[:0]}, k.o.Pacer.Begin(ctx)
+	defer task.Rest()
 	var next []byte
-	err := k.lane.run(ctx, func() error {
-		_, err := k.walk(span{lo, to}, from, below, func(_ ring.Token, name, value []byte) bool {
-			if p.out == nil {
-				p.out = make([]byte, 0, pageBytes+len(name)+len(value)+maxHead)
-			}
-			if keys--; keys >= 0 && p.add(name, value) {
-				return true
-			}
-			next = slices.Clone(name)
-			return false
-		})
-		return err
+	_, err := k.walk(span{lo, to}, from, below, func(_ ring.Token, name, value []byte) bool {
+		if task.Step(); p.add(name, value) {
+			return true
+		}
+		next = slices.Clone(name)
+		return false
 	})
 	if err != nil {
 		return nil, 0, err
@@ -269,11 +271,14 @@ func (k *Keeper) servePull(ctx context.Context, m *reader) ([]byte, ring.Token, 
 	return append(appendBytes(nil, next), p.out...), lo, nil
 }
 
+// pageRooms has the memory in which pages are built. Most partitions fill only a part of one.
+var pageRooms = sync.Pool{New: func() any { return new([pageBytes + maxHead]byte) }}
+
 // maxHead is the greatest size of the lengths before a record's key and value.
 const maxHead = 2 * binary.MaxVarintLen64
 
 // servePush merges records that were sent to an edition of this copy.
-func (k *Keeper) servePush(r *ring.Ring, m *reader) error {
+func (k *Keeper) servePush(ctx context.Context, r *ring.Ring, m *reader) error {
 	edition, records := m.Uint32(), m.records()
 	if m.Failed() || len(records) == 0 || len(records[0].Key) < 8 {
 		return errMalformed
@@ -282,10 +287,15 @@ func (k *Keeper) servePush(r *ring.Ring, m *reader) error {
 	if token >= ring.TokenEnd {
 		return errMalformed
 	}
-	if err := k.checkEdition(r.PartitionOf(token), edition); err != nil {
-		return err
+	for slice := range pace.Slices(ctx, k.o.Pacer, records) {
+		if err := k.checkEdition(r.PartitionOf(token), edition); err != nil {
+			return err
+		}
+		if err := k.o.Store.Repair(slice, 0); err != nil {
+			return err
+		}
 	}
-	return k.o.Store.Repair(records, 0)
+	return nil
 }
 
 // serveAgree records that this copy has everything that all replicas had at the start of a round.

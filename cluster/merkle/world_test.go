@@ -13,6 +13,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
@@ -28,7 +29,7 @@ type world struct {
 	// later, if set, is the ring that has replaced the first one.
 	later atomic.Pointer[ring.Ring]
 	moved atomic.Int64
-	// clients is the result of Requests.Clients.
+	// clients says whether the nodes have clients.
 	clients atomic.Bool
 	// meet, if set, is called with each request before it is served.
 	meet func(from, to *node, op byte)
@@ -104,7 +105,7 @@ func (n *node) open(emptied bool) {
 		n.replica.SumAnew([]byte(k), replica.Describer{}.AppendHead(nil, []byte(k), v))
 	}
 	n.keeper = New(Options{
-		Self: n.id, Ring: n.ring, Now: n.clock.Now,
+		Self: n.id, Ring: n.ring, Now: n.clock.Now, Pacer: pace.New(n.w.load, 1),
 		Store: side{n.replica, n.engine}, Peers: n, Requests: n, Holders: n.w.holders, IsUnrestored: n.unrestored.Load, Logger: zerolog.Nop(),
 	})
 	if err := n.keeper.Load(emptied); err != nil {
@@ -212,8 +213,6 @@ func (n *node) SetCollected(p ring.Partition, h hlc.Timestamp) {
 	n.collected[p] = h
 }
 
-func (n *node) Busy() bool                                 { return false }
-func (n *node) Clients() bool                              { return n.w.clients.Load() }
 func (n *node) Keys(context.Context, ring.Partition) int64 { return 0 }
 func (n *node) WriteQuorum(replicas int) int               { return replicas/2 + 1 }
 func (n *node) Purging() bool                              { return false }
@@ -367,4 +366,11 @@ func (w *world) checkEqual() {
 			w.t.Errorf("%v holds %d records, other ones than the %d of the first", n.id, len(have), len(first))
 		}
 	}
+}
+
+func (w *world) load() (l pace.Load) {
+	if w.clients.Load() {
+		l.Requests = 1000
+	}
+	return l
 }

@@ -65,10 +65,8 @@ type backups struct {
 
 	// For repositories.
 	openBucket func(location string) (repository.Store, error) // may be nil
-	load       func() pace.Load
-	lower      func()       // lowers the priority of a goroutine
-	rate       atomic.Int64 // see uploadRate
-	pacer      backup.Pacer
+	lower      func()                                          // lowers the priority of a goroutine
+	limit      *pace.Limit
 	sums       tableSums
 	leading    sync.Mutex // held while this node coordinates a backup to one
 
@@ -88,11 +86,10 @@ func (n *Node) openBackups() {
 	b := &backups{
 		dir: n.dir, id: &n.id, name: n.o.Name, cluster: n.o.ClusterName, ring: n.ring, db: n.db, lulls: n.coord.Lulls(),
 		filling: n.keeper.Metrics.Filling.Load, now: n.o.Now, work: n.work, log: n.log,
-		openBucket: n.o.OpenBucket, load: n.load.Now, lower: n.o.Storage.Nice,
+		openBucket: n.o.OpenBucket, lower: n.o.Storage.Nice,
 		sums: tableSums{dir: n.dir, incarnation: n.id.Incarnation, log: n.log}, age: newBackupAge(n.dir, n.o.Now, n.log),
 	}
-	b.pacer.Rate = b.uploadRate
-	b.rate.Store(cmp.Or(n.o.Transfer.Rate, defaultUploadRate))
+	b.limit = n.pacer.NewLimit(pace.Backup, cmp.Or(n.o.Transfer.Rate, defaultUploadRate))
 	b.discardStaged()
 	n.backups = b
 	n.calls.Handle(call.Backup, b.serve)

@@ -9,9 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
-	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/node/backup/repository"
 	"kvstore/cluster/ring"
 	"kvstore/storage/key"
@@ -93,23 +91,6 @@ func TestRepositoryGetsOnlyNewTables(t *testing.T) {
 		}
 		if n.BackedUp().IsZero() == want.ends || !n.dir.BackedUp().Equal(n.BackedUp().Truncate(1e6)) {
 			t.Errorf("backup %d: the last good one is of %v, and on the disk %v", i, n.BackedUp(), n.dir.BackedUp())
-		}
-	}
-}
-
-func TestOnlyBusyClientsSlowABackup(t *testing.T) {
-	for _, c := range []struct {
-		load        pace.Load
-		least, most float64
-	}{
-		{pace.Load{}, 1, 1},
-		{pace.Load{Requests: 1000, Late: time.Second}, 0.8, 1},
-		{pace.Load{Requests: 10_000}, 0.1, 0.2},
-		{pace.Load{Requests: 100, Waiting: 1000}, 0.1, 0.2},
-		{pace.Load{Requests: 100, Pressed: true}, 0.1, 0.2},
-	} {
-		if share := uploadShare(c.load); share < c.least || share > c.most {
-			t.Errorf("beside %+v it has %.2f of its rate", c.load, share)
 		}
 	}
 }

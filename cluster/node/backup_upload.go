@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/node/backup/repository"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -23,11 +22,6 @@ const (
 	progressEvery = 500 * time.Millisecond
 	// roomPerUpload is the heap for each file that is under way. The buffer of one takes a tenth of it.
 	roomPerUpload = 64 << 20
-	// halvingRequests is the number of requests a second beside which uploads have half their rate. A node
-	// serves many times that, unless it shares its processors.
-	halvingRequests = 4000
-	// besideClients divides the rate of uploads when clients need the whole node.
-	besideClients = 8
 	// defaultUploadRate applies without Options.Transfer.Rate.
 	defaultUploadRate = 256 << 20
 )
@@ -85,25 +79,11 @@ func (b *backups) openRepository(location string) (*repository.Repository, error
 	return repository.New(store), err
 }
 
-// uploadRate returns the bytes a second that a backup to a repository may read now.
-func (b *backups) uploadRate() int64 { return int64(float64(b.rate.Load()) * uploadShare(b.load())) }
-
-// uploadShare returns the part of its rate that a backup has beside a load. It falls with the requests, and at once if
-// they pile up. The delay of goroutines does not count: on a busy machine it is there without any client.
-func uploadShare(l pace.Load) float64 {
-	const least = 1.0 / besideClients
-	if l.Late = 0; l.Busy() {
-		return least
-	}
-	load := l.Requests / halvingRequests
-	return max(1/(1+load*load), least)
-}
-
 // paced returns a function that counts the bytes of a read, and waits for the rate.
 func (b *backups) paced(count *atomic.Int64) func(context.Context, int) error {
 	return func(ctx context.Context, n int) error {
 		count.Add(int64(n))
-		return b.pacer.Take(ctx, n)
+		return b.limit.Take(ctx, n)
 	}
 }
 

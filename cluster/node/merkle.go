@@ -12,7 +12,6 @@ import (
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/member"
 	"kvstore/cluster/merkle"
-	"kvstore/cluster/node/load"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
@@ -134,14 +133,9 @@ type comparedRequests struct {
 	self     ring.NodeID
 	ring     *member.View
 	store    engine.Store
-	load     *load.Meter
 	keyspace *keyspace.Keyspace
 	handoff  *handoff.Handoff
 }
-
-func (q comparedRequests) Busy() bool { return q.load.Busy() }
-
-func (q comparedRequests) Clients() bool { return q.load.Clients() }
 
 func (q comparedRequests) Purging() bool { return q.keyspace.Purging() }
 

@@ -17,6 +17,7 @@ import (
 	"kvstore/cluster/gossip/memberkey"
 	"kvstore/cluster/gossip/reach"
 	"kvstore/cluster/hints/handoff"
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/keyspace/evict"
@@ -95,6 +96,7 @@ type Node struct {
 	driver   *transfer.Driver
 	damage   *damage
 	load     *load.Meter
+	pacer    *pace.Pacer
 	reporter *reporter
 	weight   *autoWeight
 	backups  *backups

@@ -77,8 +77,8 @@ type Options struct {
 	// Commit brings the log where acknowledgements may leave. EndTurn also sends what is queued.
 	Commit  func() error
 	EndTurn func()
-	// Load returns how busy this node is.
-	Load func() pace.Load
+	// Pacer paces the hints that this node sends and takes.
+	Pacer *pace.Pacer
 	// Prompt reports whether a node is connected and answers as it should.
 	Prompt func(ring.NodeID) bool
 	// OutOfDate reports whether the directory may be an old state of itself.
@@ -112,7 +112,6 @@ type Handoff struct {
 	o        Options
 	hints    *hints.Store
 	requests Requests
-	grants   hints.Granter // what this node takes of others
 	wake     chan struct{} // holds a token when a node may be back
 	counted  chan struct{} // closed once the hints on disk are counted
 
@@ -141,7 +140,9 @@ func New(o Options) *Handoff {
 		o: o, wake: make(chan struct{}, 1), counted: make(chan struct{}),
 		targets: make(map[ring.NodeID]*target), marked: make(map[ring.Partition]bool),
 	}
-	h.hints = hints.New(o.Store, hints.Options{MaxBytes: o.MaxBytes, MaxAge: o.MaxAge, Now: o.Now, Dropped: h.noteDropped, Go: o.Work.Background})
+	h.hints = hints.New(o.Store, hints.Options{
+		MaxBytes: o.MaxBytes, MaxAge: o.MaxAge, Now: o.Now, Dropped: h.noteDropped, Go: o.Work.Background, Pacer: o.Pacer,
+	})
 	for method, passesOn := range map[call.Method]bool{call.Handoff: false, call.HandoffNearby: true} {
 		o.Calls.HandleBackground(method, func(ctx context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
 			return h.serveBatch(ctx, body, passesOn)

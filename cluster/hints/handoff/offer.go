@@ -70,8 +70,9 @@ func (h *Handoff) serveOffer(ctx context.Context, _ ring.NodeID, body []byte) ([
 	if err != nil {
 		return nil, err
 	}
-	held := make([]bool, len(items))
+	held, task := make([]bool, len(items)), h.o.Pacer.Begin(ctx)
 	for i, it := range items {
+		task.Step()
 		if transfer.Concerns(r, r.PartitionOf(it.Key.Token), h.o.Self) && h.requests.Filled(it.Key.Token) {
 			own, err := h.o.Replica.Load(it.Key)
 			if held[i] = err == nil && len(own) > 0 && bytes.Equal(digestOf(own), it.Object); held[i] {
@@ -79,6 +80,7 @@ func (h *Handoff) serveOffer(ctx context.Context, _ ring.NodeID, body []byte) ([
 			}
 		}
 	}
+	task.Rest()
 	h.passOn(ctx, r, items, held)
 	return h.answer(held)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/hints"
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -26,7 +27,19 @@ func (h *Handoff) serveBatch(ctx context.Context, body []byte, passesOn bool) ([
 	if err != nil {
 		return nil, err
 	}
-	held := make([]bool, len(items))
+	held := make([]bool, 0, len(items))
+	for slice := range pace.Slices(ctx, h.o.Pacer, items) {
+		held = append(held, h.merge(slice)...)
+	}
+	if passesOn {
+		h.passOn(ctx, r, items, held)
+	}
+	return h.answer(held)
+}
+
+// merge merges objects, and reports which of them this node holds.
+func (h *Handoff) merge(items []hints.Item) (held []bool) {
+	r, held := h.o.Ring(), make([]bool, len(items))
 	var merged sync.WaitGroup
 	for i, it := range items {
 		if !transfer.Concerns(r, r.PartitionOf(it.Key.Token), h.o.Self) {
@@ -38,10 +51,8 @@ func (h *Handoff) serveBatch(ctx context.Context, body []byte, passesOn bool) ([
 			merged.Done()
 		})
 	}
-	if merged.Wait(); passesOn {
-		h.passOn(ctx, r, items, held)
-	}
-	return h.answer(held)
+	merged.Wait()
+	return held
 }
 
 // answer answers a batch, once the log has what this node holds.
@@ -49,7 +60,7 @@ func (h *Handoff) answer(held []bool) ([]byte, error) {
 	if err := h.o.Commit(); err != nil {
 		return nil, err
 	}
-	a := hints.Answer{Held: held, Grant: h.grants.Grant(time.Now(), h.o.Load(), len(held))}
+	a := hints.Answer{Held: held, Grant: hints.GrantFor(h.o.Pacer.Load(), len(held))}
 	return a.Append(nil), nil
 }
 

@@ -63,7 +63,7 @@ func newWorld(t *testing.T, change ...func(*Options)) *world {
 	calls.SetTransport(w)
 	o := Options{
 		Self: self, Ring: current, Store: engine.Store{DB: db}, Replica: w.replica, Now: time.Now,
-		Commit: db.Commit, EndTurn: func() { _ = db.Commit() }, Load: func() pace.Load { return pace.Load{} },
+		Commit: db.Commit, EndTurn: func() { _ = db.Commit() }, Pacer: pace.Idle(),
 		Prompt:    func(id ring.NodeID) bool { return id == self || w.prompt[id] },
 		OutOfDate: func() bool { return false }, Updated: func(ring.NodeID) {}, Calls: calls, Work: group, Logger: zerolog.Nop(),
 	}

@@ -1,11 +1,8 @@
-// Package pace lets background work use what clients leave free.
 package pace
 
 import "time"
 
-// Load describes how busy a node is. All background work slows down by this one signal, hints less
-// than repair. The rate of hints follows it (Granter). Repair runs at half its rate while the node
-// is Busy, which begins before hints are slowed to less than they need.
+// Load describes how busy a node is. All background work slows down by this one signal.
 type Load struct {
 	Requests float64       // of clients, per second
 	Waiting  int           // number of requests that wait for other nodes
@@ -14,7 +11,10 @@ type Load struct {
 }
 
 // Busy reports whether clients need the whole node.
-func (l Load) Busy() bool { return l.Waiting > waitingSome || l.Late >= lateSome || l.Pressed }
+func (l Load) Busy() bool { return l.pilesUp() || l.Late >= lateSome }
+
+// pilesUp reports whether requests wait for other nodes or for the disk.
+func (l Load) pilesUp() bool { return l.Waiting > waitingSome || l.Pressed }
 
 // Serves reports whether there is client traffic for which to slow down.
 func (l Load) Serves() bool { return l.Requests >= idleRequests }

@@ -1,8 +1,8 @@
 // Package load measures how busy a node is. Every part that has to know asks the Meter.
 //
 //	question                                                 asked by                        answer
-//	does work that no client waits for have to slow down?    hints.Granter, merkle       Now, Busy
-//	are there clients worth sparing?                         merkle, transfer           Clients
+//	does work that no client waits for have to slow down?    pace                            Now
+//	are there clients worth sparing?                         transfer                        Clients
 //	does the node get too little processor time?             other nodes, operators          Strained
 //	is the disk slow?                                        other nodes, operators          SlowDisk
 //	why does the node answer late?                           health                          DiskWait, Work
@@ -125,9 +125,6 @@ func (m *Meter) Now() pace.Load {
 		Late: time.Duration(m.late.Load()), Pressed: m.pressed.Load(),
 	}
 }
-
-// Busy reports whether clients need all of the node.
-func (m *Meter) Busy() bool { return m.Now().Busy() }
 
 // Clients reports whether there is enough traffic of clients to spare it.
 func (m *Meter) Clients() bool { return m.Now().Serves() }

@@ -131,7 +131,6 @@ func TestAStrainedNodeSaysSo(t *testing.T) {
 func TestTheLoadSlowsOtherWork(t *testing.T) {
 	m, _, _ := newMeter(t)
 	before := hints.Grant{Window: 1 << 10}
-	var g hints.Granter
 	for _, c := range []struct {
 		name          string
 		requests      int64
@@ -144,13 +143,13 @@ func TestTheLoadSlowsOtherWork(t *testing.T) {
 	} {
 		m.requests.Store(c.requests)
 		m.late.Store(int64(c.late))
-		grant := g.Grant(time.Now(), m.Now(), 20)
+		grant := hints.GrantFor(m.Now(), 20)
 		if grant.Window >= before.Window || (grant.Pause >= time.Millisecond) != c.busy {
 			t.Errorf("%s: it grants %+v after %+v", c.name, grant, before)
 		}
 		before = grant
-		if m.Clients() != c.clients || m.Busy() != c.busy {
-			t.Errorf("%s: clients %v, busy %v", c.name, m.Clients(), m.Busy())
+		if m.Clients() != c.clients || m.Now().Busy() != c.busy {
+			t.Errorf("%s: clients %v, busy %v", c.name, m.Clients(), m.Now().Busy())
 		}
 	}
 }

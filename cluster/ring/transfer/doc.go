@@ -57,9 +57,8 @@
 // changes the ring at most a few times a second, and combines all steps that are due. It waits up to a
 // second for transactions that earlier rings have held up (Options.Prepare).
 //
-// The copying node limits the bytes a second (merkle), and halves the rate while clients need
-// the node. With any clients, pages are read and merged in slices with pauses between them. A
-// paused ring begins and copies nothing; Switched transfers still finish.
+// Both nodes of a copy spare their clients; see package pace. A paused ring begins and copies
+// nothing; Switched transfers still finish.
 //
 // A Driver's methods may be called concurrently. Close ends its goroutines.
 package transfer
