@@ -14,12 +14,13 @@ import (
 // With fsync=always the log reaches the disk later, by a goroutine of its own. The messages follow
 // then, sent by the committer's goroutine.
 type committer struct {
-	db     *storage.DB
-	flush  func()        // sends what is queued for other nodes
-	before func()        // queues the last messages of a turn; set before the first turn, or nil
-	later  chan struct{} // holds a token when run has to flush
-	quit   chan struct{} // closed by stop
-	wg     sync.WaitGroup
+	db      *storage.DB
+	flush   func()        // sends what is queued for other nodes
+	refused func()        // called when the log begins to fail; it must not block
+	before  func()        // queues the last messages of a turn; set before the first turn, or nil
+	later   chan struct{} // holds a token when run has to flush
+	quit    chan struct{} // closed by stop
+	wg      sync.WaitGroup
 	// committed tells run that the log is where messages may leave. It is made once, because every
 	// request ends a turn.
 	committed func(error)
@@ -32,8 +33,8 @@ type committer struct {
 // the refusal ends well within that time. Later turns hold only reads and refused writes.
 const failedFor = time.Second
 
-func newCommitter(db *storage.DB, flush func()) *committer {
-	c := &committer{db: db, flush: flush, later: make(chan struct{}, 1), quit: make(chan struct{})}
+func newCommitter(db *storage.DB, flush, refused func()) *committer {
+	c := &committer{db: db, flush: flush, refused: refused, later: make(chan struct{}, 1), quit: make(chan struct{})}
 	c.committed = func(error) {
 		select {
 		case c.later <- struct{}{}:
@@ -73,7 +74,9 @@ func (c *committer) judge(err error) error {
 		return nil
 	}
 	now := time.Now().UnixNano()
-	c.failed.CompareAndSwap(0, now)
+	if c.failed.CompareAndSwap(0, now) {
+		c.refused()
+	}
 	if time.Duration(now-c.failed.Load()) < failedFor {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/hints"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
@@ -254,4 +255,30 @@ func TestPurgeContinuesAfterARestart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+// A kill would undo a promise that the log has refused. So it must not count when the node answers again.
+func TestAPromiseThatTheLogRefusesCostsTheVote(t *testing.T) {
+	t.Parallel()
+	disk := vfs.NewMem()
+	n := openAlone(t, func(o *Options) { o.Storage.FS = disk })
+	refused, logged := n.Terms().At(0), n.Terms().At(1)
+	if err := errors.Join(logged.Raise(7), n.db.Sync()); err != nil {
+		t.Fatal(err)
+	}
+	// Other work of the node may meet the full disk first, and then the promise is not even made.
+	soon(t, "a promise that only the memory has", func() bool {
+		disk.SetCapacity(disk.Used())
+		if refused.Raise(refused.Promised()+1) == nil && !n.EndTurn() {
+			return true
+		}
+		disk.SetCapacity(1 << 40)
+		return false
+	})
+	soon(t, "the loss of the vote", func() bool { return refused.Role() == term.Abstains })
+	if logged.Role() != term.Votes {
+		t.Error("a promise that is in the log has cost a vote")
+	}
+	disk.SetCapacity(1 << 40)
+	soon(t, "the vote to return", func() bool { return refused.Role() == term.Votes })
 }

@@ -13,8 +13,9 @@ import (
 )
 
 // Store keeps one record for each partition. A record is in the log before any later message leaves.
+// If the log refuses it, Table.CheckStored is called before messages leave again.
 type Store interface {
-	// Load returns nil if there is no record.
+	// Load returns nil if there is no record. It fails for a record that the log has refused.
 	Load(p ring.Partition) ([]byte, error)
 	Save(p ring.Partition, record []byte) error
 	// Sync makes the saved records survive a loss of power.
@@ -154,6 +155,15 @@ func (t *Table) SaveAll() (err error) {
 		s.mu.Unlock()
 	}
 	return err
+}
+
+// CheckStored takes the vote from each state that the store cannot show. A restart would undo its promise.
+func (t *Table) CheckStored() {
+	for p, s := range t.all {
+		if _, err := t.o.Store.Load(p); err != nil {
+			s.Lose()
+		}
+	}
 }
 
 // SetRing follows a ring, before requests go by it. empty says that the node has never held data. The
