@@ -42,6 +42,9 @@ func (d *DB) Commit() error {
 	return d.writeTo(target)
 }
 
+// Appended returns the LSN of the last operation, which may not be in the log yet.
+func (d *DB) Appended() LSN { return LSN(d.visible.Load()) }
+
 // Sync is Commit that also waits for the disk, unless the policy is SyncNever.
 func (d *DB) Sync() error {
 	if d.options.Fsync == SyncNever {

@@ -24,9 +24,15 @@ type committer struct {
 	// committed tells run that the log is where messages may leave. It is made once, because every
 	// request ends a turn.
 	committed func(error)
-	// failed is when the log first failed to take a turn, in Unix nanoseconds; 0 while it works.
-	failed atomic.Int64
-	after  atomic.Pointer[func()] // called at the end of every turn
+	failed    atomic.Pointer[logFailure] // the last one, or nil
+	after     atomic.Pointer[func()]     // called at the end of every turn
+}
+
+// logFailure says when the log first refused the operations up to one. The engine takes no further
+// ones until the log works again, so a later operation means another failure.
+type logFailure struct {
+	upTo storage.LSN
+	at   time.Time
 }
 
 // failedFor is how long every turn counts as failed once the log refuses. A turn that wrote before
@@ -68,16 +74,15 @@ func (c *committer) Commit() error { return c.judge(c.db.Commit()) }
 // judge decides whether a failure of the log concerns the turn that met it.
 func (c *committer) judge(err error) error {
 	if err == nil {
-		if c.failed.Load() != 0 {
-			c.failed.Store(0)
-		}
 		return nil
 	}
-	now := time.Now().UnixNano()
-	if c.failed.CompareAndSwap(0, now) {
+	last, upTo := c.failed.Load(), c.db.Appended()
+	if last == nil || last.upTo != upTo {
+		c.failed.Store(&logFailure{upTo, time.Now()})
 		c.refused()
+		return err
 	}
-	if time.Duration(now-c.failed.Load()) < failedFor {
+	if time.Since(last.at) < failedFor {
 		return err
 	}
 	return nil
