@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -209,5 +210,37 @@ func TestFailedSyncIsPermanent(t *testing.T) {
 		mustSet(t, db, "c", "3")
 		must(t, db.Commit())
 		must(t, db.Close())
+	})
+}
+
+// Writers have filled all memtables by the time at which a flush finds no space.
+func TestDeletionsWhenAllMemtablesAreFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := &vfs.Faulty{FS: vfs.NewMem(), Inject: func(op vfs.Op, name string) error {
+			if op == vfs.OpCreate && strings.HasSuffix(name, ".sst") {
+				time.Sleep(time.Minute)
+				return syscall.ENOSPC
+			}
+			return nil
+		}}
+		db, err := Open("/db", reserveOptions(disk))
+		must(t, err)
+		defer db.Close()
+		// until returns the number of keys that write takes.
+		until := func(write func(key []byte) (LSN, error)) int {
+			for n := range 10_000 {
+				if _, err := write(numbered(n)); errors.Is(err, ErrFull) {
+					return n
+				}
+			}
+			t.Fatal("the memtable grows without a bound")
+			return 0
+		}
+		until(func(key []byte) (LSN, error) { return db.Set(key, make([]byte, 200)) })
+		synctest.Wait()
+		if deleted := until(db.Delete); deleted < 500 {
+			t.Errorf("only %d deletions are taken", deleted)
+		}
+		must(t, db.Commit())
 	})
 }

@@ -22,6 +22,8 @@ type memoryTable struct {
 	sums *sumLayer
 	// refs counts the read states that use the memtable. The last one frees the table.
 	refs atomic.Int64
+	// extra counts the bytes of DB.overfill. It is guarded by DB.mu.
+	extra int64
 }
 
 // readState is the complete set of data that a reader needs. It is immutable, except for the

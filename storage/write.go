@@ -223,7 +223,7 @@ func (d *DB) makeRoomForWrite(size int, urgent bool) error {
 			d.rotate()
 			continue
 		case d.refused != nil:
-			return d.refused // no memtable is flushed while the disk is full
+			return d.overfill(size)
 		}
 		if since.IsZero() {
 			since = time.Now()
@@ -245,6 +245,20 @@ func (d *DB) hasRoom(size int) bool {
 		room *= 2
 	}
 	return d.active.last == 0 || d.active.table.Bytes()+int64(size) <= room
+}
+
+// overfill lets an urgent write into the last memtable although that is full, up to its size again. A
+// full disk takes no flush until deletions have made room. The caller holds mu.
+func (d *DB) overfill(size int) error {
+	extra := d.active.extra + int64(size+writeOverhead)
+	if extra > d.options.MemtableSize {
+		return d.refused
+	}
+	d.active.extra = extra
+	if len(d.pending.record) >= segmentSize {
+		d.sealPending()
+	}
+	return nil
 }
 
 // rotate makes the active memtable immutable, and replaces it and its log by prepared ones. It does

@@ -18,6 +18,8 @@ import (
 // that finds no space frees what it has written, and the node retries the disk once a second.
 const fullAfter = 2500 * time.Millisecond
 
+const diskIsFull = "-MISCONF refused: the disk is full"
+
 // TestFullDisk checks that a node with a full disk rejects writes with MISCONF and serves reads. No
 // acknowledged write may be lost. Once space is free, writes must succeed again without a restart.
 //
@@ -42,26 +44,29 @@ func TestFullDisk(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	value := func(i int) string { return fmt.Sprintf("%d:%s", i, strings.Repeat(fmt.Sprint(i), 20000)) }
 	var written []int
-	refusal, since := "", time.Time{}
-	for i := 0; i < 1000 && (since.IsZero() || time.Since(since) < fullAfter); {
-		got, err := c.Try("SET", fmt.Sprintf("key:%d", i), value(i))
-		switch {
-		case err != nil: // the log was full during the write: the outcome is unknown
-			c = process.Dial(t, n.Client)
-		case got == "OK":
-			written = append(written, i)
-			since = time.Time{}
-			i++
-		case since.IsZero():
-			refusal, since = got, time.Now()
-		default:
-			time.Sleep(50 * time.Millisecond)
+	i := 0
+	fill := func() {
+		refusal, since := "", time.Time{}
+		for i < 1000 && (since.IsZero() || time.Since(since) < fullAfter) {
+			got, err := c.Try("SET", fmt.Sprintf("key:%d", i), value(i))
+			switch {
+			case err != nil: // the log was full during the write: the outcome is unknown
+				c = process.Dial(t, n.Client)
+			case got == "OK":
+				written = append(written, i)
+				since = time.Time{}
+				i++
+			case since.IsZero():
+				refusal, since = got, time.Now()
+			default:
+				time.Sleep(50 * time.Millisecond)
+			}
 		}
+		if refusal != diskIsFull {
+			t.Fatalf("after %d writes: %q", len(written), refusal)
+		}
+		t.Logf("after %d writes: %s", len(written), refusal)
 	}
-	if refusal != "-MISCONF refused: the disk is full" {
-		t.Fatalf("after %d writes: %q", len(written), refusal)
-	}
-	t.Logf("after %d writes: %s", len(written), refusal)
 	check := func() {
 		t.Helper()
 		random.Shuffle(len(written), func(i, j int) { written[i], written[j] = written[j], written[i] })
@@ -71,12 +76,16 @@ func TestFullDisk(t *testing.T) {
 			}
 		}
 	}
-	check()
-	c.Expect("PING", "PONG")
-	c.Expect("SET another x", "-MISCONF refused: the disk is full")
-	process.Await(t, func() bool { return c.Do("DEL", "key:0") == "1" }, func() string { return "DEL on a full disk: " + c.Do("DEL", "key:0") })
-	c.Expect("GET key:0", "(nil)")
-	written = slices.DeleteFunc(written, func(i int) bool { return i == 0 })
+	// The node may find room by itself, because a flush frees a log. Only a round that ends full counts.
+	for isFull := false; !isFull; isFull = c.Do("SET", "another", "x") == diskIsFull {
+		fill()
+		check()
+		c.Expect("PING", "PONG")
+		key := fmt.Sprint("key:", slices.Min(written))
+		process.Await(t, func() bool { return c.Do("DEL", key) == "1" }, func() string { return "DEL on a full disk: " + c.Do("DEL", key) })
+		c.Expect("GET "+key, "(nil)")
+		written = slices.Sorted(slices.Values(written))[1:]
+	}
 	if !strings.Contains(n.Output(), "no space left on device") {
 		t.Errorf("the log does not say what the disk said:\n%s", n.Output())
 	}
