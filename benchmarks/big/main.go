@@ -27,7 +27,7 @@ func main() { harness.Main("big", run) }
 type bench struct {
 	program, dir, group string
 	data, memory        int64 // of each server, in bytes
-	passes              int
+	rounds, passes      int
 	out                 io.Writer
 	part                string // the one that runs
 	steps               []step
@@ -57,7 +57,7 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	ratio := flags.Float64("ratio", usualRatio, "data over memory")
 	spare := flags.Float64("spare", 8, "stop when the disk has less free space, in GB")
 	only := flags.String("only", "", "run one part: kvstore, kvrocks, blobs for Kvrocks with blob files, single for these three, or cluster")
-	rounds := flags.Int("rounds", usualRounds, "runs of one node and of Kvrocks")
+	flags.IntVar(&b.rounds, "rounds", usualRounds, "runs of one node and of Kvrocks")
 	flags.IntVar(&b.passes, "passes", usualPasses, "how often the first round then overwrites all keys, to measure a steady state")
 	publishes := flags.Bool("publish", false, "write the results into "+publish.Readme+" and "+publish.ScalePage)
 	parent := flags.String("dir", "", "directory for the data, which takes five times -gb")
@@ -69,9 +69,8 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	if *size < 0.01 || *ratio <= 0 || !slices.Contains([]string{"", "kvstore", "kvrocks", "blobs", "single", "cluster"}, *only) {
 		return errors.New("-gb must be at least 0.01, -ratio above 0, and -only one of kvstore, kvrocks, blobs, single and cluster")
 	}
-	isUsual := *rounds == usualRounds && b.passes == usualPasses
-	if *rounds < 1 || *publishes && !isUsual {
-		return errors.New("-rounds must be at least 1; neither it nor -passes goes with -publish")
+	if b.rounds < 1 || *publishes && b.passes != usualPasses {
+		return errors.New("-rounds must be at least 1, and -passes does not go with -publish")
 	}
 	if *publishes {
 		if err := checkPublishable(ctx, *only, *ratio); err != nil {
@@ -97,7 +96,7 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		harness.DescribeMachine(ctx, io.MultiWriter(out, &machine), dir, harness.KvrocksVersion(ctx))
 		fmt.Fprintf(out, "%g GB of values of 1 to 4 KiB, and %.0f MB of memory, for each server\n", *size, float64(b.memory)/megabyte)
 		single := []part{{"kvstore", "single", b.kvstore}, {"kvrocks", "single", b.kvrocks()}, {"blobs", "single", b.kvrocks(withBlobs...)}}
-		for _, part := range append(slices.Repeat(single, *rounds), part{"cluster", "", b.cluster}) {
+		for _, part := range append(slices.Repeat(single, b.rounds), part{"cluster", "", b.cluster}) {
 			if err == nil && slices.Contains([]string{"", part.name, part.group}, *only) {
 				b.part = part.name
 				fmt.Fprintf(out, "\n%s\n", part.name)

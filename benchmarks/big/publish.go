@@ -65,6 +65,9 @@ func (b *bench) writePages(machine string) (err error) {
 	size := fmt.Sprintf("%g GB in %s MB of memory", float64(b.data)/gigabyte, publish.Count(float64(b.memory)/megabyte))
 	run := func(only string) publish.Run {
 		command := fmt.Sprintf("go run ./benchmarks/big -publish -gb %g -only %s", float64(b.data)/gigabyte, only)
+		if only == "single" && b.rounds != usualRounds {
+			command += fmt.Sprint(" -rounds ", b.rounds)
+		}
 		return publish.Run{Command: command, Machine: machine}
 	}
 	if b.hasRun("kvrocks") {
@@ -91,7 +94,11 @@ func (b *bench) writePages(machine string) (err error) {
 // singleTables returns the tables of one node beside Kvrocks.
 func (b *bench) singleTables(size string) (rates, disk harness.Table) {
 	rates.Text, disk.Text = 1, 1
-	rates.Add(size+", commands/s (min–max)", "Kvrocks", "Kvrocks, blob files", "kvstore, one node")
+	unit := ", commands/s"
+	if b.rounds > 1 {
+		unit += " (min–max)"
+	}
+	rates.Add(size+unit, "Kvrocks", "Kvrocks, blob files", "kvstore, one node")
 	disk.Add(size, "Kvrocks", "Kvrocks, blob files", "kvstore, one node")
 	for _, row := range []struct{ name, rate, disk string }{
 		{"load", "`SET` of new keys", "bytes written for each byte loaded"},

@@ -13,7 +13,7 @@ import (
 
 func TestPublish(t *testing.T) {
 	publishtest.Enter(t, "../..", ratesBlock, diskBlock, clusterBlock)
-	b := &bench{data: 2 * gigabyte, memory: 200 * megabyte, out: io.Discard}
+	b := &bench{data: 2 * gigabyte, memory: 200 * megabyte, rounds: usualRounds, out: io.Discard}
 	expect := func(block publish.Block, parts ...string) {
 		t.Helper()
 		if err := b.writePages("a machine\n"); err != nil {
@@ -39,6 +39,8 @@ func TestPublish(t *testing.T) {
 	expect(ratesBlock, "| 2 GB in 200 MB of memory, commands/s (min–max) | Kvrocks | Kvrocks, blob files | kvstore, one node |", "of new keys | 1,001 (996–1,011) | 1,002 (997–1,012) | 1,000 (995–1,010) |",
 		"three times | 501 | 502 | 500 |", "of existing keys | 2,001 (", "of random keys | 3,001 (", "one client | 4,001 (", "-gb 2 -only single` on a machine")
 	expect(diskBlock, "overwritten | 11.0 | 12.0 | 10.0 |", "`GET` | 21.0 | 22.0 | 20.0 |", "after that | 2.2 | 3.2 | 1.2 |")
+	b.rounds = 1
+	expect(ratesBlock, "commands/s | Kvrocks", "-gb 2 -only single -rounds 1` on a machine")
 
 	b.part, b.steps = "cluster", nil
 	b.report(step{name: "load", totals: totals{seconds: 4, commands: 8000, refused: 3}, result: "done"})
