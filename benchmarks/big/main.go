@@ -60,7 +60,7 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	flags.IntVar(&b.rounds, "rounds", usualRounds, "runs of one node and of Kvrocks")
 	flags.IntVar(&b.passes, "passes", usualPasses, "how often the first round then overwrites all keys, to measure a steady state")
 	publishes := flags.Bool("publish", false, "write the results into "+publish.Readme+" and "+publish.ScalePage)
-	parent := flags.String("dir", "", "directory for the data, which takes five times -gb")
+	parent := flags.String("dir", "", "directory for the data, which takes six times -gb")
 	flags.StringVar(&b.program, "kvstore", "", "the program; the default builds it")
 	flags.StringVar(&b.group, "cgroup", ownGroup(), "a control group with the memory controller, in which the run may create groups")
 	if err := flags.Parse(args); err != nil {
