@@ -39,6 +39,7 @@ type Iter struct {
 	key, value []byte
 	// isResolved says that inner is at a reference, and that value has what it stands for.
 	isResolved bool
+	resolved   int // the number of values that it has read from value tables
 	err        error
 	// lost holds the ranges that the iterator must not skip silently, or nil. origin is the key at
 	// which the current move began.
@@ -310,6 +311,9 @@ func (i *Iter) resolve(key []byte, seq uint64) (live bool) {
 	if wantsHead && i.state.version.values.isSure(ref) {
 		i.value = append(i.value[:0], ref.Head...)
 		return true
+	}
+	if i.resolved++; i.resolved > shortScan {
+		i.state.preload(ref, key)
 	}
 	var r record
 	r, _, i.err = i.state.resolve(0, key, record{value: i.value, seq: seq}, true)

@@ -47,6 +47,11 @@ func (f *osFile) Uncache() {
 	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // a hint
 }
 
+// Preload implements the function Preload.
+func (f *osFile) Preload(offset, length int64) {
+	_ = unix.Fadvise(int(f.Fd()), offset, length, unix.FADV_WILLNEED) // a hint
+}
+
 // Preallocate implements File with fallocate. It keeps the file size, so that a reader's end of
 // file stays the last byte written.
 func (f *osFile) Preallocate(size int64) error {

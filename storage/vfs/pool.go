@@ -152,6 +152,15 @@ func (f *PooledFile) Uncache() {
 	_ = d.release() // the file was only read
 }
 
+// Preload implements the function Preload. It does not open the file.
+func (f *PooledFile) Preload(offset, length int64) {
+	d := f.retain()
+	if d != nil {
+		Preload(d.File, offset, length)
+	}
+	_ = d.release() // the file was only read
+}
+
 // Close closes the file for good. No read may be running.
 func (f *PooledFile) Close() error {
 	f.pool.mu.Lock()

@@ -118,6 +118,14 @@ func Uncache(f io.ReaderAt) {
 	}
 }
 
+// Preload asks the system to read a part of a file into the page cache, and no more than that. It is only a hint,
+// and does not wait for the data. A File may do this by a method of the same name.
+func Preload(f io.ReaderAt, offset, length int64) {
+	if p, ok := f.(interface{ Preload(offset, length int64) }); ok {
+		p.Preload(offset, length)
+	}
+}
+
 // Info describes a file or directory.
 type Info struct {
 	Size int64
