@@ -67,7 +67,7 @@ func TestACopyKeepsItsShare(t *testing.T) {
 // slowStore takes workOfARecord to read a record for another replica, or to merge one.
 type slowStore struct{ Store }
 
-const workOfARecord = 30 * time.Microsecond
+const workOfARecord = 9 * time.Microsecond
 
 func (s slowStore) Seen(key, value []byte) ([]byte, bool) {
 	time.Sleep(workOfARecord)

@@ -33,8 +33,9 @@ const (
 	// sliceRecords is the number of records in a slice. Merging them takes about as long as a request.
 	sliceRecords = 32
 	// longestSlice bounds the time for which a slice pays. A longer one has waited for something
-	// else, and more rest would not help clients.
-	longestSlice = time.Millisecond
+	// else, such as the disk, and more rest would not help clients. With a millisecond, a fill of
+	// cold long values took twice as long, and clients were no faster.
+	longestSlice = 300 * time.Microsecond
 	// exchangeCost is about the processor time of a short request and its answer, at both nodes.
 	exchangeCost = 150 * time.Microsecond
 	// shortestRest is what timers can measure. Shorter rests add up until they reach it.

@@ -106,3 +106,25 @@ func TestExchangesCount(t *testing.T) {
 		}
 	})
 }
+
+// Cold long values are such records. Longer rests would only prolong the time without a replica.
+func TestRecordsThatWaitForTheDiskKeepTheirRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const readers, records, each = 4, 10_000, 200 * time.Microsecond
+		p, began := beside(clients, 2), time.Now()
+		var tasks sync.WaitGroup
+		for range readers {
+			tasks.Go(func() {
+				task := p.Begin(t.Context())
+				for range records {
+					time.Sleep(each)
+					task.Step()
+				}
+			})
+		}
+		tasks.Wait()
+		if rate := readers * records / time.Since(began).Seconds(); rate < 12_000 {
+			t.Errorf("%.0f records a second", rate)
+		}
+	})
+}
