@@ -12,8 +12,8 @@ import (
 //
 // A replica that lacks a write counts too few keys, and one that lacks a DEL too many. If a majority
 // has the acknowledged writes, the median of all replicas lies between two of their counts. So the
-// median applies, or the count of the first replica if that is higher: it also has the writes of
-// clients with lower levels. Without such a majority the highest count applies.
+// median applies, or the count of the first prompt replica if that is higher: it runs the writes, so it
+// also has those of clients with lower levels. Without such a majority the highest count applies.
 type tally struct {
 	first    ring.NodeID
 	majority int // of the replicas; 0 if writes need none, or if fallbacks count

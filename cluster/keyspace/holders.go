@@ -33,6 +33,22 @@ func (k *Keyspace) replicas(r *ring.Ring, p ring.Partition, l op.Level) []ring.N
 	return k.within(r, p, l, r.Replicas(p))
 }
 
+// firstPrompt returns the first of some replicas of a partition that writes do not pass by, or else the first of all.
+func (k *Keyspace) firstPrompt(r *ring.Ring, p ring.Partition, replicas []ring.NodeID) ring.NodeID {
+	v := k.o.Requests.View()
+	if v == nil || v.Ring.Q != r.Q {
+		return replicas[0]
+	}
+	_, prompt := v.Reachable(p)
+	prompt = k.o.Requests.WithoutAvoided(v, p, prompt)
+	for _, id := range replicas {
+		if pos := v.ReplicaPosition(p, id); pos >= 0 && prompt&(1<<pos) != 0 {
+			return id
+		}
+	}
+	return replicas[0]
+}
+
 // holders returns the nodes that can be asked for the keys of a partition: this node first, if it
 // is a replica, then the other replicas that can be used, in the order of the preference list. In
 // sloppy mode the next fallback follows for each replica that is away, because it has what was

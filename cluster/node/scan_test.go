@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
@@ -88,6 +90,24 @@ func TestACountGoesOnWithoutANodeThatStops(t *testing.T) {
 	f.nodes[2].calls.Handle(call.Count, func(context.Context, ring.NodeID, []byte) ([]byte, error) { return nil, context.Canceled })
 	if _, err := f.nodes[0].CountKeys(t.Context(), 0, ring.AllSlots()); err != nil {
 		t.Error(err)
+	}
+}
+
+// Writes pass a degraded replica by, so it may still count a key whose DEL was acknowledged.
+func TestACountDoesNotTrustADegradedFirstReplica(t *testing.T) {
+	t.Parallel()
+	f := openFleet(t, 3, inMemory)
+	n, behind := f.nodes[0], f.nodes[2]
+	behind.calls.Handle(call.Count, func(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
+		oneKey := [24]byte{7: 1}
+		return bytes.Repeat(oneKey[:], len(body)/4), nil
+	})
+	for reach, isTrusted := range map[quorum.Reach]bool{quorum.Up: true, quorum.Slow: false, quorum.Suspect: false} {
+		soon(t, fmt.Sprint("the count at reach ", reach), func() bool {
+			n.state.SetReach(behind.id.Node, reach) // the node sets it too
+			keys, err := n.CountKeys(t.Context(), 0, ring.AllSlots())
+			return err == nil && (keys.Living > 0) == isTrusted
+		})
 	}
 }
 
