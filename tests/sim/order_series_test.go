@@ -206,3 +206,16 @@ func TestLaterAttemptsOfASeriesWaitForAFlush(t *testing.T) {
 		}
 	})
 }
+
+func TestScriptOnALongValueFailsNoNeighbour(t *testing.T) {
+	for _, mode := range []op.Mode{op.Strict, op.Sloppy} {
+		inSeriesScene(t, func(c *Config) { c.Mode = mode }, func(s manyKeys) {
+			s.l.do("rpush list" + strings.Repeat(" "+strings.Repeat("x", 20), 1500))
+			for i := range s.machines {
+				s.l = s.listen(i)
+				count := fmt.Sprintf(`eval "return redis.call('incr', ARGV[1])" 0 n%d -> `, i)
+				s.expect(count+"1", `eval "return #redis.call('lrange', KEYS[1], 0, -1)" 1 list -> 1500`, count+"2")
+			}
+		})
+	}
+}
