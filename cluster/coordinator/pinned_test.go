@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -70,5 +71,19 @@ func TestPinned040Events(t *testing.T) {
 			n.node.SetNotifies(op.EventString)
 		}
 		s.pinBodies(p, "held events", func() { s.expect(s.run(s.a, "alone A1; set A1 x; set B1 y"), "OK,OK,") })
+	})
+}
+
+// The question of a reread, and the versions in its answer.
+func TestPinned050Rereads(t *testing.T) {
+	p := pinned.Open(t)
+	inTxnScene(t, func(s *txnScene) {
+		s.expect(s.run(s.a, "set A1 x"), "OK,")
+		s.expect(s.run(s.b, "set B1 "+strings.Repeat("y", op.Large/2)), "OK,")
+		s.flow()
+		r := &clientRequest{done: make(chan struct{})}
+		r.Op, r.Owner, r.OnlyReads = op.Transaction, r, true
+		r.Args = bytes.Split([]byte(s.tags.Replace("get A1; get B1; get A2")), []byte("; "))
+		s.pinBodies(p, "reread", func() { s.c.Submit(&r.Request); s.flow() })
 	})
 }

@@ -20,3 +20,9 @@ func TestPinned030Requests(t *testing.T) {
 func TestPinned040Requests(t *testing.T) {
 	pinned.Open(t).Check("requests", []byte{opNearby, opCompared})
 }
+
+func TestPinned050Apart(t *testing.T) {
+	p := pinned.Open(t)
+	p.Check("requests and flag", []byte{opApart, opAgreeApart, flagParted})
+	p.Check("marks", (&partition{agreed: 1, collected: 2, ended: 3, parted: 4}).marks())
+}

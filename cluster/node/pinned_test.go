@@ -302,3 +302,41 @@ func TestPinned040Calls(t *testing.T) {
 		p.Check(name, b)
 	}
 }
+
+func TestPinned050Calls(t *testing.T) {
+	t.Parallel()
+	p, n := pinned.Open(t), pinnedNode(t)
+	ask := func(method call.Method, body []byte) []byte {
+		t.Helper()
+		answer, err := n.serve(method, body)
+		if err != nil {
+			t.Fatalf("method %d with %x: %v", method, body, err)
+		}
+		return answer
+	}
+	state := ask(call.Release, bigEndian(uint16(12), uint64(1)))
+	p.Check("release", bigEndian(state[:2], len(state)))
+	var o vclock.Object
+	if _, err := o.Update(vclock.Dot{Node: 9, Time: 7}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("value")}); err != nil {
+		t.Fatal(err)
+	}
+	db := key.DatabaseByte(200)
+	for _, name := range []string{"{a}key", "{a}other"} {
+		k := replica.Key{Token: ring.TokenOf(db, []byte(name)), DB: db, Name: []byte(name)}
+		soon(t, "the copy to be whole", func() bool { return n.state.Owner.Lacks(n.Ring().PartitionOf(k.Token)) == 0 })
+		ask(call.Handoff, hints.AppendItem(nil, &hints.Item{Key: k, Object: o.Append(nil)}))
+	}
+	count := bigEndian(0xff, uint16(0), uint16(ring.Slots-1))
+	soon(t, "the keys to be counted", func() bool { _, err := n.serve(call.Count, count); return err == nil })
+	p.Check("count of all databases", ask(call.Count, count))
+	p.Check("scan with a pattern", ask(call.Scan, bigEndian(db, uint64(0), uint64(ring.TokenEnd), uint32(10), 2, []byte("*key")))[1:]) // a flag depends on repair
+	p.Check("hold", bigEndian(len(ask(call.Hold, bigEndian(db, db, uint64(5), uint64(0))))))
+	p.Check("flush", ask(call.Flush, bigEndian(db, db, uint64(8))))
+	p.Check("unhold", ask(call.Unhold, bigEndian(uint64(5))))
+	p.Check("flushed", ask(call.Flushed, nil))
+	p.Check("readable", ask(call.Readable, nil))
+	p.Check("yield without partitions", ask(call.Yield, bigEndian(quorum.EpochOf(n.Ring()))))
+	p.Check("apart", ask(call.AntiEntropy, bigEndian(26, uint16(2), uint64(7), uint64(8), ring.Partition(5)))[8:])
+	b, _ := json.Marshal([]any{uploadProgress{Waiting: "why"}, knownTable{IsChecked: true}})
+	p.Check("progress and sum of a backup", b)
+}

@@ -75,3 +75,25 @@ func TestPinned040Heads(t *testing.T) {
 		p.Check(name, Describer{}.AppendHead(nil, stored, o.Append(nil)))
 	}
 }
+
+func TestPinned050Heads(t *testing.T) {
+	p, dot := pinned.Open(t), vclock.Dot{Node: 0xa1, Time: 0x018bcfe568000007}
+	object := func(s vclock.Sibling) *vclock.Object {
+		s.Dot = dot
+		return &vclock.Object{Context: vclock.Context{Entries: []vclock.Dot{dot}}, Siblings: []vclock.Sibling{s}}
+	}
+	lasting := object(vclock.Sibling{Kind: vclock.String, Value: []byte("v")}).Append(nil)
+	expiring := object(vclock.Sibling{Kind: vclock.String, Value: []byte("v"), Deadline: 4e12}).Append(nil)
+	for _, db := range []int{16, 252} {
+		stored := key.AppendUser(nil, 0x0102030405060708, key.DatabaseByte(db), []byte("key"))
+		p.Check(fmt.Sprint("key in database ", db), stored)
+		p.Check(fmt.Sprint("tags in database ", db), fmt.Appendf(nil, "%x", Describer{}.Tags(stored, expiring)))
+		p.Check(fmt.Sprint("tally in database ", db), tallyOfNew(stored, expiring, 5))
+	}
+	hash, h := object(vclock.Sibling{Kind: vclock.Edit, Value: []byte{byte(vclock.TypeHash)}}), new(Head)
+	hash.Collection.Used, hash.Collection.Extended = true, true
+	hash.Collection.SetElements(vclock.Elements(nil).Append([]byte{byte(vclock.TypeHash), 'a'}, expiring).Append([]byte{byte(vclock.TypeSet), 'b'}, lasting))
+	if p.Check("doubtful", h.describe(nil, key.AppendUser(nil, 1, 1, []byte("key")), hash.Append(nil))); !h.Doubtful {
+		t.Error("the head is not doubtful")
+	}
+}

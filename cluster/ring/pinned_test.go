@@ -70,3 +70,19 @@ func TestPinned040Rings(t *testing.T) {
 		t.Error("the ring changes when it is read")
 	}
 }
+
+func TestPinned050Rings(t *testing.T) {
+	p := pinned.Open(t)
+	r := must(t)(Decode(pinned.File(t, "following.ring", func() []byte {
+		self := Member{ID: 1, Incarnation: 1, Name: "n", DC: "d", Rack: "r", Weight: 1}
+		r, _, err := Build(nil, []Member{self}, Options{ClusterID: 3, ClusterName: "kvstore", Partitions: 32, N: 3})
+		must(t)(r, err).Follows = true
+		return r.Encode()
+	})))
+	p.Check("follows", r.Encode())
+	r.Follows, r.OnePrimary = false, true
+	b := r.Encode()
+	if p.Check("one primary", b); !must(t)(Decode(b)).OnePrimary {
+		t.Error("the ring changes when it is read")
+	}
+}

@@ -127,3 +127,35 @@ func TestPinned040Notes(t *testing.T) {
 		}
 	}
 }
+
+func TestPinned050Records(t *testing.T) {
+	p := pinned.Open(t)
+	a, b := Dot{0xa0, 0x018bcfe568000001}, Dot{0xa1, 0x018bcfe568000007}
+	with := func(s Sibling) *Object {
+		s.Dot = b
+		return &Object{Context: Context{Entries: []Dot{b}}, Siblings: []Sibling{s}}
+	}
+	check := func(name string, o *Object) {
+		record, again := o.Append(nil), new(Object)
+		if p.Check(name, record); again.Decode(record) != nil || !bytes.Equal(again.Append(nil), record) {
+			t.Errorf("%s is read as %+v", name, again)
+		}
+	}
+	check("fraction", with(Sibling{Kind: Counter, Delta: 5, Value: []byte("0.25"), Notes: Notes{Since: a.Time}}))
+	check("spent fraction", with(Sibling{Kind: Tombstone, Notes: Notes{Past: &Past{Spent: []Sum{{Dot: a, Delta: 3, Seen: b.Time, Fraction: "0.5"}}}}}))
+	o := with(Sibling{Kind: Tombstone})
+	o.NoteUpkeep(a.Time)
+	check("upkeep", o)
+	o.NoteUpkeep(0)
+	check("upkeep without a change", o)
+	rules := Rules{Sums: true, Distant: true, KeepsDeadlines: true}
+	if _, err := rules.Alter(o, Dot{a.Node, b.Time + 1}, []byte("v"), false, 0); err != nil {
+		t.Fatal(err)
+	}
+	check("string with an open deadline", o)
+	o = with(Sibling{Kind: Edit, Value: []byte{byte(TypeHash)}})
+	o.Collection.Used, o.Collection.Expiry = true, rules.NoDeadline(b)
+	check("void expiry", o)
+	o.Collection.Extended = true
+	check("void expiry, extended", o)
+}

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -95,4 +96,29 @@ func TestPinned040Operations(t *testing.T) {
 	p.Check("verdict, unchanged", run(opMark, wordOfExec, run(opMark, markOfWatch...)))
 	o.Term = 7
 	p.Check("stamp, strict", run(Stamp))
+}
+
+func TestPinned050Operations(t *testing.T) {
+	p, o := pinned.Open(t), new(vclock.Object)
+	checkMark := func(name string) {
+		c := &op.Call{Args: markOfWatch}
+		if err := op.RunOn(opMark, c, o, 1e12, nil); err != nil {
+			t.Fatal(err)
+		}
+		p.Check("mark, "+name, c.Out)
+	}
+	checkMark("missing")
+	for _, s := range []vclock.Sibling{{Kind: vclock.Counter, Delta: 5}, {Kind: vclock.String, Value: []byte("v")}, {Kind: vclock.Tombstone}} {
+		o = new(vclock.Object)
+		if _, err := o.Update(vclock.Dot{Node: 1, Time: 2}, nil, s); err != nil {
+			t.Fatal(err)
+		}
+		checkMark(fmt.Sprintf("kind %d", s.Kind))
+	}
+	var s Series
+	s.Add([][]byte{[]byte("set"), []byte("key"), []byte("v")})
+	s.Add([][]byte{[]byte("get"), []byte("key")})
+	p.Check("commands of a series", s.AppendProgram(nil, nil, 0, 2)[2])
+	first, rest := CutOutput([]byte("\x02\x00\x00\x00abc"))
+	p.Check("output of a series", fmt.Appendf(nil, "%s %s", first, rest))
 }

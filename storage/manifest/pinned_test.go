@@ -5,6 +5,7 @@ import (
 
 	"kvstore/storage/sum"
 	"kvstore/storage/tally"
+	"kvstore/storage/values"
 	"kvstore/tests/pinned"
 )
 
@@ -22,5 +23,14 @@ func TestPinned030Tallies(t *testing.T) {
 	e := Edit{Next: 1, Tallies: new(tally.Table)}
 	e.Tallies.Change(300, tally.Check, 0x1122334455667788)
 	e.Tallies.Change(300, 2, -1)
+	pinned.Open(t).Check("edit", e.Append(nil))
+}
+
+func TestPinned050Values(t *testing.T) {
+	referring := Table{Number: 7, Level: 1, Size: 8, MinSeq: 9, MaxSeq: 10, Entries: 11, Smallest: []byte("a"), Largest: []byte("z")}
+	holding := referring
+	referring.Referenced = 300
+	holding.Number, holding.Level, holding.Values = 6, ValueLevel, values.Extent{First: 2, Last: 3, Bytes: 500, Live: 400, Holed: true}
+	e := Edit{Next: 1, Added: []Table{referring, holding}, Released: []Release{{Number: 6, Bytes: 100}}}
 	pinned.Open(t).Check("edit", e.Append(nil))
 }

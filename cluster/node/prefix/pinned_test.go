@@ -12,3 +12,7 @@ func TestPinned030Entry(t *testing.T) {
 	p.Check("name", []byte(nameOf(0xa1)))
 	p.Check("value", []byte(encode(op.StrictKeys{Prefixes: []string{"lock:", ",\x00"}})))
 }
+
+func TestPinned050Entry(t *testing.T) {
+	pinned.Open(t).Check("all keys", []byte(encode(op.StrictKeys{Prefixes: []string{"lock:"}, All: true})))
+}

@@ -97,3 +97,18 @@ func TestPinned040Files(t *testing.T) {
 		p.Check(name, b)
 	}
 }
+
+func TestPinned050Files(t *testing.T) {
+	p, d := pinned.Open(t), Dir{FS: vfs.NewMem(), Path: "data"}.Shared()
+	if err := errors.Join(d.FS.MkdirAll("data"), d.SaveIdentity(Identity{Node: 1, Incarnation: 2, Since: 3, Boot: "boot"}), d.AdoptFormat(6),
+		d.SaveBackupExpected(time.Unix(1e9, 0))); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"node.json", "expected"} {
+		b, err := vfs.ReadFile(d.FS, "data/"+name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.Check(name, b)
+	}
+}

@@ -30,3 +30,7 @@ func TestPinned030Methods(t *testing.T) {
 func TestPinned040Methods(t *testing.T) {
 	pinned.Open(t).Check("methods", fmt.Appendf(nil, "%d", []Method{Abstains, Opinions, Lag, HandoffNearby, HandoffOffer, Backups}))
 }
+
+func TestPinned050Methods(t *testing.T) {
+	pinned.Open(t).Check("methods", fmt.Appendf(nil, "%d", []Method{Readable, Hold, Unhold, Standing}))
+}

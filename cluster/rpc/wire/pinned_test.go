@@ -76,3 +76,9 @@ func TestPinned040Compression(t *testing.T) {
 		t.Errorf("a packet of %d bytes is read as %.100q, %v", len(packet), messages, err)
 	}
 }
+
+func TestPinned050Messages(t *testing.T) {
+	p := pinned.Open(t)
+	p.Check("shared branch", Append(nil, &Message{Kind: Branch, Flags: Shared, ID: 300, Body: []byte("body")}))
+	p.Check("delegated write", Append(nil, &Message{Kind: Write, Flags: Delegated, ID: 300, Key: []byte("key"), Op: []byte("op")}))
+}
