@@ -12,15 +12,15 @@ import (
 	"kvstore/storage/vfs"
 )
 
-// Long values go to value tables only once the upgrade is final. A backup has these tables.
-func TestLongValuesWaitForTheUpgrade(t *testing.T) {
+// Long values go to value tables whether or not the upgrade is final. A backup has these tables.
+func TestLongValuesGoToValueTables(t *testing.T) {
 	t.Parallel()
 	var object vclock.Object
 	if _, err := object.Update(vclock.Dot{Node: 1, Time: 1}, nil, vclock.Sibling{Kind: vclock.String, Value: make([]byte, longValue)}); err != nil {
 		t.Fatal(err)
 	}
 	record, k := object.Append(nil), key.AppendUser(nil, 1, 0, []byte("long"))
-	for isEarlier, want := range map[bool]int64{true: 0, false: 1} {
+	for _, isEarlier := range []bool{true, false} {
 		o := aloneOptions(vfs.NewMem())
 		o.Earlier = isEarlier
 		n, err := Open(o)
@@ -30,8 +30,8 @@ func TestLongValuesWaitForTheUpgrade(t *testing.T) {
 		_, set := n.db.Set(k, record)
 		_, own := n.db.Set(key.AppendSystem(nil, 0xfe, nil), record)
 		_, backedUp := n.backUp(t, "/backup")
-		if got := n.Storage().Values.Entries; got != want {
-			t.Errorf("before the upgrade: %v; value tables have %d records, want %d", isEarlier, got, want)
+		if got := n.Storage().Values.Entries; got != 1 {
+			t.Errorf("before the upgrade: %v; value tables have %d records, want 1", isEarlier, got)
 		}
 		o.Dir = "restored"
 		stopped := n.Shutdown(context.Background())

@@ -287,8 +287,6 @@ func TestPinned040Calls(t *testing.T) {
 	p.Check("repair nearby", ask(call.AntiEntropy, bigEndian(22, part)))
 	p.Check("compared", ask(call.AntiEntropy, bigEndian(23, part, uint64(0))))
 	p.Check("lag", ask(call.Lag, nil))
-	state := ask(call.Release, bigEndian(uint16(11), uint64(1)))
-	p.Check("release", bigEndian(state[:2], len(state)))
 	for _, q := range []backupsRequest{{Step: "succeeded", At: time.Unix(1e9, 0).UTC()}, {Step: "drop"}} {
 		request, _ := json.Marshal(q)
 		p.Check("backups "+string(request), ask(call.Backups, request))

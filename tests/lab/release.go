@@ -8,7 +8,7 @@ import (
 )
 
 // LastRelease is the commit of the latest release.
-const LastRelease = "21e5ae42"
+const LastRelease = "09455b97"
 
 // CheckOut writes the files of a released commit into dir. The working directory must be in the repository.
 func CheckOut(commit, dir string) error {

@@ -19,7 +19,8 @@ const (
 	second   = "6e3680c"       // protocol 8: likewise
 	third    = "6c09e41"       // protocol 9: likewise
 	fourth   = "a61589b"       // protocol 10: likewise
-	previous = lab.LastRelease // protocol 11: its clusters are upgraded node by node
+	fifth    = "21e5ae42"      // protocol 11: likewise
+	previous = lab.LastRelease // protocol 12: its clusters are upgraded node by node
 )
 
 // building keeps parallel tests from building one release at the same time.

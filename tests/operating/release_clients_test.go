@@ -30,10 +30,10 @@ func scanInTurns(t *testing.T, command string, conns ...*process.Conn) int {
 func TestScansAndDatabasesThroughAnUpgrade(t *testing.T) {
 	t.Parallel()
 	const size = 600
-	nodes := startReleased(t, previous)
+	nodes := startReleased(t, previous, allDatabases)
 	upgrade := func(n *process.Node) {
 		n.Stop()
-		n.Program, n.Settings = "", append(n.Settings, "server.databases=253")
+		n.Program = ""
 		n.Start()
 		awaitLevel(t, nodes)
 	}
@@ -52,9 +52,10 @@ func TestScansAndDatabasesThroughAnUpgrade(t *testing.T) {
 			}
 		}
 	}
-	c.ExpectPrefix("SELECT 16", "-ERR databases above 15 are not available until")
-	c.ExpectPrefix("MOVE key1 200", "-ERR databases above 15")
+	c.Expect("MOVE key1 200", "1")
 	c.Expect("FLUSHALL", "OK")
+	old.Expect("DBSIZE", "0")
+	old.Expect("SELECT 200", "OK")
 	old.Expect("DBSIZE", "0")
 
 	upgrade(nodes[1])

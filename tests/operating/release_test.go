@@ -80,12 +80,21 @@ func readAllTypes(i int) []exchange {
 // go back until the upgrade is final.
 func TestUpgradeFromThePreviousRelease(t *testing.T) {
 	t.Parallel()
-	nodes := startReleased(t, previous)
+	for profile, partitions := range map[string]string{"dynamo": "32", "redis": "auto"} {
+		t.Run(profile, func(t *testing.T) {
+			t.Parallel()
+			upgradeUnderClients(t, startReleased(t, previous, "cluster.profile="+profile, "cluster.partitions="+partitions, allDatabases))
+		})
+	}
+}
+
+func upgradeUnderClients(t *testing.T, nodes []*process.Node) {
 	program, c := nodes[0].Program, process.Dial(t, nodes[2].Client)
 	c.Expect("ACL SETUSER app on >p ~* &* +@all -flushall", "OK")
 	script := c.Do("SCRIPT", "LOAD", setScript)
 	c.Expect("SET before x EX 100000", "OK")
 	c.Expect("INCRBY counter 5", "5")
+	expectAll(c, format6Writes)
 	for _, n := range nodes {
 		login(t, n, "app p")
 	}
@@ -101,6 +110,7 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 		awaitLevel(t, nodes)
 		progress()
 		useExtendedTypes(t, n)
+		expectAll(process.Dial(t, n.Client), slices.Concat(format6Reads, format6Writes))
 	}
 	progress()
 	for i, n := range nodes {
@@ -142,7 +152,14 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 	if err := nodes[0].TryStart(); err == nil || !strings.Contains(nodes[0].Output(), "was written by a newer kvstore") {
 		t.Errorf("the previous release in a final directory: %v\n%s", err, nodes[0].Output())
 	}
-	opensWhole(t, program, slices.Concat(extendedWrites, format4Writes), slices.Concat(extendedReads, format4Reads))
+}
+
+func TestUpgradeFromACrashOfThePreviousRelease(t *testing.T) {
+	t.Parallel()
+	writes, reads := slices.Concat(extendedWrites, format4Writes, format6Writes), slices.Concat(extendedReads, format4Reads, format6Reads)
+	for _, profile := range []string{"dynamo", "redis"} {
+		opensWhole(t, buildReleased(t, previous), writes, reads, "cluster.profile="+profile, allDatabases)
+	}
 }
 
 func TestUpgradeFromTheThirdRelease(t *testing.T) {
@@ -155,11 +172,16 @@ func TestUpgradeFromTheFourthRelease(t *testing.T) {
 	opensWhole(t, buildReleased(t, fourth), slices.Concat(extendedWrites, format4Writes), slices.Concat(extendedReads, format4Reads))
 }
 
+func TestUpgradeFromTheFifthRelease(t *testing.T) {
+	t.Parallel()
+	opensWhole(t, buildReleased(t, fifth), slices.Concat(extendedWrites, format4Writes), slices.Concat(extendedReads, format4Reads))
+}
+
 // TestUpgradeWhileTheLastOneIsOpen begins with a cluster whose upgrade to the previous release is under way. This
 // program ends that upgrade, but not while it would lock out a running member.
 func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
 	t.Parallel()
-	nodes := startReleased(t, fourth)
+	nodes := startReleased(t, fifth)
 	oldest, old := nodes[0].Program, buildReleased(t, previous)
 	process.Dial(t, nodes[0].Client).Expect("SET before x", "OK")
 	start := func(n *process.Node, program string) {
@@ -178,7 +200,7 @@ func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
 		}
 	}
 	nodes[0].Stop()
-	expectRefusal(nodes[0], "runs at n2, n3; upgrade all nodes to 0.4.0 first")
+	expectRefusal(nodes[0], "runs at n2, n3; upgrade all nodes to 0.5.0 first")
 	start(nodes[0], oldest) // the directory is as it was
 	restart(nodes[0], old)
 	restart(nodes[1], old)
@@ -232,6 +254,23 @@ var (
 	format4Reads  = []exchange{{"JSON.GET document", "[1,2]"}}
 )
 
+const allDatabases = "server.databases=253"
+
+// These commands store and read the records of directory format 6. They need allDatabases.
+var (
+	forValueTable = strings.Repeat(padding, 20)
+	format6Writes = []exchange{
+		{"SELECT 200", "OK"}, {"MSET long " + forValueTable + " sum 1", "OK"}, {"INCRBYFLOAT sum 0.25", "1.25"}, {"SELECT 0", "OK"},
+	}
+	format6Reads = []exchange{{"SELECT 200", "OK"}, {"MGET long sum", "[" + forValueTable + " 1.25]"}, {"SELECT 0", "OK"}}
+)
+
+func expectAll(c *process.Conn, exchanges []exchange) {
+	for _, x := range exchanges {
+		c.Expect(x.command, x.reply)
+	}
+}
+
 func useExtendedTypes(t *testing.T, n *process.Node) {
 	t.Helper()
 	c := process.Dial(t, n.Client)
@@ -242,10 +281,10 @@ func useExtendedTypes(t *testing.T, n *process.Node) {
 }
 
 // opensWhole has a released program write all types and crash. Then it opens the directory and a backup.
-func opensWhole(t *testing.T, program string, moreWrites, moreReads []exchange) {
+func opensWhole(t *testing.T, program string, moreWrites, moreReads []exchange, settings ...string) {
 	t.Helper()
 	const rounds = 30
-	n := process.New(t, "single", slices.Concat(fewPartitions, patient)...)
+	n := process.New(t, "single", slices.Concat(fewPartitions, patient, settings)...)
 	n.Program = program
 	c := process.Dial(t, n.Start().Client)
 	c.Expect("ACL SETUSER app on >p ~* +@all", "OK")
@@ -339,7 +378,7 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 	}
 	awaitKey(t, nodes[:2], "expiring", "x") // the third node logs only its first failure to connect
 	nodes[2].Launch()
-	const refusal = "protocol version 7, this node speaks 11 to 12"
+	const refusal = "protocol version 7, this node speaks 12 to 13"
 	process.Await(t, func() bool { return strings.Contains(nodes[2].Output(), refusal) }, nodes[2].Output)
 	nodes[2].Kill()
 	nodes[2].Program = ""
