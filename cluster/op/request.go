@@ -1,7 +1,6 @@
 package op
 
 import (
-	"errors"
 	"time"
 	"unsafe"
 
@@ -121,7 +120,7 @@ var Transaction = &Op{Name: "transaction", Write: true}
 var Snapshot = &Op{Name: "snapshot"}
 
 // ErrNoSnapshot ends a Snapshot whose replicas differ or cannot run it. A Transaction can take its place.
-var ErrNoSnapshot = errors.New("the replicas have no common snapshot of the keys")
+var ErrNoSnapshot = Internal("the replicas have no common snapshot of the keys")
 
 // DependsOnValue reports whether the reply or the effect of an operation depends on the value of its key.
 func (o *Op) DependsOnValue(args [][]byte) bool { return o.Depends == nil || o.Depends(args) }

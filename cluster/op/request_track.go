@@ -1,13 +1,12 @@
 package op
 
 import (
-	"errors"
 	"sync/atomic"
 )
 
 // ErrBehind says that a write has to wait for Request.After. Nothing was done. The caller submits
 // it again once that request is answered.
-var ErrBehind = errors.New("the write waits for one before it")
+var ErrBehind = Internal("the write waits for one before it")
 
 // Track says on which path a write goes to its soft primary. Writes on one path keep their order.
 type Track struct {

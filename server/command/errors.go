@@ -93,7 +93,7 @@ func AppendError(out []byte, err error) []byte {
 			return redcon.AppendError(out, printable([]byte(code+e.text+err.Error())))
 		}
 	}
-	return redcon.AppendError(out, printable([]byte("ERR "+err.Error())))
+	return redcon.AppendError(out, printable([]byte("ERR "+op.TextOf(err))))
 }
 
 // replyWrongType replies to an operation on a key that holds a value of another type than it needs.

@@ -2,7 +2,6 @@ package command
 
 import (
 	"encoding/binary"
-	"errors"
 
 	"kvstore/cluster/op"
 )
@@ -155,7 +154,7 @@ func (p *Programs) runInSeries(short *shortRun, levels op.Levels, cmd *Command, 
 	return out
 }
 
-var errNotShort = errors.New("the call needs a run of its own")
+var errNotShort = op.Internal("the call needs a run of its own")
 
 // shortRun is a run as the calls of a series see it. It refuses all that concerns more than one call.
 type shortRun struct {

@@ -3,6 +3,8 @@ package command
 import (
 	"bytes"
 	"sync/atomic"
+
+	"kvstore/cluster/op"
 )
 
 // Stats holds the counters of a node's front end. Any goroutine may update them.
@@ -42,6 +44,7 @@ var errorCodes = [...]string{
 
 // CountError counts an error reply. reply begins with "-" and the error code.
 func (s *Stats) CountError(reply []byte) {
+	op.CheckErrorReply(reply)
 	s.Errors.Add(1)
 	code := bytes.TrimPrefix(reply, []byte("-"))
 	if end := bytes.IndexAny(code, " \r\n"); end >= 0 {

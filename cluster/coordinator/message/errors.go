@@ -18,7 +18,7 @@ var ErrExpired = fmt.Errorf("the request has waited too long: %w", op.ErrTimeout
 
 // ErrLost ends an attempt of a write about which its client's node has to inquire; see package retry. Clients never
 // get it.
-var ErrLost = errors.New("the write was given up")
+var ErrLost = op.Internal("the write was given up")
 
 // ErrClockSkew says that a node has refused a request whose timestamp is too far ahead of its clock. Nothing was done.
 // The two nodes are about to take each other for down, so another attempt goes elsewhere.
@@ -111,17 +111,17 @@ func isAhead(err error) bool {
 
 // ErrMoved says that a partition has other replicas, or another move under way, than when a request
 // for it was accepted. Nothing was done.
-var ErrMoved = errors.New("the partition has changed")
+var ErrMoved = op.Internal("the partition has changed")
 
 // ErrUndecided says that too few nodes can acknowledge a write, and that the reach of others is unknown.
 var ErrUndecided = fmt.Errorf("%w: it is not known yet which nodes live", op.ErrNoQuorum)
 
 // ErrNoJournal voids a run that cannot use journals. The next one commits directly.
-var ErrNoJournal = errors.New("the transaction is too large for the journal, or a member has none")
+var ErrNoJournal = op.Internal("the transaction is too large for the journal, or a member has none")
 
 // These errors void a run of a transaction. Nothing was stored, and it runs again.
 var (
-	ErrConflict = errors.New("a key of the transaction is in use or has changed")
+	ErrConflict = op.Internal("a key of the transaction is in use or has changed")
 	// ErrGaveWay: the run gives way, because a lead is refused. It travels as ErrConflict with the flag wire.Refuses.
 	ErrGaveWay  = errors.New(ErrConflict.Error())
 	ErrPeerLost = fmt.Errorf("%w: the soft primary of a key does not answer", op.ErrNoQuorum)

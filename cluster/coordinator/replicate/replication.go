@@ -2,7 +2,6 @@ package replicate
 
 import (
 	"bytes"
-	"errors"
 	"math/bits"
 	"sync"
 	"time"
@@ -56,9 +55,9 @@ func (r *Replication) Init(c *Coordinator, of Write, to *Target) {
 var (
 	// ErrStale: too few replicas have acknowledged, because some hold what the write has not seen. There is
 	// time for a second run, and the grant is held again unless it is lost.
-	ErrStale = errors.New("replicas hold versions that the write does not cover")
+	ErrStale = op.Internal("replicas hold versions that the write does not cover")
 	// errWaits is the result of a step after which the replication goes on.
-	errWaits = errors.New("acknowledgements are missing")
+	errWaits = op.Internal("acknowledgements are missing")
 )
 
 // acks counts which nodes have the object. Nodes are named by their position in the preference list; a

@@ -1,7 +1,6 @@
 package reread
 
 import (
-	"errors"
 	"slices"
 	"sync"
 
@@ -20,8 +19,8 @@ const (
 )
 
 var (
-	errNeedsClaims = errors.New("the program has to run as a transaction")
-	errWouldWait   = errors.New("the reread has to wait, which an event loop cannot")
+	errNeedsClaims = op.Internal("the program has to run as a transaction")
+	errWouldWait   = op.Internal("the reread has to wait, which an event loop cannot")
 )
 
 // Coordinator runs the rereads of a node, and answers the questions of other nodes.

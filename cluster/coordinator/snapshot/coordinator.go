@@ -7,12 +7,12 @@
 package snapshot
 
 import (
-	"errors"
 	"sync"
 
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/reads"
 	"kvstore/cluster/coordinator/writes"
+	"kvstore/cluster/op"
 )
 
 // Method is the method of wire.Branch that carries a snapshot. Package txn has the others.
@@ -21,7 +21,7 @@ const Method = 7
 // maxArgs bounds the work of a snapshot on an event loop to about a millisecond.
 const maxArgs = 1024
 
-var errWouldWait = errors.New("the snapshot has to wait, which an event loop cannot")
+var errWouldWait = op.Internal("the snapshot has to wait, which an event loop cannot")
 
 // Coordinator runs the snapshots of a node, and answers those of other nodes.
 type Coordinator struct {

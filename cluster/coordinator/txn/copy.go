@@ -18,7 +18,7 @@ import (
 
 // errUnprepared says that a key needs the lead, a quorum, or the repair of its record before a step
 // can run; see branch.prepare.
-var errUnprepared = errors.New("the key is not ready for the transaction")
+var errUnprepared = op.Internal("the key is not ready for the transaction")
 
 // workingCopy is a key as a transaction sees it: the stored record, its base, with the effects of the
 // steps so far.

@@ -2,7 +2,6 @@ package txn
 
 import (
 	"cmp"
-	"errors"
 	"time"
 
 	"kvstore/cluster/coordinator/message"
@@ -81,7 +80,7 @@ func (k *workingCopy) precedesFlush() bool {
 	return isAfterSteps && b.company != alone && !k.strict
 }
 
-var errFlush = errors.New("the transaction has met a flush")
+var errFlush = op.Internal("the transaction has met a flush")
 
 // flushWatch finds out whether a run may have seen some keys before the flush of another client, and some after it.
 type flushWatch struct {

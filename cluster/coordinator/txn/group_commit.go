@@ -60,7 +60,7 @@ const (
 
 // errLeaves voids the run of a transaction that needs a run of its own. From a step with long work it ends the
 // shared run, whose transactions then go on by themselves.
-var errLeaves = errors.New("the transaction cannot share a run")
+var errLeaves = op.Internal("the transaction cannot share a run")
 
 // groupedTxn is a transaction in a group. It implements Tx for its part of the shared run.
 type groupedTxn struct {

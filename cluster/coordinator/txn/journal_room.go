@@ -1,7 +1,6 @@
 package txn
 
 import (
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,7 +17,7 @@ import (
 // roomSize bounds the large transactions that run together. A larger one runs alone.
 const roomSize = 4 * op.Large
 
-var errNoRoom = errors.New("the transaction waits for room in a journal")
+var errNoRoom = op.Internal("the transaction waits for room in a journal")
 
 // journalRoom has the large transactions of a partition.
 type journalRoom struct {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/op"
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/ring"
 )
@@ -28,7 +29,7 @@ import (
 const maxLull = 5 * time.Second
 
 var (
-	errLull = errors.New("the transaction waits for a backup")
+	errLull = op.Internal("the transaction waits for a backup")
 	// ErrNoLull says that backups may have a part of a transaction.
 	ErrNoLull = errors.New("strict transactions did not rest while the nodes took their backups")
 )

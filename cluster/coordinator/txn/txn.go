@@ -3,7 +3,6 @@ package txn
 import (
 	"bytes"
 	"context"
-	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -17,7 +16,7 @@ import (
 )
 
 // errDetach voids a run under locks. The next one has a goroutine.
-var errDetach = errors.New("the transaction has to wait, which an event loop cannot")
+var errDetach = op.Internal("the transaction has to wait, which an event loop cannot")
 
 // txn is a transaction at the node that runs its program. It implements Tx.
 type txn struct {

@@ -212,7 +212,7 @@ func (j *Job) answerOrigin(err error) {
 		j.c.node.Metrics.Count(err)
 	}
 	if err != nil {
-		m.Status, m.Body = message.StatusOf(err), []byte(err.Error())
+		m.Status, m.Body = message.StatusOf(err), []byte(op.TextOf(err))
 	}
 	// When it cannot be sent the connection is gone, and the other node knows.
 	_ = j.c.node.Send(j.To.Origin, j.To.View, m)

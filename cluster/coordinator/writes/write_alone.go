@@ -1,7 +1,6 @@
 package writes
 
 import (
-	"errors"
 	"time"
 
 	"kvstore/cluster/op"
@@ -12,7 +11,7 @@ import (
 )
 
 // errNotPlain says that a write needs a writeOp. Nothing was stored.
-var errNotPlain = errors.New("the write does more than replace a string")
+var errNotPlain = op.Internal("the write does more than replace a string")
 
 // aloneWrite replaces a string in a cluster of one node. It has no route, counts nothing and never
 // waits, which saves most of what a writeOp costs.

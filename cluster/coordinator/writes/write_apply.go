@@ -2,7 +2,6 @@ package writes
 
 import (
 	"bytes"
-	"errors"
 
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
@@ -16,15 +15,15 @@ import (
 // Errors that Apply returns for a write that cannot run yet. Nothing was stored.
 var (
 	// errQueued: the write has joined the queue of its key. Another goroutine may be running it.
-	errQueued = errors.New("the write waits for another one of its key")
+	errQueued = op.Internal("the write waits for another one of its key")
 	// errDamaged: the local record has to be replaced first.
-	errDamaged = errors.New("the record has to be replaced first")
+	errDamaged = op.Internal("the record has to be replaced first")
 	// errNeedsLead: another node may have the partition's lead, or the next ring may give it to one.
-	errNeedsLead = errors.New("another node may have the partition's lead")
+	errNeedsLead = op.Internal("another node may have the partition's lead")
 	// errNeedsTerm: this node has the lead, but no tenure.
-	errNeedsTerm = errors.New("the partition needs a new term")
+	errNeedsTerm = op.Internal("the partition needs a new term")
 	// errReadFirst: another node may have written what this one has not seen.
-	errReadFirst = errors.New("the write has to read a quorum first")
+	errReadFirst = op.Internal("the write has to read a quorum first")
 )
 
 // Key implements replica.Task.
