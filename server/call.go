@@ -156,14 +156,13 @@ func (s *session) appendCallReply(c *call, mute bool) {
 // submit passes a call to the cluster. parked reports that the call is not complete yet. behind
 // reports that the call had no effect, because it must wait for the one before it.
 func (c *call) submit() (parked, behind bool) {
-	cluster := c.session.server.cluster
 	if c.gather != nil {
-		cluster.Submit(&c.Request)
+		c.session.submit(&c.Request)
 		return true, false
 	}
 	c.Err = nil
 	c.refs.Store(2)
-	cluster.Submit(&c.Request)
+	c.session.submit(&c.Request)
 	parked = c.refs.Add(-1) > 0
 	return parked, !parked && c.Err == op.ErrBehind
 }

@@ -265,6 +265,7 @@ func (s *session) hash(key []byte) uint64 {
 
 // replyReady marks a slot as done. It appends the replies that no longer wait for an earlier one.
 func (s *session) replyReady(at uint64) {
+	s.noteOutcome(s.pipeline.at(at).failure())
 	if s.deferrals.complete(&s.pipeline, at); s.memory.incoming != 0 {
 		s.endIncoming()
 	}

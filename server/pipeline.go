@@ -37,6 +37,19 @@ func (s *slot) replySize() (n int) {
 	return n
 }
 
+// failure returns why the cluster has not completed the command, or nil. It is valid once the slot is done.
+func (s *slot) failure() error {
+	switch {
+	case s.call != nil:
+		return s.call.Err
+	case s.txn != nil:
+		return s.txn.request.Err
+	case s.gather != nil && len(s.gather.parts) > 0:
+		return s.gather.parts[0].Err
+	}
+	return nil
+}
+
 // pipeline is the queue of a connection's slots, in a ring buffer. It is empty while no command is
 // parked. A slot is identified by a sequence number, which never wraps in practice.
 type pipeline struct {

@@ -108,6 +108,7 @@ type Server struct {
 	hub          *pubsub.Hub
 	sharedKeys   sharedKeys
 	transactor   transactor                // the cluster; nil if it runs no transactions
+	programs     *command.Programs         // of the transactor
 	pauseCounter pauseCounter              // the cluster, or nil
 	peerWatcher  peerWatcher               // the cluster, or nil
 	isSingle     func(local net.Addr) bool // whether an address is one of SingleAddr
@@ -180,7 +181,8 @@ func New(o Options) (*Server, error) {
 	s.hub = hubOf(s.cluster)
 	s.env.Broker = push.NewBroker(s.hub)
 	if s.transactor, _ = s.cluster.(transactor); s.transactor != nil {
-		s.transactor.SetPrograms(&command.Programs{Env: s.env})
+		s.programs = &command.Programs{Env: s.env}
+		s.transactor.SetPrograms(s.programs)
 	}
 	s.pauseCounter, _ = s.cluster.(pauseCounter)
 	s.peerWatcher, _ = s.cluster.(peerWatcher)

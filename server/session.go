@@ -41,6 +41,7 @@ type session struct {
 	retry    retry
 	presence presence
 	patience patience
+	outage   outage
 	memory   memoryShare
 	window   windowShare
 
@@ -191,6 +192,7 @@ func (s *session) pump(in []byte) (used int) {
 			break
 		}
 		s.parser.begin(args, n, len(in)-used-n)
+		s.outage.reach(s.input.received - uint64(s.parser.rest))
 		largest = max(largest, len(args))
 		if len(args) > 0 && !s.dispatch(args) {
 			s.flow.stall()

@@ -11,6 +11,8 @@ const (
 	replyCopies = 4
 	// storeCopies is how often a stored value is held: encoded, in the log, and in messages.
 	storeCopies = 4
+	// LargeReply is what a reply of Large bytes reserves.
+	LargeReply = replyCopies * Large
 )
 
 // Reserver is an Opener that reserves the memory of its calls itself.

@@ -20,7 +20,13 @@ type Step struct {
 	Later *[]byte
 	// Reserve, if set, reserves the memory of a step that runs on this node; see Call.Reserve.
 	Reserve func(bytes int) error
+	// IsUnwanted says that Reserve has returned ErrUnwanted.
+	IsUnwanted bool
 }
+
+// ErrUnwanted is the error by which a program stops its own run, also from Step.Reserve. The program then calls
+// Abort, and its reply counts.
+var ErrUnwanted = Internal("the call needs a run of its own")
 
 // Need says what a program needs of a step before it goes on. Less than the real reply can spare it a round trip.
 // The run is repeated if the real reply turns out to differ, unless the program has called Abort.

@@ -7,8 +7,8 @@ import (
 )
 
 // Series is calls that follow each other on a connection, and run as one program. Each has the reply and the
-// effects that it would have by itself. If one needs more than a short run, none has any, and the client's node
-// sends fewer at a time. So the limits of a script never discard the writes of another call.
+// effects that it would have by itself. If one needs more than a short run, none has any, and the output
+// names that call. So the limits of a script never discard the writes of another call.
 type Series struct {
 	calls callList
 	ends  []int // of each call in calls
@@ -51,7 +51,21 @@ func (s *Series) AppendProgram(dst [][]byte, header []byte, from, to int) [][]by
 	return append(dst, header, seriesWord, s.between(from, to))
 }
 
-// CutOutput splits the output of a series after that of its first call. If the calls have not run, out is empty.
+// misfitProtocol is the first protocol whose nodes know the output that names a call: its index, in misfitSize bytes.
+const misfitProtocol, misfitSize = 13, 2
+
+// HasRun reports whether the calls of a series with some output have run.
+func HasRun(out []byte) bool { return len(out) > misfitSize }
+
+// Misfit returns the index of the call for which a series has not run, if its output names one.
+func Misfit(out []byte) (index int, ok bool) {
+	if len(out) != misfitSize {
+		return 0, false
+	}
+	return int(binary.LittleEndian.Uint16(out)), true
+}
+
+// CutOutput splits the output of a series that has run after that of its first call.
 func CutOutput(out []byte) (first, rest []byte) {
 	if len(out) < frameSize {
 		return nil, nil
@@ -95,8 +109,9 @@ func (p *Programs) seriesKeys(args [][]byte, fn func(db uint8, key []byte)) (ope
 
 // runSeries is Programs.Run for a series. The steps of plain commands that follow each other share a round trip.
 func (p *Programs) runSeries(run op.Tx, levels op.Levels, args [][]byte, out []byte) []byte {
-	short, header, from := newShortRun(run), args[0], len(out)
-	if !isHeader(header) {
+	short, header, from := &shortRun{Tx: run, room: op.Large}, args[0], len(out)
+	if !isHeader(header) || lacksJournal(run) {
+		run.Abort()
 		return out
 	}
 	plain := p.begin(short, levels, header)
@@ -111,35 +126,49 @@ func (p *Programs) runSeries(run op.Tx, levels op.Levels, args [][]byte, out []b
 			plain.batch = append(plain.batch, batched{cmd: cmd, steps: plain.addSteps(cmd, call[1:])})
 		}
 		if !isPlain || len(list) == 0 {
-			out = plain.runOutputs(out)
+			out = plain.runOutputs(short, out)
 		}
 		if !isPlain && short.Do(nil) == nil {
 			out = p.runInSeries(short, levels, cmd, call, out)
 		}
-		if len(out)-from > op.Large {
-			short.Discard()
-		}
 	}
-	if p.end(plain); short.err != nil {
-		run.Abort()
+	if p.end(plain); short.err == nil {
+		return out
+	}
+	if run.Abort(); !p.Env.Cluster.AllSpeak(misfitProtocol) {
 		return out[:from]
 	}
-	return out
+	return binary.LittleEndian.AppendUint16(out[:from], uint16(short.calls))
 }
 
-// runOutputs runs the batched commands, and appends an output for each.
-func (t *Tx) runOutputs(out []byte) []byte {
+// lacksJournal reports whether a failure could tear a run. Each call might get a journal by itself.
+func lacksJournal(run op.Tx) bool {
+	j, ok := run.(op.Journaled)
+	return ok && j.IsTooLargeForJournal()
+}
+
+// runOutputs runs the batched commands, and appends an output for each that fits.
+func (t *Tx) runOutputs(short *shortRun, out []byte) []byte {
 	batch := t.batch
 	t.batch, t.args = t.batch[:0], t.args[:0]
 	steps, err := t.runSteps()
-	for i := 0; err == nil && i < len(batch); i++ {
-		at, b := len(out), batch[i]
-		t.hits, t.misses = 0, 0
-		out, steps = t.appendTrailer(t.appendReply(beginFrame(out), b.cmd, steps[:b.steps])), steps[b.steps:]
-		endFrame(out, at)
+	if err != nil && short.Do(nil) == nil { // memory is short
+		short.Discard()
 	}
-	if err != nil && t.run.Do(nil) == nil { // memory is short
-		t.Discard()
+	for i, b := range batch {
+		at, own := len(out), steps[:b.steps]
+		if steps = steps[b.steps:]; !short.takesSteps(own) {
+			short.calls += i
+			return out
+		}
+		if err == nil {
+			t.hits, t.misses = 0, 0
+			out = t.appendTrailer(t.appendReply(beginFrame(out), b.cmd, own))
+			endFrame(out, at)
+		}
+	}
+	if err == nil {
+		short.calls += len(batch)
 	}
 	return out
 }
@@ -151,24 +180,37 @@ func (p *Programs) runInSeries(short *shortRun, levels op.Levels, cmd *Command, 
 	if endFrame(out, at); cmd != nil && cmd.NeedsBatches(out[at:], nil) {
 		short.Discard()
 	}
+	if short.takes(len(out)-at) && short.err == nil {
+		short.calls++
+	}
 	return out
 }
-
-var errNotShort = op.Internal("the call needs a run of its own")
 
 // shortRun is a run as the calls of a series see it. It refuses all that concerns more than one call.
 type shortRun struct {
 	op.Tx
-	err error
+	calls int // that have fitted
+	room  int // for the bytes of further outputs
+	err   error
 }
 
-// newShortRun refuses a run without a journal. Each call might get one by itself, and a failure could tear it here.
-func newShortRun(run op.Tx) *shortRun {
-	r := &shortRun{Tx: run}
-	if j, ok := run.(op.Journaled); ok && j.IsTooLargeForJournal() {
+// takes counts bytes of output. It stops the run, and returns false, if they do not fit.
+func (r *shortRun) takes(bytes int) bool {
+	if r.room -= bytes; r.room < 0 {
 		r.Discard()
 	}
-	return r
+	return r.room >= 0
+}
+
+// takesSteps is takes for the output of a call that only has steps.
+func (r *shortRun) takesSteps(steps []op.Step) bool {
+	size := frameSize + trailerSize
+	for i := range steps {
+		if size += len(steps[i].Out); steps[i].IsUnwanted {
+			return false
+		}
+	}
+	return r.takes(size)
 }
 
 func (r *shortRun) Do(steps []op.Step) error {
@@ -185,7 +227,7 @@ func (r *shortRun) Detach() error {
 	return r.err
 }
 
-func (r *shortRun) Discard() { r.err = errNotShort }
+func (r *shortRun) Discard() { r.err = op.ErrUnwanted }
 
 func (r *shortRun) Abort() { r.Discard() }
 

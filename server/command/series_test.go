@@ -34,7 +34,7 @@ func runAsSeries(f *family, x *seriesTx, calls ...string) (replies []string) {
 	}
 	x.node, f.session.Account = f.node, acl.Fixed(new(acl.User))
 	program := s.AppendProgram(nil, AppendHeader(nil, f.session), 0, len(calls))
-	for rest := (&Programs{Env: f.env}).Run(x, op.Levels{}, program, nil); len(rest) > 0; {
+	for rest := (&Programs{Env: f.env}).Run(x, op.Levels{}, program, nil); HasRun(rest); {
 		var out []byte
 		out, rest = CutOutput(rest)
 		replies = append(replies, string(SplitOutput(out).Reply))

@@ -252,7 +252,7 @@ func (t *Tx) addStep(op *op.Op, key []byte, args [][]byte) {
 	t.steps = slices.Grow(t.steps, 1)[:len(t.steps)+1]
 	s := &t.steps[len(t.steps)-1]
 	s.Op, s.DB, s.Proto, s.Key, s.Args, s.Out = op, t.session.DB, t.session.Proto, key, args, s.Out[:0]
-	s.Needs, s.Later = t.needs, nil
+	s.Needs, s.Later, s.IsUnwanted = t.needs, nil, false
 }
 
 // addSteps adds the operations of an Op or Scatter command, and returns their number.

@@ -6,9 +6,13 @@ import (
 )
 
 // reserve reserves memory for a step of the run. A run that has to wait for it is detached first. The large
-// replies of a script also wait for their share of script.memory_limit.
+// replies of a script also wait for their share of script.memory_limit. A series stops at a long reply before that
+// is built.
 func (t *Tx) reserve(bytes int) error {
 	forScript := t.script.running && bytes >= budget.Large
+	if _, inSeries := t.run.(*shortRun); inSeries && bytes > op.LargeReply {
+		return t.Detach()
+	}
 	if !forScript && budget.TryReserve(bytes) == nil {
 		return nil
 	}

@@ -222,6 +222,7 @@ func (k *workingCopy) run(s *op.Step) error {
 		err = k.sign(s, inherited)
 	}
 	if err != nil {
+		s.IsUnwanted = err == op.ErrUnwanted
 		return k.failure(err)
 	}
 	s.Out = pieces.Append(s.Out, p.call.Out)

@@ -368,8 +368,12 @@ func (m *groupedTxn) Flush(int, bool, func() error) error { return m.Detach() }
 // Discard implements Tx.
 func (m *groupedTxn) Discard() { m.discarded = true }
 
-// Abort implements Tx.
-func (m *groupedTxn) Abort() { m.Discard() }
+// Abort implements Tx. A step that was stopped may have left a part of its effect, so the others run again.
+func (m *groupedTxn) Abort() {
+	if m.Discard(); m.err == op.ErrUnwanted {
+		m.leaves, m.err = true, message.ErrConflict
+	}
+}
 
 // Continue implements Tx.
 func (m *groupedTxn) Continue(op.Pages) (op.Ticket, error) { return op.Ticket{}, m.Detach() }

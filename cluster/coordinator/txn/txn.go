@@ -48,7 +48,7 @@ func (t *txn) runLocked(from writes.Arrival) {
 		t.local.runs = dequeuedTxn
 	}
 	switch t.run(); {
-	case t.err != nil:
+	case t.err != nil, t.aborted:
 	case t.belongsElsewhere():
 		t.err = message.ErrMoved
 	default:
@@ -235,7 +235,11 @@ func (t *txn) IsTooLargeForJournal() bool { return t.slow != nil && t.slow.direc
 func (t *txn) Discard() { t.discarded = true }
 
 // Abort implements Tx.
-func (t *txn) Abort() { t.discarded, t.aborted = true, true }
+func (t *txn) Abort() {
+	if t.discarded, t.aborted = true, true; t.err == op.ErrUnwanted {
+		t.err = nil
+	}
+}
 
 // CommitLast implements Tx.
 func (t *txn) CommitLast(db uint8, key []byte) {
