@@ -65,6 +65,7 @@ func (s *session) hasRoomToListen() bool {
 func (s *session) drop() {
 	s.flow.beginClosing()
 	s.input.end()
+	s.withdraw()
 	s.blocking.abandon(s.conn)
 	s.conn.Abort()
 }

@@ -97,7 +97,19 @@ func (s *session) checkPatience(now time.Time) {
 	peer := s.presence.socket.Probe()
 	hasWaited := peer.Waited >= patienceStep || p.hasWaitedAfter(s.input.received+uint64(peer.Unread))
 	if hasWaited && (peer.Closed || s.input.ended) {
-		s.presence.noteGivenUp()
+		if s.presence.noteGivenUp() {
+			s.withdraw()
+		}
 		s.closeAfterReplies()
+	}
+}
+
+// withdrawer is an optional interface of the cluster; see cluster.Node.WithdrawGivenUp.
+type withdrawer interface{ WithdrawGivenUp() }
+
+// withdraw drops the requests that other nodes have of a client that has left.
+func (s *session) withdraw() {
+	if w, ok := s.server.cluster.(withdrawer); ok && s.pipeline.pending > 0 {
+		w.WithdrawGivenUp()
 	}
 }

@@ -88,7 +88,7 @@ func (p *presence) HasLeft(pauses uint64) bool {
 	return peer.Closed || peer.Unread >= muchInput && p.checked.Load() < pauses || p.flooded.Load()
 }
 
-func (p *presence) noteGivenUp() { p.gaveUp.Store(true) }
+func (p *presence) noteGivenUp() (isNew bool) { return !p.gaveUp.Swap(true) }
 
 // HasClosed implements op.Sender.
 func (p *presence) HasClosed() bool { return p.probe().Closed }

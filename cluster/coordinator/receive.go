@@ -3,6 +3,7 @@ package coordinator
 import (
 	"kvstore/cluster/coordinator/reread"
 	"kvstore/cluster/coordinator/snapshot"
+	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
@@ -67,6 +68,8 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 		switch m.Method {
 		case snapshot.Method:
 			c.snapshots.Accept(v, from, m)
+		case writes.WithdrawMethod:
+			c.writes.AcceptWithdrawal(from, m)
 		case reread.Method:
 			c.rereads.Accept(v, from, m)
 		default:

@@ -37,6 +37,10 @@ func (n *Node) HasWaitedForPause(since, now time.Time) bool {
 	return n.state.HasWaitedForPause(n.state.UptimeAt(since), now)
 }
 
+// WithdrawGivenUp follows when a client with unanswered requests has given up. Other nodes then drop those that have
+// not taken effect. It does not block.
+func (n *Node) WithdrawGivenUp() { n.coord.WithdrawGivenUp() }
+
 // EndTurn ends a turn. It returns false when replies have to wait for OnCommitted.
 func (n *Node) EndTurn() bool {
 	n.coord.RunBatches()

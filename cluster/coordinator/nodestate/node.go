@@ -35,6 +35,8 @@ type Node struct {
 	created  time.Time
 	hot      *hot.Tracker // the keys that this node's clients request most
 
+	withdrawals withdrawals
+
 	view       atomic.Pointer[quorum.View]
 	copyStates quorum.PerPartition[copyState]
 	defaults   atomic.Pointer[op.Levels]

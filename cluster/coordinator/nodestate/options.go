@@ -208,6 +208,11 @@ type Protocols interface {
 	Allows(protocol uint16) error
 }
 
+// AllSpeak reports whether the cluster may use a protocol version.
+func (n *Node) AllSpeak(protocol uint16) bool {
+	return n.Options.Protocols == nil || n.Options.Protocols.Allows(protocol) == nil
+}
+
 // CheckProtocol returns ErrOldMember if a member does not know an operation.
 func (n *Node) CheckProtocol(op *op.Op) error {
 	if op.Protocol == 0 || n.Options.Protocols == nil {

@@ -32,10 +32,11 @@ func (n *Node) Stamp(m *wire.Message, to *quorum.Peer, now time.Time) {
 
 // Sending says who has sent a request, and when. A request of this node has at most client and at.
 type Sending struct {
-	client op.Sender
-	by     *quorum.Peer
-	At     int64 // Uptime
-	lease  quorum.Lease
+	client  op.Sender
+	by      *quorum.Peer
+	request uint64 // its ID at that peer
+	At      int64  // Uptime
+	lease   quorum.Lease
 }
 
 // SendingOfClient returns the sending of a request of this node's client.
@@ -57,7 +58,7 @@ func (n *Node) SendingOf(from *quorum.Peer, m *wire.Message, now time.Time, extr
 		age = 0
 	}
 	at := uptime - int64(age)
-	return Sending{by: from, At: at, lease: quorum.NewLease(at, extra, m.Flags&wire.Leased != 0)}, age
+	return Sending{by: from, request: m.ID, At: at, lease: quorum.NewLease(at, extra, m.Flags&wire.Leased != 0)}, age
 }
 
 // IsAbandoned reports whether the sender of a request may have given it up before its timeout.
@@ -65,14 +66,17 @@ func (n *Node) IsAbandoned(s Sending) bool {
 	if s.client != nil {
 		return n.HasLeft(s, time.Now())
 	}
+	if n.withdrawals.has(s) {
+		return true
+	}
 	return s.by != nil && n.KeepsRule(term.Deadline) && s.by.MayHaveGivenUp(int64(n.Uptime()), s.lease)
 }
 
-// HasLeft reports whether a client of this node has given up, or may have done so during a pause before now. That is
+// HasLeft reports whether a client has given up, or may have done so during a pause before now. That is
 // a pause of this process, or one of a peer for which the request may have waited.
 func (n *Node) HasLeft(s Sending, now time.Time) bool {
 	if s.client == nil {
-		return false
+		return n.withdrawals.has(s)
 	}
 	if n.HasWaitedForPause(s.At, now) && s.client.HasClosed() {
 		return true

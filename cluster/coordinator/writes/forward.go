@@ -38,15 +38,16 @@ type forwardOp struct {
 	peer *quorum.Peer // of to
 	req  *op.Request
 
-	state     forwardState
-	isPatient bool // it has had enough time left to hear of a backlog
-	way       route
-	since     time.Time // see nodestate.Awaited; or its last sign, if that is later
-	key       []byte    // nil if the write cannot be routed again; else kept, like args
-	args      [][]byte
-	mem       []byte // has the bytes of key and args
-	room      commandRoom
-	name      [lineage.NameSize]byte // memory for the message
+	state       forwardState
+	isPatient   bool // it has had enough time left to hear of a backlog
+	isWithdrawn bool // see forward_withdraw.go
+	way         route
+	since       time.Time // see nodestate.Awaited; or its last sign, if that is later
+	key         []byte    // nil if the write cannot be routed again; else kept, like args
+	args        [][]byte
+	mem         []byte // has the bytes of key and args
+	room        commandRoom
+	name        [lineage.NameSize]byte // memory for the message
 }
 
 func newForwardOp(c *Coordinator) *forwardOp {
@@ -65,7 +66,7 @@ func (c *Coordinator) forward(r *op.Request, key []byte, args [][]byte, way rout
 	index := v.MemberAt(way.partition, member)
 	to := v.Ring.Members[index].ID
 	f.mu.Lock()
-	f.to, f.peer, f.req, f.way = to, v.Peers[index], r, way
+	f.to, f.peer, f.req, f.way, f.isWithdrawn = to, v.Peers[index], r, way, false
 	f.way.refused |= 1 << uint(member) // if the write comes back, the member has refused it
 	size := inflight.SizeOf(key, args) // key and args may be in use for another request once the write is sent
 	extra := deadline.SizeTime(size, len(args))
@@ -354,13 +355,14 @@ func (f *forwardOp) expired(id uint64) {
 // It returns false if there is too little time, if the command was not copied, or if another write
 // follows this one.
 func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
-	if m.Status == wire.Expired {
-		f.c.node.NotePeerPause()
-	} else if m.Status != wire.Refused {
+	if m.Status != wire.Expired && m.Status != wire.Refused {
 		return false
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if isWithdrawn := f.id == id && f.isWithdrawn; m.Status == wire.Expired && !isWithdrawn {
+		f.c.node.NotePeerPause()
+	}
 	if m.Status == wire.Refused && f.id == id && isFirstAttempt(f.req) {
 		return false // package retry takes it, in the order of its pipeline
 	}
@@ -388,6 +390,7 @@ func (f *forwardOp) noteSign(id uint64) {
 	if f.way.deadline.HeardSign(now); now.After(f.since) {
 		f.since = now
 	}
+	f.withdrawIfGivenUp(now)
 	if d, ok := f.req.Owner.(*delegated); ok && !d.w.HasLocalClient() {
 		f.c.node.Progress.Relay(d.w.Sender())
 	}

@@ -36,10 +36,11 @@ import (
 // The queue of a hot key also waits for the end of the turn (batcher). Waiting writes run together where they
 // can (txn.writeBatch).
 type queues struct {
-	open    atomic.Int64 // keys that have a queue
-	waiting atomic.Int64 // writes in all queues
-	bytes   atomic.Int64 // of their keys and arguments
-	stripes [queueStripes]queueStripe
+	open      atomic.Int64 // keys that have a queue
+	waiting   atomic.Int64 // writes in all queues
+	bytes     atomic.Int64 // of their keys and arguments
+	delegated atomic.Int64 // writes that run at another node
+	stripes   [queueStripes]queueStripe
 }
 
 const (

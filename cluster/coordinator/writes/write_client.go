@@ -43,6 +43,7 @@ func (w *writeOp) delegate(pos int) {
 	way := w.routeBy(w.To.View)
 	way.once = true
 	w.noteDelegated(true)
+	w.c.queues.delegated.Add(1)
 	if !w.c.forward(r, w.To.Key.Name, w.Cmd.Args, way, pos) {
 		r.Err = op.ErrChanging
 		r.Owner.Complete(r)
@@ -79,6 +80,7 @@ type delegated struct {
 func (d *delegated) Complete(r *op.Request) {
 	w := d.w
 	w.noteDelegated(false)
+	w.c.queues.delegated.Add(-1)
 	switch {
 	case message.IsDiskRefusal(r.Err), errors.Is(r.Err, op.ErrNoQuorum):
 		w.refused |= d.node

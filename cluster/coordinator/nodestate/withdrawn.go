@@ -1,0 +1,56 @@
+package nodestate
+
+import (
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/coordinator/progress"
+)
+
+// withdrawnFor is longer than a request waits without a sign to its sender, which answers each sign by withdrawing
+// the request again.
+const withdrawnFor = time.Minute
+
+// withdrawals has the forwarded requests whose clients have given up.
+type withdrawals struct {
+	exist atomic.Bool // changes under mu
+	mu    sync.RWMutex
+	at    map[progress.Sender]time.Duration // guarded by mu: the Uptime of each
+}
+
+// NoteWithdrawn says that the client of a forwarded request has given up. The request may still be on its way.
+func (n *Node) NoteWithdrawn(request progress.Sender) {
+	w := &n.withdrawals
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.at == nil {
+		w.at = make(map[progress.Sender]time.Duration)
+		w.exist.Store(true)
+		time.AfterFunc(withdrawnFor, n.forgetWithdrawn)
+	}
+	w.at[request] = n.Uptime()
+}
+
+func (n *Node) forgetWithdrawn() {
+	w, before := &n.withdrawals, n.Uptime()-withdrawnFor
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if maps.DeleteFunc(w.at, func(_ progress.Sender, at time.Duration) bool { return at <= before }); len(w.at) > 0 {
+		time.AfterFunc(withdrawnFor, n.forgetWithdrawn)
+		return
+	}
+	w.at = nil
+	w.exist.Store(false)
+}
+
+func (w *withdrawals) has(s Sending) bool {
+	if !w.exist.Load() || s.by == nil {
+		return false
+	}
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	_, has := w.at[progress.Sender{Node: s.by.ID, ID: s.request}]
+	return has
+}

@@ -1,0 +1,57 @@
+package writes
+
+import (
+	"time"
+
+	"kvstore/cluster/coordinator/progress"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+)
+
+// A client that has given up may write a newer value, which can pass the old write in the queue of its key. Only the
+// client's node sees the close. So it withdraws the writes that it has forwarded, and their soft primaries drop them as
+// they drop those of their own clients. A write that has begun to commit is answered as usual.
+
+const (
+	// WithdrawMethod is the method of wire.Branch that withdraws the write with the message's ID. It has no answer.
+	WithdrawMethod = 33
+	// withdrawProtocol is the first protocol version with WithdrawMethod.
+	withdrawProtocol = 13
+)
+
+// WithdrawGivenUp withdraws the forwarded writes whose clients have given up. It looks at all waiting requests.
+func (c *Coordinator) WithdrawGivenUp() {
+	ids, waiters := c.node.Waiters.All()
+	now := time.Now()
+	for i, w := range waiters {
+		if f, ok := w.(*forwardOp); ok {
+			f.mu.Lock()
+			if f.id == ids[i] && !f.isWithdrawn {
+				f.withdrawIfGivenUp(now)
+			}
+			f.mu.Unlock()
+		}
+	}
+}
+
+// withdrawIfGivenUp is also the answer to a sign. The caller holds mu.
+func (f *forwardOp) withdrawIfGivenUp(now time.Time) {
+	if n := f.c.node; f.state == forwardSent && f.hasLostClient(now) && n.AllSpeak(withdrawProtocol) {
+		f.isWithdrawn = true
+		_ = n.Send(f.to, f.way.v, &wire.Message{Kind: wire.Branch, Method: WithdrawMethod, ID: f.id}) // a lost connection ends the write too
+	}
+}
+
+func (f *forwardOp) hasLostClient(now time.Time) bool {
+	if d, ok := f.req.Owner.(*delegated); ok {
+		return f.c.node.HasLeft(d.w.Sending, now)
+	}
+	return f.req.Sender != nil && f.req.Sender.HasLeft(f.c.node.Owner.PausesAt(now))
+}
+
+// AcceptWithdrawal takes a message with WithdrawMethod.
+func (c *Coordinator) AcceptWithdrawal(from ring.NodeID, m *wire.Message) {
+	if c.node.NoteWithdrawn(progress.Sender{Node: from, ID: m.ID}); c.queues.delegated.Load() > 0 {
+		c.WithdrawGivenUp()
+	}
+}
