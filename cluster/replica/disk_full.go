@@ -20,10 +20,11 @@ func (r *Replica) WriteError(frees func() bool) error {
 }
 
 // Frees reports whether an object deletes its key, or elements of the record that it replaces. A full
-// disk takes such objects while its reserve lasts.
+// disk takes such objects while its reserve lasts. It also takes the head of a large collection that a new leader
+// stores again, because that comes before any removal of elements by a transaction.
 func Frees(record []byte, o *vclock.Object) bool {
 	shown, _ := o.Shown()
-	if shown == vclock.TypeNone {
+	if shown == vclock.TypeNone || o.Carried != 0 && o.Paged() {
 		return true
 	}
 	var before vclock.Object

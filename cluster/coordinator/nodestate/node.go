@@ -36,6 +36,7 @@ type Node struct {
 	hot      *hot.Tracker // the keys that this node's clients request most
 
 	withdrawals withdrawals
+	decided     decidedRecords
 
 	view       atomic.Pointer[quorum.View]
 	copyStates quorum.PerPartition[copyState]

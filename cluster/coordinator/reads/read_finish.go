@@ -54,6 +54,9 @@ func (o *readOp) finish() {
 		return
 	}
 	if o.next != nil {
+		if err == nil && o.collects != 0 {
+			o.noteDecided()
+		}
 		o.next.ReadDone(o.result, err)
 		c.putRead(o)
 		return

@@ -11,6 +11,7 @@ type readStrict struct {
 	collects     vclock.Term // of the leader that reads; 0 for other reads
 	repairs      bool        // some answers stand for acknowledged repairs
 	unvouched    bool        // a replica holds its answer, or the repair, without having accepted it
+	differs      bool        // some replica has answered with an older record
 	pending      bool        // only the leader can answer the client; see journal.Pending
 }
 
@@ -33,10 +34,8 @@ func (o *readOp) notePending(is bool) {
 
 // concludeStrict is conclude for answers whose newest is strict. The caller holds mu.
 func (o *readOp) concludeStrict(behind uint64) readState {
-	if behind == 0 && o.tally.OK == o.v.Placements[o.partition].All() && !o.repairs {
-		o.unvouched = false // no replica is left that could hold a rival
-	}
-	// A leader writes the record in its own term anyway.
+	o.differs = o.differs || behind != 0
+	// A leader repairs by writing the record in its own term.
 	goesToLeader := o.next != nil || o.unvouched || o.pending
 	if behind == 0 || goesToLeader || !o.c.node.KeepsRule(term.Finish) {
 		return o.reply()
@@ -53,4 +52,11 @@ func (o *readOp) needsLeader(object *vclock.Object, now int64) bool {
 	}
 	levels, _ := o.c.node.LevelsAndTimeout(o.req.Effective, false)
 	return o.c.node.IsLinearizable(o.v, o.v.Ring.PartitionOf(o.key.Token), levels.Mode, levels.R)
+}
+
+// noteDecided follows a leader's read that has succeeded.
+func (o *readOp) noteDecided() {
+	if isAccepted := !o.differs && !o.unvouched; isAccepted && o.result.Term != 0 {
+		o.c.node.NoteDecided(o.key.Token, o.result)
+	}
 }

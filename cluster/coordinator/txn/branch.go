@@ -185,6 +185,7 @@ func (b *branch) runClaimed(steps []*op.Step, tags []stepTag) error {
 		if err != nil {
 			return err
 		}
+		k.mayEdit = k.mayEdit || s.Op.Write && s.Op.Elements
 		if k.mayWrite = k.mayWrite || s.Op.Write; k.probed {
 			continue
 		}

@@ -54,6 +54,8 @@ type copyUse struct {
 
 	elements  bool // the first step is on a collection
 	mayWrite  bool // a step under a claim is a write, even if it has not run
+	mayEdit   bool // likewise, a write of elements
+	mustCarry bool // see checkInherited
 	hasEvents bool // in branchChanges
 
 	mayBeBehind bool // too few replicas have acknowledged that the effect covers what they hold
@@ -164,6 +166,9 @@ func (k *workingCopy) open(replaces bool) error {
 	if b.claim != nil {
 		k.stamp, k.isDead = b.group.Stamp(&k.s, k.key), replica.Dead(&k.s.Object, hlc.FromTime(b.now))
 	}
+	if k.mustCarry && k.newest != k.s.Object.NewestDot() { // earlier steps have seen another value
+		return message.ErrConflict
+	}
 	if needsDigest {
 		k.base, k.newest = message.RecordDigest(&k.s), k.s.Object.NewestDot()
 	}
@@ -211,7 +216,9 @@ func (k *workingCopy) run(s *op.Step) error {
 	p.cmd.Reserve, p.cmd.Blocks = s.Reserve, b.claim != nil
 	var inherited int64
 	if k.strict {
-		inherited, err = p.runner.RunStrict(&k.s, o, false)
+		if inherited, err = p.runner.RunStrict(&k.s, o, false); err == nil {
+			err = k.checkInherited(s)
+		}
 	} else {
 		err = p.runner.Run(&k.s, o)
 	}

@@ -27,7 +27,7 @@ func (p *partitionWrite) hasFailedWrite() bool {
 }
 
 // decideBases probes the doubtful keys of a branch with a claim. After a failed write all keys of the partition
-// are doubtful. So the tenure ends, and the next one carries each key once.
+// are doubtful. So the tenure ends, and the next one asks about each key.
 func (b *branch) decideBases() error {
 	var doubtful []*workingCopy
 	for _, k := range b.keys {

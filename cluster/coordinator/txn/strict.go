@@ -8,7 +8,6 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/owner/term"
-	"kvstore/cluster/vclock"
 )
 
 // checkStrict checks the record of a strict key that was just loaded.
@@ -20,7 +19,7 @@ func (k *workingCopy) checkStrict() error {
 	}
 	isKnown := need == owner.Nothing || need == owner.ReadQuorum && k.isProbed()
 	isKnown = isKnown && p.c.JournalAdmits(&p.to, k.key)
-	if !isKnown || k.needsCarry(p.to.Grant.Tenure.Term) {
+	if !isKnown || k.needsProbe(p.to.Grant.Tenure.Term) {
 		k.read, k.loaded = false, false
 		return errUnprepared
 	}
@@ -48,13 +47,6 @@ func (b *branch) releaseCollections() {
 			b.c.writes.Release(k.key.Token)
 		}
 	}
-}
-
-// needsCarry reports whether a probe has to bring the record into a term, or to end that term.
-func (k *workingCopy) needsCarry(into vclock.Term) bool {
-	held := k.s.Object.Term
-	isEarlier := held != 0 && held < into
-	return held > into || k.read && isEarlier
 }
 
 // becomeStrict admits a step again whose key has turned out to be strict.

@@ -22,6 +22,9 @@ type Probe struct {
 	Client  ring.NodeID // its data centre is the local one
 	Timeout time.Duration
 	Grant   owner.Grant // may be zero; the probe releases it
+	// Keeps reports whether a strict record of an earlier term may stay in that term, if a majority has it. Otherwise,
+	// and if Keeps is nil, the probe stores it again.
+	Keeps func(*vclock.Object) bool
 }
 
 // ProbeDone takes the outcome of a probe, and the grant under which it has run. Both are valid during the call,
@@ -75,7 +78,7 @@ func (c *Coordinator) getProbe(p Probe, o *op.Op, done ProbeDone) *writeOp {
 	w, now := c.getWrite(done), time.Now()
 	w.set(p.View, p.Key, o, nil, p.Levels)
 	w.To.Origin, w.To.Grant, w.To.Deadline = p.Client, p.Grant, c.node.Deadline(now, p.Timeout)
-	w.Cmd.Began, w.nested, w.single = now, true, true
+	w.Cmd.Began, w.nested, w.single, w.keeps = now, true, true, p.Keeps
 	w.Keep()
 	return w
 }

@@ -113,6 +113,8 @@ type writeRules struct {
 	onlyReads bool
 	// takesLead says that such a write gets the lead although another replica has it.
 	takesLead bool
+	// keeps reports whether a record of an earlier term may stay in that term, if it is decided. Nil means never.
+	keeps func(*vclock.Object) bool
 }
 
 // writeRun is what has come of the runs of the operation.

@@ -106,7 +106,7 @@ func (w *writeOp) getGrant(held *vclock.Object) error {
 		return errNeedsLead
 	case need == owner.GetTerm, w.To.Strict && !w.c.txns.JournalAdmits(&w.To, w.To.Key):
 		return errNeedsTerm
-	case need == owner.Nothing, w.read:
+	case need == owner.Nothing && !w.mayKeep(held), w.read:
 		return nil
 	case w.To.Strict:
 		w.c.node.Metrics.StrictCollects.Add(1)

@@ -103,6 +103,9 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 	case o.Term == w.To.Grant.Tenure.Term && o == &s.Object:
 		w.repeat(s)
 		return nil, nil
+	case o == &s.Object && w.mayKeep(o) && w.c.node.IsDecided(w.To.Key.Token, o):
+		w.outcome = runConfirmed // its read has confirmed the term
+		return nil, nil
 	default:
 		err = w.runner.Carry(o, inherited)
 	}
@@ -129,6 +132,14 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 	}
 	s.InOrder = err == nil && w.c.reads.EnterBarrier(s, w.To.View, w.To.Partition, &w.pass)
 	return write, err
+}
+
+// mayKeep reports whether the write asks a majority about a record of an earlier term, instead of storing it again.
+func (w *writeOp) mayKeep(o *vclock.Object) bool {
+	if w.keeps == nil || !w.To.Strict {
+		return false
+	}
+	return o.Term != 0 && o.Term < w.To.Grant.Tenure.Term && w.keeps(o)
 }
 
 // base returns the newest of the local record and those of the majority that was read. replaces says

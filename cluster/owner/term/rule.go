@@ -11,7 +11,7 @@ const (
 	Collect                  // a leader begins with the newest record of a majority that has promised its term
 	Order                    // records are ordered by term first, then by time
 	Majority                 // a write is answered once a majority has stored it
-	Carry                    // a leader writes a record in its own term before a reply tells of it
+	Carry                    // a leader writes a record in its own term before a reply tells of it, unless a majority vouches for it
 	Confirm                  // a reply without an effect waits until a majority confirms the leader's record
 	Fresh                    // a confirmation counts only if it was asked for after the operation began
 	Finish                   // a read returns only what a majority holds
