@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
 )
 
@@ -100,19 +101,43 @@ func (k *keyCase) inquire() {
 	if levels.Mode != op.Strict {
 		rerun.After = k.timeAfter(asked)
 	}
-	inquiry := newInquiry(k.key.DB, k.key.Name, levels, names[len(names)-1])
-	k.c.do(inquiry)
-	found, ok := stateOf(inquiry)
-	if !ok {
-		return
+	inquiries := []*op.Request{newInquiry(k.key.DB, k.key.Name, levels, names[len(names)-1])}
+	if slices.ContainsFunc(asked, (*write).maySignMarker) {
+		inquiries = append(inquiries, newInquiry(k.key.DB, lineage.Marker(k.key.Token), levels, names[len(names)-1]))
 	}
-	var links []byte
-	if rerun.Seen = found.Context; !found.IsOlderThan(names[0].Time) {
-		links = k.c.links(k.key.Token, levels.W, names[0].Time)
+	k.c.do(inquiries...)
+	found := make([]lineage.State, len(inquiries))
+	for i, inquiry := range inquiries {
+		var ok bool
+		if found[i], ok = stateOf(inquiry); !ok {
+			return
+		}
 	}
-	for i, v := range lineage.Judge(&found, links, names) {
+	verdicts := make([][]lineage.Verdict, len(inquiries))
+	for i, inquiry := range inquiries {
+		verdicts[i] = k.c.judge(inquiry, &found[i], names)
+	}
+	rerun.Seen = found[0].Context
+	for i, v := range verdicts[0] {
+		if asked[i].maySignMarker() {
+			v = v.Or(verdicts[1][i])
+		}
 		k.decide(asked[i], v, rerun)
 	}
+}
+
+// maySignMarker reports whether the write is a transaction whose home may be the marker of its key.
+func (w *write) maySignMarker() bool {
+	return w.lost.Request.Op == op.Transaction && w.lost.Key != nil && w.lost.Levels.Mode == op.Strict
+}
+
+// judge returns what the key of an inquiry tells of some names, which are in their order.
+func (c *Coordinator) judge(inquiry *op.Request, found *lineage.State, names []lineage.Name) []lineage.Verdict {
+	var links []byte
+	if !found.IsOlderThan(names[0].Time) {
+		links = c.links(ring.TokenOf(inquiry.DB, inquiry.Key), inquiry.Levels.W, names[0].Time)
+	}
+	return lineage.Judge(found, links, names)
 }
 
 func newInquiry(db uint8, key []byte, l op.Levels, bars lineage.Name) *op.Request {

@@ -18,8 +18,8 @@
 // that of an absent key. So a version that only B has is replaced for good. The record also bars the name, in case
 // B lives and has not begun the write yet.
 //
-// A transaction signs one of its keys, its home, and writes that key again if the program has not. The journal
-// then gives the home a version exactly if all effects count. A transaction that cannot promise this asks A to
+// A transaction signs the key of its request, or a marker if it has not written that key, and A asks about both. The
+// journal gives the signed key a version exactly if all effects count. A transaction that cannot promise this asks A to
 // waive the retry before it commits.
 //
 // # The default mode

@@ -12,8 +12,9 @@ import (
 	"kvstore/cluster/rpc/wire"
 )
 
-// A named transaction signs its home, so that the links of one key tell whether it has run; see package retry.
-// The home is the key of the request, or else that of the first step.
+// A transaction stores its name with one key that it writes, its home, so that a retry can tell whether it has run;
+// see package retry. The home is the key of the request, or its lineage.Marker if the program has not written that
+// key. Without a request's key, it is that of the first write.
 
 // sign follows a run of the program that has had effects. It returns false if the retry has to be waived.
 func (t *txn) sign() bool {
@@ -33,6 +34,8 @@ func (t *txn) sign() bool {
 		return true
 	case j.HasLocalClient() && !isSpread: // no other node runs a part of it, which spares the write
 		return false
+	case t.routed && j.To.Levels.Mode == op.Strict && t.c.node.AllSpeak(lineage.MarkerProtocol):
+		home.Key = lineage.Marker(j.To.Key.Token)
 	}
 	home.Args = [][]byte{lineage.AppendSignature(nil, j.Cmd.Attempt.Name, j.Reply())}
 	steps := []op.Step{home}
@@ -51,9 +54,10 @@ func (t *txn) signOrWaive() {
 	}
 }
 
-// noteFirst notes the key of a run's first step.
-func (t *txn) noteFirst(s *op.Step) {
-	t.first.DB, t.first.Name = s.DB, append(t.first.Name[:0], s.Key...)
+// noteFirst notes the key of a run's first write, or until then that of a read.
+func (t *txn) noteFirst(steps []op.Step) {
+	s := &steps[max(slices.IndexFunc(steps, func(s op.Step) bool { return s.Op.Write }), 0)]
+	t.first.DB, t.first.Name, t.hasFirst = s.DB, append(t.first.Name[:0], s.Key...), s.Op.Write
 }
 
 // signFor adds the signature of a job to the key's link.

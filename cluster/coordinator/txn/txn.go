@@ -34,7 +34,8 @@ type txn struct {
 	// Of the present run:
 	err       error // why it is void
 	steps     int
-	first     replica.Key // of the first step, if the transaction is not routed
+	first     replica.Key // see noteFirst; only if the transaction is not routed
+	hasFirst  bool        // first is that of a write
 	discarded bool
 	aborted   bool
 	after     []func()
@@ -190,8 +191,8 @@ func (t *txn) primaryOf(partition ring.Partition) (ring.NodeID, error) {
 
 // Do implements Tx.
 func (t *txn) Do(steps []op.Step) error {
-	if !t.routed && t.steps == 0 && len(steps) > 0 {
-		t.noteFirst(&steps[0])
+	if lacksHome := !t.routed && (t.steps == 0 || !t.hasFirst); lacksHome && len(steps) > 0 {
+		t.noteFirst(steps)
 	}
 	t.steps += len(steps)
 	switch {
