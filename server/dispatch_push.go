@@ -129,6 +129,7 @@ func (s *session) runMessaging(cmd *command.Command, args [][]byte, levels op.Le
 		return true
 	}
 	if cmd.Messaging == command.Publishes {
+		s.messages.note()
 		s.runLocal(cmd, args, levels)
 		return true
 	}

@@ -42,6 +42,7 @@ type session struct {
 	presence presence
 	patience patience
 	outage   outage
+	messages sentMessages
 	memory   memoryShare
 	window   windowShare
 

@@ -42,7 +42,7 @@ cluster/coordinator/reads cluster/coordinator/replicate
 cluster/coordinator/nodestate
 cluster/coordinator/progress cluster/coordinator/inflight cluster/coordinator/outbox
 cluster/coordinator/deadline cluster/coordinator/hot cluster/coordinator/message
-cluster/coordinator/lineage
+cluster/coordinator/lineage cluster/coordinator/sequence
 cluster/gossip/reach cluster/gossip/health
 cluster/gossip
 cluster/gossip/memberkey

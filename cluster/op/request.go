@@ -72,7 +72,9 @@ type Request struct {
 	Err      error  // why there is no reply
 	Found    bool   // for reads: the key exists
 	Examined int    // for reads: the bytes of the value, if that is a string or a document
-	More     Pages  // the rest of a long reply, nil if Out is all
+	// Recovered says that the node which ran the write has failed, and that replicas have kept the reply.
+	Recovered bool
+	More      Pages // the rest of a long reply, nil if Out is all
 }
 
 // Rerun is what the second attempt of a write knows about the first. It is empty in strict mode.

@@ -74,6 +74,9 @@ type Tx interface {
 	Redo(s Step)
 	// AfterCommit has fn called once the effects of this run are acknowledged. fn must not block.
 	AfterCommit(fn func())
+	// Publish is AfterCommit for a function that sends a message. Transactions with a common key send in the order
+	// of their commits, and reply once other nodes have the messages. After false, the client's node has to send it.
+	Publish(send func()) bool
 	// Continue keeps the rest of a long reply at this node, and returns the ticket with which the client's
 	// node reads it (Coordinator.Rest). Unless it fails, it takes over the pages. A run may call it once.
 	Continue(rest Pages) (Ticket, error)

@@ -61,12 +61,18 @@ func (h *Hub) Publish(kind Kind, channel, payload []byte) int {
 }
 
 func (h *Hub) publish(kind Kind, channel, payload []byte, everywhere bool) (receivers int) {
+	receivers, _ = h.publishExcept(nil, kind, channel, payload, everywhere)
+	return receivers
+}
+
+// publishExcept leaves out the nodes of an envelope. sent says that another node gets the message.
+func (h *Hub) publishExcept(e Envelope, kind Kind, channel, payload []byte, everywhere bool) (receivers int, sent bool) {
 	peers := make([]*peer, 0, 16)
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	for t := range h.matching(kind, channel) {
 		receivers += t.clients(everywhere)
-		if len(t.subscriptions) > 0 {
+		if len(t.subscriptions) > 0 && !e.has(h.o.Self) {
 			encoded := t.subscriptions[0].to.Encode(channel, payload)
 			for _, s := range t.subscriptions {
 				s.to.Deliver(encoded)
@@ -74,16 +80,20 @@ func (h *Hub) publish(kind Kind, channel, payload []byte, everywhere bool) (rece
 			h.Metrics.Delivered.Add(uint64(len(t.subscriptions)))
 		}
 		for _, r := range t.remote {
-			if everywhere && !slices.Contains(peers, r.peer) {
+			if everywhere && !slices.Contains(peers, r.peer) && !e.has(r.peer.out.to) {
 				peers = append(peers, r.peer)
 			}
 		}
 	}
 	for _, p := range peers {
-		head := append(make([]byte, 0, 16), byte(kind))
-		p.out.sendMessage(binary.AppendUvarint(head, uint64(len(channel))), channel, payload)
+		p.out.sendMessage(appendHead(make([]byte, 0, 16), kind, channel), channel, payload)
 	}
-	return receivers
+	return receivers, len(peers) > 0
+}
+
+// appendHead appends what precedes the channel in a noticeMessage.
+func appendHead(dst []byte, kind Kind, channel []byte) []byte {
+	return binary.AppendUvarint(append(dst, byte(kind)), uint64(len(channel)))
 }
 
 // matching yields the topics that get the messages of a channel. The caller holds mu.

@@ -43,8 +43,9 @@ type Hub struct {
 	awaited [4096]atomic.Int32
 	queues  atomic.Int32 // the sum of awaited
 
-	meeting meeting
-	delays  chan struct{} // holds a token after a message was delayed
+	meeting   meeting
+	delivered numbers
+	delays    chan struct{} // holds a token after a message was delayed
 
 	started     uint64        // when the hub was made, in Unix nanoseconds
 	lastDeposit atomic.Uint64 // the numbers of deposits follow started

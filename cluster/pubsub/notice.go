@@ -20,6 +20,7 @@ const (
 	noticeAck      notice = 10 // outside of the stream: the receiver's stream has arrived up to ID
 	noticeRestart  notice = 11 // outside of the stream: the receiver's stream has to begin anew
 	noticeDeposit  notice = 12 // its number ‖ its data, or nothing to withdraw it
+	noticeNumbered notice = 13 // the number of an Envelope (8) ‖ the body of a noticeMessage
 )
 
 func appendField(dst, b []byte) []byte {

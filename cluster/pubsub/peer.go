@@ -149,6 +149,10 @@ func (h *Hub) process(p *peer, what notice, body []byte) {
 		if kind, channel := Kind(r.Uvarint()), r.Bytes(); !r.Failed() && (kind == Channel || kind == Shard) {
 			h.publish(kind, channel, r.Rest(), false)
 		}
+	case noticeNumbered:
+		if number, kind, channel := r.LittleUint64(), Kind(r.Uvarint()), r.Bytes(); !r.Failed() && (kind == Channel || kind == Shard) {
+			h.deliverOnce(number, kind, channel, r.Rest())
+		}
 	case noticeChanged:
 		client, request := r.Uvarint(), r.Uvarint()
 		if request != 0 {

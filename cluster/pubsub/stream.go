@@ -43,6 +43,7 @@ type stream struct {
 	state streamState
 	// Offsets: the end of the last message, of the last probe, and of the last answered probe.
 	sent, probed, acked uint64
+	published           uint64    // the end of the last message for subscribers
 	begun               uint64    // the end of the last snapshot
 	asked               time.Time // since when an answer is due
 	lastProbe           time.Time
@@ -131,7 +132,9 @@ func (s *stream) sendLocked(what notice, fields ...[]byte) {
 		s.hub.Metrics.Dropped.Add(1)
 		return
 	}
-	s.putParts(what, fields...)
+	if s.putParts(what, fields...); what == noticeMessage || what == noticeNumbered {
+		s.published = s.sent
+	}
 	if s.sent-s.probed >= window/4 {
 		s.probe()
 		s.settle()

@@ -12,16 +12,50 @@ import (
 )
 
 // Messages is what a transaction has published: a callList with a pubsub.Kind in place of the database.
-// The client's node sends them after the commit, so they keep their order among the client's others.
+// A message is a channel, a payload, and a pubsub.Envelope if the node of the transaction has sent it.
 type Messages []byte
 
-// Publish sends the messages.
-func (m Messages) Publish(hub *pubsub.Hub) {
+// Publish sends the messages as far as that is left to the client's node, and reports whether another node gets any.
+// recovered says that the node of the transaction may not have done its part.
+func (m Messages) Publish(hub *pubsub.Hub, recovered bool) (sent bool) {
 	for list := callList(m); len(list) > 0; {
-		if kind, args := list.take(nil); len(args) == 2 && pubsub.Kind(kind) <= pubsub.Shard {
-			hub.Publish(pubsub.Kind(kind), args[0], args[1])
+		db, args := list.take(nil)
+		kind, envelope := pubsub.Kind(db), pubsub.Envelope(nil)
+		if len(args) < 2 || kind > pubsub.Shard {
+			continue
+		}
+		if len(args) > 2 {
+			envelope = args[2]
+		}
+		if recovered {
+			hub.PublishTo(envelope, kind, args[0], args[1])
+		}
+		sent = hub.PublishBeside(envelope, kind, args[0], args[1]) || sent || recovered
+	}
+	return sent
+}
+
+// publish adds a message to those of the run.
+func (t *Tx) publish(kind pubsub.Kind, channel, payload []byte) {
+	hub, from := t.env.Broker.Hub, len(t.messages)
+	if envelope := hub.Address(kind, channel); envelope != nil && t.isTransaction() {
+		t.messages = t.messages.add(uint8(kind), channel, payload, envelope)
+		added := t.messages[from:]
+		_, kept := added.take(nil)
+		if t.run.Publish(func() { hub.PublishTo(envelope, kind, kept[0], kept[1]) }) {
+			return
 		}
 	}
+	t.messages = t.messages[:from].add(uint8(kind), channel, payload)
+}
+
+// isTransaction reports whether the run has a script or EXEC. Plain commands that only share a run promise no order
+// of their messages among those of other clients.
+func (t *Tx) isTransaction() bool {
+	if short, inSeries := t.run.(*shortRun); inSeries {
+		return short.hasTransactions(t.env.Table)
+	}
+	return t.program.Messaging != Publishes
 }
 
 func publish(c *Ctx, kind pubsub.Kind) {
@@ -34,7 +68,7 @@ func publish(c *Ctx, kind pubsub.Kind) {
 	case len(c.Tx.messages)+len(channel)+len(payload) > pubsub.MaxMessage:
 		c.Error("ERR the messages of a transaction or script exceed 32 MiB")
 	default:
-		c.Tx.messages = c.Tx.messages.add(uint8(kind), channel, payload)
+		c.Tx.publish(kind, channel, payload)
 		c.Int(int64(hub.Receivers(kind, channel)))
 	}
 }

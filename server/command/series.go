@@ -109,7 +109,7 @@ func (p *Programs) seriesKeys(args [][]byte, fn func(db uint8, key []byte)) (ope
 
 // runSeries is Programs.Run for a series. The steps of plain commands that follow each other share a round trip.
 func (p *Programs) runSeries(run op.Tx, levels op.Levels, args [][]byte, out []byte) []byte {
-	short, header, from := &shortRun{Tx: run, room: op.Large}, args[0], len(out)
+	short, header, from := &shortRun{Tx: run, unseen: args[2], room: op.Large}, args[0], len(out)
 	if !isHeader(header) || lacksJournal(run) {
 		run.Abort()
 		return out
@@ -192,6 +192,20 @@ type shortRun struct {
 	calls int // that have fitted
 	room  int // for the bytes of further outputs
 	err   error
+
+	unseen             callList // by hasTransactions
+	hasSeenTransaction bool
+}
+
+// hasTransactions reports whether any call is a script or EXEC.
+func (r *shortRun) hasTransactions(table *Table) bool {
+	var call [][]byte
+	for !r.hasSeenTransaction && len(r.unseen) > 0 {
+		_, call = r.unseen.take(call[:0])
+		cmd := table.resolveSent(call) // nil for EXEC
+		r.hasSeenTransaction = cmd == nil || cmd.RunsScript()
+	}
+	return r.hasSeenTransaction
 }
 
 // takes counts bytes of output. It stops the run, and returns false, if they do not fit.

@@ -147,6 +147,7 @@ func (noKeys) Abort()                               {}
 func (noKeys) CommitLast(uint8, []byte)             {}
 func (noKeys) MayRedo() bool                        { return false }
 func (noKeys) Redo(op.Step)                         {}
+func (noKeys) Publish(func()) bool                  { return false }
 func (noKeys) AfterCommit(func())                   {}
 func (noKeys) Continue(op.Pages) (op.Ticket, error) { return op.Ticket{}, errors.ErrUnsupported }
 func (noKeys) Context() context.Context             { return context.Background() }

@@ -108,6 +108,8 @@ type Options struct {
 	Changed func(*Change)
 	// SyncChanges calls done once other nodes have what Changed has sent them. It must not block.
 	SyncChanges func(done func())
+	// MessagesArrived returns a channel that is closed once other nodes have what op.Tx.Publish has sent them, or are late.
+	MessagesArrived func() <-chan struct{}
 	// HotReads is the number of reads per second that makes a key hot. Simulations set it. 0:
 	// hot.EnterRate.
 	HotReads float64

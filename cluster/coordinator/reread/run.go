@@ -264,6 +264,9 @@ func (r *run) Redo(op.Step) {}
 // AfterCommit implements op.Tx.
 func (r *run) AfterCommit(func()) { r.err = errNeedsClaims }
 
+// Publish implements op.Tx. Only a transaction has a place among the commits.
+func (r *run) Publish(func()) bool { return r.giveUp() == nil }
+
 // Continue implements op.Tx.
 func (r *run) Continue(op.Pages) (op.Ticket, error) { return op.Ticket{}, r.giveUp() }
 

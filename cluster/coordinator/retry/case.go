@@ -187,6 +187,8 @@ func (k *keyCase) decide(w *write, v lineage.Verdict, rerun *op.Rerun) {
 		k.giveUp(w)
 	default:
 		k.c.node.Metrics.RetriesFound.Add(1)
+		r := w.lost.Request
+		r.Recovered = true
 		k.finish(w, v.Reply, nil)
 	}
 }

@@ -185,6 +185,9 @@ func (r *snapshotRun) Redo(op.Step) { r.err = op.ErrNoSnapshot }
 // AfterCommit implements Tx.
 func (r *snapshotRun) AfterCommit(func()) { r.err = op.ErrNoSnapshot }
 
+// Publish implements Tx.
+func (r *snapshotRun) Publish(func()) bool { return false }
+
 // Continue implements Tx.
 func (r *snapshotRun) Continue(op.Pages) (op.Ticket, error) { return op.Ticket{}, r.Detach() }
 

@@ -46,6 +46,9 @@ const (
 
 	branchProlong   = 16 // has no body and no answer, and may come during another request; see prolonger
 	branchRunTagged = 17 // branchRun, with a stepTag before each step
+
+	branchTakePlace  = 18 // waits for the messages of earlier transactions; see publish.go
+	branchLeavePlace = 19 // has no body and no answer, and may come after the end of the branch
 )
 
 func isCommit(method uint8) bool { return endsBranch(method) || method == branchCommitHeld }

@@ -126,12 +126,5 @@ func (b *branch) report(wave int) {
 	}
 	arrived := make(chan struct{})
 	b.c.node.Options.SyncChanges(func() { close(arrived) })
-	b.c.node.Options.EndTurn()
-	timer := time.NewTimer(b.reportWithin())
-	defer timer.Stop()
-	select {
-	case <-arrived:
-	case <-timer.C:
-	case <-b.c.node.Tasks.Context().Done():
-	}
+	b.c.awaitClose(arrived, b.reportWithin())
 }

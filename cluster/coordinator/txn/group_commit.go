@@ -134,7 +134,7 @@ func (c *Coordinator) runGroup(g *groupCommit) {
 	for p := c.nextRun(g, nil); p != nil; p = c.nextRun(g, p) {
 		roundTrip := c.node.View().RoundTripAt(p.first.To.Levels.W)
 		overdue := time.AfterFunc(writes.CommitLease+quorum.RoundTrips*roundTrip, p.giveWay)
-		p.finish(p.commit(shared))
+		p.commit(shared)
 		overdue.Stop()
 		c.node.Options.EndTurn()
 		// Clients answer a reply with their next transaction, which would just miss the next run.
@@ -200,11 +200,10 @@ type sharedProgram struct {
 	lost  time.Duration // to a failure
 }
 
-// commit runs the program like a detached transaction. Those in it keep half of their time, in case they have
-// to run by themselves.
-func (p *sharedProgram) commit(t *txn) error {
+// commit runs the program like a detached transaction, and has its transactions answered. They keep half of their
+// time, in case they have to run by themselves.
+func (p *sharedProgram) commit(t *txn) {
 	j := p.first.ForGroup()
-	defer j.Release()
 	t.job, t.routed, t.programs, t.slow = j, p.group.name.routed, p, &detached{txn: t, boldness: guessFree}
 	if t.slow.mayGuess = len(p.txns) > 1 || p.txns[0].own.isOpen; !t.routed {
 		t.slow.boldness = guessHeld // the groups of other nodes want the same keys
@@ -213,13 +212,16 @@ func (p *sharedProgram) commit(t *txn) error {
 	if err != nil {
 		p.lost = time.Since(p.began) - t.slow.excused
 	}
-	for _, fn := range t.after {
-		if err == nil {
-			fn()
-		}
+	messages, after := t.publication, t.after
+	t.job, t.slow, t.after, t.publication = nil, nil, nil, nil
+	if j.Release(); messages != nil {
+		messages.send(after, func() { p.finish(nil) })
+		return
 	}
-	t.job, t.slow, t.after = nil, nil, nil
-	return err
+	if err == nil {
+		callAll(after)
+	}
+	p.finish(err)
 }
 
 // Keys implements Programs.

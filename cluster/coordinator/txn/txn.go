@@ -32,14 +32,16 @@ type txn struct {
 	entrant
 
 	// Of the present run:
-	err       error // why it is void
-	steps     int
-	first     replica.Key // see noteFirst; only if the transaction is not routed
-	hasFirst  bool        // first is that of a write
-	discarded bool
-	aborted   bool
-	after     []func()
-	rest      uint64 // the number of the ticket that Continue has returned, or 0
+	err         error // why it is void
+	steps       int
+	first       replica.Key // see noteFirst; only if the transaction is not routed
+	hasFirst    bool        // first is that of a write
+	discarded   bool
+	aborted     bool
+	after       []func()
+	publishes   bool // some of after send messages
+	publication *publication
+	rest        uint64 // the number of the ticket that Continue has returned, or 0
 }
 
 // runLocked runs the program under the locks of its keys, and stores its effects.
@@ -53,7 +55,10 @@ func (t *txn) runLocked(from writes.Arrival) {
 	case t.belongsElsewhere():
 		t.err = message.ErrMoved
 	default:
-		t.err = t.commitLocked()
+		t.takePlace()
+		if t.err = t.commitLocked(); t.err != nil {
+			t.dropPlaces()
+		}
 	}
 }
 
@@ -82,7 +87,7 @@ func (t *txn) commitLocked() error {
 func (t *txn) reset(v *quorum.View, now time.Time, lease time.Duration) {
 	t.dropRest()
 	t.err, t.steps, t.discarded, t.after = nil, 0, false, nil
-	t.aborted = false
+	t.aborted, t.publishes = false, false
 	t.local.begin(v, t.job.To.Levels, t.client(), now, lease)
 	t.local.txn, t.local.sending = t, t.job.Sending
 	_, t.local.isShared = t.programs.(*sharedProgram)
@@ -128,6 +133,9 @@ func (t *txn) committed(err error) {
 		t.unacked.Add(-1)
 		t.unacked = nil
 	}
+	if err != nil {
+		t.dropPlaces()
+	}
 	if isVoid(err) || !t.routed && message.IsDiskRefusal(err) {
 		t.detach()
 		return
@@ -142,10 +150,13 @@ func isVoid(err error) bool {
 
 // finish answers the request.
 func (t *txn) finish(err error) {
+	if p, after := t.publication, t.after; p != nil {
+		t.publication, t.after = nil, nil
+		p.send(after, func() { t.finish(nil) })
+		return
+	}
 	if err == nil && !t.discarded {
-		for _, fn := range t.after {
-			fn()
-		}
+		callAll(t.after)
 	}
 	if err != nil {
 		t.dropRest()

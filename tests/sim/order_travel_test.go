@@ -1,0 +1,182 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"kvstore/cluster/op"
+	"kvstore/server/command"
+)
+
+// inEachSetup runs a test with one leader, and in both modes on five machines.
+func inEachSetup(t *testing.T, act func(s manyKeys)) {
+	t.Run("one leader", func(t *testing.T) { inSeriesScene(t, func(*Config) {}, act) })
+	t.Run("strict", func(t *testing.T) { inSeriesScene(t, onMachines(5), act) })
+	t.Run("sloppy", func(t *testing.T) { inSeriesScene(t, func(c *Config) { onMachines(5)(c); c.Mode = op.Sloppy }, act) })
+}
+
+// subscribe returns the numbers that a client of a machine gets on the channel news.
+func (s manyKeys) subscribe(m int) *[]int64 {
+	numbers, l := new([]int64), s.listen(m)
+	l.pushed = func(r redcon.RESP) { *numbers = append(*numbers, lastOf(r).Int()) }
+	l.do("psubscribe news")
+	return numbers
+}
+
+func (s manyKeys) expectCount(numbers []int64, n int) {
+	s.t.Helper()
+	if len(numbers) != n || !slices.IsSorted(numbers) {
+		s.t.Errorf("want the numbers up to %d in their order: %v", n, numbers)
+	}
+}
+
+// unevenLinks lets a message through a third machine overtake a direct one.
+func (s manyKeys) unevenLinks() {
+	s.net.Steady(time.Millisecond)
+	for from := range s.machines {
+		s.net.SlowLink(from, (from+1)%len(s.machines), 15*time.Millisecond)
+	}
+}
+
+// Each script runs at the soft primary of its own key, so only the counter orders them.
+func TestMessagesKeepTheOrderOfCommits(t *testing.T) {
+	inEachSetup(t, func(s manyKeys) {
+		const each = 12
+		subscribers, random := []*[]int64{s.subscribe(0), s.subscribe(1), s.subscribe(2)}, rand.New(rand.NewPCG(*fromSeed, 0))
+		s.unevenLinks()
+		for m := range s.machines {
+			l := s.listen(m)
+			for i := range each {
+				keys := []string{"1 n", "0", fmt.Sprintf("2 own%d n", m)}[i%3]
+				s.loop.after(time.Duration(random.IntN(300))*time.Millisecond, func() {
+					l.send(`eval "redis.call('publish', 'news', redis.call('incr', 'n'))" `+keys, nil)
+				})
+			}
+		}
+		s.runFor(20 * time.Second)
+		for _, numbers := range subscribers {
+			s.expectCount(*numbers, each*len(s.machines))
+		}
+	})
+}
+
+func TestMessagesOfAClientKeepTheirOrderOnAllWays(t *testing.T) {
+	inEachSetup(t, func(s manyKeys) {
+		subscribers, n := []*[]int64{s.subscribe(0), s.subscribe(1), s.subscribe(2)}, 0
+		s.unevenLinks()
+		for m := range s.machines {
+			s.l = s.listen(m)
+			for i := range 24 {
+				commands := []string{"publish news <N>", `eval "redis.call('publish', 'news', <N>)" 1 k<N>`, "set k 1;publish news <N>", "multi;incr k<N>;publish news <N>;exec"}[i%4]
+				n++
+				s.together(times(1, n, strings.Split(commands, ";")...)...)
+			}
+			s.runFor(time.Second)
+		}
+		for _, numbers := range subscribers {
+			s.expectCount(*numbers, n)
+		}
+	})
+}
+
+// The script only reads its first key, so the retry has to find it by the marker.
+func TestTransactionPublishesOnceThroughAFailover(t *testing.T) {
+	for halves := range time.Duration(6) {
+		inSeriesScene(t, func(*Config) {}, func(s manyKeys) {
+			list := s.preferenceList("page")
+			s.l = s.listen(list[1])
+			s.expect("setrange page 100000 x -> 100001", "set n 0 -> OK")
+			near, far := s.subscribe(list[1]), s.subscribe(list[2])
+			s.loop.after(halves*manyKeysRoundTrip/2+manyKeysRoundTrip/4, s.machines[list[0]].kill)
+			s.expect(`eval "redis.call('get', KEYS[1]) redis.call('publish', 'news', redis.call('incr', 'n')) return 7" 1 page -> 7`)
+			s.runFor(time.Second)
+			s.expect("get n -> 1")
+			s.expectCount(*near, 1)
+			s.expectCount(*far, 1)
+		})
+	}
+}
+
+// heldPrograms lets the programs with the word "held" take a second.
+type heldPrograms struct{ op.Programs }
+
+func (p heldPrograms) Run(tx op.Tx, levels op.Levels, args [][]byte, out []byte) []byte {
+	if strings.Contains(fmt.Sprintf("%s", args), "held") && tx.Detach() == nil {
+		time.Sleep(time.Second)
+	}
+	return p.Programs.Run(tx, levels, args, out)
+}
+
+func TestWriteThatItsClientGaveUpUndoesNothing(t *testing.T) {
+	inEachSetup(t, func(s manyKeys) {
+		for _, m := range s.machines {
+			m.up().SetPrograms(heldPrograms{&command.Programs{Env: m.process.frontend.env}})
+		}
+		for m := range s.machines {
+			first := s.listen(m)
+			first.send(`eval "redis.call('set', KEYS[1], 'held')" 1 k`, nil)
+			s.runFor(500 * time.Millisecond)
+			first.socket.hungUp.Store(true)
+			first.socket.loop.post(func() { first.socket.session.Ended() })
+			s.l = s.listen(m)
+			s.expect("set k new -> OK")
+			s.runFor(5 * time.Second)
+			s.expect("get k -> new")
+		}
+	})
+}
+
+// logged returns the bytes that some commands add to the logs of all machines.
+func (s manyKeys) logged(rows ...string) (bytes int64) {
+	s.t.Helper()
+	add := func(sign int64) {
+		s.runFor(5 * manyKeysRoundTrip)
+		for _, m := range s.machines {
+			if m.up() != nil {
+				bytes += sign * int64(m.up().Storage().LogBytes)
+			}
+		}
+	}
+	add(-1)
+	s.expect(rows...)
+	add(1)
+	return bytes
+}
+
+func TestValuesAreNotStoredToBeReadOrDeleted(t *testing.T) {
+	const size = 20_000
+	cases := [][]string{
+		{"strlen a<N> -> 20001", "incr n -> "},
+		{"multi -> OK", "get a<N> -> QUEUED", "incr n -> QUEUED", "exec -> \x00"},
+		{"set a<N> x nx -> nil", "incr n -> "},
+		{`eval "redis.call('set', 'n', #redis.call('get', KEYS[1]))" 1 a<N> -> nil`},
+		{`eval "redis.call('set', 'n', #redis.call('get', 'a<N>'))" 0 -> nil`},
+		{"get a<N> -> \x00", "get b<N> -> \x00", "get a<N> -> \x00"},
+		{"mget a<N> b<N> -> \x00"},
+		{"del a<N> b<N> -> 2"},
+	}
+	for _, failover := range []bool{false, true} {
+		inSeriesScene(t, func(*Config) {}, func(s manyKeys) {
+			list := s.preferenceList("n")
+			s.l = s.listen(list[2])
+			s.expect(times(len(cases), size, "setrange a# <N> x -> 20001", "setrange b# <N> x -> 20001")...)
+			s.expect("mset m 0 n 0 -> OK")
+			if s.runFor(time.Second); failover {
+				s.machines[list[0]].kill()
+				s.runFor(5 * time.Second)
+				s.expect("mset m 0 n 0 -> OK")
+			}
+			for i, rows := range cases {
+				if bytes := s.logged(times(1, i, rows...)...); bytes > size/4 {
+					t.Errorf("with failover %v, %q has logged %d bytes", failover, rows, bytes)
+				}
+			}
+		})
+	}
+}
