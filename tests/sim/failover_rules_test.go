@@ -108,9 +108,9 @@ func TestFailoverRules(t *testing.T) {
 // A transaction that cannot promise to take effect whole does not run again.
 func TestWaivedTransactionRunsOnce(t *testing.T) {
 	playFailover(t, 1, 0, func(s *failover) {
-		s.run(s.b, "set Klarge "+strings.Repeat("x", 100<<10))
+		const tooLarge = "redis.call('set', KEYS[1], string.rep('x', 4300000)) return redis.call('incr', KEYS[2])"
 		s.hold(func(to int, m *wire.Message) bool { return to == s.c && s.isFromA() && m.Kind != wire.Control })
-		sent := s.sendAt(s.c, "ADD Klarge Kn")[0]
+		sent := s.command(s.c, "eval", tooLarge, "2", "{x}large", "{x}n")
 		if s.dieBefore(sent); sent.Outcome != Unknown {
 			s.fail("once", "%v", sent)
 		}

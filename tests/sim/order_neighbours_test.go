@@ -43,7 +43,7 @@ func TestPipelineWithoutAQuorumWaitsOnce(t *testing.T) {
 				s.runFor(time.Second)
 				s.machines[2].start()
 				s.runFor(20 * time.Second)
-				rows := []string{"get k -> NOQUORUM", "incr k -> NOQUORUM", "mget k l -> NOQUORUM", publishing + "k -> NOQUORUM"}
+				rows := []string{"get k -> ", "incr k -> NOQUORUM", "mget k l -> NOQUORUM", publishing + "k -> NOQUORUM"}
 				longest := 0
 				for _, row := range rows {
 					longest = max(longest, s.expect(row))

@@ -36,10 +36,10 @@ const maxProbes = 256
 // newProbe returns a probe of the key under a grant, and an error if this node cannot run it.
 func (k *workingCopy) newProbe(g owner.Grant) (writes.Probe, error) {
 	b := k.p.b
-	p := writes.Probe{View: b.c.node.View(), Key: k.key, Levels: b.levels, Client: b.client, Timeout: b.timeout(), Grant: g, Keeps: k.mayKeep}
+	p := writes.Probe{View: b.c.node.View(), Key: k.key, Levels: b.levels, Client: b.client, Timeout: b.timeout(), Grant: g}
 	p.Levels.W = k.p.to.Levels.W // a strict key may have raised it, and so chosen another lead
 	if k.strict {                // its record may not say so yet
-		p.Levels = k.p.to.Levels
+		p.Levels, p.Keeps = k.p.to.Levels, k.mayKeep
 	}
 	return p, b.checkPlace(p.View, p.View.Ring.PartitionOf(k.key.Token))
 }

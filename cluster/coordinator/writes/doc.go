@@ -19,7 +19,8 @@
 // If A is no replica, B sends a WriteReply after C's acknowledgement. If A is the soft primary, it
 // answers its client after the first acknowledgement.
 //
-// If B fails before its answer, A hands the write to package retry (lost.go).
+// If B fails before its answer, A hands the write to package retry (lost.go). If the client gives up, A withdraws
+// it (forward_withdraw.go).
 //
 // A soft primary whose disk refuses writes has written nothing. A then sends the write to the next
 // replica, to each once, and in sloppy mode to fallbacks.
