@@ -158,6 +158,7 @@ func TestValuesAreNotStoredToBeReadOrDeleted(t *testing.T) {
 		{`eval "redis.call('set', 'n', redis.call('strlen', KEYS[1]))" 1 a<N> -> nil`},
 		{`eval "redis.call('set', 'n', redis.call('strlen', 'a<N>'))" 0 -> nil`},
 		{"get a<N> -> \x00", "get b<N> -> \x00", "get a<N> -> \x00"},
+		{"set a<N> x nx get -> \x00"},
 		{"mget a<N> b<N> -> \x00"},
 		{"del a<N> b<N> -> 2"},
 	}
@@ -179,4 +180,30 @@ func TestValuesAreNotStoredToBeReadOrDeleted(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The former leader holds writes that no majority has got, and comes back with them.
+func TestLateWritesYieldToThoseOfANewLeader(t *testing.T) {
+	inSeriesScene(t, func(*Config) {}, func(s manyKeys) {
+		list := s.preferenceList("n")
+		s.l = s.listen(list[0])
+		s.expect("mset kept old gone old -> OK", "del gone -> 1", "rpush list"+strings.Repeat(" element", 500)+" -> 500")
+		s.runFor(time.Second)
+		s.net.Block(list[0], list[1])
+		s.net.Block(list[0], list[2])
+		for _, late := range []string{"set kept late", "set gone late", "lpop list"} {
+			s.listen(list[0]).send(late, nil)
+		}
+		s.runFor(manyKeysRoundTrip)
+		s.machines[list[0]].kill()
+		s.runFor(5 * time.Second)
+		s.l = s.listen(list[1])
+		s.expect(`eval "redis.call('mget', 'kept', 'gone', 'list') redis.call('getex', 'kept') redis.call('del', 'gone') ` +
+			`return redis.call('rpush', 'list', 'x')" 0 -> 501`)
+		s.net.EndFaults(len(s.machines))
+		s.machines[list[0]].start()
+		s.awaitWhole("the former leader")
+		s.awaitSettled()
+		s.expect("mget kept gone -> old nil", "llen list -> 501")
+	})
 }

@@ -11,7 +11,7 @@ import (
 // can still replace it. So a probe first stores the record in the present term for two kinds of steps:
 //
 //   - An edit of a large collection. A later leader could not apply its entry to that other version.
-//   - A write without an effect by which a client settles a timeout: GETEX, or a write of a deleted key.
+//   - A write without an effect by which a client settles a timeout; see op.Run.Settles.
 
 // needsProbe reports whether a probe has to ask about the record that was just loaded, bring it into the present term,
 // or end that term.
@@ -33,7 +33,10 @@ func (k *workingCopy) readsInherited(present vclock.Term) bool {
 // mayKeep guesses before the steps that they can leave a record in its term, so that all keys share a round trip.
 func (k *workingCopy) mayKeep(o *vclock.Object) bool {
 	switch shown, _ := o.Shown(); {
-	case k.mustCarry, k.mayEdit && o.Paged():
+	case k.mustCarry:
+		return false
+	case k.p.c.node.Options.Replica.WriteError(func() bool { return false }) != nil: // most writes will be refused
+	case k.mayEdit && o.Paged():
 		return false
 	case shown == vclock.TypeNone:
 		return !k.mayWrite
@@ -49,10 +52,13 @@ func (k *workingCopy) checkInherited(s *op.Step) error {
 	}
 	switch c := &k.p.call; c.Does() {
 	case op.Edits:
+		frees := func() bool { return c.Opened().Len() < k.s.Object.Collection.Summary.Len() }
+		if err := k.p.c.node.Options.Replica.WriteError(frees); err != nil {
+			return err // or refused writes would use up the reserve for deletions
+		}
 		k.mustCarry = k.s.Object.Paged()
 	case op.NoEffect:
-		settles := s.Op.Write && (c.IsForced() || !c.Exists)
-		k.mustCarry = settles || s.Op == lineage.Sign
+		k.mustCarry = s.Op.Write && c.Settles() || s.Op == lineage.Sign
 	}
 	if !k.mustCarry {
 		return nil

@@ -9,7 +9,6 @@ import (
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/vclock"
 )
 
 // viewRounds lets the queries of a key share their confirmations. One after the other, they would hold a busy key for
@@ -102,7 +101,7 @@ func (c *Coordinator) confirmViews(replies []*reply, key replica.Key, l op.Level
 	w.set(v, key, operation, nil, l)
 	w.Cmd.Kept, w.Cmd.Began, w.To.Deadline = true, time.Now(), c.node.Deadline(asked, l.Timeout)
 	w.onlyReads, w.single, w.takesLead = true, true, flags&queryInsists != 0
-	w.keeps = func(*vclock.Object) bool { return true }
+	w.keeps = keepsAll
 	next := writeApplying
 	if flags&queryPending != 0 {
 		if err := w.rep.BecomeStrict(false); err != nil {

@@ -70,6 +70,11 @@ func (w *writeOp) admit(s *replica.Scratch) error {
 	if err == nil {
 		return nil
 	}
+	return w.holdFor(err, s)
+}
+
+// holdFor lets the write hold its key while it does what an error of Apply asks for, and returns that error.
+func (w *writeOp) holdFor(err error, s *replica.Scratch) error {
 	if err == errReadFirst {
 		isCompared := s.Object.Collection.Used || w.c.node.MayBeCollected(w.To.Partition, w.Key().Token, s.Stored())
 		if w.enc = w.enc[:0]; isCompared && !w.c.node.IgnoreForeign(w.To.View, w.To.Partition, s) {

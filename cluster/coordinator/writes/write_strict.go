@@ -87,6 +87,11 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 		w.answerInquiry(o)
 	}
 	w.idle = w.call.Does() == op.NoEffect || w.call.IsImplied()
+	if w.isDeclined() && w.keeps == nil {
+		if w.keeps = keepsAll; w.mayKeep(o) && !w.read {
+			return nil, w.holdFor(errReadFirst, s)
+		}
+	}
 	switch {
 	case w.call.Does() != op.NoEffect:
 		err = w.runner.MakeVersion(o, inherited)
@@ -133,6 +138,14 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 	s.InOrder = err == nil && w.c.reads.EnterBarrier(s, w.To.View, w.To.Partition, &w.pass)
 	return write, err
 }
+
+// isDeclined reports whether the run of a client's write has only read its key.
+func (w *writeOp) isDeclined() bool {
+	isOfClient := !w.nested && w.Cmd.Op != lineage.Inquire
+	return w.call.Does() == op.NoEffect && isOfClient && !w.call.Settles()
+}
+
+func keepsAll(*vclock.Object) bool { return true }
 
 // mayKeep reports whether the write asks a majority about a record of an earlier term, instead of storing it again.
 func (w *writeOp) mayKeep(o *vclock.Object) bool {
