@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/pubsub"
 	"kvstore/resp"
 	"kvstore/server/command"
+	"kvstore/storage/vary"
 )
 
 const overloadedReply = "-" + resp.ErrTextOverloaded + "\r\n"
@@ -117,7 +118,7 @@ func (s *session) start(cmd *command.Command, args [][]byte, levels op.Levels) b
 		return s.runTransaction(cmd, args, levels)
 	case cmd.Timeout != nil:
 		return s.runLasting(cmd, args, levels)
-	case s.parser.size > op.Large && (cmd.Op != nil || cmd.Scatter != nil):
+	case s.parser.size > vary.LoopCommand.Or(op.Large) && (cmd.Op != nil || cmd.Scatter != nil):
 		return s.runWait(cmd, args, levels)
 	case cmd.Op != nil:
 		return s.runOp(cmd, args, levels)

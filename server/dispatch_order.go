@@ -3,6 +3,7 @@ package server
 import (
 	"kvstore/cluster/op"
 	"kvstore/server/command"
+	"kvstore/storage/vary"
 )
 
 // On a connection that keeps the order, a command starts only when the earlier ones are complete. So that this costs no
@@ -52,7 +53,7 @@ func (s *session) sizeOf(cmd *command.Command) int {
 
 // mayBeginSeries reports whether other commands could join the current one, and would gain by that.
 func (s *session) mayBeginSeries(cmd *command.Command, levels op.Levels) bool {
-	hasRoom := s.parser.rest > 0 && s.sizeOf(cmd) <= maxSeriesBytes/2
+	hasRoom := !vary.Series.IsSkipped() && s.parser.rest > 0 && s.sizeOf(cmd) <= vary.SeriesBytes.Or(maxSeriesBytes)/2
 	return hasRoom && levels == s.client.Levels && s.server.hub.HasPeers()
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/server/command"
+	"kvstore/storage/vary"
 )
 
 // gather is a running Scatter command: one call per key, and one reply.
@@ -39,7 +40,7 @@ func (g *gather) Run() {
 
 // pageIfLong turns a long array into pages.
 func (g *gather) pageIfLong() {
-	if g.cmd.Scatter.Reply != command.GatherArray || replyBytes(g.parts) <= maxPooledBuffer {
+	if g.cmd.Scatter.Reply != command.GatherArray || replyBytes(g.parts) <= vary.ScatteredReply.Or(maxPooledBuffer) {
 		return
 	}
 	for _, c := range g.calls {
@@ -54,7 +55,7 @@ func (g *gather) pageIfLong() {
 // only the last one runs. It would replace the effect of the others, and DEL counts a key once.
 func (s *session) runScatter(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	n, first, step := cmd.Keys(args)
-	if n > s.server.options.MaxParked {
+	if n > vary.ScatteredKeys.Or(s.server.options.MaxParked) {
 		return s.runWait(cmd, args, levels)
 	}
 	write := cmd.Scatter.Op.Write

@@ -6,6 +6,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/server/command"
+	"kvstore/storage/vary"
 )
 
 // popGroups lets waiters that take from the same end of a list share transactions. A transaction
@@ -71,7 +72,7 @@ func (g *popGroups) follow(w *waiter) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	list := g.gathered[w.kind]
-	for ; len(list) > 0 && list[0].shares() && 1+len(w.followers) < maxGroup; list = list[1:] {
+	for ; len(list) > 0 && list[0].shares() && 1+len(w.followers) < vary.PopGroup.Or(maxGroup); list = list[1:] {
 		w.followers = append(w.followers, list[0])
 	}
 	g.gathered[w.kind] = list

@@ -6,6 +6,7 @@ import (
 	"kvstore/cluster/coordinator/reread"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
+	"kvstore/storage/vary"
 )
 
 // Submit starts a request. It never blocks; see Completer.
@@ -23,7 +24,7 @@ func (c *Coordinator) Submit(r *op.Request) {
 		return
 	}
 	if r.Op.Write {
-		if r.Track.Begin(); !reread.MayTake(r) || !c.rereads.Submit(v, r) {
+		if r.Track.Begin(); !reread.MayTake(r) || vary.Reread.IsSkipped() || !c.rereads.Submit(v, r) {
 			c.writes.Submit(v, r)
 		}
 	} else {

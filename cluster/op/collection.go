@@ -6,6 +6,7 @@ import (
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage/vary"
 )
 
 // Opener gives a call the working copy of its object.
@@ -117,7 +118,7 @@ func (c *Call) EmitBy(write Pager) {
 		c.Out = c.rest.Write(c.Out, c.copy, true)
 		return
 	}
-	for size, more := ReplyPage, true; more; size *= 2 { // its length is not known before
+	for size, more := vary.ReplyPage.Or(ReplyPage), true; more; size *= 2 { // its length is not known before
 		if c.Out, more = write(c.Out, len(c.Out)+size); more {
 			c.ReserveReply(2 * size)
 		}
@@ -132,7 +133,7 @@ func (e *Emission) Write(out []byte, from *collection.Copy, paged bool) []byte {
 	if e.write != nil {
 		size, more := math.MaxInt, false
 		if paged {
-			size = ReplyPage
+			size = vary.ReplyPage.Or(ReplyPage)
 		}
 		if out, more = e.write(out, size); !more {
 			e.write = nil
@@ -143,7 +144,7 @@ func (e *Emission) Write(out []byte, from *collection.Copy, paged bool) []byte {
 		if out, e.n = e.format(out, element), e.n-1; !e.reverse {
 			e.from++
 		}
-		if paged && len(out) >= ReplyPage {
+		if paged && len(out) >= vary.ReplyPage.Or(ReplyPage) {
 			return out
 		}
 	}

@@ -3,6 +3,7 @@ package op
 import (
 	"kvstore/cluster/types/collection"
 	"kvstore/storage/budget"
+	"kvstore/storage/vary"
 )
 
 const (
@@ -23,7 +24,7 @@ type Reserver interface {
 // Reserve reserves memory that the operation is about to allocate. If there is none, it ends the run by a
 // panic, as Collection does.
 func (c *Call) Reserve(bytes int) {
-	if bytes < budget.Small {
+	if bytes < vary.Unreserved.Or(budget.Small) {
 		return
 	}
 	if r, ok := c.opener.(Reserver); ok {
@@ -35,7 +36,7 @@ func (c *Call) Reserve(bytes int) {
 
 // ReserveReply is Reserve for a reply of about so many bytes, with its copies.
 func (c *Call) ReserveReply(bytes int) {
-	if bytes >= budget.Small {
+	if bytes >= vary.Unreserved.Or(budget.Small) {
 		c.Reserve(replyCopies * bytes)
 	}
 }

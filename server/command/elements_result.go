@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/types/collection"
 	"kvstore/server/spool"
+	"kvstore/storage/vary"
 )
 
 // The result of a command on several keys is a sequence of elements, which is computed while it is
@@ -104,7 +105,7 @@ func (c *keysCall) replyResult(r result, as format, header func(n int)) {
 	n := 0
 	for e := range c.bounded(r) {
 		switch page, n = as(page, e), n+1; {
-		case !c.streams || len(page) < op.ReplyPage:
+		case !c.streams || len(page) < vary.ReplyPage.Or(op.ReplyPage):
 		case first == nil:
 			first, page = page, nil
 		default:

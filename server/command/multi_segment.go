@@ -6,6 +6,7 @@ import (
 	"kvstore/cluster/op"
 	storagekey "kvstore/storage/key"
 	"kvstore/storage/pieces"
+	"kvstore/storage/vary"
 )
 
 // callList is a list of commands. Each is
@@ -88,7 +89,7 @@ func runSegment(c *Ctx) {
 			if t.batch = append(t.batch, batched{cmd: cmd, steps: t.addSteps(cmd, args)}); len(list) == 0 {
 				t.addStates(redoKeys, stateAfter)
 			}
-			if len(t.batch) == maxBatch || len(list) == 0 {
+			if len(t.batch) == vary.SegmentBatch.Or(maxBatch) || len(list) == 0 {
 				c.Out, c.Err = t.runBatch(c.Out)
 			}
 		default:

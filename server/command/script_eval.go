@@ -9,6 +9,7 @@ import (
 	"kvstore/server/acl"
 	"kvstore/server/lua"
 	"kvstore/storage/budget"
+	"kvstore/storage/vary"
 )
 
 const (
@@ -134,7 +135,7 @@ func (h *scriptHost) Work(steps int) error {
 	if h.stopped != "" {
 		return h.stopped
 	}
-	if h.work += min(steps, maxInlineWork); h.work < maxInlineWork {
+	if h.work += min(steps, maxInlineWork); h.work < vary.ScriptWork.Or(maxInlineWork) {
 		return nil
 	}
 	if err := h.Detach(); err != nil {

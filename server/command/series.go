@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"kvstore/cluster/op"
+	"kvstore/storage/vary"
 )
 
 // Series is calls that follow each other on a connection, and run as one program. Each has the reply and the
@@ -109,7 +110,7 @@ func (p *Programs) seriesKeys(args [][]byte, fn func(db uint8, key []byte)) (ope
 
 // runSeries is Programs.Run for a series. The steps of plain commands that follow each other share a round trip.
 func (p *Programs) runSeries(run op.Tx, levels op.Levels, args [][]byte, out []byte) []byte {
-	short, header, from := &shortRun{Tx: run, unseen: args[2], room: op.Large}, args[0], len(out)
+	short, header, from := &shortRun{Tx: run, unseen: args[2], room: vary.SeriesReplies.Or(op.Large)}, args[0], len(out)
 	if !isHeader(header) || lacksJournal(run) {
 		run.Abort()
 		return out

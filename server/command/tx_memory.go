@@ -3,13 +3,14 @@ package command
 import (
 	"kvstore/cluster/op"
 	"kvstore/storage/budget"
+	"kvstore/storage/vary"
 )
 
 // reserve reserves memory for a step of the run. A run that has to wait for it is detached first. The large
 // replies of a script also wait for their share of script.memory_limit. A series stops at a long reply before that
 // is built.
 func (t *Tx) reserve(bytes int) error {
-	forScript := t.script.running && bytes >= budget.Large
+	forScript := t.script.running && bytes >= vary.ScriptReply.Or(budget.Large)
 	if _, inSeries := t.run.(*shortRun); inSeries && bytes > op.LargeReply {
 		return t.Detach()
 	}

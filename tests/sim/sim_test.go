@@ -95,6 +95,7 @@ func inBubble(t *testing.T, c Config, run func(*testing.T, Config)) {
 		c.Log = f
 	}
 	explainFailure(t)
+	defer varyThresholds(t, c.Seed)()
 	collectGarbage()
 	defer replay(c.Seed)()
 	synctest.Test(t, func(t *testing.T) { run(t, c) })

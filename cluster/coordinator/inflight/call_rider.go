@@ -8,6 +8,7 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/vary"
 )
 
 // Rider answers a call whose request only waits for the acknowledgements of some writes. If the copy of the calling
@@ -26,7 +27,7 @@ const maxRiders = 64
 
 // For returns the rider of one among some writes, counted from 0.
 func (r Rider) For(write, writes int) Rider {
-	if writes > maxRiders {
+	if writes > vary.Riders.Or(maxRiders) {
 		return Rider{}
 	}
 	r.write, r.writes = write, writes

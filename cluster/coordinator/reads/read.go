@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock"
+	"kvstore/storage/vary"
 )
 
 // readState says what a read at its coordinator waits for. The table in the package comment has the
@@ -169,7 +170,7 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 			return
 		}
 		asksAll := levels.R == op.All || levels.R == op.EachQuorum
-		if !alone && !asksAll && c.readBySync(v, partition, r, key, &t, timeout) {
+		if maySync := !alone && !asksAll; maySync && !vary.ReadBySync.IsSkipped() && c.readBySync(v, partition, r, key, &t, timeout) {
 			return
 		}
 	}

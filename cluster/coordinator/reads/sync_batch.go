@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/vary"
 )
 
 const (
@@ -64,7 +65,7 @@ type syncLegacy struct {
 }
 
 func (b *syncBatch) full() bool {
-	return len(b.reads) == maxBatchReads || len(b.mem) > inflight.MaxKept/2 || len(b.asked)+quorum.MaxPositions > 64
+	return len(b.reads) == vary.SyncedReads.Or(maxBatchReads) || len(b.mem) > inflight.MaxKept/2 || len(b.asked)+quorum.MaxPositions > 64
 }
 
 // add adds a read, and chooses need of the replicas in from for it. It prefers nodes that the batch

@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/budget"
+	"kvstore/storage/vary"
 )
 
 const (
@@ -83,7 +84,7 @@ func (r *copyReader) load(k replica.Key) (version uint64, err error) {
 	r.s.MayBlock = r.mayBlock
 	r.key, r.loaded = k, r.loaded+len(r.s.Stored())
 	switch {
-	case !ready, !r.mayBlock && r.loaded > maxInlineBytes:
+	case !ready, !r.mayBlock && r.loaded > vary.RereadBytes.Or(maxInlineBytes):
 		return 0, errWouldWait
 	case err != nil, r.position(k.Token) < 0, r.c.node.View().Epoch != r.v.Epoch, !r.isDecided():
 		return 0, errNeedsClaims

@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/hold"
 	"kvstore/cluster/ring"
+	"kvstore/storage/vary"
 )
 
 const (
@@ -139,7 +140,7 @@ func (r *run) Do(steps []op.Step) error {
 	if r.err != nil || len(steps) == 0 {
 		return r.err
 	}
-	if r.calls++; !r.mayBlock && (r.calls > maxInlineCalls || len(r.keys)+len(steps) > maxInlineKeys) {
+	if r.calls++; !r.mayBlock && (r.calls > maxInlineCalls || len(r.keys)+len(steps) > vary.RereadKeys.Or(maxInlineKeys)) {
 		r.err = errWouldWait
 		return r.err
 	}
@@ -206,7 +207,7 @@ func (r *run) indexOf(s *op.Step) (at int, ok bool) {
 	}
 	r.names, r.dbs = append(r.names, s.Key...), r.dbs|hold.Database(s.DB)
 	r.keys = append(r.keys, key{Key: replica.Key{Token: token, DB: s.DB, Name: r.names[len(r.names)-len(s.Key):]}})
-	if len(r.keys) > inflight.FewKeys {
+	if len(r.keys) > vary.ListedKeys.Or(inflight.FewKeys) {
 		if r.index == nil {
 			r.index = make(map[ring.Token]int, cap(r.keys))
 		}

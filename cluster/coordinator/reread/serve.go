@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/vary"
 )
 
 // A question is a wire.Branch whose digest is its number in the round. The bodies are
@@ -54,7 +55,7 @@ func (c *Coordinator) answer(v *quorum.View, from ring.NodeID, m *wire.Message, 
 func (r *copyReader) serve(out []byte, entries *codec.Reader) ([]byte, error) {
 	for keys, replied := 0, 0; entries.More(); keys++ {
 		_, key, encoded := message.ReadEntry(entries)
-		if !r.mayBlock && keys == maxInlineKeys {
+		if !r.mayBlock && keys == vary.RereadKeys.Or(maxInlineKeys) {
 			return nil, errWouldWait
 		}
 		if len(encoded) == 0 {

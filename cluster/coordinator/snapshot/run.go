@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/vary"
 )
 
 // snapshotQuery is a Snapshot as a replica sees it. Between nodes it is a wire.Branch:
@@ -135,7 +136,7 @@ func (r *snapshotRun) read(s *op.Step) error {
 	if !ready {
 		return errWouldWait
 	}
-	if r.loaded += len(r.s.Stored()); err != nil || r.s.Object.Collection.Used || r.loaded > 4*op.Large {
+	if r.loaded += len(r.s.Stored()); err != nil || r.s.Object.Collection.Used || r.loaded > vary.SnapshotBytes.Or(4*op.Large) {
 		return op.ErrNoSnapshot
 	}
 	o, partition := &r.s.Object, q.v.Ring.PartitionOf(key.Token)

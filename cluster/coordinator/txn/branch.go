@@ -17,6 +17,7 @@ import (
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/storage/vary"
 )
 
 // branch is the part of one run of a transaction at one soft primary: the working copies of its keys
@@ -157,7 +158,7 @@ func (b *branch) runLocked(steps []op.Step) error {
 	b.group.Prefetch(len(b.keys)-known, func(i int) ring.Token { return b.keys[known+i].key.Token })
 	for i, k := range b.ofSteps {
 		switch err := k.run(&steps[i]); {
-		case b.loaded+b.written+b.replied > 4*op.Large:
+		case b.loaded+b.written+b.replied > vary.LoopBytes.Or(4*op.Large):
 			return b.txn.Detach()
 		case err == errUnprepared:
 			return errDetach
@@ -249,7 +250,7 @@ func (b *branch) copyOf(s *op.Step) (*workingCopy, error) {
 	k := inflight.AppendReused(&b.keys)
 	k.begin(p, replica.Key{Token: token, DB: s.DB, Name: s.Key})
 	k.elements, p.keys = s.Op.Elements, append(p.keys, k)
-	if len(b.keys) > inflight.FewKeys {
+	if len(b.keys) > vary.ListedKeys.Or(inflight.FewKeys) {
 		if b.index == nil {
 			b.index = make(map[message.KeyName]*workingCopy)
 		}

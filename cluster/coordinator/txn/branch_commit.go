@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/storage/vary"
 )
 
 // committer takes the outcome of a branch, on any goroutine. If the branch has effects, the only error
@@ -123,7 +124,7 @@ func (b *branch) isLong() bool {
 	if b.claim == nil || b.edits == 0 {
 		return false
 	}
-	return b.written > op.Large || slices.ContainsFunc(b.keys, func(k *workingCopy) bool { return k.s.IsLong() })
+	return b.written > vary.SmallEffects.Or(op.Large) || slices.ContainsFunc(b.keys, func(k *workingCopy) bool { return k.s.IsLong() })
 }
 
 // validate checks that nothing has happened since the steps that would have changed their outcome. With

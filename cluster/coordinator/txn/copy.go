@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/pieces"
+	"kvstore/storage/vary"
 )
 
 // errUnprepared says that a key needs the lead, a quorum, or the repair of its record before a step
@@ -241,7 +242,7 @@ func (k *workingCopy) run(s *op.Step) error {
 
 // isCostly reports whether a step makes a new version from a large record.
 func (k *workingCopy) isCostly(s *op.Step) bool {
-	return len(k.s.Stored()) > replica.CostlyRecord && s.Op.Write && s.Op.DependsOnValue(s.Args)
+	return len(k.s.Stored()) > vary.CostlyRecord.Or(replica.CostlyRecord) && s.Op.Write && s.Op.DependsOnValue(s.Args)
 }
 
 // failure returns the error of a run in which the key could not be read or edited.

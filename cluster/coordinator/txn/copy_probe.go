@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/owner"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage/vary"
 )
 
 // opProbe is the operation of a writes.Probe. Its reply is the digest of the record, and its newest event.
@@ -99,7 +100,7 @@ func (b *branch) prepare(keys []*workingCopy) error {
 }
 
 func (b *branch) awaitProbes(keys []*workingCopy) (err error) {
-	for some := range slices.Chunk(keys, maxProbes) {
+	for some := range slices.Chunk(keys, vary.Probes.Or(maxProbes)) {
 		done := make(chan error, len(some))
 		for _, k := range some {
 			k.probe(b.c.node.Owner.Share(&k.p.to.Grant), func(_ vclock.Dot, err error) { done <- err })

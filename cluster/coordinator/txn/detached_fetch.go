@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
+	"kvstore/storage/vary"
 )
 
 // Without a replica of a key this node cannot guess, so each step on such a key takes a round trip. When that happens a
@@ -32,7 +33,7 @@ func (d *detached) fetchIfLacking(steps []op.Step) {
 	var keys []replica.Key
 	isListed := make(map[ring.Token]bool)
 	d.programs.Keys(d.job.Cmd.Args, func(db uint8, name []byte) {
-		if token := ring.TokenOf(db, name); len(keys) < maxFetched && !isListed[token] && d.guesser.Wants(token) {
+		if token := ring.TokenOf(db, name); len(keys) < vary.Fetched.Or(maxFetched) && !isListed[token] && d.guesser.Wants(token) {
 			keys, isListed[token] = append(keys, replica.Key{Token: token, DB: db, Name: bytes.Clone(name)}), true
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/storage/vary"
 )
 
 // A script or a group would wait a round trip for each step at another node. Instead it goes on with a guess of the reply, and
@@ -46,7 +47,8 @@ type guessing struct {
 
 func (d *detached) beginGuesses() {
 	keepsOrder := d.tagsSteps || !d.ordersEvents()
-	if d.guessing = (guessing{}); d.mayGuess && d.boldness > askEach && keepsOrder {
+	mayGuess := d.mayGuess && !vary.Guess.IsSkipped()
+	if d.guessing = (guessing{}); mayGuess && d.boldness > askEach && keepsOrder {
 		d.guesser = d.c.guessers.Get().(*guess.Guesser)
 		d.guesser.Begin(d.local.v)
 	}
@@ -89,7 +91,7 @@ func (d *detached) sendLater(r *remote, s *op.Step, token ring.Token) {
 			}
 		}
 	}
-	r.steps, r.isDue = append(r.steps, sent), r.isDue || sent.waits != nil || len(r.unsent)+r.guessed > maxUnchecked
+	r.steps, r.isDue = append(r.steps, sent), r.isDue || sent.waits != nil || len(r.unsent)+r.guessed > vary.Unchecked.Or(maxUnchecked)
 }
 
 // checkGuesses sends all steps that wait.

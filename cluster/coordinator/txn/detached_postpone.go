@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/vary"
 )
 
 // A step at this node takes a round trip too, if its key needs a probe. So once a script has met such a key, it
@@ -18,7 +19,7 @@ import (
 func (d *detached) postpone(s *op.Step, token ring.Token) bool {
 	isIgnored := d.guesser != nil && s.Needs == op.OnlySuccess
 	keepsOrder := !d.local.isShared && !d.ordersEvents()
-	gains := d.hasProbed && len(d.postponed)+inflight.SizeOf(s.Key, s.Args) <= maxUnchecked
+	gains := d.hasProbed && len(d.postponed)+inflight.SizeOf(s.Key, s.Args) <= vary.Unchecked.Or(maxUnchecked)
 	if !isIgnored || !keepsOrder || !gains {
 		return false
 	}

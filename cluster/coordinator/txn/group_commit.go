@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
+	"kvstore/storage/vary"
 )
 
 // An entry of a journal holds its keys for a round trip, and a transaction on several nodes for more. So a busy queue
@@ -85,7 +86,7 @@ func (s *groupCommits) unackedOf(t ring.Token) *atomic.Int32 {
 
 // isBusy reports whether transactions with a first key are in a group, or should be.
 func (s *groupCommits) isBusy(token ring.Token) bool {
-	if s.unackedOf(token).Load() >= busyFrom {
+	if int(s.unackedOf(token).Load()) >= vary.BusyKey.Or(busyFrom) {
 		return true
 	}
 	if s.open.Load() == 0 {
@@ -173,7 +174,7 @@ func (c *Coordinator) nextRun(g *groupCommit, last *sharedProgram) *sharedProgra
 		return nil
 	}
 	p, n := &sharedProgram{c: c, group: g, first: g.waiting[0].own.job, began: time.Now()}, 1
-	for n < min(len(g.waiting), maxGrouped) && p.fits(g.waiting[n].own.job) {
+	for n < min(len(g.waiting), vary.Grouped.Or(maxGrouped)) && p.fits(g.waiting[n].own.job) {
 		n++
 	}
 	p.txns, g.waiting, g.running = g.waiting[:n:n], g.waiting[n:], p
@@ -345,8 +346,8 @@ func (p *sharedProgram) finish(err error) {
 
 // Do implements Tx.
 func (m *groupedTxn) Do(steps []op.Step) error {
-	isLong := m.steps+len(steps) > maxInlineSteps || len(m.slow.remotes) > 0 && m.local.exceedsShare(m.began)
-	if m.own.isOpen && m.steps > maxSharedReads && m.local.writingSteps == m.writtenBefore {
+	isLong := m.steps+len(steps) > vary.LoopSteps.Or(maxInlineSteps) || len(m.slow.remotes) > 0 && m.local.exceedsShare(m.began)
+	if m.own.isOpen && m.steps > vary.SharedReads.Or(maxSharedReads) && m.local.writingSteps == m.writtenBefore {
 		m.own.readsMany = true
 	}
 	if m.leaves || isLong || m.own.readsMany {

@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
+	"kvstore/storage/vary"
 )
 
 const (
@@ -185,7 +186,7 @@ func (b *branch) confirmVote(then committer) {
 	b.expectAll(then)
 	for i, p := range b.partitions {
 		c := confirmation{then: p.voteConfirmed, within: b.timeout(), rider: b.rider.For(i, len(b.partitions))}
-		isBrief := len(p.entry.Effects) <= op.Large && !b.isLong() // or replicas would hold the journal for long
+		isBrief := len(p.entry.Effects) <= vary.EarlyEffects.Or(op.Large) && !b.isLong() // or replicas would hold the journal for long
 		if len(b.run.Partitions) == 1 && p.to.Levels.W == op.Quorum && isBrief {
 			c.early, c.riding = p.entry.Effects, b.riding
 		}

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"kvstore/cluster/op"
+	"kvstore/storage/vary"
 )
 
 // Each write of a journal repeats all its entries, so the work for large ones grows with the square of their number.
@@ -36,7 +37,7 @@ type place struct {
 // enterRoom precedes a vote. Arguments stand in for the effects at other nodes, whose size this one does not know.
 func (d *detached) enterRoom() error {
 	size := max(d.job.Size(), d.local.written)
-	isLarge := size > op.Large && size <= maxEntries
+	isLarge := size > vary.SmallEffects.Or(op.Large) && size <= maxEntries
 	if !isLarge || d.place.isHad || d.flushed {
 		return nil
 	}

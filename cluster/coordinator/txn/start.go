@@ -5,6 +5,7 @@ import (
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/storage/vary"
 )
 
 // startPlan is a way in which a transaction gets its keys.
@@ -54,13 +55,13 @@ func (c *Coordinator) Transact(j *writes.Job, from writes.Arrival) {
 	t.entrant = entrant{isLong: j.Size() > op.Large || c.node.Options.Replica.Pressed(), keyIsBusy: t.routed && c.groups.isBusy(j.To.Key.Token)}
 	plan := t.planStart()
 	if plan == atOnce {
-		if t.runAtOnce(from) {
+		if !vary.AtOnce.IsSkipped() && t.runAtOnce(from) {
 			return
 		}
 		t.wasHeldUp = true
 		plan = t.planStart()
 	}
-	if plan == byItself || !t.joinGroup() {
+	if plan == byItself || vary.Group.IsSkipped() || !t.joinGroup() {
 		t.detach()
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/storage/vary"
 )
 
 // errDetach voids a run under locks. The next one has a goroutine.
@@ -73,7 +74,7 @@ func (t *txn) commitLocked() error {
 	case directHere:
 		return b.store(t.job.To.Deadline, false)
 	case journalHere:
-		mustWait := t.c.lulls.isOn() || b.written > op.Large // see enterRoom
+		mustWait := t.c.lulls.isOn() || b.written > vary.SmallEffects.Or(op.Large) // see enterRoom
 		if !mustWait && b.vote(b.runAlone(t.c.newRunID())) == nil {
 			return nil
 		}
@@ -120,7 +121,7 @@ func (t *txn) shortcut() *writes.Job { return t.shortcutFor(t.job) }
 func (t *txn) shortcutFor(j *writes.Job) *writes.Job {
 	parts := t.local.partitions
 	staysHome := len(parts) == 1 && parts[0].to.Partition == j.To.Partition && parts[0].to.View == j.To.View
-	replyCanTravel := len(t.after) == 0 && len(j.Reply()) <= op.Large
+	replyCanTravel := len(t.after) == 0 && len(j.Reply()) <= vary.RidingReply.Or(op.Large)
 	if j.To.OriginPos < 0 || !staysHome || !replyCanTravel {
 		return nil
 	}
@@ -210,7 +211,7 @@ func (t *txn) Do(steps []op.Step) error {
 	case t.err != nil || len(steps) == 0:
 	case t.slow != nil:
 		t.err = t.slow.do(steps)
-	case t.steps > maxInlineSteps:
+	case t.steps > vary.LoopSteps.Or(maxInlineSteps):
 		return t.Detach()
 	default:
 		t.severalKeys = t.severalKeys || t.routed && !isOnKey(&steps[0], t.job.To.Key)
@@ -233,7 +234,7 @@ func (t *txn) Detach() error {
 	case t.err != nil:
 	case t.slow == nil:
 		t.err, t.isLong = errDetach, true
-		t.readsMany = t.steps > maxSharedReads && !t.local.wrote()
+		t.readsMany = t.steps > vary.SharedReads.Or(maxSharedReads) && !t.local.wrote()
 	default:
 		t.err = t.slow.checkOldGuesses()
 	}

@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/vary"
 )
 
 // writeBatch runs writes from the front of a key's queue like the steps of one transaction. They share a
@@ -61,7 +62,7 @@ func (g *writeBatch) store(waiting []writes.Queued) bool {
 	g.job, g.size = first, 0
 	g.reset(first.To.View, time.Now(), 0)
 	b.runs = batchOfWrites
-	for _, e := range waiting[:min(len(waiting), writes.MaxBatch)] {
+	for _, e := range waiting[:min(len(waiting), vary.WriteBatch.Or(writes.MaxBatch))] {
 		j := e.Job
 		if j == nil || !j.MayBatch() || g.isFull() {
 			break

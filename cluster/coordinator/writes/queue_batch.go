@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/storage/vary"
 )
 
 // batcher lets the writes of a hot key wait in its queue until the turn ends. They then run as a
@@ -164,7 +165,7 @@ func (j *Job) isCheap() bool {
 func (j *Job) MayBatch() bool {
 	isPlain := j.refused == 0 && !j.single
 	isReady := !j.undecided && j.To.View.Local[j.To.Partition] >= 0
-	return isPlain && isReady && j.Size() <= maxBatchedWrite
+	return isPlain && isReady && j.Size() <= vary.BatchedWrite.Or(maxBatchedWrite)
 }
 
 // UsesOneKey reports whether a write declares no key but its own.

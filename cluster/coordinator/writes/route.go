@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/storage/vary"
 )
 
 // Submit brings a client's write to the key's soft primary: the first replica of the preference
@@ -41,7 +42,7 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 	c.node.CountWrite(r, token, partition)
 	now := time.Now()
 	mayBeAlone := len(v.Peers) == 1 && levels.Mode == op.Sloppy && size <= inflight.MaxKept
-	if mayBeAlone && c.writeAlone(v, partition, token, r, now) {
+	if mayBeAlone && !vary.WriteAlone.IsSkipped() && c.writeAlone(v, partition, token, r, now) {
 		return
 	}
 	r.Submitted = c.node.UptimeAt(now)
