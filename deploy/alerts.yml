@@ -217,6 +217,16 @@ groups:
           description: "{{ $labels.instance }} found damaged files"
           guide: docs/failures.md#a-bit-flips
 
+      - alert: KvstoreJobFailing
+        expr: kvstore_jobs_failing > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: A background job keeps failing
+          description: "kvstore status names the job of {{ $labels.instance }}, and its error"
+          guide: docs/failures.md#a-background-job-keeps-failing
+
       - alert: KvstoreHintsDropped
         expr: increase(kvstore_hints_dropped_total[10m]) > 0
         labels:

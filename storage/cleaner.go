@@ -213,7 +213,9 @@ func (k *cleaner) sweep(d *DB) {
 	for i, name := range files {
 		pause := func(took time.Duration) bool { return k.pause(d, took, len(files)-i) }
 		// A file that cannot be removed only costs space, until the next Open removes it.
-		if err := vfs.RemoveInSteps(d.fs, name, pause); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		err := vfs.RemoveInSteps(d.fs, name, pause)
+		err = ignoreIf(errors.Is(err, fs.ErrNotExist), err)
+		if d.options.Jobs.Note("removing files", err); err != nil {
 			d.logger.Warn().Err(err).Str("file", name).Msg("cannot remove a file")
 		}
 	}

@@ -98,6 +98,7 @@ func (d *DB) compactOnce() bool {
 	}
 	ran, err := d.runJob(d.chooseUrgent)
 	short := d.noteShortage(&d.shortage.compacting, err)
+	d.noteCompaction(ran, err)
 	if err != nil && !errors.Is(err, ErrClosed) {
 		d.metrics.compactionErrors.Add(1)
 		d.compactor.failed.Store(true)
@@ -114,6 +115,13 @@ func (d *DB) compactOnce() bool {
 		d.flusher.notify()
 	}
 	return ran && err == nil
+}
+
+// noteCompaction reports the result of compactOnce. A failed job is over when nothing runs or waits for space.
+func (d *DB) noteCompaction(ran bool, err error) {
+	if ran || !d.compactor.isRunning() && d.compactor.backoff.Load() == nil {
+		d.options.Jobs.Note("compaction", err)
+	}
 }
 
 // runJob picks a job and runs it. ran is false if there is none.

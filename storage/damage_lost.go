@@ -6,6 +6,7 @@ import (
 	"maps"
 	"runtime"
 	"slices"
+	"sort"
 
 	"kvstore/storage/corrupt"
 	"kvstore/storage/manifest"
@@ -14,12 +15,36 @@ import (
 // Range is the keys from Lo up to and excluding Hi.
 type Range struct{ Lo, Hi []byte }
 
+// rangeList holds ranges in key order, with gaps between them.
+type rangeList []Range
+
+// newRangeList returns the union of ranges.
+func newRangeList(ranges []Range) (l rangeList) {
+	for _, r := range slices.SortedFunc(slices.Values(ranges), func(a, b Range) int { return bytes.Compare(a.Lo, b.Lo) }) {
+		if n := len(l) - 1; n < 0 || bytes.Compare(l[n].Hi, r.Lo) < 0 {
+			l = append(l, r)
+		} else if bytes.Compare(l[n].Hi, r.Hi) < 0 {
+			l[n].Hi = r.Hi
+		}
+	}
+	return l
+}
+
+// touching returns the ranges that have keys from lo up to and excluding hi. A nil hi is after every key.
+func (l rangeList) touching(lo, hi []byte) rangeList {
+	l = l[sort.Search(len(l), func(i int) bool { return bytes.Compare(l[i].Hi, lo) > 0 }):]
+	return l[:sort.Search(len(l), func(i int) bool { return hi != nil && bytes.Compare(l[i].Lo, hi) >= 0 })]
+}
+
 // lostSet holds the key ranges that lost records to damage. A record of such a key is valid only if
 // it is newer than every lost record. Otherwise a read returns a *CorruptError, never an older
 // value and never an absent key. A lostSet is immutable, and nil if nothing is lost.
 type lostSet struct {
 	all []manifest.Mark
-	// over[i] is the newest sequence number that may be lost in the i-th fragment, or 0.
+	// ranges holds the keys of all marks, and values the marks of single values. Both are in key order.
+	ranges rangeList
+	values []manifest.Mark
+	// over[i] is the newest sequence number that the other marks may have lost in the i-th fragment, or 0.
 	cuts fragments
 	over []uint64
 }
@@ -29,17 +54,31 @@ func newLostSet(all []manifest.Mark) *lostSet {
 		return nil
 	}
 	s := &lostSet{all: all}
+	var wide []manifest.Mark
 	for _, m := range all {
-		s.cuts = append(s.cuts, m.Lo, m.Hi)
+		if s.ranges = append(s.ranges, Range{m.Lo, m.Hi}); m.IsValue() {
+			s.values = append(s.values, m)
+		} else {
+			wide, s.cuts = append(wide, m), append(s.cuts, m.Lo, m.Hi)
+		}
 	}
-	s.cuts = newFragments(s.cuts)
+	slices.SortFunc(s.values, compareValueMarks)
+	s.ranges, s.cuts = newRangeList(s.ranges), newFragments(s.cuts)
 	s.over = make([]uint64, len(s.cuts))
-	for _, m := range all {
+	for _, m := range wide {
 		for i, end := s.cuts.span(m.Lo, m.Hi); i < end; i++ {
 			s.over[i] = max(s.over[i], m.Seq)
 		}
 	}
 	return s
+}
+
+// touching returns the marked ranges that have keys from lo up to and excluding hi.
+func (s *lostSet) touching(lo, hi []byte) rangeList {
+	if s == nil {
+		return nil
+	}
+	return s.ranges.touching(lo, hi)
 }
 
 // list returns the marks in the order of their creation.
@@ -55,7 +94,11 @@ func (s *lostSet) edited(e *manifest.Edit) *lostSet {
 	if len(e.Marks) == 0 && len(e.Unmarked) == 0 {
 		return s
 	}
-	all := slices.DeleteFunc(slices.Clone(s.list()), func(m manifest.Mark) bool { return slices.Contains(e.Unmarked, m.ID) })
+	unmarked := slices.Sorted(slices.Values(e.Unmarked))
+	all := slices.DeleteFunc(slices.Clone(s.list()), func(m manifest.Mark) bool {
+		_, found := slices.BinarySearch(unmarked, m.ID)
+		return found
+	})
 	return newLostSet(append(all, e.Marks...))
 }
 
@@ -90,7 +133,9 @@ func (s *lostSet) within(lo, hi []byte, closed bool) bool {
 }
 
 // lostError returns the error of a read in a range that lost records.
-func (d *DB) lostError() error {
+func (d *DB) lostError() error { return d.errLost }
+
+func (d *DB) newLostError() error {
 	return corrupt.New(d.name(QuarantineName), 0,
 		"what was stored here was damaged and has been moved aside; it is served again once it has been refilled from other replicas")
 }
@@ -111,48 +156,44 @@ func (s *readState) getWithLoss(dst, key []byte, seq, deleted, lost uint64, io b
 
 // Lost returns the key ranges that lost records to damage. A read there fails with a *CorruptError
 // unless it finds a newer record. A range stays in the list until ClearLost.
-func (d *DB) Lost() []Range {
+func (d *DB) Lost() []Range { return d.LostIn(nil, nil) }
+
+// LostIn returns those ranges of Lost that have keys from lo up to and excluding hi. A nil hi is no limit.
+func (d *DB) LostIn(lo, hi []byte) []Range {
 	s := d.acquire()
 	if s == nil {
 		return nil
 	}
 	defer s.release()
-	var ranges []Range
-	l := s.version.lost
-	if l == nil {
-		return nil
-	}
-	for i, over := range l.over {
-		if over == 0 {
-			continue
-		}
-		if n := len(ranges) - 1; n >= 0 && bytes.Equal(ranges[n].Hi, l.cuts[i]) {
-			ranges[n].Hi = l.cuts[i+1]
-			continue
-		}
-		ranges = append(ranges, Range{l.cuts[i], l.cuts[i+1]})
-	}
-	return ranges
+	return slices.Clone(s.version.lost.touching(lo, hi))
 }
 
 // ClearLost removes the marks of lost records for the keys from lo up to and excluding hi. The
 // caller has repaired these keys from other replicas. The change is durable when ClearLost returns.
-func (d *DB) ClearLost(lo, hi []byte) error {
+func (d *DB) ClearLost(lo, hi []byte) error { return d.ClearLostRanges([]Range{{lo, hi}}) }
+
+// ClearLostRanges is ClearLost for many ranges, with one write.
+func (d *DB) ClearLostRanges(ranges []Range) error {
 	if err := d.enter(); err != nil {
 		return err
 	}
 	defer d.background.Done()
+	repaired := newRangeList(ranges)
 	err := d.editMarks(func(marks map[uint64]manifest.Mark, e *manifest.Edit) {
 		for _, m := range sortedMarks(marks) {
-			if bytes.Compare(m.Lo, hi) >= 0 || bytes.Compare(lo, m.Hi) >= 0 {
+			cleared := repaired.touching(m.Lo, m.Hi)
+			if len(cleared) == 0 {
 				continue
 			}
 			e.Unmarked = append(e.Unmarked, m.ID)
-			if bytes.Compare(m.Lo, lo) < 0 {
-				e.Marks = append(e.Marks, d.newMark(m.Lo, lo, m.Seq))
+			for _, r := range cleared {
+				if bytes.Compare(m.Lo, r.Lo) < 0 {
+					e.Marks = append(e.Marks, d.newMark(m.Lo, r.Lo, m.Seq))
+				}
+				m.Lo = r.Hi
 			}
-			if bytes.Compare(hi, m.Hi) < 0 {
-				e.Marks = append(e.Marks, d.newMark(hi, m.Hi, m.Seq))
+			if bytes.Compare(m.Lo, m.Hi) < 0 {
+				e.Marks = append(e.Marks, d.newMark(m.Lo, m.Hi, m.Seq))
 			}
 		}
 	})
@@ -230,6 +271,9 @@ func (d *DB) getRemaining(dst, key []byte) (value []byte, found bool, err error)
 	defer s.release()
 	seq := d.visible.Load()
 	n, _, err := s.newest(dst, key, seq, true)
+	if err == d.lostError() {
+		return dst, false, nil // the lost value hides all older ones
+	}
 	isSet := err == nil && n.seq != 0 && n.kind == kindSet
 	if !isSet || n.seq < s.ranges.newest(key, seq) {
 		return dst, false, err

@@ -1,9 +1,9 @@
 package storage
 
 import (
-	"bytes"
 	"errors"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -12,15 +12,16 @@ import (
 
 	"kvstore/storage/compaction"
 	"kvstore/storage/manifest"
-	"kvstore/storage/sstable"
 )
 
 // Damage describes a damaged file to Options.OnDamage.
 type Damage struct {
 	// Err names the file, the offset and the reason.
 	Err *CorruptError
-	// Lost holds the key ranges that lost records; see DB.Lost. It is empty if nothing was lost.
+	// Lost holds the key ranges that lost records; see DB.Lost.
 	Lost []Range
+	// Values is the number of single values that are lost besides; see DB.LostValues.
+	Values int
 }
 
 // salvager replaces damaged tables. It writes the readable records of such a table to new tables,
@@ -46,7 +47,7 @@ func (d *DB) noticeDamage(err error) {
 	if err == nil {
 		return
 	}
-	damage, ok := errors.AsType[*CorruptError](err)
+	damage, ok := asDamage(err)
 	if !ok {
 		return
 	}
@@ -136,6 +137,12 @@ func (d *DB) salvageAll() (later bool) {
 		numbers = append(numbers, n)
 	}
 	h.mu.Unlock()
+	if h.unreadable() > 0 && !d.awaitDevice() {
+		return false
+	}
+	slices.Sort(numbers)
+	var failure error
+	defer func() { d.options.Jobs.Note("salvage", failure) }()
 	for _, n := range numbers {
 		done, err := d.salvageTable(n)
 		switch {
@@ -143,7 +150,7 @@ func (d *DB) salvageAll() (later bool) {
 			return false
 		case err != nil:
 			d.logger.Error().Err(err).Uint64("table", n).Msg("cannot salvage a damaged table yet")
-			later = true
+			later, failure = true, err
 		case !done:
 			later = true
 		default:
@@ -196,6 +203,12 @@ func (v *version) tableAndLevel(number uint64) (*table, int) {
 
 // replaceDamagedTable replaces a table by its readable records, and marks the rest as lost.
 func (d *DB) replaceDamagedTable(s *readState, t *table, level int) error {
+	if err := d.checkDisk(d.salvager.unreadable()); err != nil {
+		if t.reader.Verify() == nil {
+			return nil // the device is back
+		}
+		return err
+	}
 	b := builder{db: d, level: level, cutter: compaction.NewCutter(&compaction.Plan{}, d.options.TableSize)}
 	walk := t.reader.NewSalvage()
 	c, err := change{}, error(nil)
@@ -214,7 +227,7 @@ func (d *DB) replaceDamagedTable(s *readState, t *table, level int) error {
 		return err
 	}
 	d.salvager.mu.Lock()
-	damage := Damage{Err: d.salvager.found[t.Number]}
+	damage := d.salvager.found[t.Number]
 	d.salvager.mu.Unlock()
 	if len(walk.Lost) == 0 {
 		// All records are readable. But the indexes in memory date from the opening of the table,
@@ -222,62 +235,87 @@ func (d *DB) replaceDamagedTable(s *readState, t *table, level int) error {
 		if err := t.reader.Verify(); !IsCorrupt(err) {
 			d.dropTables(c.added)
 			if err == nil {
-				d.logger.Warn().Err(damage.Err).Msg("the damaged table is readable now; the damage was temporary or not on the disk")
+				d.logger.Warn().Err(damage).Msg("the damaged table is readable now; the damage was temporary or not on the disk")
 			}
 			return err
 		}
-		d.logger.Warn().Err(damage.Err).Msg("all records of the damaged table are readable; rewriting the table")
+		d.logger.Warn().Err(damage).Msg("all records of the damaged table are readable; rewriting the table")
 	}
+	var keys []Range
 	for _, l := range walk.Lost {
-		c.edit.Marks = append(c.edit.Marks, d.newMark(l.Lo, l.Hi, t.MaxSeq))
-		damage.Lost = append(damage.Lost, Range{l.Lo, l.Hi})
+		keys = append(keys, Range{l.Lo, l.Hi})
 	}
-	if err := d.quarantineTable(t.Number); err != nil {
+	if level == valueLevel {
+		c.edit.Marks, err = d.markValues(s.version.levels[:], valueLoss{t.Table, newRangeList(keys), c.added[0]})
+	} else {
+		for _, r := range keys {
+			c.edit.Marks = append(c.edit.Marks, d.newMark(r.Lo, r.Hi, t.MaxSeq))
+		}
+	}
+	if err == nil {
+		err = d.checkDisk(d.salvager.unreadable())
+	}
+	if err == nil {
+		err = d.quarantineTable(t.Number)
+	}
+	if err != nil {
 		d.dropTables(c.added)
 		return err
 	}
 	if err := d.apply(c); err != nil {
 		return err
 	}
-	d.reportDamage(t.Table, damage, walk.Lost)
+	d.reportDamage(t.Number, damage, c.edit.Marks)
 	return nil
 }
 
 // reportDamage logs, counts and reports the records that a table has lost.
-func (d *DB) reportDamage(m manifest.Table, damage Damage, lost []sstable.Lost) {
+func (d *DB) reportDamage(table uint64, cause *CorruptError, marks []manifest.Mark) {
+	const lost = "records are lost to damage; reads of these keys are left to other replicas until they are refilled"
 	d.salvager.tables.Add(1)
-	d.salvager.ranges.Add(int64(len(damage.Lost)))
-	for i, r := range damage.Lost {
-		e := d.logger.Error().Uint64("table", m.Number).Hex("from", r.Lo).Hex("to", r.Hi)
-		if i < len(lost) {
-			e = e.Err(lost[i].Damage)
+	d.salvager.ranges.Add(int64(len(marks)))
+	damage := Damage{Err: cause}
+	for _, m := range marks {
+		if m.IsValue() {
+			damage.Values++
+		} else {
+			damage.Lost = append(damage.Lost, Range{m.Lo, m.Hi})
+			d.logger.Error().Uint64("table", table).Hex("from", m.Lo).Hex("to", m.Hi).Msg(lost)
 		}
-		e.Msg("records are lost to damage; reads of these keys are left to other replicas until they are refilled")
+	}
+	if damage.Values > 0 {
+		d.logger.Error().Uint64("table", table).Int("values", damage.Values).Msg(lost)
 	}
 	if d.options.OnDamage != nil {
 		d.options.OnDamage(damage)
 	}
 }
 
-// dropDamagedTable removes a table that cannot be opened from the tree. It is called before the
-// tree is published. The manifest that Open writes then includes the change. For a value table it
+// dropDamagedTable removes a table that cannot be opened from the tree. It is called
+// before the tree is published. The manifest that Open writes then includes the change. For a value table it
 // returns the empty one that takes its place.
-func (d *DB) dropDamagedTable(m manifest.Table, damage *CorruptError) (empty *table, err error) {
+func (d *DB) dropDamagedTable(tree [][]*table, m manifest.Table, damage *CorruptError) (empty *table, err error) {
 	if err := d.quarantineTable(m.Number); err != nil {
 		return nil, err
 	}
-	sum := d.tree.state
+	state, keys := d.tree.state, Range{m.Smallest, successor(m.Largest)}
+	marks := []manifest.Mark{d.newMark(keys.Lo, keys.Hi, m.MaxSeq)}
 	if m.Level == valueLevel {
 		if empty, err = d.emptyValueTable(m); err != nil {
 			return nil, err
 		}
-		sum.Tables[empty.Number] = empty.Table
+		if marks, err = d.markValues(tree, valueLoss{m, rangeList{keys}, empty}); err != nil {
+			d.dropTables([]*table{empty})
+			return nil, err
+		}
+		state.Tables[empty.Number] = empty.Table
 	}
-	delete(sum.Tables, m.Number)
-	mark := d.newMark(m.Smallest, append(bytes.Clone(m.Largest), 0), m.MaxSeq)
-	sum.Marks[mark.ID] = mark
+	delete(state.Tables, m.Number)
+	for _, mark := range marks {
+		state.Marks[mark.ID] = mark
+	}
 	d.salvager.noticed.Add(1)
 	d.logger.Error().Err(damage).Msg("cannot open a table; continuing without it")
-	d.reportDamage(m, Damage{Err: damage, Lost: []Range{{mark.Lo, mark.Hi}}}, nil)
+	d.reportDamage(m.Number, damage, marks)
 	return empty, nil
 }

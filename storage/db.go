@@ -51,6 +51,8 @@ type DB struct {
 	// upgraded is set by Upgrade.
 	upgraded atomic.Bool
 	headsPay atomic.Bool // see GetHead
+	// errLost is the one value of lostError, so that it can be compared.
+	errLost error
 	// separates is set by SeparateIf.
 	separates atomic.Pointer[func(key, value []byte) bool]
 	// nextFile is the next unused file number.

@@ -146,15 +146,15 @@ func (i *injected) fatalf(format string, args ...any) {
 	i.t.Fatalf("%s at call %d, %s: %s", i.mode.name, i.at, hit, fmt.Sprintf(format, args...))
 }
 
-// checkError checks that an error includes that of the disk, and does not report the failing disk
-// as damaged data.
+// checkError checks that an error includes that of the disk. Only a failed read of an open
+// engine counts as damage, so that other replicas answer.
 func (i *injected) checkError(what string, err error) {
 	i.t.Helper()
 	switch {
 	case err == nil:
 	case i.hit.Load() == nil:
 		i.fatalf("%s: %v", what, err)
-	case !errors.Is(err, i.mode.err) || IsCorrupt(err):
+	case !errors.Is(err, i.mode.err) || IsCorrupt(err) && (what == "Open" || !vfs.IsUnreadable(err)):
 		i.fatalf("%s fails with another error: %v", what, err)
 	}
 }

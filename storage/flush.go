@@ -44,6 +44,7 @@ func (d *DB) flushOldest() bool {
 	}
 	d.awaitSpace()
 	err := d.flush(s.immutable[len(s.immutable)-1])
+	d.options.Jobs.Note("writing tables", err)
 	if !d.noteShortage(&d.shortage.flushing, err) && err != nil && !errors.Is(err, ErrClosed) {
 		d.refuse(fmt.Errorf("flush memtable: %w", err))
 	}

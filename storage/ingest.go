@@ -94,7 +94,7 @@ func (r Range) overlaps(lo, hi []byte) bool {
 // check returns an error if a range deletion would hide the records, or if their sums would be unreliable.
 func (g *Ingest) check(s *readState) error {
 	leaves := sum.Touched(g.span.Lo, g.span.Hi)
-	isDamaged := s.version.lost.within(g.span.Lo, g.span.Hi, false) || !g.db.SumsExact(leaves.Lo, leaves.Hi)
+	isDamaged := len(s.version.lost.touching(g.span.Lo, g.span.Hi)) > 0 || !g.db.SumsExact(leaves.Lo, leaves.Hi)
 	isDeleted := slices.ContainsFunc(s.ranges.list(), func(r manifest.Range) bool { return r.Seq > g.seq && g.span.overlaps(r.Lo, r.Hi) })
 	if g.seq == 0 || isDamaged || isDeleted {
 		return ErrNoIngest

@@ -45,6 +45,8 @@ type Iter struct {
 	// which the current move began.
 	lost   *lostSet
 	origin []byte
+	// omitsLost makes it pass over keys whose values are lost. Otherwise it fails there, or returns their heads.
+	omitsLost bool
 }
 
 // position is the state of an Iter relative to its inner iterator.
@@ -81,7 +83,7 @@ func newIter(s *readState, seq uint64, o IterOptions, heads *sstable.HeadScan) *
 	w.heads = heads
 	w.open(s, o)
 	i := &Iter{state: s, seq: seq, buffers: w, inner: &w.merge, lower: w.lower, upper: w.upper, key: w.key, value: w.value}
-	if !o.Left {
+	if i.omitsLost = o.Left && heads == nil; !o.Left {
 		i.lost = s.version.lost
 	}
 	return i
@@ -308,7 +310,11 @@ func (i *Iter) live() bool {
 // if the value is lost, and after an error.
 func (i *Iter) resolve(key []byte, seq uint64) (live bool) {
 	ref, wantsHead := values.ParseRef(i.value), i.buffers.heads != nil
-	if wantsHead && i.state.version.values.isSure(ref) {
+	isLost := i.state.version.lost.hasValue(key, seq)
+	if isLost && i.omitsLost {
+		return false
+	}
+	if wantsHead && (isLost || i.state.version.values.isSure(ref)) {
 		i.value = append(i.value[:0], ref.Head...)
 		return true
 	}

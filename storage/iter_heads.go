@@ -19,7 +19,7 @@ func (d *DB) Upgrade() { d.upgraded.Store(true) }
 func (d *DB) Upgraded() bool { return d.upgraded.Load() }
 
 // HeadIter is an Iter that moves only forward, and returns heads in place of values. It reads no values
-// where tables have heads.
+// where tables have heads. A key of LostValues still has its head.
 type HeadIter struct {
 	it   *Iter
 	scan sstable.HeadScan

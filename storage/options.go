@@ -8,6 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"kvstore/storage/jobs"
 	"kvstore/storage/manifest"
 	"kvstore/storage/vfs"
 )
@@ -96,6 +97,8 @@ type Options struct {
 	Heads Heads
 	// MaxOpenTables is the number of tables whose files stay open; default 16,384.
 	MaxOpenTables int
+	// Jobs gets the results of background work. It may be nil.
+	Jobs *jobs.Board
 
 	// MaxImmutable is the number of full memtables that may wait for a flush before writers block;
 	// default 2.

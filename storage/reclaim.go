@@ -241,6 +241,8 @@ func (d *DB) reclaim(found []garbage) (some bool) {
 			d.cleaner.notify()
 		}
 	}()
+	var failure error
+	defer func() { d.options.Jobs.Note("reclaiming space", failure) }()
 	for g := range d.withValueGarbage(found) {
 		if d.closing() {
 			break
@@ -253,6 +255,7 @@ func (d *DB) reclaim(found []garbage) (some bool) {
 		ran, err := d.rewrite(g.table)
 		if err != nil && !errors.Is(err, ErrClosed) {
 			d.logger.Warn().Err(err).Uint64("table", g.table.Number).Msg("cannot reclaim the space of overwritten records yet")
+			failure = err
 		}
 		if !ran || err != nil {
 			l.unfinished = true

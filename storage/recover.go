@@ -2,9 +2,11 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +21,7 @@ import (
 // logs. The replayed operations are written to tables at once, and one new manifest includes them.
 // Until that manifest is current, a crash leaves the old state, and recovery starts again.
 func (d *DB) recover() error {
+	d.errLost = d.newLostError()
 	files, err := listFiles(d.fs, d.dir)
 	if err != nil {
 		return err
@@ -75,45 +78,56 @@ func (d *DB) checkNew(files fileSet) error {
 // memtable.
 func (d *DB) openTables() error {
 	var byLevel [levels + 1][]*table
-	var opened []*table
-	err := error(nil)
-	for _, m := range d.tree.state.Edit().Added {
-		var t *table
-		if t, err = d.openTable(m); err != nil {
-			if errors.Is(err, fs.ErrNotExist) {
-				// Only a damaged end of the manifest explains this. The files that replaced the
-				// table then exist, but are unknown.
-				err = &CorruptError{File: d.name(tableName(m.Number)), Reason: "the table is missing"}
-				break
-			}
-			damage, ok := errors.AsType[*CorruptError](err)
-			if !ok {
-				break
-			}
-			if t, err = d.dropDamagedTable(m, damage); err != nil {
-				break
-			} else if t == nil {
-				continue
+	defer func() {
+		for _, t := range slices.Concat(byLevel[:]...) {
+			d.releaseTable(t)
+		}
+	}()
+	damaged, unreadable, err := d.openEach(&byLevel, slices.Sorted(maps.Keys(d.tree.state.Tables)))
+	if unreadable > 0 && d.awaitDevice() {
+		damaged, unreadable, err = d.openEach(&byLevel, slices.Sorted(maps.Keys(damaged)))
+	}
+	if err := cmp.Or(err, d.checkDisk(unreadable), checkLevels(byLevel)); err != nil {
+		return err
+	}
+	for _, n := range slices.Sorted(maps.Keys(damaged)) {
+		empty, err := d.dropDamagedTable(byLevel[:levels], d.tree.state.Tables[n], damaged[n])
+		if err != nil {
+			return err
+		} else if empty != nil {
+			byLevel[valueLevel] = append(byLevel[valueLevel], empty)
+		}
+	}
+	v := newVersion(byLevel, d.tree.state.Flushed)
+	v.lost = newLostSet(d.tree.state.Edit().Marks)
+	d.sums.load(d.tree.state)
+	d.active = d.newMemoryTable(d.sums.newLayer())
+	d.publish(d.active, nil, v, newRangeSet(d.tree.state.Edit().Ranges))
+	d.releaseVersion(v)
+	return nil
+}
+
+// openEach adds tables of the manifest to their levels. It returns the damaged ones, and how many of these had
+// a read error.
+func (d *DB) openEach(byLevel *[levels + 1][]*table, numbers []uint64) (damaged map[uint64]*CorruptError, unreadable int, _ error) {
+	damaged = map[uint64]*CorruptError{}
+	for _, n := range numbers {
+		t, err := d.openTable(d.tree.state.Tables[n])
+		switch damage, isDamaged := errors.AsType[*CorruptError](err); {
+		case err == nil:
+			byLevel[t.Level] = append(byLevel[t.Level], t)
+		case errors.Is(err, fs.ErrNotExist):
+			// The end of the manifest may be damaged. The files that replaced the table then exist, but are unknown.
+			return nil, 0, &CorruptError{File: d.name(tableName(n)), Reason: "the table is missing"}
+		case !isDamaged:
+			return nil, 0, err
+		default:
+			if damaged[n] = damage; damage.Cause != nil {
+				unreadable++
 			}
 		}
-		opened = append(opened, t)
-		byLevel[m.Level] = append(byLevel[m.Level], t)
 	}
-	if err == nil {
-		err = checkLevels(byLevel)
-	}
-	if err == nil {
-		v := newVersion(byLevel, d.tree.state.Flushed)
-		v.lost = newLostSet(d.tree.state.Edit().Marks)
-		d.sums.load(d.tree.state)
-		d.active = d.newMemoryTable(d.sums.newLayer())
-		d.publish(d.active, nil, v, newRangeSet(d.tree.state.Edit().Ranges))
-		d.releaseVersion(v)
-	}
-	for _, t := range opened {
-		d.releaseTable(t)
-	}
-	return err
+	return damaged, unreadable, nil
 }
 
 func (d *DB) newMemoryTable(sums *sumLayer) *memoryTable {

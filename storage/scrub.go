@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -61,10 +62,10 @@ func (d *DB) runScrubber() {
 	for {
 		began := time.Unix(0, d.scrub.began.Load())
 		err := d.scrubPass(ctx, began.Add(d.options.ScrubPeriod))
-		if err != nil {
-			if ctx.Err() != nil {
-				return
-			}
+		if ctx.Err() != nil {
+			return
+		}
+		if d.options.Jobs.Note("scrubbing", err); err != nil {
 			d.logger.Error().Err(err).Msg("scrubbing failed")
 		}
 		wait := max(time.Until(began.Add(d.options.ScrubPeriod)), scrubIdle)
@@ -86,7 +87,7 @@ func (d *DB) runScrubber() {
 }
 
 // scrubPass verifies the rest of the current pass, spread evenly over the time until by.
-func (d *DB) scrubPass(ctx context.Context, by time.Time) error {
+func (d *DB) scrubPass(ctx context.Context, by time.Time) (failure error) {
 	for {
 		number, left := d.nextToScrub(uint64(d.scrub.position.Load()))
 		if number == 0 {
@@ -96,14 +97,16 @@ func (d *DB) scrubPass(ctx context.Context, by time.Time) error {
 		if left > 0 {
 			p.perByte = float64(max(time.Until(by), 0)) / float64(left)
 		}
-		if err := d.scrubTable(number, p.pause); err != nil {
-			return err
+		if err := d.scrubTable(number, p.pause); ctx.Err() != nil || vfs.IsShortage(err) {
+			return cmp.Or(err, ctx.Err())
+		} else if err != nil {
+			failure = err // the other tables are still verified
 		}
 		d.scrub.position.Store(int64(number))
 		d.saveScrub()
 	}
 	d.scrub.passes.Add(1)
-	return d.scrubRecords()
+	return cmp.Or(d.scrubRecords(), failure)
 }
 
 // nextToScrub returns the lowest table number after place, or 0. bytes is the total size of all
@@ -221,6 +224,9 @@ func (d *DB) awaitSalvage(ctx context.Context) error {
 		if left == 0 {
 			return nil
 		}
+		if n := d.salvager.unreadable(); n > maxUnreadable {
+			return d.checkDisk(n)
+		}
 		select {
 		case <-time.After(look):
 		case <-ctx.Done():
@@ -279,7 +285,7 @@ func (d *DB) scrubManifest() error {
 	if err == nil && edits < d.tree.manifest.Edits() {
 		err = &CorruptError{File: name, Reason: fmt.Sprintf("%d edits can be read of %d", edits, d.tree.manifest.Edits())}
 	}
-	damage, ok := errors.AsType[*CorruptError](err)
+	damage, ok := asDamage(err)
 	if err == nil || !ok {
 		return err
 	}
@@ -298,7 +304,7 @@ func (d *DB) scrubLog(number, written uint64) (*CorruptError, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil // flushed meanwhile
 	}
-	damage, ok := errors.AsType[*CorruptError](err)
+	damage, ok := asDamage(err)
 	if ok || err != nil {
 		return damage, ignoreIf(ok, err)
 	}
@@ -306,7 +312,7 @@ func (d *DB) scrubLog(number, written uint64) (*CorruptError, error) {
 	last := uint64(0)
 	for {
 		r, err := l.Next()
-		damage, ok := errors.AsType[*CorruptError](err)
+		damage, ok := asDamage(err)
 		inFirst := ok && last == 0 && l.Offset() == wal.HeaderSize
 		switch {
 		case err == io.EOF, ok && last >= written, inFirst && d.firstOf(number) > written:

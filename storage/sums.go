@@ -35,7 +35,7 @@ type sums struct {
 	exact sum.Set
 	// rangeDeletions counts the range deletions.
 	rangeDeletions uint64
-	// ingests counts the ingested tables of each page.
+	// ingests counts the ingested tables of each page, and its corrections, which a concurrent rebuild must not repeat.
 	ingests [sum.Pages]uint64
 }
 
@@ -199,6 +199,7 @@ func (d *DB) rebuildPage(ctx context.Context, r sum.Range, heads *sstable.HeadSc
 		return false, err
 	}
 	defer it.Close()
+	it.omitsLost = true
 	for ok := it.First(); ok; ok = it.Next() {
 		if err := ctx.Err(); err != nil {
 			return false, err
@@ -225,6 +226,7 @@ func (d *DB) rebuildPage(ctx context.Context, r sum.Range, heads *sstable.HeadSc
 		}
 		if delta != 0 {
 			m.delta.Xor(r.Lo+uint32(i), delta)
+			d.sums.ingests[r.Lo/sum.PageLeaves]++
 		}
 	}
 	m.corrected = true

@@ -11,11 +11,22 @@ import (
 // exact.
 func (s *sums) load(state *manifest.State) {
 	for _, m := range state.Marks {
-		state.Exact = state.Exact.Without(sum.Touched(m.Lo, m.Hi))
+		state.Exact = state.Exact.Without(inexactBy(m))
 	}
 	s.flushed.Add(state.Sums)
 	s.tallies.Add(&state.Tallies)
 	s.exact = state.Exact
+}
+
+// inexactBy returns the leaves that a mark makes inexact. Lost values are many and far apart, so each takes
+// a whole page. That keeps the set of exact leaves short.
+func inexactBy(m manifest.Mark) sum.Range {
+	r := sum.Touched(m.Lo, m.Hi)
+	if m.IsValue() && r.Lo < r.Hi {
+		r.Lo -= r.Lo % sum.PageLeaves
+		r.Hi = r.Lo + sum.PageLeaves
+	}
+	return r
 }
 
 // newLayer adds a layer for a new active memtable. The caller holds mu, or recovery is running.

@@ -30,6 +30,9 @@ func (s *readState) getIn(t *table, dst, key []byte, seq, deleted uint64, io boo
 	return r.value, true, true, ready, nil
 }
 
+// SetMaxOpenTables changes Options.MaxOpenTables.
+func (d *DB) SetMaxOpenTables(n int) { d.files.SetLimit(n) }
+
 // openTable opens a table of the manifest.
 func (d *DB) openTable(m manifest.Table) (*table, error) {
 	name := d.name(tableName(m.Number))
@@ -255,14 +258,14 @@ func (b *builder) finish() error {
 			t.appliedRange = b.appliedRange
 			b.done = append(b.done, t)
 			b.bytes += info.Size
-			if err = t.reader.Warm(); b.uncached {
+			if err = plainReadError(t.reader.Warm()); b.uncached {
 				t.reader.Uncache()
 			}
 			return err
 		}
 	}
 	b.db.cleaner.remove(b.db.name(tableName(b.number)))
-	return err
+	return plainReadError(err)
 }
 
 // describe returns the manifest's entry for the table that was just finished.

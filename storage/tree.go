@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"kvstore/storage/manifest"
-	"kvstore/storage/sum"
 	"kvstore/storage/vfs"
 )
 
@@ -76,7 +75,7 @@ func (d *DB) record(c *change) error {
 		return d.tree.unknown
 	}
 	for _, m := range c.edit.Marks {
-		c.edit.Inexact = c.edit.Inexact.With(sum.Touched(m.Lo, m.Hi))
+		c.edit.Inexact = c.edit.Inexact.With(inexactBy(m))
 	}
 	c.inherit()
 	c.edit.Released = c.released.byTable(d.state.Load().version.values)

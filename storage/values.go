@@ -64,6 +64,8 @@ func (s *readState) resolve(offset int, key []byte, r record, io bool) (_ record
 		return record{value: dst}, ready, err
 	case found && r.seq == seq:
 		return r, true, nil
+	case s.version.lost.hasValue(key, seq):
+		return record{value: dst}, true, s.db.lostError()
 	case t.Values.Holed:
 		return record{value: dst, kind: entry.KindDelete, seq: seq}, true, nil
 	}

@@ -39,7 +39,8 @@ func (k *Keyspace) countAgain() {
 
 func (k *Keyspace) finishCount(pending []ring.Slot, end func()) {
 	defer func() { <-k.counting }()
-	if err := k.countSlots(pending); err != nil {
+	err := k.countSlots(pending)
+	if k.o.Work.Jobs.Note("counting keys", err); err != nil {
 		k.o.Logger.Error().Err(err).Msg("the keys on disk cannot be counted")
 		return
 	}

@@ -216,6 +216,7 @@ func (k *Keyspace) startPurge() {
 	k.o.Work.TryGo(func() {
 		for wanted := k.purges.Load(); wanted > 0 && k.o.Work.Err() == nil; {
 			removed, err := k.purge()
+			k.o.Work.Jobs.Note("removing flushed keys", err)
 			switch {
 			case errors.Is(err, op.ErrFull):
 				select {

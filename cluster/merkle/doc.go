@@ -110,6 +110,9 @@
 // sound copy that has not lost that range. Records that damage has cost all copies are an error
 // until an operator decides to go on without them.
 //
+// Damage to a value table costs single values, whose keys and sums remain. The copy fetches these
+// records, and is filled only if some stay lost (repair_values.go).
+//
 // A fill copies only the stretches whose sums differ, so one that was interrupted continues. The same holds
 // for a wide range that has lost records (section.go).
 //

@@ -24,7 +24,7 @@ func (n *node) uncover(old image) {
 	n.engine.lose(p)
 	l := testLeaves(p)
 	store := side{n.replica, n.engine}
-	if err := errors.Join(n.keeper.startFill(p, 0), store.ClearLost(l.tokens().bounds()), store.Rebuild(n.w.t.Context(), l.lo, l.hi)); err != nil {
+	if err := errors.Join(n.keeper.startFill(p, 0), n.keeper.clearLost([]span{l.tokens()}), store.Rebuild(n.w.t.Context(), l.lo, l.hi)); err != nil {
 		n.w.t.Error(err)
 	}
 }

@@ -313,7 +313,12 @@ func (s side) Lost(lower, upper []byte) (out [][2][]byte) {
 	return out
 }
 
-func (s side) ClearLost(lower, upper []byte) error {
+// LostValues implements Store. This engine has no value tables; the simulator's has.
+func (s side) LostValues(_, _ []byte) (unreadable, replaced []ring.Token, forget func() error) {
+	return nil, nil, nil
+}
+
+func (s side) ClearLost(ranges [][2][]byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for k, v := range s.left {
@@ -321,7 +326,9 @@ func (s side) ClearLost(lower, upper []byte) error {
 			s.records[k], s.dirty = v, true
 		}
 	}
-	s.lost = slices.DeleteFunc(s.lost, func(r [2][]byte) bool { return bytes.Compare(lower, r[0]) <= 0 && bytes.Compare(r[1], upper) <= 0 })
+	for _, c := range ranges {
+		s.lost = slices.DeleteFunc(s.lost, func(r [2][]byte) bool { return bytes.Compare(c[0], r[0]) <= 0 && bytes.Compare(r[1], c[1]) <= 0 })
+	}
 	return nil
 }
 

@@ -114,9 +114,9 @@ func (k *Keeper) GiveUp(n ring.Partition) (lost bool, err error) {
 		if err == nil {
 			err = k.o.Store.SalvageCollections(s.lo, s.hi)
 		}
-		if err == nil {
-			err = k.o.Store.ClearLost(s.bounds())
-		}
+	}
+	if err == nil {
+		err = k.clearLost(spans)
 	}
 	return true, err
 }

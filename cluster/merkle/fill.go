@@ -1,6 +1,7 @@
 package merkle
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,16 +30,19 @@ func (k *Keeper) runFill() {
 		}
 		var wg sync.WaitGroup
 		slots := make(chan struct{}, maxConcurrentPairs)
-		for _, p := range filling {
+		failures := make([]error, len(filling))
+		for i, p := range filling {
 			slots <- struct{}{}
 			wg.Go(func() {
 				defer func() { <-slots }()
 				if err := k.fill(k.ctx, p); err != nil && k.ctx.Err() == nil {
 					k.setReason(p, err)
+					failures[i] = err
 				}
 			})
 		}
 		wg.Wait()
+		k.o.Jobs.Note("filling", cmp.Or(failures...))
 	}
 }
 

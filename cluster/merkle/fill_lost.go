@@ -10,7 +10,8 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// findLost starts to fill partitions in which damage has cost records, once enough other replicas
+// findLost repairs lost values.
+// It starts to fill partitions in which damage has cost other records, once enough other replicas
 // are reachable to complete the fill. Until then the copy answers what it still can. findLost
 // reports whether there is any damage.
 func (k *Keeper) findLost() (damaged bool) {
@@ -23,7 +24,10 @@ func (k *Keeper) findLost() (damaged bool) {
 		if !concerns(r, n, k.o.Self) || k.partitionState(n).filling || len(k.lost(r, n)) == 0 {
 			continue
 		}
-		o := k.findSources(k.ctx, r, n)
+		o := k.repairValues(k.ctx, r, n)
+		if len(k.lost(r, n)) == 0 {
+			continue
+		}
 		if forgets := k.partitionState(n).forgetLost; o.need == 0 && !forgets || o.usableNow() < o.need && (!o.all() || !forgets && k.lostInAllCopies(r, n, o)) {
 			continue
 		}
@@ -90,13 +94,20 @@ func (k *Keeper) restoreLost(ctx context.Context, r *ring.Ring, n ring.Partition
 		}
 		k.discardProgress(n)
 		k.o.Requests.NoteLostRecords(n)
-		for _, s := range spans {
-			if err := k.o.Store.ClearLost(s.bounds()); err != nil {
-				return err
-			}
+		if err := k.clearLost(spans); err != nil {
+			return err
 		}
 	}
 	return k.makeExact(ctx, leavesOf(r, n))
+}
+
+// clearLost ends the losses of spans.
+func (k *Keeper) clearLost(spans []span) error {
+	ranges := make([][2][]byte, len(spans))
+	for i, s := range spans {
+		ranges[i][0], ranges[i][1] = s.bounds()
+	}
+	return k.o.Store.ClearLost(ranges)
 }
 
 // pullLost copies the records of lost spans: from one whole replica, or if there is none, from all
@@ -114,12 +125,12 @@ func (k *Keeper) pullLost(ctx context.Context, n ring.Partition, spans []span, o
 				has, err = k.notLostAt(ctx, n, spans, id, s)
 			}
 			c := k.newPair(n, id, s)
-			if whole && unfit(s) == nil {
-				has, err = c.narrow(ctx, spans)
-			}
 			c.deathHorizon, c.moved, c.differing = k.partitionState(n).collected, k.addCopied, make(map[uint32]bool)
 			if sound {
 				c.replaceUpTo, c.replaceMissing = o.horizon, true
+			}
+			if whole && unfit(s) == nil {
+				has, err = c.narrow(ctx, spans)
 			}
 			for _, lost := range has {
 				err = errors.Join(err, c.pull(ctx, lost))

@@ -3,6 +3,7 @@ package merkle
 import (
 	"cmp"
 	"slices"
+	"sort"
 
 	"kvstore/cluster/ring"
 	"kvstore/storage/key"
@@ -52,17 +53,40 @@ func (s span) bounds() (lower, upper []byte) {
 }
 
 // without returns the parts of spans that are in none of others.
-func without(spans, others []span) []span {
-	for _, o := range others {
-		var left []span
-		for _, s := range spans {
-			for _, part := range []span{{s.lo, min(s.hi, o.lo)}, {max(s.lo, o.hi), s.hi}} {
-				if part.lo < part.hi {
-					left = append(left, part)
-				}
+func without(spans, others []span) (left []span) {
+	others = union(others)
+	for _, s := range spans {
+		i := sort.Search(len(others), func(i int) bool { return others[i].hi > s.lo })
+		for ; i < len(others) && others[i].lo < s.hi; i++ {
+			if s.lo < others[i].lo {
+				left = append(left, span{s.lo, others[i].lo})
 			}
+			s.lo = others[i].hi
 		}
-		spans = left
+		if s.lo < s.hi {
+			left = append(left, s)
+		}
+	}
+	return left
+}
+
+// union returns the tokens of spans in order, and each only once.
+func union(spans []span) (all []span) {
+	for _, s := range slices.SortedFunc(slices.Values(spans), func(a, b span) int { return cmp.Compare(a.lo, b.lo) }) {
+		if n := len(all) - 1; n >= 0 && s.lo <= all[n].hi {
+			all[n].hi = max(all[n].hi, s.hi)
+		} else {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// spansOf returns a span for each token.
+func spansOf(tokens []ring.Token) []span {
+	spans := make([]span, len(tokens))
+	for i, t := range tokens {
+		spans[i] = span{t, t + 1}
 	}
 	return spans
 }

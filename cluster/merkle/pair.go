@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/pieces"
 )
@@ -38,6 +40,8 @@ type pair struct {
 	tally          *Tally
 	// skipRecheck skips the wait for writes in progress. Extra records are merged without harm.
 	skipRecheck bool
+	// skipPaged makes fetch leave out large collections.
+	skipPaged bool
 	// oneWay makes the exchange one-way: it only sends records, and of these only data from later
 	// than sendAfter.
 	oneWay    bool
@@ -292,40 +296,55 @@ func (c *pair) count(compared, differing int) {
 	c.k.Metrics.Differing.Add(uint64(differing))
 }
 
-// exchange compares the records of spans one by one, and sends the differences in both directions.
-func (c *pair) exchange(ctx context.Context, spans []span) error {
-	var from []byte
-	for len(spans) > 0 {
-		body := binary.BigEndian.AppendUint64(c.records(opList), uint64(c.deathHorizon))
-		body = appendBytes(binary.BigEndian.AppendUint32(body, maxList), from)
-		for _, s := range spans {
-			body = appendSpan(body, s)
-		}
-		m, err := c.ask(ctx, body)
-		if err != nil {
-			return err
-		}
-		flags, next := m.Byte(), m.Bytes()
-		theirs := m.entries()
-		if m.Failed() || len(next) > 0 && bytes.Compare(next, from) <= 0 {
-			return errMalformed
-		}
-		mine, _, hidden, err := c.k.list(ctx, spans, from, next, c.deathHorizon, int(^uint(0)>>1))
-		if err != nil {
-			return err
-		}
-		c.skipped = c.skipped || hidden || flags&flagHidden != 0
-		if err := cmp.Or(c.limit, c.k.repairLimit).Take(ctx, 16*len(mine)); err != nil {
-			return err
-		}
-		if err := c.exchangeRecords(ctx, mine, theirs); err != nil {
-			return err
-		}
-		if from = next; len(next) == 0 {
-			return nil
+// listing is a page of the other copy's list of some spans.
+type listing struct {
+	spans      []span
+	from, next []byte // the keys that bound the page; empty for no bound
+	entries    []entry
+	hidden     bool // records were skipped
+}
+
+// eachList calls fn with the pages of the other copy's list of spans, which must be in order.
+func (c *pair) eachList(ctx context.Context, spans []span, fn func(listing) error) error {
+	for batch := range slices.Chunk(spans, splitAbove) {
+		for l := (listing{spans: batch}); ; l.from = l.next {
+			body := binary.BigEndian.AppendUint64(c.records(opList), uint64(c.deathHorizon))
+			body = appendBytes(binary.BigEndian.AppendUint32(body, maxList), l.from)
+			for _, s := range batch {
+				body = appendSpan(body, s)
+			}
+			m, err := c.ask(ctx, body)
+			if err != nil {
+				return err
+			}
+			l.hidden, l.next, l.entries = m.Byte()&flagHidden != 0, m.Bytes(), m.entries()
+			if m.Failed() || len(l.next) > 0 && bytes.Compare(l.next, l.from) <= 0 {
+				return errMalformed
+			}
+			if err := fn(l); err != nil {
+				return err
+			}
+			if len(l.next) == 0 {
+				break
+			}
 		}
 	}
 	return nil
+}
+
+// exchange compares the records of spans one by one, and sends the differences in both directions.
+func (c *pair) exchange(ctx context.Context, spans []span) error {
+	return c.eachList(ctx, spans, func(l listing) error {
+		mine, _, hidden, err := c.k.list(ctx, l.spans, l.from, l.next, c.deathHorizon, math.MaxInt)
+		if err != nil {
+			return err
+		}
+		c.skipped = c.skipped || hidden || l.hidden
+		if err := cmp.Or(c.limit, c.k.repairLimit).Take(ctx, 16*len(mine)); err != nil {
+			return err
+		}
+		return c.exchangeRecords(ctx, mine, l.entries)
+	})
 }
 
 // exchangeRecords fetches the records that only the other replica has, and sends those that only
@@ -366,6 +385,9 @@ func (c *pair) fetch(ctx context.Context, wanted []entry) error {
 		records := m.records()
 		if m.Failed() || done < 1 || done > n {
 			return errMalformed
+		}
+		if c.skipPaged {
+			records = slices.DeleteFunc(records, func(r replica.Record) bool { return vclock.IsPaged(r.Value) })
 		}
 		if err := c.store(ctx, records, nil); err != nil {
 			return err

@@ -262,7 +262,7 @@ func isPartner(r *ring.Ring, n ring.Partition, id ring.NodeID) bool {
 }
 
 // checkEdition refuses requests that are based on an earlier edition of this copy, or on a copy
-// that damage has cost records since. The latter gets a new edition when its fill begins.
+// that damage has cost records since. The latter gets a new edition before that damage ends.
 func (k *Keeper) checkEdition(n ring.Partition, edition uint32) error {
 	switch p := k.partitionState(n); {
 	case p.edition != edition:

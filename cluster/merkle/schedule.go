@@ -215,6 +215,7 @@ func (k *Keeper) runCollect() {
 				failed, failure = failed+1, err
 			}
 		}
+		k.o.Jobs.Note("removing deleted keys", failure)
 		if failed > 0 && k.ctx.Err() == nil {
 			k.o.Logger.Error().Err(failure).Int("partitions", failed).Msg("cannot remove deleted keys from some partitions")
 		}

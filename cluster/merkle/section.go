@@ -1,9 +1,11 @@
 package merkle
 
 import (
+	"bytes"
 	"context"
 	"slices"
 
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
 
@@ -93,27 +95,77 @@ func (c *pair) differences(ctx context.Context, ranges []leafRange) (stretches [
 	return stretchesOf(leaves, nothing), nothing, nil
 }
 
-// narrow returns the parts of lost spans in which what is left of this copy differs from the other one, whose
-// sums must be reliable. A block of a small table has few records, which may lie all over a partition.
+// narrow fetches the records of lost spans in which what is left of this copy differs from the other one, whose
+// sums must be reliable. A block of a small table has few records, which may lie all over a partition. It returns
+// the parts that have to be pulled instead.
 func (c *pair) narrow(ctx context.Context, lost []span) (parts []span, err error) {
+	var differing []span
 	for _, s := range lost {
-		if leafOf(s.hi-1)-leafOf(s.lo) < sectionLeaves {
-			parts = append(parts, s)
+		if leafOf(s.hi-1)-leafOf(s.lo) < bulkLeaves {
+			differing = append(differing, s)
 			continue
 		}
 		if err := c.k.makeExact(ctx, s.sections()); err != nil {
 			return nil, err
 		}
-		stretches, _, err := c.differences(ctx, s.sections().sections())
+		stretches, nothing, err := c.differences(ctx, s.sections().sections())
 		if err != nil {
 			return nil, err
 		}
 		for _, stretch := range stretches {
 			t := stretch.tokens()
-			if part := (span{max(t.lo, s.lo), min(t.hi, s.hi)}); part.lo < part.hi {
+			switch part := (span{max(t.lo, s.lo), min(t.hi, s.hi)}); {
+			case part.lo >= part.hi:
+			case stretch.all(nothing):
 				parts = append(parts, part)
+			default:
+				differing = append(differing, part)
 			}
 		}
 	}
-	return parts, nil
+	err = c.eachList(ctx, union(differing), func(l listing) error {
+		surplus, err := c.fetchLacking(ctx, l)
+		parts = append(parts, spansOf(surplus)...)
+		return err
+	})
+	return parts, err
+}
+
+// fetchLacking fetches the listed records that are not left here. It returns the tokens of which this copy has other
+// records than those. Damage may have uncovered them, so a pull has to decide.
+func (c *pair) fetchLacking(ctx context.Context, l listing) (surplus []ring.Token, err error) {
+	mine, err := c.k.listLeft(l)
+	if err != nil {
+		return nil, err
+	}
+	onlyMine, onlyTheirs := diff(mine, l.entries)
+	if err := c.fetch(ctx, onlyTheirs); err != nil || len(onlyMine) == 0 {
+		return nil, err
+	}
+	mine, err = c.k.listLeft(l)
+	onlyMine, _ = diff(mine, l.entries)
+	for _, e := range onlyMine {
+		surplus = append(surplus, e.token)
+	}
+	return surplus, err
+}
+
+// listLeft returns what damage has left here of the keys that a listing covers.
+func (k *Keeper) listLeft(l listing) (left []entry, err error) {
+	for _, s := range l.spans {
+		lower, upper := s.bounds()
+		if bytes.Compare(l.from, lower) > 0 {
+			lower = l.from
+		}
+		if len(l.next) > 0 && bytes.Compare(l.next, upper) < 0 {
+			upper = l.next
+		}
+		if err == nil && bytes.Compare(lower, upper) < 0 {
+			err = k.o.Store.ScanLeft(lower, upper, func(name, value []byte) bool {
+				left = append(left, entry{paddedToken(name), replica.Sum(name, value)})
+				return true
+			})
+		}
+	}
+	return left, err
 }

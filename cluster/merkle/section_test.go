@@ -51,7 +51,7 @@ func TestInterruptedFillContinues(t *testing.T) {
 
 // Damage costs a copy ten records. They lie together as in a block of a large table, or far apart as in one of a small table.
 func TestDamagedBlockCostsNoFullCopy(t *testing.T) {
-	for _, step := range []int{1, 330} {
+	for _, step := range []int{1, 5, 330} {
 		synctest.Test(t, func(t *testing.T) {
 			w, names := filledWorld(t)
 			n := w.nodes[2]
@@ -72,7 +72,7 @@ func TestDamagedBlockCostsNoFullCopy(t *testing.T) {
 			if err := n.keeper.fill(t.Context(), 0); err != nil {
 				t.Fatal(err)
 			}
-			if w.checkEqual(); n.keeper.LastFill().Keys > 20 || n.engine.damaged() {
+			if w.checkEqual(); n.keeper.LastFill().Keys > 10 || n.engine.damaged() {
 				t.Errorf("step %d: %d keys are copied, or some are still lost", step, n.keeper.LastFill().Keys)
 			}
 			if step == 1 && n.engine.rebuilt > sectionLeaves {

@@ -3,6 +3,7 @@ package merkle
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -42,6 +43,9 @@ func (k *Keeper) serve(ctx context.Context, r *ring.Ring, from ring.NodeID, body
 		answer, at, err := k.serveRecords(ctx, op, m)
 		if err == nil {
 			err = k.checkEdition(r.PartitionOf(at), edition) // afterwards, because the edition may have changed meanwhile
+		}
+		if errors.Is(err, errDamaged) && (op == opList || op == opFetch) {
+			err = nil // the answer has met no loss, and the other copy may need it for its own
 		}
 		if err != nil {
 			return nil, err

@@ -149,6 +149,7 @@ func (b *backups) begin(ctx context.Context, job backupJob) (state *Backup, writ
 			left := claim.Keep()
 			b.log.Info().AnErr("left", left).Str("dir", dir).Int("files", len(m.Files)).Int64("bytes", m.Bytes()).Msg("the backup is written")
 		} else {
+			b.db.NoteDamage(err)
 			if err = explainBackup(dir, err); ctx.Err() != nil && b.work.Err() == nil {
 				err = errors.New("the backup was given up")
 			}
@@ -250,7 +251,6 @@ func (b *backups) write(ctx context.Context, job backupJob) (*backup.Manifest, e
 	}
 	b.lower()
 	if err := b.sum(ctx, job, m); err != nil {
-		b.db.NoteDamage(err)
 		return nil, err
 	}
 	b.mu.Lock()

@@ -168,6 +168,7 @@ func (b *backups) serve(ctx context.Context, from ring.NodeID, body []byte) ([]b
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
+	b.db.NoteDamage(err)
 	return piece[:n], err
 }
 

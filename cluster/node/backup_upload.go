@@ -105,10 +105,12 @@ func (b *backups) send(ctx context.Context, s *staged) error {
 		return err
 	}
 	ctx = repository.WithPatience(ctx, func(reason error) { u.waiting.Store(new(reason.Error())) })
-	return r.Upload(ctx, repository.Upload{
+	err = r.Upload(ctx, repository.Upload{
 		FS: b.dir.FS, Dir: b.stagedDir(), Manifest: m, Workers: int(budget.Room() / roomPerUpload), Lower: b.lower,
 		Planned: u.total.Store, Read: b.paced(&u.bytes), Damaged: b.sums.forget,
 	})
+	b.db.NoteDamage(err)
+	return err
 }
 
 // serveBackups answers call.Backups.

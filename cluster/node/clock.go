@@ -67,6 +67,7 @@ func (c *clockKeeper) run() {
 			c.log.Error().Err(err).Msg("the clock's bound cannot be written")
 		}
 		failing = err != nil
+		c.work.Jobs.Note("saving the clock", err)
 		c.tell()
 		low.Reset(c.clock.UntilLow() + hlc.DefaultWindow/16)
 		select {

@@ -93,6 +93,7 @@ func (c *collections) sweep() {
 			n.log.Warn().Err(err).Msg("the pages of deleted collections cannot be removed yet")
 		}
 		failed = err != nil
+		n.work.Jobs.Note("removing deleted collections", err)
 	}
 }
 

@@ -88,6 +88,7 @@ func (d *damage) run() {
 			return
 		}
 		err := errors.Join(d.giveUpSystem(), d.giveUpForeign())
+		d.work.Jobs.Note("giving up lost records", err)
 		if err == nil {
 			again = nil
 			continue

@@ -180,7 +180,7 @@ func TestAValueThatDamageRevivesIsRemoved(t *testing.T) {
 		if object, err := n.replica.Load(k); err != nil || len(object) > 0 {
 			t.Errorf("%q is there, %v", object, err)
 		}
-		if err := s.ClearLost(at, append(at, 0)); err != nil {
+		if err := s.DB.ClearLost(at, append(at, 0)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -65,7 +65,7 @@ func rebuildSums(ctx context.Context, s engine.Store, lo, hi uint32, sum func(ke
 }
 
 func (s comparedStore) Lost(lower, upper []byte) (ranges [][2][]byte) {
-	lost := s.DB.Lost()
+	lost := s.DB.LostIn(lower, upper)
 	for _, t := range s.Broken() {
 		lost = append(lost, storage.Range{Lo: key.AppendToken(nil, uint64(t)), Hi: append(key.AppendToken(nil, uint64(t)), key.DatabaseEnd)})
 	}
@@ -84,8 +84,24 @@ func (s comparedStore) Lost(lower, upper []byte) (ranges [][2][]byte) {
 	return ranges
 }
 
-func (s comparedStore) ClearLost(lower, upper []byte) error {
-	return engine.Error(s.DB.ClearLost(lower, upper))
+func (s comparedStore) ClearLost(bounds [][2][]byte) error {
+	ranges := make([]storage.Range, len(bounds))
+	for i, b := range bounds {
+		ranges[i] = storage.Range{Lo: b[0], Hi: b[1]}
+	}
+	return engine.Error(s.DB.ClearLostRanges(ranges))
+}
+
+func (s comparedStore) LostValues(lower, upper []byte) (unreadable, replaced []ring.Token, forget func() error) {
+	lost := s.DB.LostValues(lower, upper)
+	for _, v := range lost {
+		if t := ring.Token(binary.BigEndian.Uint64(v.Key)); v.Replaced {
+			replaced = append(replaced, t)
+		} else {
+			unreadable = append(unreadable, t)
+		}
+	}
+	return slices.Compact(unreadable), slices.Compact(replaced), func() error { return engine.Error(s.DB.ClearReplaced(lost)) }
 }
 
 func (s comparedStore) Marks(p ring.Partition) ([]byte, error) {

@@ -147,7 +147,7 @@ func (s *notices) reportExpired() {
 			}
 			return n.work.Err() == nil
 		})
-		if err != nil {
+		if n.work.Jobs.Note("reporting expired keys", err); err != nil {
 			n.log.Warn().Err(err).Msg("some expired keys are not reported")
 		}
 	}

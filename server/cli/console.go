@@ -127,6 +127,11 @@ func (w watched) Sample() console.Sample {
 	s.Total.DiskDelays = uint64(n.Storage().Delays)
 	s.Unsettled, s.Expiring = n.Unsettled(), w.creds.expiring(time.Now())
 	s.Lacking, s.WaitsToStop = n.Lacking(), w.stopObstacle()
+	s.LostRanges = n.Storage().LostRanges
+	for _, f := range n.FailingJobs() {
+		cause, _, _ := strings.Cut(f.Err.Error(), "\n")
+		s.FailingJobs = append(s.FailingJobs, fmt.Sprintf("%s has failed for %s: %s", f.Job, age(time.Since(f.Since)), cause))
+	}
 	if at := n.BackedUp(); isOverdue(at, w.live) {
 		s.OldBackup = age(time.Since(at))
 	} else if since := n.AwaitsBackup(); isOverdue(since, w.live) {

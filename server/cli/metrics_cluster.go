@@ -12,6 +12,7 @@ func clusterSampler(n *cluster.Node) admin.Sampler {
 		gauge := func(name, help string, v float64, labels ...string) {
 			emit(admin.Sample{Name: "kvstore_" + name, Help: help, Kind: admin.Gauge, Value: v, Labels: labels})
 		}
+		gauge("jobs_failing", "Background jobs that have failed, and not succeeded for a minute since.", float64(len(n.FailingJobs())))
 		m := n.Requests()
 		for _, c := range []struct {
 			name, help string

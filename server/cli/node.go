@@ -49,6 +49,7 @@ type node struct {
 	leaving           atomic.Bool            // server.stop_delay has begun
 	waitsToStop       atomic.Pointer[string] // why server.stop_wait lasts; nil before and after it
 	stopUsers         context.CancelFunc     // ends storeUsers
+	stopBudget        func()                 // ends fileBudget.enforce
 	shutdownRequested chan struct{}          // receives a token from SHUTDOWN
 	openings          func() []string        // see warnings
 }
@@ -83,6 +84,8 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	if n.loops != nil {
 		options.Loops = peerLoops{n.loops}
 	}
+	files := newFileBudget(log.Logger)
+	options.Storage.MaxOpenTables = files.tables(0, 0)
 	if n.cluster, err = cluster.Open(options); err != nil {
 		return nil, err
 	}
@@ -105,12 +108,13 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 		env.UsersFile = aclFile
 	}
 	n.openings = n.warnings(c, protect, aclFile)
-	limitClients(live, log.Logger)
+	n.stopBudget = files.enforce(n.cluster, live, log.Logger)
 	n.cluster.AwaitUsers()
 	n.beginStoringUsers(users, protect.users)
 	defer func() {
 		if err != nil {
 			n.stopUsers()
+			n.stopBudget()
 			n.sentinel.Close()
 		}
 	}()
@@ -267,7 +271,7 @@ func clusterOptions(c *config.Config, table *command.Table, creds *credentials, 
 		Storage: storage.Options{
 			Fsync: syncPolicy(c.Storage.Fsync), Compression: c.Storage.Compression,
 			MemtableSize: int64(c.Storage.MemtableSize), CacheSize: int64(c.Storage.CacheSize), Memory: int64(memory.Bytes),
-			ScrubPeriod: c.Storage.ScrubPeriod, Reserve: diskReserve, MaxOpenTables: maxOpenTables(), Nice: nice, Logger: log,
+			ScrubPeriod: c.Storage.ScrubPeriod, Reserve: diskReserve, Nice: nice, Logger: log,
 		},
 		Name: c.Node.Name, DC: c.Node.DC, Rack: c.Node.Rack, Weight: c.Node.Weight,
 		ClusterName: c.Cluster.Name, Gossip: c.Cluster.Gossip, RPC: c.Cluster.RPC,

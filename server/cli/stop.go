@@ -121,6 +121,7 @@ func (n *node) stop(e *shutdown) error {
 	defer cancel()
 	n.sentinel.Leave()
 	n.stopUsers()
+	n.stopBudget()
 	err := n.server.Shutdown(clients)
 	n.sentinel.Close()
 	if errors.Is(err, context.DeadlineExceeded) {

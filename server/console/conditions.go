@@ -48,6 +48,7 @@ var (
 	diskLow       = Condition{"DiskLow", Warning, "A disk is short of space", "failures.md#a-disk-is-full"}
 	diskSlow      = Condition{"DiskSlow", Warning, "A disk is slow", "failures.md#a-disk-is-slow"}
 	damage        = Condition{"Damage", Warning, "Data is damaged", "failures.md#a-bit-flips"}
+	jobFailing    = Condition{"JobFailing", Warning, "A background job keeps failing", "failures.md#a-background-job-keeps-failing"}
 	hintsDropped  = Condition{"HintsDropped", Warning, "Hints are dropped", "failures.md#hints-pile-up"}
 	modesDiffer   = Condition{"ModesDiffer", Warning, "Nodes have different modes", "failures.md#nodes-have-different-modes"}
 	fewPartitions = Condition{"FewPartitions", Warning, "A node has few partitions", "failures.md#a-node-has-few-partitions"}
@@ -62,7 +63,7 @@ var (
 // Conditions returns all conditions, the most severe first.
 func Conditions() []Condition {
 	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, noSpareNode, nodeIll, nodeSuspect, nodeSilent, linkCut,
-		dcBehind, timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, hintsDropped, modesDiffer, fewPartitions, rackCrowded, backupOld, expiring, hintsWaiting, clientsWait,
+		dcBehind, timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, jobFailing, hintsDropped, modesDiffer, fewPartitions, rackCrowded, backupOld, expiring, hintsWaiting, clientsWait,
 		scriptsWait}
 }
 
@@ -129,6 +130,10 @@ func nodeFindings(name string, s *Sample, before Counters) (f findings) {
 	f.addIf(s.OldBackup != "", backupOld, "the last good backup of %s is %s old", name, s.OldBackup)
 	f.addIf(s.NoBackup != "", backupOld, "no backup of %s has succeeded in %s", name, s.NoBackup)
 	f.addIf(s.Expiring != "", expiring, "at %s, %s", name, s.Expiring)
+	f.addIf(s.LostRanges > 0, damage, "%s has lost records in %s of keys", name, plural(s.LostRanges, "range"))
+	for _, job := range s.FailingJobs {
+		f.addIf(true, jobFailing, "at %s, %s", name, job)
+	}
 	rose := func(now, then uint64, c Condition, format, thing string) {
 		f.addIf(now > then, c, format+" in the last minute", name, plural(now-then, thing))
 	}

@@ -42,12 +42,14 @@ type Sample struct {
 	NotReady, ClockSkew    string            // the reason, or ""
 	Strained, SlowDisk     bool
 	CacheFull, MemoryShort bool
-	OldBackup              string // the age of the last backup, if that is beyond backup.max_age
-	NoBackup               string // likewise, for how long the node has waited for its first one
-	Expiring               string // names a certificate whose renewal is overdue, or is ""
-	ToPrefer               string // the best member to prefer as primary; "" if one is preferred
-	Lacking                int    // copies that do not count towards a quorum
-	WaitsToStop            string // why server.stop_wait lasts, or ""
+	OldBackup              string   // the age of the last backup, if that is beyond backup.max_age
+	NoBackup               string   // likewise, for how long the node has waited for its first one
+	Expiring               string   // names a certificate whose renewal is overdue, or is ""
+	ToPrefer               string   // the best member to prefer as primary; "" if one is preferred
+	Lacking                int      // copies that do not count towards a quorum
+	WaitsToStop            string   // why server.stop_wait lasts, or ""
+	LostRanges             int      // that wait for a repair
+	FailingJobs            []string // each with its error
 }
 
 // Counters count from the start of a node.

@@ -194,3 +194,10 @@ func TestLagIsAProblemWhenLongOrUnknown(t *testing.T) {
 		t.Errorf("%v", got)
 	}
 }
+
+func TestLastingTroubleOfTheBackgroundShows(t *testing.T) {
+	f := nodeFindings("a", &Sample{FailingJobs: []string{"compaction has failed"}, LostRanges: 2}, Counters{})
+	if !f.has(jobFailing) || !f.has(damage) {
+		t.Errorf("the findings are %v", f)
+	}
+}

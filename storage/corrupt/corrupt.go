@@ -17,6 +17,16 @@ type Error struct {
 	Offset int64
 	// Reason names the check that failed.
 	Reason string
+	// Cause is the system's error if the bytes cannot be read at all, and otherwise nil.
+	Cause error
+}
+
+// Unwrap returns the Cause.
+func (e *Error) Unwrap() error { return e.Cause }
+
+// Unreadable returns the Error for a failed read.
+func Unreadable(file string, offset int64, cause error) *Error {
+	return &Error{File: file, Offset: offset, Reason: cause.Error(), Cause: cause}
 }
 
 // Error implements the error interface.

@@ -6,10 +6,17 @@ import "encoding/binary"
 // sequence numbers up to Seq. A remaining record of such a key is valid only if it is newer than
 // Seq. A mark stays until the lost records are repaired from other replicas.
 type Mark struct {
-	// ID identifies the mark. It is a file number that no file has.
+	// ID identifies the mark. It is a file number that no file has, perhaps with ValueMark.
 	ID, Seq uint64
 	Lo, Hi  []byte
 }
+
+// ValueMark is the bit of an ID that says that only one value is lost: that of the key Lo with the sequence number
+// Seq. Release 0.5.0 sees a range of one key in such a mark, so it too gives an error there.
+const ValueMark = 1 << 62
+
+// IsValue reports whether the mark has ValueMark.
+func (m Mark) IsValue() bool { return m.ID&ValueMark != 0 }
 
 // The tags of the fields about damage; see the package comment.
 const (

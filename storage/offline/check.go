@@ -216,17 +216,14 @@ func differences(name string, info *sstable.Info, want *manifest.Table) (found [
 // openTable opens a table without a cache. It reports a missing table as damage.
 func openTable(d *directory, number uint64) (r *sstable.Reader, size int64, err error) {
 	name := d.name(storage.TableName(number))
-	f, err := d.fs.Open(name)
+	f, size, err := d.pool.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, 0, corrupt.New(name, 0, "the table is missing")
 	}
 	if err != nil {
 		return nil, 0, err
 	}
-	if size, err = f.Size(); err == nil {
-		r, err = sstable.Open(f, size, sstable.ReaderOptions{FileNum: number, Name: name})
-	}
-	if err != nil {
+	if r, err = sstable.Open(f, size, sstable.ReaderOptions{FileNum: number, Name: name}); err != nil {
 		f.Close()
 		return nil, size, err
 	}

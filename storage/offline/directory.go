@@ -21,7 +21,11 @@ type directory struct {
 	path  string
 	files storage.Files
 	lock  io.Closer
+	pool  *vfs.Pool // for tables
 }
+
+// maxOpenTables is low enough for any limit of open files.
+const maxOpenTables = 32
 
 // open locks a directory and lists its files. The error wraps storage.ErrLocked and a
 // *vfs.LockedError if an engine has it open.
@@ -33,7 +37,7 @@ func open(fsys vfs.FS, path string) (*directory, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &directory{fs: fsys, path: path}
+	d := &directory{fs: fsys, path: path, pool: vfs.NewPool(fsys, maxOpenTables)}
 	if d.files, err = storage.ListFiles(fsys, path); err != nil {
 		return nil, err
 	}

@@ -101,6 +101,11 @@ func (r *repair) repairFiles() error {
 	if err != nil {
 		return err
 	}
+	if !lenient {
+		if err := r.replaceMissing(); err != nil {
+			return err
+		}
+	}
 	if err := r.logs(lenient); err != nil {
 		return err
 	}
@@ -161,16 +166,11 @@ func (r *repair) manifest() (lenient bool, err error) {
 }
 
 // contradiction returns an error if a state cannot be the current one, because a file that it names
-// is missing. Damage at the end of a manifest looks like a truncated edit. The files created by
+// was replaced. Damage at the end of a manifest looks like a truncated edit. The files created by
 // that lost edit then exist instead.
 func (r *repair) contradiction(s *manifest.State) error {
-	for n := range s.Tables {
-		name := storage.TableName(n)
-		if there, err := r.exists(name); err != nil {
-			return err
-		} else if !there {
-			return corrupt.New(r.name(name), 0, "the table is missing")
-		}
+	if err := r.checkMissing(s); err != nil {
+		return err
 	}
 	if name := storage.LogName(s.Log); s.Log != 0 {
 		if there, err := r.exists(name); err != nil {
@@ -190,7 +190,7 @@ func (r *repair) contradiction(s *manifest.State) error {
 func (r *repair) tables(ctx context.Context) error {
 	var found []storage.Damage
 	db, err := storage.Open(r.path, storage.Options{
-		FS: r.fs, Logger: r.options.Logger, CacheSize: 1 << 20, CompactionWorkers: 1,
+		FS: r.fs, Logger: r.options.Logger, CacheSize: 1 << 20, CompactionWorkers: 1, MaxOpenTables: maxOpenTables,
 		OnDamage: func(d storage.Damage) { found = append(found, d) },
 	})
 	if err != nil {
@@ -199,6 +199,9 @@ func (r *repair) tables(ctx context.Context) error {
 	err = db.Scrub(ctx)
 	for _, d := range found {
 		r.report("%v: the readable records were written to new tables; the file is in %s", d.Err, r.name(storage.QuarantineName))
+		if d.Values > 0 {
+			r.report("  it has lost %s", plural(d.Values, "long value"))
+		}
 		for _, l := range d.Lost {
 			r.report("  it may have lost records of the keys from %s to %s", Key(l.Lo), Key(l.Hi))
 		}

@@ -81,10 +81,27 @@ func TestCheckAndRepairValueTable(t *testing.T) {
 	}
 	_, err = Repair(t.Context(), disk, dir, Options{})
 	must(t, err)
-	if s, bad := check(t, disk); s.Damaged > 0 || s.Lost != 1 {
+	if s, bad := check(t, disk); s.Damaged > 0 || s.Lost != readAll(t, disk, now) {
 		t.Errorf("after the repair: %+v, %q", s, bad)
 	}
 	if n := readAll(t, disk, now); n == 0 || n > keys/10 {
 		t.Errorf("%d keys are damaged", n)
+	}
+}
+
+func TestMissingTableCostsOnlyItsKeys(t *testing.T) {
+	disk, now, apart := buildApart(t)
+	before, err := manifest.Load(disk, dir)
+	must(t, err)
+	must(t, disk.Remove(apart))
+	_, err = Repair(t.Context(), disk, dir, Options{})
+	must(t, err)
+	for n, table := range before.Tables {
+		if dir+"/"+storage.TableName(n) != apart {
+			continue
+		}
+		if lost := readAll(t, disk, now); lost != int(table.Entries) {
+			t.Errorf("%d keys are lost with a table of %d", lost, table.Entries)
+		}
 	}
 }

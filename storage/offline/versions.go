@@ -19,7 +19,7 @@ func CheckVersions(fsys vfs.FS, path string) error {
 	if err != nil {
 		return err
 	}
-	return (&directory{fs: fsys, path: path, files: files}).checkVersions()
+	return (&directory{fs: fsys, pool: vfs.NewPool(fsys, maxOpenTables), path: path, files: files}).checkVersions()
 }
 
 func (d *directory) checkVersions() error {

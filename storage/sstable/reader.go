@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"slices"
 
 	"kvstore/storage/budget"
@@ -295,7 +296,7 @@ func (r *Reader) recycle(buf *[]byte) {
 	}
 }
 
-// readAt fills buf. It reports a file that ends too early as damage.
+// readAt fills buf. It reports a file that ends too early, cannot be read or is gone as damage.
 func (r *Reader) readAt(buf []byte, offset uint64) error {
 	n, err := r.file.ReadAt(buf, int64(offset))
 	switch {
@@ -303,6 +304,8 @@ func (r *Reader) readAt(buf []byte, offset uint64) error {
 		return nil
 	case err == nil || errors.Is(err, io.EOF):
 		return r.damage(offset, "the file ends too early")
+	case vfs.IsUnreadable(err) || errors.Is(err, fs.ErrNotExist):
+		return corrupt.Unreadable(r.options.Name, int64(offset), err)
 	}
 	return fmt.Errorf("read table %s at offset %d: %w", r.options.Name, offset, err)
 }

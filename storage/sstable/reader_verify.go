@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"kvstore/storage/entry"
+	"kvstore/storage/vfs"
 )
 
 // scanWindow is the size of one read of a scan.
@@ -47,7 +48,12 @@ func (s *scan) block(h handle, buf *[]byte) ([]byte, error) {
 			s.window = make([]byte, n)
 		}
 		s.window, s.start = s.window[:n], h.offset
-		if err := s.r.readAt(s.window, h.offset); err != nil {
+		err := s.r.readAt(s.window, h.offset)
+		if vfs.IsUnreadable(err) { // perhaps only a later block is, and a device takes long for each failure
+			s.window, s.noReadAhead = s.window[:h.length], true
+			err = s.r.readAt(s.window, h.offset)
+		}
+		if err != nil {
 			s.window = s.window[:0]
 			return nil, err
 		}

@@ -18,5 +18,6 @@
 //   - The extents of an engine do not overlap.
 //   - Extent.Live is at least the sum of the lengths in all Refs of the tree to that extent. It is greater only
 //     after damage to the tree.
-//   - Each Ref of the tree finds its value, unless the extent is Holed. A Ref without a value counts as a deletion.
+//   - Each Ref of the tree finds its value, unless the extent is Holed. A Ref without a value is an error while
+//     the manifest has a mark for it, and afterwards counts as a deletion.
 package values

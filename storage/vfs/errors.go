@@ -35,6 +35,11 @@ func IsShortage(err error) bool {
 	return false
 }
 
+// IsUnreadable reports whether the error of a read means that the device or the file system has lost the bytes.
+func IsUnreadable(err error) bool {
+	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG)
+}
+
 // SyncError is the error of every failed sync of a file or directory. The kernel may have dropped
 // the data and marked its pages clean, so the success of a second sync proves nothing.
 type SyncError struct{ Err error }

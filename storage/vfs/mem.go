@@ -46,6 +46,8 @@ type memNode struct {
 	// dirty lists the written but unsynced spans [from, to) of data, in the order of writing.
 	dirty []span
 	links int
+	// bad lists the offsets that cannot be read.
+	bad []int
 }
 
 type span struct{ from, to int }

@@ -76,6 +76,18 @@ func (m *Mem) Flip(name string, offset int64, bit uint) error {
 	return nil
 }
 
+// Spoil makes each read fail with EIO that includes an offset of a file, as a bad sector does.
+func (m *Mem) Spoil(name string, offset int64) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	n := m.names[filepath.Clean(name)]
+	if n == nil {
+		return notExist("spoil", name)
+	}
+	n.bad = append(n.bad, int(offset))
+	return nil
+}
+
 // Clone returns a copy that includes the unsynced state, but not the handles and locks.
 func (m *Mem) Clone() *Mem {
 	m.mu.Lock()
@@ -85,6 +97,7 @@ func (m *Mem) Clone() *Mem {
 		if _, ok := copies[n]; !ok {
 			copies[n] = &memNode{
 				data: slices.Clone(n.data), durable: slices.Clone(n.durable), dirty: slices.Clone(n.dirty), links: n.links,
+				bad: slices.Clone(n.bad),
 			}
 		}
 		return copies[n]

@@ -67,6 +67,11 @@ func (f *memFile) readAt(p []byte, offset int) (int, error) {
 		}
 		return 0, io.EOF
 	}
+	for _, at := range f.node.bad {
+		if offset <= at && at < offset+len(p) {
+			return 0, &fs.PathError{Op: "read", Path: f.name, Err: syscall.EIO}
+		}
+	}
 	n := copy(p, f.node.data[offset:])
 	if n < len(p) {
 		return n, io.EOF

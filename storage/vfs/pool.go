@@ -14,7 +14,7 @@ import (
 // A read of an open file takes no lock. Running reads may exceed the limit by one descriptor each.
 type Pool struct {
 	fs    FS
-	limit int
+	limit atomic.Int64
 
 	mu   sync.Mutex
 	open []*PooledFile // guarded by mu
@@ -22,7 +22,19 @@ type Pool struct {
 }
 
 // NewPool returns a pool of at most limit descriptors.
-func NewPool(fsys FS, limit int) *Pool { return &Pool{fs: fsys, limit: max(limit, 1)} }
+func NewPool(fsys FS, limit int) *Pool {
+	p := &Pool{fs: fsys}
+	p.SetLimit(limit)
+	return p
+}
+
+// SetLimit changes the limit, and closes the files above it.
+func (p *Pool) SetLimit(limit int) {
+	limit = max(limit, 1)
+	p.limit.Store(int64(limit))
+	for p.shrink(limit) {
+	}
+}
 
 // PooledFile is a file of a Pool.
 type PooledFile struct {
@@ -76,9 +88,9 @@ func (f *PooledFile) retain() *descriptor {
 // reopen returns a new descriptor with a reference for the caller.
 func (f *PooledFile) reopen() (*descriptor, error) {
 	p := f.pool
-	p.shrink(p.limit - 1)
+	p.shrink(int(p.limit.Load()) - 1)
 	file, err := p.fs.Open(f.name)
-	if errors.Is(err, syscall.EMFILE) { // clients have taken the pool's share
+	if errors.Is(err, syscall.EMFILE) { // others have taken the pool's share
 		p.shrink(0)
 		file, err = p.fs.Open(f.name)
 	}
@@ -89,7 +101,7 @@ func (f *PooledFile) reopen() (*descriptor, error) {
 	d.refs.Store(1)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if f.current.Load() == nil && len(p.open) < p.limit {
+	if f.current.Load() == nil && len(p.open) < int(p.limit.Load()) {
 		d.refs.Add(1)
 		f.index, p.open = len(p.open), append(p.open, f)
 		f.current.Store(d)
@@ -97,8 +109,8 @@ func (f *PooledFile) reopen() (*descriptor, error) {
 	return d, nil
 }
 
-// shrink closes a file if more than keep are open.
-func (p *Pool) shrink(keep int) {
+// shrink closes a file if more than keep are open, and reports whether it did.
+func (p *Pool) shrink(keep int) bool {
 	var d *descriptor
 	p.mu.Lock()
 	for passed := 0; d == nil && len(p.open) > keep; passed++ {
@@ -109,6 +121,7 @@ func (p *Pool) shrink(keep int) {
 	}
 	p.mu.Unlock()
 	_ = d.release() // the file was only read
+	return d != nil
 }
 
 // remove returns the pool's reference to the descriptor of a file, or nil. The caller holds mu.

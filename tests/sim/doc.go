@@ -60,7 +60,8 @@
 //   - Processes are paused, stopped or killed: between any two disk operations, in the middle of a
 //     turn, or by a power failure. After that, each unsynced page may be present or lost.
 //   - A machine loses its power or its volume while another one is restarted (faults_lost_writes.go).
-//   - Disks are full, or have flipped bits in tables, logs and manifests. A disk is replaced by an
+//   - Disks are full, have bad sectors under tables, or flipped bits in tables, value tables, logs
+//     and manifests. A disk is replaced by an
 //     older image or by an empty one, and the replaced disk may return.
 //   - Most copies are damaged at once after tombstones were collected, while the undamaged machines
 //     are separated. The damaged copies can only be filled from each other (Ruin, faults_ruin.go).

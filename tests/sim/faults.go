@@ -95,6 +95,10 @@ const (
 	Ruin
 	// LastReplica kills all replicas of unchangedSlot but one in each data centre, and makes these late.
 	LastReplica
+	// RotValues flips a bit in a value table, in half of the cases where it costs all values.
+	RotValues
+	// BadSector makes all reads of one place in a table fail.
+	BadSector
 	faults
 )
 
@@ -104,6 +108,7 @@ func (f Fault) String() string {
 		"split", "one way", "isolate", "between", "pause", "kill", "kill mid turn", "kill mid write", "power", "power mid write", "loss beside restart",
 		"restart", "slow", "cut", "full disk", "clock ahead", "clock behind", "bit rot", "restore image", "delete data", "replace disk", "return disk", "bit rot in log", "bit rot in manifest",
 		"join", "decommission", "remove", "take over", "change weight", "abort", "pause transfers", "concurrent plans", "kill planner", "kill during transfer", "commit", "isolate data centre", "kill data centre", "lost majority", "replication", "ruin", "last replica",
+		"bit rot in values", "bad sector",
 	}[f]
 }
 
@@ -146,7 +151,7 @@ func (w *World) strike(s Strike) {
 		w.setClockWrong(s, m)
 	case LoseBesideRestart:
 		w.loseBesideRestart(s, m, w.machines[b])
-	case Rot:
+	case Rot, RotValues, BadSector:
 		if w.mayLose(m, true) && m.flipBit(s.Fault, s.Draw) {
 			m.lostData = true
 		}

@@ -3,13 +3,17 @@ package sim
 import (
 	"context"
 	"errors"
+	"io"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"kvstore/storage"
+	"kvstore/storage/manifest"
 	"kvstore/storage/offline"
+	"kvstore/storage/vfs"
 )
 
 // damages reports whether the fault damages files of the given name.
@@ -23,10 +27,13 @@ func (f Fault) damages(name string) bool {
 	return filepath.Ext(name) == ".sst"
 }
 
-// flipBit flips one bit in a file of a machine's storage engine.
+// flipBit flips one bit in a file of a machine's storage engine, or makes it unreadable.
 func (m *machine) flipBit(f Fault, draw uint64) bool {
 	names, _ := m.disk.List(directory)
 	names = slices.DeleteFunc(names, func(n string) bool { return !f.damages(n) })
+	if f == RotValues {
+		names = m.valueTables()
+	}
 	if len(names) == 0 {
 		return false
 	}
@@ -36,8 +43,44 @@ func (m *machine) flipBit(f Fault, draw uint64) bool {
 		return false
 	}
 	at := int64(draw >> 8 % uint64(info.Size))
+	if f == RotValues && draw>>63 == 0 {
+		const tail = 200 // has the footer and the indexes
+		at = info.Size - 1 - at%tail
+	}
+	if m.w.metrics[f.String()]++; f == BadSector {
+		m.w.note("fault: in %s of %s, of %d bytes, the one at %d cannot be read", name, m.name(), info.Size, at)
+		return m.disk.Spoil(name, at) == nil
+	}
 	m.w.note("fault: in %s of %s, of %d bytes, a bit at %d flips", name, m.name(), info.Size, at)
 	return m.disk.Flip(name, at, uint(draw>>5)) == nil
+}
+
+// valueTables returns the names of a machine's value tables, oldest first.
+func (m *machine) valueTables() (names []string) {
+	state, err := manifest.Load(m.disk, directory)
+	if err != nil {
+		return nil
+	}
+	for _, t := range state.Edit().Added {
+		if t.Level == manifest.ValueLevel {
+			names = append(names, storage.TableName(t.Number))
+		}
+	}
+	return names
+}
+
+// varyDamage turns some of the flipped bits of a plan into bad sectors. In most plans that have any, it makes values
+// long, and aims at their tables too.
+func (c *Config) varyDamage(r *rand.Rand) {
+	kinds := []Fault{Rot, BadSector}
+	if r.IntN(3) > 0 && (slices.Contains(c.Once, Rot) || slices.Contains(c.Once, Ruin)) {
+		c.LongestValue, kinds = 3000, append(kinds, RotValues, RotValues)
+	}
+	for i := range c.Plan.Strikes {
+		if s := &c.Plan.Strikes[i]; s.Fault == Rot {
+			s.Fault = kinds[r.IntN(len(kinds))]
+		}
+	}
 }
 
 // flipUnreadBit flips a bit in a file that only the start of the engine reads. It kills the process
@@ -80,4 +123,23 @@ func (m *machine) repairStorage(p *process, err error) {
 func (m *machine) isDamaged(err error) bool {
 	_, damage := errors.AsType[*storage.CorruptError](err)
 	return m.damagedFiles && damage
+}
+
+// impatient is a disk on which a file ends at a bad sector. An engine would wait for the device to recover, and
+// an inspection must take no time.
+type impatient struct{ vfs.FS }
+
+func (d impatient) Open(name string) (vfs.File, error) {
+	f, err := d.FS.Open(name)
+	return impatientFile{f}, err
+}
+
+type impatientFile struct{ vfs.File }
+
+func (f impatientFile) ReadAt(p []byte, offset int64) (int, error) {
+	n, err := f.File.ReadAt(p, offset)
+	if vfs.IsUnreadable(err) {
+		err = io.EOF
+	}
+	return n, err
 }

@@ -149,7 +149,7 @@ type hintKey struct {
 // contents reads the current disk of a machine, whether its process runs or not.
 func (m *machine) contents() (*contents, error) {
 	o := m.w.c.Storage
-	o.FS, o.CacheSize = m.disk.Clone(), 64<<10
+	o.FS, o.CacheSize = impatient{m.disk.Clone()}, 64<<10
 	db, err := storage.Open(directory, o)
 	if err != nil {
 		return nil, fmt.Errorf("disk of %s: %w", m.name(), err)

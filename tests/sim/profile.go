@@ -344,6 +344,7 @@ func FromSeed(seed uint64) Config {
 	if rand.New(rand.NewPCG(seed, 13)).IntN(3) == 0 {
 		c.LongestValue = 1500
 	}
+	c.varyDamage(rand.New(rand.NewPCG(seed, 21)))
 	c.mayPrefer()
 	return c
 }

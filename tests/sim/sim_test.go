@@ -171,6 +171,7 @@ func limitGC(t *testing.T) {
 func TestSim(t *testing.T) {
 	limitGC(t)
 	p, gathered := progress{began: time.Now(), seeds: *seeds}, 0
+	values, sectors := 0, 0
 	for seed := *fromSeed; p.done < p.seeds; seed += *stride {
 		ok := true
 		if c := configured(t, seed); *only == "" || c.Profile == *only {
@@ -178,6 +179,8 @@ func TestSim(t *testing.T) {
 				repeatWith(t, c.Flags())
 				r := simulate(t, c)
 				gathered += int(min(r.Metrics["gathered"], 1))
+				values += int(min(r.Metrics[RotValues.String()], 1))
+				sectors += int(min(r.Metrics[BadSector.String()], 1))
 				report(t, shrinkFailure(t, r))
 			})
 		}
@@ -186,6 +189,6 @@ func TestSim(t *testing.T) {
 		}
 	}
 	if *seeds > 1 {
-		fmt.Fprintf(os.Stderr, "%s; %d with gathered writes\n", p.end(time.Now()), gathered)
+		fmt.Fprintf(os.Stderr, "%s; %d with gathered writes, %d with damaged value tables, %d with read errors\n", p.end(time.Now()), gathered, values, sectors)
 	}
 }

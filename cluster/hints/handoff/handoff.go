@@ -316,6 +316,7 @@ func (h *Handoff) countStored(s *storage.Snapshot, count func(k, value []byte) e
 				h.hints.Undo(id)
 			}
 		}
+		h.o.Work.Jobs.Note("counting hints", err)
 		if err == nil || h.o.Work.Err() != nil {
 			return err == nil
 		}

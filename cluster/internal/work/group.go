@@ -14,6 +14,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"kvstore/storage/jobs"
 )
 
 // idleFor is how long a background goroutine takes further functions. The goroutine that has waited
@@ -23,6 +25,9 @@ const idleFor = 10 * time.Second
 
 // Group is the goroutines of a node.
 type Group struct {
+	// Jobs gets the results of work that no client waits for.
+	Jobs jobs.Board
+
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup

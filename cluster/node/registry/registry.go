@@ -180,6 +180,7 @@ func (r *Registry) save() {
 		r.o.Logger.Error().Err(err).Msg("cannot save the " + r.o.What + "; they are in force, and the node tries again")
 	}
 	r.unsaved = err != nil
+	r.o.Work.Jobs.Note("saving the "+r.o.What, err)
 }
 
 // CopyFrom replaces all entries by those of the node that ask reaches. A node calls it before it

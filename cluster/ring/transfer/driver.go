@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/ring"
+	"kvstore/storage/jobs"
 )
 
 // Peers are the nodes of the ring, including this one.
@@ -76,6 +77,7 @@ type Options struct {
 	// Jitter randomizes a duration, so that nodes that failed together do not retry together; nil
 	// randomizes by a quarter up and down.
 	Jitter func(time.Duration) time.Duration
+	Jobs   *jobs.Board // may be nil
 	Logger zerolog.Logger
 }
 

@@ -95,8 +95,13 @@ func (d *Driver) stopAll() {
 	}
 }
 
+// manyFailures is more than the restart of a peer causes.
+const manyFailures = 4
+
 // repeatWork repeats the work of a step until it succeeds.
 func (d *Driver) repeatWork(ctx context.Context, t task, m *move) {
+	job := fmt.Sprint("moving partition ", t.Partition)
+	defer d.o.Jobs.Note(job, nil)
 	slots := d.slots
 	if t.Step == ring.Switched {
 		slots = d.switching
@@ -133,7 +138,10 @@ func (d *Driver) repeatWork(ctx context.Context, t task, m *move) {
 			return
 		}
 		d.Metrics.Failures.Add(1)
-		if fails == 4 || fails%64 == 0 {
+		if fails >= manyFailures {
+			d.o.Jobs.Note(job, err)
+		}
+		if fails == manyFailures || fails%64 == 0 {
 			d.o.Logger.Warn().Err(err).Uint16("partition", uint16(t.Partition)).Msg("transfer keeps failing")
 		}
 		if !sleep(ctx, d.pause(fails)) {

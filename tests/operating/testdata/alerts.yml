@@ -160,6 +160,17 @@ tests:
           - {labels: '{alertname="KvstoreNoSpareNode", job="kvstore-b", severity="warning"}', value: 1}
           - {labels: '{alertname="KvstoreRackHoldsQuorum", job="kvstore-c", severity="warning"}', value: 1}
 
+  - name: a background job keeps failing
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kvstore", instance="n1"}', values: 1+0x20}
+      - {series: 'kvstore_jobs_failing{job="kvstore", instance="n1"}', values: 1+0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="KvstoreJobFailing", job="kvstore", severity="warning"}', value: 1}
+
   - name: one of two nodes is not ready, has a wrong clock, and fails requests
     interval: 1m
     input_series:

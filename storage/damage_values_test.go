@@ -1,0 +1,145 @@
+package storage
+
+import (
+	"errors"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"kvstore/storage/jobs"
+	"kvstore/storage/vfs"
+)
+
+const interleavedTables, valuesPerTable = maxUnreadable + 2, 10
+
+// interleaved returns a disk with value tables whose keys interleave.
+func interleaved(t *testing.T) (disk *vfs.Mem, now map[string]string, tables []*table) {
+	disk, now = vfs.NewMem(), map[string]string{}
+	db := openWith(t, disk, nil)
+	db.SeparateIf(fromOneKB)
+	r := rand.New(rand.NewPCG(1, 2))
+	for first := range interleavedTables {
+		for i := range valuesPerTable {
+			k := string(numbered(first + i*interleavedTables))
+			now[k] = string(noise(r, longSize))
+			mustSet(t, db, k, now[k])
+		}
+		must(t, db.Flush())
+	}
+	tables = db.state.Load().version.values
+	must(t, db.Close())
+	return disk, now, tables
+}
+
+func openWith(t *testing.T, disk vfs.FS, board *jobs.Board) *DB {
+	o := reclaimOptions(disk, SyncNever)
+	o.Jobs = board
+	db, err := Open("/db", o)
+	must(t, err)
+	return db
+}
+
+func unreadableKeys(t *testing.T, db *DB, now map[string]string) (n int) {
+	t.Helper()
+	for k, want := range now {
+		if got, _, err := db.Get(nil, []byte(k)); IsCorrupt(err) {
+			n++
+		} else if string(got) != want {
+			t.Errorf("%x is %.10q, %v", k, got, err)
+		}
+	}
+	return n
+}
+
+func TestLostValuesCostOnlyTheirKeys(t *testing.T) {
+	flipped := func(disk *vfs.Mem, name string, at int64) error { return disk.Flip(name, at, 0) }
+	for name, c := range map[string]struct {
+		damage    func(disk *vfs.Mem, name string, at int64) error
+		beforeEnd int64
+		lost      int
+	}{
+		"a bit of a value":       {flipped, 3 * longSize, 1},
+		"a bit of the footer":    {flipped, 20, valuesPerTable},
+		"a sector of a value":    {(*vfs.Mem).Spoil, 3 * longSize, 1},
+		"a sector of the footer": {(*vfs.Mem).Spoil, 20, valuesPerTable},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				disk, now, tables := interleaved(t)
+				must(t, c.damage(disk, "/db/"+tableName(tables[3].Number), tables[3].Size-c.beforeEnd))
+				db := openWith(t, disk, nil)
+				must(t, errors.Join(db.Scrub(t.Context()), db.Compact(), db.Close()))
+				db = openWith(t, disk, nil)
+				defer db.Close()
+				lost := db.LostValues(nil, []byte{0xff})
+				if n := unreadableKeys(t, db, now); n != c.lost || len(lost) != c.lost {
+					t.Fatalf("%d keys are unreadable and %d listed, want %d", n, len(lost), c.lost)
+				}
+				if n := len(headsOf(t, db, IterOptions{}, 0)); n != len(now) {
+					t.Errorf("%d of %d keys have heads", n, len(now))
+				}
+				mustSet(t, db, string(lost[0].Key), now[string(lost[0].Key)])
+				must(t, db.ClearReplaced(db.LostValues(nil, []byte{0xff})))
+				if n := unreadableKeys(t, db, now); n != c.lost-1 || len(db.Lost()) != n {
+					t.Errorf("after one write %d keys are unreadable, and %d lost", n, len(db.Lost()))
+				}
+			})
+		})
+	}
+}
+
+func TestAFailedDiskLosesNoTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk, now, tables := interleaved(t)
+		var fails atomic.Bool
+		faulty := &vfs.Faulty{FS: disk, Inject: func(op vfs.Op, name string) error {
+			for _, apart := range tables {
+				if fails.Load() && op == vfs.OpRead && strings.HasSuffix(name, tableName(apart.Number)) {
+					return syscall.EIO
+				}
+			}
+			return nil
+		}}
+		fails.Store(true)
+		if _, err := Open("/db", reclaimOptions(faulty, SyncNever)); !errors.Is(err, errDiskFailed) {
+			t.Fatalf("Open returns %v", err)
+		}
+		fails.Store(false)
+		var board jobs.Board
+		db := openWith(t, faulty, &board)
+		defer db.Close()
+		fails.Store(true)
+		unreadableKeys(t, db, now)
+		if time.Sleep(jobs.Patience / 2); len(board.Failing()) > 0 {
+			t.Error("a short failure is reported")
+		}
+		time.Sleep(jobs.Patience)
+		if f := board.Failing(); len(f) != 1 || !errors.Is(f[0].Err, errDiskFailed) {
+			t.Errorf("the failing jobs are %v", f)
+		}
+		fails.Store(false)
+		time.Sleep(5 * salvageRetry)
+		if n := unreadableKeys(t, db, now); n > 0 || len(board.Failing()) > 0 {
+			t.Errorf("afterwards %d keys are unreadable, and these jobs fail: %v", n, board.Failing())
+		}
+	})
+}
+
+// A backup reads the links of a checkpoint as plain files.
+func TestReadErrorOfAnotherReaderIsDamage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk, _, tables := interleaved(t)
+		db, name := openWith(t, disk, nil), "/db/"+tableName(tables[0].Number)
+		defer db.Close()
+		must(t, disk.Spoil(name, 100))
+		_, err := vfs.ReadFile(disk, name)
+		db.NoteDamage(err)
+		if must(t, db.AwaitSalvaged(t.Context())); len(db.Lost()) != 1 {
+			t.Errorf("after %v, %d ranges are lost", err, len(db.Lost()))
+		}
+	})
+}
