@@ -66,6 +66,39 @@ func Operations() []Operation {
 	}
 }
 
+// Pipelines returns the operations on ten keys. The first one writes what the others read.
+func Pipelines() []Operation {
+	mget := []string{"mget"}
+	for _, get := range onTenKeys("get", "piped") {
+		mget = append(mget, get[1])
+	}
+	return []Operation{
+		{Name: "10 SETs", commands: onTenKeys("set", "piped", strings.Repeat("v", 64))},
+		{Name: "10 GETs", commands: onTenKeys("get", "piped")},
+		{Name: "MGET", commands: [][]string{mget}},
+		{Name: "GET and INCR", commands: [][]string{{"get", "{0}piped"}, {"incr", "{1}counter"}}},
+	}
+}
+
+func onTenKeys(command, key string, args ...string) (commands [][]string) {
+	for i := range 10 {
+		commands = append(commands, append([]string{command, fmt.Sprintf("{%d}%s", i, key)}, args...))
+	}
+	return commands
+}
+
+// ColdValue returns the value that the keys of Cold have.
+func ColdValue() string { return strings.Repeat("v", 2000) }
+
+// Cold returns operations that use each key once. The caller first stores ColdValue there, and gets it onto the disk.
+func Cold() []Operation {
+	sets, gets := onTenKeys("set", "cold:TURN", ColdValue()), onTenKeys("get", "cold:TURN")
+	return []Operation{
+		{Name: "SET", commands: sets[:1]}, {Name: "GET", commands: gets[:1]},
+		{Name: "3 SETs", commands: sets[:3]}, {Name: "3 GETs", commands: gets[:3]},
+	}
+}
+
 // Round is the number of turns in which an operation uses each tag once as its first.
 const Round = 12
 

@@ -3,7 +3,10 @@ package sim
 import (
 	"bytes"
 	"flag"
+	"fmt"
 	"os"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -26,6 +29,8 @@ const (
 	costsFile = "../costs/costs.txt"
 	// oneLeader names the rows with the partition and the strictness of the profile redis. The client's node does not lead.
 	oneLeader = "redis"
+	// The profile with a fourth node, and with values that no memory has.
+	fourNodes, onDisk = "redis, four nodes", "redis, on disk"
 	// costsRoundTrip is so short that the timers of nodes rarely fire between the commands of a round.
 	costsRoundTrip = 20 * time.Microsecond
 	// costsPause follows each reply, so that the operation ends at all nodes. costsRest follows each round, for what
@@ -39,20 +44,27 @@ const (
 func TestCosts(t *testing.T) {
 	limitGC(t) // collections empty the pools
 	var measured costs.Table
+	add := func(s *costsScene, mode string, down bool, operations []costs.Operation) {
+		for _, o := range operations {
+			name := o.NameIn(mode, down)
+			measured = append(measured, costs.Row{Name: name, Cost: s.measure(name, o)})
+		}
+	}
 	for _, mode := range append(costs.Modes(), oneLeader) {
 		inCostsScene(t, mode, func(s *costsScene) {
-			for _, down := range []bool{false, true} {
-				if down {
-					s.machines[costs.Nodes-1].kill()
-					s.runFor(30 * time.Second)
-				}
-				for _, o := range costs.Operations() {
-					name := o.NameIn(mode, down)
-					measured = append(measured, costs.Row{Name: name, Cost: s.measure(name, o)})
-				}
-			}
+			add(s, mode, false, costs.Operations())
+			s.machines[costs.Nodes-1].kill()
+			s.runFor(30 * time.Second)
+			add(s, mode, true, costs.Operations())
 		})
 	}
+	for _, mode := range []string{"sloppy", oneLeader, fourNodes} {
+		inCostsScene(t, mode, func(s *costsScene) { add(s, mode, false, costs.Pipelines()) })
+	}
+	inCostsScene(t, onDisk, func(s *costsScene) {
+		s.storeOnDisk(costs.Cold())
+		add(s, onDisk, false, costs.Cold())
+	})
 	if *updateCosts && !t.Failed() {
 		if err := os.WriteFile(costsFile, []byte(measured.String()), 0o644); err != nil {
 			t.Fatal(err)
@@ -93,8 +105,14 @@ func inCostsScene(t *testing.T, mode string, act func(*costsScene)) {
 	if mode != "sloppy" {
 		c.Mode = op.Strict
 	}
-	if mode == oneLeader {
-		c.Partitions, c.StrictOnly, c.Preferred = 1, true, []int{1}
+	if strings.HasPrefix(mode, oneLeader) {
+		c.Partitions, c.StrictOnly, c.Ordered, c.Preferred = 1, true, true, []int{1}
+	}
+	switch mode {
+	case fourNodes:
+		c.Machines, c.Partitions, c.Preferred = 4, 256, nil
+	case onDisk:
+		c.Storage.MemtableSize = 8 << 20
 	}
 	inBubble(t, c, func(t *testing.T, c Config) {
 		s := &costsScene{scene: &scene{newWorld(c), t}, heap: newHeapProfile(t), replies: make([]byte, 0, 1024)}
@@ -128,7 +146,7 @@ func (s *costsScene) connect() {
 	s.tags, err = costs.FindTags(func(key string) (int, []int) {
 		return int(r.PartitionOf(ring.TokenOf(0, []byte(key)))), s.preferenceList(key)
 	})
-	if r.Q == 1 {
+	if r.Q == 1 || len(s.machines) > costs.Nodes {
 		s.tags, err = costs.AnyTags(), nil
 	}
 	if err != nil {
@@ -137,6 +155,21 @@ func (s *costsScene) connect() {
 	s.client = f.loops.all[0].open(f.events, func(b []byte) { s.replies, s.replied = append(s.replies, b...), time.Now() }, func() {})
 	for _, m := range s.machines {
 		m.up().SetPrograms(countedPrograms{&command.Programs{Env: m.process.frontend.env}, &s.runs})
+	}
+}
+
+// storeOnDisk gives the keys of the next operations their values, and writes others until those are in tables.
+func (s *costsScene) storeOnDisk(operations []costs.Operation) {
+	const turns = (warmRounds + countedRounds) * costs.Round
+	for turn := range turns * len(operations) {
+		for _, args := range operations[turn/turns].Commands(s.tags, s.turn+turn) {
+			s.send(lab.AppendCommand(nil, "set", args[1], costs.ColdValue()))
+		}
+	}
+	hasNoTable := func(m *machine) bool { return m.up().Storage().Flushes == 0 }
+	for i := 0; slices.ContainsFunc(s.machines, hasNoTable); i++ {
+		s.send(lab.AppendCommand(nil, "set", fmt.Sprint("filler", i), strings.Repeat("f", 100<<10)))
+		s.runFor(costsRest / 10)
 	}
 }
 

@@ -26,7 +26,8 @@ func parseCounts(text string, took time.Duration) (counts, error) {
 	c := counts{map[string]block{}, took}
 	for line := range strings.Lines(text) {
 		words := strings.Fields(line)
-		if len(words) != 3 || words[2] == "0" {
+		isFolded := strings.HasPrefix(line, "kvstore/storage/vary/") // the compiler leaves only constants of it
+		if len(words) != 3 || words[2] == "0" || isFolded {
 			continue
 		}
 		statements, err1 := strconv.ParseFloat(words[1], 64)
