@@ -37,9 +37,9 @@ func replay(seed uint64) (stop func()) {
 	}
 	percent, limit := debug.SetGCPercent(-1), debug.SetMemoryLimit(math.MaxInt64)
 	runtime.GC() // ends a collection that is under way
-	runtime.StartReplay(seed, uint32(every))
+	startReplay(seed, uint32(every))
 	return func() {
-		runtime.StopReplay()
+		stopReplay()
 		debug.SetGCPercent(percent)
 		debug.SetMemoryLimit(limit)
 	}
