@@ -29,6 +29,7 @@ func routine(further ...func(*release)) []func(*release) {
 func (r *release) play(steps []func(*release)) {
 	r.run("helm install shop %s/chart-last --values values.yaml", *programs)
 	r.awaitPods(3)
+	r.expectProfile()
 	r.client.use(func(conn *lab.Conn) (err error) { // enough for a fill that takes minutes at the lowest rate
 		for i := 0; i < 500 && err == nil; i++ {
 			value := make([]byte, 32<<10)
@@ -43,7 +44,19 @@ func (r *release) play(steps []func(*release)) {
 	}
 	r.client.stop()
 	r.client.verify()
+	r.expectProfile()
 	note(r.t, "%d requests of the client have succeeded, and %d keys are verified", r.client.requests, r.client.written)
+}
+
+// expectProfile checks that the pods have the profile redis, as those of any new release do.
+func (r *release) expectProfile() {
+	r.client.use(func(conn *lab.Conn) error {
+		reply, err := conn.Do(lab.Patience, "CONFIG", "GET", "cluster.profile")
+		if err == nil && (len(reply.Items) != 2 || reply.Items[1].Text != "redis") {
+			err = fmt.Errorf("the profile is %s", reply)
+		}
+		return err
+	})
 }
 
 func upgradeFromTheLastRelease(r *release) {
