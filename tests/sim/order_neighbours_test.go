@@ -56,3 +56,18 @@ func TestPipelineWithoutAQuorumWaitsOnce(t *testing.T) {
 		})
 	}
 }
+
+// No node retries a write at the level all, so the series ends with an unknown outcome although it has run.
+func TestSeriesThatHasTimedOutDoesNotRunAgain(t *testing.T) {
+	inSeriesScene(t, func(*Config) {}, func(s manyKeys) {
+		list := s.preferenceList("a")
+		s.l = s.listen(list[0])
+		s.expect("mset a 0 b 0 -> OK", "quorum set w all -> OK")
+		s.net.Pause(list[2])
+		s.loop.after(1500*time.Millisecond, func() { s.net.Resume(list[2]) })
+		s.expect("incr a -> TIMEOUT", "incr b -> TIMEOUT")
+		s.runFor(10 * time.Second)
+		s.l = s.listen(list[0])
+		s.expect("mget a b -> 1 1")
+	})
+}
