@@ -20,32 +20,23 @@ func (k *Keyspace) readRange(ctx context.Context, r *ring.Ring, q Query, lo, hi 
 	if q.Pattern == nil || len(q.Pattern) > maxPattern {
 		request.pattern = []byte("*")
 	}
-	request = k.understoodBy(holders, request)
 	read := func() (s scanned, disputed []found, err error) {
 		lists, err := k.scanAt(ctx, holders, replicas, need, request)
 		if slices.ContainsFunc(lists, func(l foundList) bool { return l.doubtful }) {
 			all := k.holders(ctx, r, p, levels.R, op.Strict, len(replicas))
-			lists = append(lists, k.scanEach(ctx, all, k.understoodBy(all, request))...)
+			lists = append(lists, k.scanEach(ctx, all, request)...)
 		}
 		s, disputed = mergeLists(lists, request.hi)
 		return s, disputed, err
 	}
 	first, disputed, err := read()
-	if err != nil || len(disputed) == 0 || request.selects == allRecords {
+	if err != nil || len(disputed) == 0 {
 		return first, err
 	}
 	request.lo, request.hi, request.selects = disputed[0].token, disputed[len(disputed)-1].token+1, matchingRecords
 	request.limit = max(limit, lookPage) // dead keys count now
 	second, _, err := read()
 	return first.correctedBy(second, request.lo, request.hi), err
-}
-
-// understoodBy returns a request in a form that some nodes know.
-func (k *Keyspace) understoodBy(nodes []ring.NodeID, q scanRequest) scanRequest {
-	if slices.ContainsFunc(nodes, func(id ring.NodeID) bool { return id != k.o.Self && k.o.Calls.Speaks(id) < selectionProtocol }) {
-		q.selects = allRecords
-	}
-	return q
 }
 
 // mergeLists returns the living keys of a range that ends at hi, as far as all lists reach. disputed is those of

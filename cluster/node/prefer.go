@@ -18,13 +18,12 @@ type preference struct {
 	wanted  bool
 	ring    func() *ring.Ring
 	change  func(context.Context, func(*ring.Ring) (*ring.Ring, error)) (*ring.Ring, error)
-	allowed func(protocol uint16) bool
 	work    *work.Group
 	adopted chan struct{} // holds a token when the node has a new ring
 }
 
 func (n *Node) openPreference() {
-	n.prefer = &preference{self: n.id.Node, wanted: n.o.PreferPrimary, ring: n.ring.Load, change: n.Change, allowed: n.AllSpeak,
+	n.prefer = &preference{self: n.id.Node, wanted: n.o.PreferPrimary, ring: n.ring.Load, change: n.Change,
 		work: n.work, adopted: make(chan struct{}, 1)}
 }
 
@@ -62,11 +61,8 @@ func (p *preference) run() {
 	}
 }
 
-// store changes the ring, unless an upgrade is not final. After a failure the change is still due.
+// store changes the ring. After a failure the change is still due.
 func (p *preference) store() {
-	if !p.allowed(ring.FollowsProtocol) {
-		return
-	}
 	_, _ = p.change(p.work.Context(), func(r *ring.Ring) (*ring.Ring, error) {
 		if !p.isDue(r) {
 			return r, nil

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"time"
 
-	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
@@ -109,9 +108,6 @@ func (a *Arrival) take(rec Record) (taken bool) {
 func (a *Arrival) isPlain(k Key, record []byte) bool {
 	o := &a.scratch.Other
 	if vclock.HasCollection(record) || !key.IsOfClients(k.DB) || o.Decode(record) != nil {
-		return false
-	}
-	if k.DB > Journals && a.r.CheckFormat(op.DatabasesProtocol, false) != nil {
 		return false
 	}
 	if o.Term != 0 && a.r.CheckFormat(o.Protocol(), false) != nil {

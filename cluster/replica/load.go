@@ -3,7 +3,6 @@ package replica
 import (
 	"fmt"
 
-	"kvstore/cluster/op"
 	"kvstore/storage/key"
 )
 
@@ -28,14 +27,6 @@ func (s *Scratch) begin(k Key) {
 
 // read is load after begin.
 func (r *Replica) read(s *Scratch, k Key, block bool) (ready bool, err error) {
-	if k.DB > Journals { // a final node can send such a key before its word arrives
-		if err := r.CheckFormat(op.DatabasesProtocol, block); err != nil {
-			if !block {
-				return false, nil
-			}
-			return true, err
-		}
-	}
 	var value []byte
 	switch ready = true; {
 	case s.snapshot != nil:

@@ -9,9 +9,6 @@ import (
 // strict transactions have one leader and one journal. A change that would divide the data among the nodes is
 // refused with ErrOutgrown until doublings have led to DefaultPartitions. Its caller doubles, and tries again.
 
-// FollowsProtocol is the first version of the protocol whose nodes read rings with Follows or OnePrimary.
-const FollowsProtocol = 12
-
 // ErrOutgrown says that the partitions have to be doubled before a change.
 var ErrOutgrown = errors.New("the partitions have to be doubled first")
 

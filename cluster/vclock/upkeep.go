@@ -9,10 +9,6 @@ import (
 // Upkeep is an event that changes nothing that clients see: the tombstone of an expired value, the removal of
 // expired fields, or a value that is stored again. Its Since is the time of the last event that was no upkeep.
 
-// UpkeepProtocol is the first protocol version in which the tombstone of upkeep yields to a concurrent value
-// with its deadline. Strict objects do not merge, so they need not wait for it.
-const UpkeepProtocol = 12
-
 // beforeAll is the Since of upkeep on a key that no client has written.
 const beforeAll hlc.Timestamp = 1
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"math"
 
-	"kvstore/cluster/op"
 	"kvstore/resp"
 	"kvstore/storage/key"
 )
@@ -15,11 +14,8 @@ func (e *Env) databases() int { return cmp.Or(e.Databases, key.FirstDatabases) }
 
 // database returns the byte of the database that a client names by its number; see package key. text is the error, or "".
 func (e *Env) database(number int64) (db uint8, text string) {
-	switch {
-	case number < 0 || number >= int64(e.databases()):
+	if number < 0 || number >= int64(e.databases()) {
 		return 0, resp.ErrTextDBIndex
-	case number >= key.FirstDatabases && !e.Cluster.AllSpeak(op.DatabasesProtocol):
-		return 0, "ERR databases above 15 are not available until every node of the cluster is upgraded"
 	}
 	return key.DatabaseByte(int(number)), ""
 }

@@ -17,8 +17,7 @@ import (
 //
 //	epoch of the present ring, see quorum.EpochOf (8) ‖ a partition (2), ...
 //
-// Without partitions it goes to all members first, and lets their starved transactions end. Nodes of protocol 11
-// answer that at once.
+// Without partitions it goes to all members first, and lets their starved transactions end.
 
 // PrepareStep is Prepare for one of the many rings of a planned change.
 func (k *Keeper) PrepareStep(ctx context.Context, r, next *ring.Ring) {

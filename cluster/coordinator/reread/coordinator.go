@@ -11,12 +11,8 @@ import (
 	"kvstore/cluster/quorum"
 )
 
-const (
-	// Method is the method of wire.Branch that carries a question.
-	Method = 32
-	// protocol is the first protocol version with Method.
-	protocol = 12
-)
+// Method is the method of wire.Branch that carries a question.
+const Method = 32
 
 var (
 	errNeedsClaims = op.Internal("the program has to run as a transaction")
@@ -37,15 +33,11 @@ func New(node *nodestate.Node, w *writes.Coordinator) *Coordinator {
 	return c
 }
 
-func (c *Coordinator) isKnownToAll() bool {
-	return c.node.Options.Protocols == nil || c.node.Options.Protocols.Allows(protocol) == nil
-}
-
 // Submit begins a request that may only read, if it gains by that. It does not block. After false it has done nothing.
 func (c *Coordinator) Submit(v *quorum.View, req *op.Request) bool {
 	p, token, gains := c.programOf(v, req)
 	size := inflight.SizeOf(req.Key, req.Args)
-	if !gains || size > op.Large || !c.isKnownToAll() {
+	if !gains || size > op.Large {
 		return false
 	}
 	r := &run{c: c, program: p}
@@ -90,9 +82,6 @@ func (c *Coordinator) finish(req *op.Request, isConfirmed bool) {
 // Run runs a script that is likely to only read, at the level W, and appends its reply to out. It blocks. After
 // false the script has to run as a transaction.
 func (c *Coordinator) Run(programs op.Programs, args [][]byte, levels op.Levels, out []byte) (_ []byte, ok bool) {
-	if !c.isKnownToAll() {
-		return out, false
-	}
 	r := &run{c: c, program: program{programs, args, levels, true}}
 	return r.runAndWait(out)
 }
