@@ -83,12 +83,12 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 	for profile, partitions := range map[string]string{"dynamo": "32", "redis": "auto"} {
 		t.Run(profile, func(t *testing.T) {
 			t.Parallel()
-			upgradeUnderClients(t, startReleased(t, previous, "cluster.profile="+profile, "cluster.partitions="+partitions, allDatabases))
+			upgradeUnderClients(t, profile, startReleased(t, previous, "cluster.profile="+profile, "cluster.partitions="+partitions, allDatabases))
 		})
 	}
 }
 
-func upgradeUnderClients(t *testing.T, nodes []*process.Node) {
+func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 	program, c := nodes[0].Program, process.Dial(t, nodes[2].Client)
 	c.Expect("ACL SETUSER app on >p ~* &* +@all -flushall", "OK")
 	script := c.Do("SCRIPT", "LOAD", setScript)
@@ -134,7 +134,11 @@ func upgradeUnderClients(t *testing.T, nodes []*process.Node) {
 	expectOutput(t, nodes[1], "cluster finalize", "finalize: done")
 	expectOutput(t, nodes[2], "cluster finalize", "finalize: nothing to change")
 	progress()
-	hot.stopOnceSynced()
+	if profile == "redis" { // its pipelines run as series, which need no Sync
+		hot.stop()
+	} else {
+		hot.stopOnceSynced()
+	}
 	w.stopWithoutErrors()
 	typed.stopWithoutErrors()
 	strict.stopWithoutErrors()
