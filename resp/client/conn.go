@@ -145,9 +145,9 @@ func (c *Conn) Each(fn func(item []byte), args ...string) error {
 	return nil
 }
 
-// Info returns the fields of a section of INFO.
-func (c *Conn) Info(section string) (map[string]string, error) {
-	r, err := c.Do("INFO", section)
+// Info returns the fields of some sections of INFO, or of the default ones.
+func (c *Conn) Info(sections ...string) (map[string]string, error) {
+	r, err := c.Do(append([]string{"INFO"}, sections...)...)
 	return r.Fields(), err
 }
 

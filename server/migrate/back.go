@@ -74,12 +74,12 @@ func (b *wayBack) begin(ctx context.Context, resumes bool) error {
 		return err
 	}
 	want, err := c.kvstore.libraries()
-	keys, warnings := int64(0), map[string]bool{}
+	keys, hasKeys, warnings := int64(0), false, map[string]bool{}
 	for _, redis := range c.redis {
-		_, n, countErr := usedDatabases(redis.Conn)
+		dbs, n, countErr := usedDatabases(redis.Conn, redis.databases)
 		have, listErr := redis.libraries()
 		memory, infoErr := redis.Info("memory")
-		keys, err = keys+n, cmp.Or(err, countErr, listErr, infoErr)
+		keys, hasKeys, err = keys+n, hasKeys || len(dbs) > 0, cmp.Or(err, countErr, listErr, infoErr)
 		for name := range have {
 			if want[name] == "" {
 				warnings[fmt.Sprintf("only Redis has the library %q, so the export deletes it; load it into kvstore to keep it", name)] = true
@@ -95,8 +95,12 @@ func (b *wayBack) begin(ctx context.Context, resumes bool) error {
 	switch {
 	case err != nil:
 		return err
-	case keys > 0 && !b.Replace && !resumes:
-		return fmt.Errorf("the Redis at %s has %s; with --replace, they are overwritten or deleted", c.to.address, counted(keys, "key"))
+	case hasKeys && !b.Replace && !resumes:
+		amount := "keys"
+		if keys > 0 {
+			amount = counted(keys, "key")
+		}
+		return fmt.Errorf("the Redis at %s has %s; with --replace, they are overwritten or deleted", c.to.address, amount)
 	}
 	if _, err := c.from.findMembers(ctx, c.kvstore.Conn); err != nil {
 		warnings[fmt.Sprint("the export cannot finish until it reaches all nodes: ", err)] = true
@@ -189,7 +193,7 @@ func (b *wayBack) copyOnce(ctx context.Context) error {
 		var result answer
 		err := b.cutOver(ctx, request{}, &result, nil)
 		if err == nil {
-			_, err = fmt.Fprintf(b.Text, "%s%s%s\n", result.LeftOut, result.Advice, PhaseSafe)
+			_, err = fmt.Fprintf(b.Text, "%s%s\n%s%s\n", result.LeftOut, compared(b.status().Keys), result.Advice, PhaseSafe)
 		}
 		if !errors.Is(err, errNotNow) {
 			return err

@@ -157,7 +157,7 @@ func (c *copier) survey() error {
 	c.absent = absent
 	dbs, total, err := countKeys(c.kvstore.Conn, c.kvstore.databases)
 	for _, redis := range c.redis {
-		used, _, failed := usedDatabases(redis.Conn)
+		used, _, failed := usedDatabases(redis.Conn, redis.databases)
 		dbs, err = append(dbs, used...), cmp.Or(err, failed)
 	}
 	if err != nil {

@@ -171,7 +171,9 @@ func (c *copier) haveSameCounts() (bool, error) {
 	surplus, excused := make([]int64, c.kvstore.databases), make([]int64, c.kvstore.databases)
 	for _, t := range c.trackers() {
 		info, err := t.Info("keyspace")
-		if err != nil {
+		if isDenial(err) {
+			return false, nil
+		} else if err != nil {
 			return false, err
 		}
 		for db := range surplus {

@@ -184,11 +184,11 @@ func (g *guard) check(t *tracker) error {
 	case g.isNew:
 		a.Calls = calls
 	case !known:
-		_, keys, err := usedDatabases(t.Conn)
+		dbs, _, err := usedDatabases(t.Conn, t.databases)
 		if err != nil {
 			return err
 		}
-		a.Calls, excused, g.Unwatched = nil, slices.Concat(g.Own, replicated), g.Unwatched || g.resumes && keys > 0
+		a.Calls, excused, g.Unwatched = nil, slices.Concat(g.Own, replicated), g.Unwatched || g.resumes && len(dbs) > 0
 	case a.Follows:
 		excused = slices.Concat(g.Own, replicated)
 	case g.resumes:

@@ -91,9 +91,12 @@ func isRejection(err error) bool {
 	return reply.Code() == "ERR"
 }
 
-// restore writes keys to the selected database. It deletes those that the server refuses, and returns the reasons
+// restore writes keys to a database. It deletes those that the server refuses, and returns the reasons
 // by name.
 func (t *tracker) restore(db int, keys []dumped) (refused map[string]error, failed error) {
+	if err := t.use(db); err != nil {
+		return nil, err
+	}
 	refused = map[string]error{}
 	note := func(d *dumped, err error) {
 		if isRejection(err) {

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -131,9 +132,9 @@ func Finish(ctx context.Context, dir string, pause time.Duration, ignore []strin
 		case !runs:
 			return errors.New("the move has ended, and its output says why; do not switch")
 		case p.Token == r.Token && p.Failure != "":
-			return errors.New("not safe to switch: " + p.Failure)
+			return fmt.Errorf("not safe to switch: %s\n%s", strings.TrimSpace(p.Failure), compared(p.Keys))
 		case p.Token == r.Token:
-			_, err := fmt.Fprintf(out.Text, "%s%s%s\n", p.LeftOut, p.Advice, PhaseSafe)
+			_, err := fmt.Fprintf(out.Text, "%s%s, and followed the writes since\n%s%s\n", p.LeftOut, compared(p.Keys), p.Advice, PhaseSafe)
 			return err
 		case latest.Token != r.Token:
 			return errors.New("another kvstore move finish has taken over")
@@ -146,6 +147,9 @@ func Finish(ctx context.Context, dir string, pause time.Duration, ignore []strin
 	}
 	return errors.New("interrupted; the move goes on")
 }
+
+// compared is a part of every verdict. keys are those of the source in the last pass.
+func compared(keys int64) string { return "compared " + counted(keys, "key") }
 
 // cutOver makes both sides equal for a request, and fills in the result. errNotNow means that the move is not ready.
 type cutOver func(ctx context.Context, r request, result *answer, publish func(answer)) error

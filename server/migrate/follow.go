@@ -104,8 +104,13 @@ func (f *follower) handshake(ctx context.Context) (l link, err error) {
 	if l.Conn, l.host, err = f.from.dial(ctx, f.shard); err != nil {
 		return l, err
 	}
-	info, err := l.Info("default")
+	info, err := l.Info()
 	server := group.Describe(info)
+	if err == nil && !server.HasKeys && f.hasCopy.Load() {
+		var dbs []int
+		dbs, _, err = findDatabases(l.Conn)
+		server.HasKeys = len(dbs) > 0
+	}
 	if err == nil {
 		err = f.requestStream(&l, server)
 	}

@@ -104,14 +104,15 @@ func (a *applier) nameSuspects() error {
 	return fatal{fmt.Errorf("the copy may lack the last writes of %s: %s", counted(keys.n, "key"), &keys)}
 }
 
+const afterRestart = "kvstore keeps what it has; if the source has all keys, repeat the command with --replace"
+
 // checkProcess notices that the applier reads from another process than before.
 func (a *applier) checkProcess(run string) error {
 	before := cmp.Or(a.process, run)
 	switch a.process = run; {
 	case before == run:
 	case a.Scan:
-		return fatal{errors.New("the source has restarted or failed over during the copy, and kvstore keeps what it has; " +
-			"if the source has all keys, repeat the command with --replace")}
+		return fatal{errors.New("the source has restarted or failed over during the copy. " + afterRestart)}
 	case !a.pass.done: // a cursor of SCAN is valid only in its process
 		a.pass = pass{}
 		return fmt.Errorf("the source has another master: %w", errNotNow)

@@ -45,6 +45,9 @@ func (a *applier) atSource(fn func(c *client.Conn) error) (err error) {
 		a.origin.Close()
 		a.origin = nil
 	}
+	if isLost := err != nil && passes(err) && !isReply(err); isLost && a.Scan && a.process == "" {
+		return fatal{fmt.Errorf("%w; the source has no run_id, so it may have restarted. %s", err, afterRestart)}
+	}
 	return err
 }
 
@@ -80,7 +83,7 @@ func (a *applier) continuePass() (err error) {
 	p := &a.pass
 	if !p.begun {
 		return a.atSource(func(c *client.Conn) error {
-			dbs, keys, err := usedDatabases(c)
+			dbs, keys, err := findDatabases(c)
 			*p = pass{begun: err == nil, cursor: "0", total: keys}
 			for _, db := range dbs {
 				p.steps = append(p.steps, passStep{db: db})
@@ -231,12 +234,16 @@ func choose(c *client.Conn, db int, names [][]byte) (probes []probe, err error) 
 // collectionType returns the type of a collection, and String for any other key.
 func collectionType(c *client.Conn, name []byte) (rdb.Type, error) {
 	r, err := c.Do("TYPE", string(name))
+	return collectionNamed(string(r.Text)), err
+}
+
+func collectionNamed(name string) rdb.Type {
 	for kind, of := range collections {
-		if of.name == string(r.Text) {
-			return kind, nil
+		if of.name == name {
+			return kind
 		}
 	}
-	return rdb.String, err
+	return rdb.String
 }
 
 // read fills in probes, between two questions for the offset. It uses no transaction, because Redis up to 7.0
@@ -245,16 +252,24 @@ func (a *applier) read(c *client.Conn, probes []probe) (at stretch, err error) {
 	var commands client.Commands
 	a.appendReads(commands.Begin("INFO", 1).Word("replication"), probes)
 	replies, err := c.All(commands.Begin("INFO", 1).Word("replication"))
-	if err = cmp.Or(err, client.Reply{Items: replies}.Err()); err != nil {
+	if err != nil {
 		return at, err
 	}
 	last := len(replies) - 1
+	if err := a.decode(c, probes, replies[1:last]); err != nil {
+		return at, err
+	}
+	if hasReadMore := (client.Reply{Items: replies}).Err() != nil; hasReadMore && a.log != nil {
+		if replies[last], err = c.Do("INFO", "replication"); err != nil {
+			return at, err
+		}
+	}
 	if a.log != nil {
 		if at.from, err = a.offsetOf(replies[0]); err == nil {
 			at.to, err = a.offsetOf(replies[last])
 		}
 	}
-	return at, cmp.Or(err, a.decode(probes, replies[1:last]))
+	return at, err
 }
 
 func (a *applier) appendReads(commands *client.Commands, probes []probe) {
@@ -277,21 +292,30 @@ func (a *applier) offsetOf(r client.Reply) (int64, error) {
 	return strconv.ParseInt(info["master_repl_offset"], 10, 64)
 }
 
-func (a *applier) decode(probes []probe, replies []client.Reply) (err error) {
+func (a *applier) decode(c *client.Conn, probes []probe, replies []client.Reply) (err error) {
 	width := len(replies) / len(probes)
 	for i := range probes {
 		p, content := &probes[i], replies[width*i]
+		if err := readError(replies[width*i:width*(i+1)], p.byLength); err != nil {
+			return err
+		}
 		deadline, exists := a.deadlines.decode(replies[width*i+1:])
 		if !exists { // it may have expired after its read, which a paused source does not log
 			*p = probe{value: value{name: p.name}}
 		} else if p.byLength {
 			p.digest.elements = content.Int
-		} else if p.value, err = fromDump(p.name, content, a.to.maxValue); content.Kind == '$' && isRefusal(err) {
+		} else if content.Kind == '-' {
+			if *p, err = readByType(c, p.name, a.to.maxValue, listedItems); err != nil {
+				return err
+			}
+		} else if p.value, err = fromDump(p.name, content, a.to.maxValue); isRefusal(err) {
 			p.value, p.refused = value{name: p.name}, err
 		} else if err != nil {
 			return fatal{fmt.Errorf("read %q from the source: %w", p.name, err)}
 		}
-		p.deadline = deadline
+		if p.refused == nil {
+			p.deadline = deadline
+		}
 		if deadline != 0 || p.expiring {
 			a.expires(string(p.name))
 		}

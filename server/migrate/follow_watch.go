@@ -128,7 +128,9 @@ type statistics struct {
 func (a *applier) readStatistics() (s statistics, err error) {
 	err = a.atSource(func(c *client.Conn) error {
 		r, err := c.Do("INFO", "commandstats")
-		s = statistics{a.process, callsOf(r)}
+		if s = (statistics{a.process, callsOf(r)}); isDenial(err) {
+			return nil
+		}
 		return err
 	})
 	return s, err

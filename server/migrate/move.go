@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -106,7 +107,7 @@ func (m *mover) check(s *session) error {
 		_, lacking := m.misfits.check(m.Ignore)
 		out, err = m.Text, errors.Join(err, lacking, context.Cause(s.ctx))
 	}
-	if fmt.Fprint(out, warnings); err == nil {
+	if fmt.Fprint(out, warnings); err == nil && !strings.Contains(warnings, commandsUnchecked) {
 		fmt.Fprintln(out, "kvstore has the commands that the application has used")
 	}
 	return err
@@ -225,18 +226,20 @@ func (m *mover) begin(ctx context.Context, stop func(error), begun chan<- struct
 
 // scan copies a source that takes no writes. A second pass proves that it has taken none.
 func (m *mover) scan(s *session) error {
-	refused, lost := refusals{}, losses{}
+	refused, lost, keys := refusals{}, losses{}, int64(0)
 	for shard := range m.from.shards {
 		m.followers = append(m.followers, &follower{mover: m, shard: shard})
 	}
 	for _, step := range []string{"copying", "comparing"} {
 		clear(refused)
+		keys = 0
 		for _, f := range m.followers {
 			a := newApplier(s.ctx, f)
 			err := a.scan(m.bar(step, 0))
 			a.close()
+			keys += a.pass.keys
 			if err == nil && step == "comparing" && a.repaired > 0 {
-				err = fmt.Errorf("the source has changed in %s during the copy; stop its writers, and repeat the command with --replace", counted(a.repaired, "key"))
+				err = fmt.Errorf("the source has changed in %s during the copy; stop its writers, and repeat the command with --replace\n%s", counted(a.repaired, "key"), compared(keys))
 			}
 			if err != nil {
 				return err
@@ -247,9 +250,9 @@ func (m *mover) scan(s *session) error {
 	}
 	m.access.review(s, true)
 	if err := cmp.Or(copyLibraries(m.from, s, refused), refused.check(m.notes, m.Skip)); err != nil {
-		return err
+		return errors.Join(err, errors.New(compared(keys)))
 	}
-	_, err := fmt.Fprintf(m.Text, "%s%s\n", lost, PhaseSafe)
+	_, err := fmt.Fprintf(m.Text, "%s%s\n%s\n", lost, compared(keys), PhaseSafe)
 	return err
 }
 

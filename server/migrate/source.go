@@ -69,22 +69,22 @@ func openSource(ctx context.Context, role string, a client.Address, o MoveOption
 	return s, nil
 }
 
-func infoOf(ctx context.Context, a client.Address, section string) (map[string]string, error) {
+func infoOf(ctx context.Context, a client.Address, sections ...string) (map[string]string, error) {
 	c, err := client.Dial(ctx, a)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	return c.Info(section)
+	return c.Info(sections...)
 }
 
 // openSentinels returns nil unless the address is that of a Sentinel. That may take the login of its master, one
 // of its own, or none.
 func openSentinels(ctx context.Context, a client.Address, o MoveOptions) (*group.Sentinels, error) {
-	info, err := infoOf(ctx, a, "default")
+	info, err := infoOf(ctx, a)
 	if isReply(err) {
 		a.User, a.Password = o.SentinelUser, o.SentinelPassword
-		info, _ = infoOf(ctx, a, "default") // the first error counts
+		info, _ = infoOf(ctx, a) // the first error counts
 	}
 	if info["sentinel_masters"] == "" {
 		return nil, err
@@ -93,7 +93,7 @@ func openSentinels(ctx context.Context, a client.Address, o MoveOptions) (*group
 }
 
 func (s *source) learn(ctx context.Context, sentinels *group.Sentinels) error {
-	info, err := infoOf(ctx, s.address, "default")
+	info, err := infoOf(ctx, s.address)
 	switch s.clustered, s.first = info["cluster_enabled"] == "1", group.Describe(info); {
 	case err != nil:
 		return err
@@ -103,6 +103,8 @@ func (s *source) learn(ctx context.Context, sentinels *group.Sentinels) error {
 		return errors.New("this Sentinel does not name the master")
 	case s.clustered:
 		s.shards, err = s.layout(ctx)
+	case info["role"] == "":
+		return errors.New("its INFO does not say whether it is a master")
 	case !s.first.IsMaster:
 		return fmt.Errorf("it is a replica; name its master, %s", net.JoinHostPort(info["master_host"], info["master_port"]))
 	default:

@@ -46,10 +46,12 @@ func lacks(server, what string, lines, commands []string) error {
 		server, what, strings.Join(lines, "\n"), strings.Join(commands, ","))}
 }
 
+const commandsUnchecked = "warning: the commands of the application are not checked, because the source shows no INFO commandstats\n"
+
 // checkCommands returns an error if the source has run commands that the target lacks.
 func checkCommands(from *source, to *session, ignore []string) (warnings string, err error) {
 	replies, err := from.askAll(to.ctx, "INFO", "commandstats")
-	if err != nil {
+	if err != nil && !isDenial(err) {
 		return "", fmt.Errorf("ask the source which commands it has run: %w", err)
 	}
 	calls := callsOf(replies...)
@@ -67,10 +69,13 @@ func checkCommands(from *source, to *session, ignore []string) (warnings string,
 		warnings += "warning: cached scripts do not move; the application must send a script again after NOSCRIPT, as most clients do\n"
 	}
 	warnings += warnOfMode(to, used)
-	if len(lacking) > 0 {
-		err = lacks("kvstore", "commands that the source has run since its start or CONFIG RESETSTAT", lines, lacking)
+	if len(replies) == 0 || slices.ContainsFunc(replies, func(r client.Reply) bool { return len(callsOf(r)) == 0 }) {
+		warnings += commandsUnchecked
 	}
-	return warnings, err
+	if len(lacking) > 0 {
+		return warnings, lacks("kvstore", "commands that the source has run since its start or CONFIG RESETSTAT", lines, lacking)
+	}
+	return warnings, nil
 }
 
 // warnOfMode warns if the source has run transactions or scripts, and the target may tear them.

@@ -25,9 +25,12 @@ func (d *digest) addItem(e rdb.Element) {
 	d.sum += h
 }
 
-// dumpedItems reads a large stream of the source. Redis has no command that returns all of one in pages.
+// dumpedItems reads a large stream of the source. Only DUMP returns all of it as of one moment.
 func dumpedItems(c *client.Conn, name string, fn func(rdb.Element)) error {
 	r, err := c.Do("DUMP", name)
+	if isDenial(err) {
+		return listedItems(c, name, fn)
+	}
 	if err == nil {
 		_, err = rdb.Decode(r.Text, math.MaxInt, fn)
 	}

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"sort"
 	"strconv"
 	"strings"
 	"sync"
@@ -42,21 +41,6 @@ func (l limits) refuseDatabase() error {
 		return fmt.Errorf("keys in databases above %d", storagekey.MaxDatabases-1)
 	}
 	return fmt.Errorf("beyond server.databases: keys in databases above %d", l.databases-1)
-}
-
-// countDatabases returns how many databases a connection can select, up to what kvstore can have. CONFIG GET would
-// need a right, and would not know of an unfinished upgrade. It leaves database 0 selected.
-func countDatabases(c *client.Conn) (n int, err error) {
-	selects := func(db int) bool {
-		_, failed := c.Do("SELECT", strconv.Itoa(db))
-		if failed != nil && (!isReply(failed) || passes(failed)) {
-			err = failed
-		}
-		return failed == nil
-	}
-	n = sort.Search(storagekey.MaxDatabases, func(db int) bool { return !selects(db) })
-	selects(0)
-	return max(n, 1), err
 }
 
 // target is a cluster of kvstore. Any goroutine may use it.
@@ -319,20 +303,7 @@ func (t *target) allUp(c *client.Conn) error {
 
 func (s *session) whole() error { return s.once(s.allUp) }
 
-// usedDatabases returns the databases of a Redis that have keys, and the number of keys.
-func usedDatabases(c *client.Conn) (dbs []int, keys int64, err error) {
-	info, err := c.Info("keyspace")
-	for name, value := range info {
-		db, dbErr := strconv.Atoi(strings.TrimPrefix(name, "db"))
-		if n, _ := strconv.ParseInt(property(value, "keys"), 10, 64); dbErr == nil && n > 0 {
-			dbs, keys = append(dbs, db), keys+n
-		}
-	}
-	slices.Sort(dbs)
-	return dbs, keys, err
-}
-
-// countKeys is usedDatabases for kvstore, whose INFO omits the databases that it cannot count at once.
+// countKeys is usedDatabases for kvstore, whose DBSIZE can be trusted.
 func countKeys(c *client.Conn, databases int) (dbs []int, keys int64, err error) {
 	var commands client.Commands
 	for db := range int64(databases) {
@@ -367,6 +338,9 @@ func scanPage(c *client.Conn, db int, cursor string) (keys [][]byte, next string
 	replies, err := c.All(&commands)
 	if err = cmp.Or(err, replies[0].Err(), replies[1].Err()); err != nil {
 		return nil, cursor, err
+	}
+	if len(replies[1].Item(0).Text) == 0 {
+		return nil, cursor, fatal{errors.New("the reply of SCAN has no cursor")}
 	}
 	for _, key := range replies[1].Item(1).Items {
 		keys = append(keys, key.Text)

@@ -37,7 +37,7 @@ type Server struct {
 	Former   string // the history before the last promotion or restart
 	Fork     int64  // the offset up to which the server has that history
 	IsMaster bool
-	HasKeys  bool
+	HasKeys  bool // false if that is unknown
 
 	follows  string // the master of a replica
 	linked   bool   // to that master
@@ -99,7 +99,7 @@ func ask(ctx context.Context, a client.Address, args ...string) (r client.Reply,
 }
 
 func look(ctx context.Context, a client.Address) Server {
-	r, err := ask(ctx, a, "INFO", "default")
+	r, err := ask(ctx, a, "INFO")
 	s := Describe(r.Fields())
 	s.Host, s.Err = a.Host, err
 	return s

@@ -1,0 +1,161 @@
+package migrate
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"kvstore/cluster/types/stream"
+	"kvstore/resp/client"
+	"kvstore/server/rdb"
+)
+
+// readError returns the error among the replies about a key, unless that is only a refusal of DUMP, which comes first.
+func readError(replies []client.Reply, byLength bool) error {
+	if !byLength && isDenial(replies[0].Err()) {
+		replies = replies[1:]
+	}
+	return client.Reply{Items: replies}.Err()
+}
+
+// itemReader calls fn for all items of a stream.
+type itemReader func(c *client.Conn, name string, fn func(rdb.Element)) error
+
+// readByType reads a key that DUMP refuses, without its deadline. Like DUMP, it keeps the whole value in memory.
+func readByType(c *client.Conn, name []byte, maxValue int, items itemReader) (p probe, err error) {
+	r, err := c.Do("TYPE", string(name))
+	if err != nil {
+		return p, err
+	}
+	typeName := string(r.Text)
+	switch kind := collectionNamed(typeName); {
+	case typeName == "none":
+	case typeName == "string", typeName == "bitmap": // a type of Kvrocks
+		p, err = readWhole(c, name, rdb.String, maxValue)
+	case typeName == "ReJSON-RL":
+		p, err = readWhole(c, name, rdb.JSON, maxValue)
+	case kind == rdb.Stream:
+		p, err = readElements(name, kind, maxValue, func(fn func(rdb.Element)) error { return items(c, string(name), fn) })
+	case kind != rdb.String:
+		p, err = readElements(name, kind, maxValue, func(fn func(rdb.Element)) error { return scanElements(c, string(name), kind, fn) })
+	default:
+		p.refused = fmt.Errorf("values of the type %.40s, which the source cannot dump", typeName)
+	}
+	if isRejection(err) {
+		p.refused, err = fmt.Errorf("values of the type %.40s: %w", typeName, err), nil
+	}
+	if p.refused != nil || !p.exists() {
+		p.value = value{name: name}
+	}
+	return p, err
+}
+
+// readWhole makes the payload that DUMP would return, so that a document gets the checks and the spelling of any other.
+func readWhole(c *client.Conn, name []byte, kind rdb.Type, maxValue int) (p probe, err error) {
+	r, err := c.Do(wholeTypes[kind].read, string(name))
+	if r.Kind != '$' {
+		return p, err
+	}
+	if kind == rdb.String {
+		r.Text = rdb.Seal(rdb.AppendString([]byte{byte(rdb.String)}, r.Text))
+	} else {
+		r.Text = rdb.Seal(rdb.AppendModule([]byte{byte(rdb.Module)}, kind, r.Text))
+	}
+	p.value, p.refused = fromDump(name, r, maxValue)
+	return p, nil
+}
+
+func readElements(name []byte, kind rdb.Type, maxValue int, read func(func(rdb.Element)) error) (p probe, err error) {
+	var all []rdb.Element
+	var seen inspection
+	known := map[string]bool{}
+	err = read(func(e rdb.Element) {
+		if mayRepeat := collections[kind].scan != ""; mayRepeat {
+			if known[string(e.Text)] {
+				return
+			}
+			known[string(e.Text)] = true
+		}
+		all = append(all, e)
+		p.collect(kind, e)
+		seen.look(e)
+	})
+	p.each = func(fn func(rdb.Element)) error {
+		for _, e := range all {
+			fn(e)
+		}
+		return nil
+	}
+	p.name, p.refused = name, seen.refusal(rdb.Record{Key: name, Type: kind}, limits{maxValue: maxValue})
+	return p, err
+}
+
+func idOf(r client.Reply) stream.ID {
+	id, _ := stream.ParseID(r.Text, 0) // a field that an older server lacks is 0-0
+	return id
+}
+
+// listedItems is the itemReader for the commands of Redis.
+func listedItems(c *client.Conn, name string, fn func(rdb.Element)) error {
+	emit := func(it stream.Item) {
+		text, value := it.Encode()
+		fn(rdb.Element{Text: text, Value: value})
+	}
+	head, headErr := c.Do("XINFO", "STREAM", name)
+	groups, err := c.Do("XINFO", "GROUPS", name)
+	if err = cmp.Or(headErr, err); err != nil {
+		return err
+	}
+	length := head.Field("length").Int
+	emit(stream.Item{Kind: stream.HeadItem, ID: idOf(head.Field("last-generated-id")), Deleted: idOf(head.Field("max-deleted-entry-id")),
+		Count: max(head.Field("entries-added").Int, length), Len: length})
+	err = eachByID(c, []string{"XRANGE", name}, []string{"+", "COUNT"}, func(id stream.ID, entry client.Reply) {
+		var words [][]byte
+		for _, word := range entry.Item(1).Items {
+			words = append(words, word.Text)
+		}
+		emit(stream.Item{Kind: stream.EntryItem, ID: id, Fields: stream.AppendFields(nil, words)})
+	})
+	for i := 0; i < len(groups.Items) && err == nil; i++ {
+		err = listGroup(c, name, groups.Items[i], emit)
+	}
+	return err
+}
+
+// listGroup emits the items of a group in the reply of XINFO GROUPS.
+func listGroup(c *client.Conn, name string, info client.Reply, emit func(stream.Item)) error {
+	group, now := info.Field("name").Text, time.Now().UnixMilli()
+	emit(stream.Item{Kind: stream.GroupItem, Group: group, ID: idOf(info.Field("last-delivered-id")), Count: cmp.Or(info.Field("entries-read").Int, stream.Unknown)})
+	consumers, err := c.Do("XINFO", "CONSUMERS", name, string(group))
+	if err != nil {
+		return err
+	}
+	for _, r := range consumers.Items {
+		idle := r.Field("idle").Int
+		emit(stream.Item{Kind: stream.ConsumerItem, Group: group, Consumer: r.Field("name").Text, Time: now - idle, Active: now - max(r.Field("inactive").Int, idle)})
+	}
+	return eachByID(c, []string{"XPENDING", name, string(group)}, []string{"+"}, func(id stream.ID, r client.Reply) {
+		emit(stream.Item{Kind: stream.PendingItem, Group: group, ID: id, Consumer: r.Item(1).Text, Time: now - r.Item(2).Int, Count: r.Item(3).Int})
+	})
+}
+
+// eachByID reads rows that begin with an ID in pages. A call is before, the first ID, after, and the size of the page.
+func eachByID(c *client.Conn, before, after []string, fn func(stream.ID, client.Reply)) error {
+	for first, hasMore := (stream.ID{}), true; hasMore; {
+		r, err := c.Do(slices.Concat(before, []string{first.String()}, after, []string{strconv.Itoa(scanPageElements)})...)
+		if err != nil || len(r.Items) == 0 {
+			return err
+		}
+		for _, row := range r.Items {
+			id := idOf(row.Item(0))
+			if id.Less(first) {
+				return client.Error("ERR the IDs in the reply of " + before[0] + " do not rise")
+			}
+			fn(id, row)
+			first, hasMore = id.Next()
+		}
+	}
+	return nil
+}
