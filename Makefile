@@ -99,9 +99,10 @@ test-kubernetes: ## install, upgrade, scale, drain and restore the chart in Kube
 manifests: ## generate deploy/kubernetes*.yaml from the chart; needs micromamba
 	helm=$$($(HELM)); deploy/manifests "$$helm" deploy
 
-test-moving: ## import, move and export with Redis 6.2, Redis 8.8 and Valkey 9.1 too, and large data; needs micromamba
+test-moving: ## import, move and export with Redis 6.2, Redis 8.8, Valkey 9.1, Kvrocks 2.14 and the last release too, and large data; needs micromamba
 	tests/install
-	servers=$$(tests/moving/servers); go test ./tests/moving -count=1 -timeout 0 -large -servers="$$servers"
+	servers=$$(tests/moving/servers); kvrocks=$$(tests/conda kvrocks=2.14 kvrocks); \
+		go test -tags moving ./tests/moving -count=1 -timeout 0 -large -servers="$$servers" -kvrocks="$$kvrocks"
 	go test -tags moving ./tests/operating -count=1 -run UpgradeAdoptsTLS
 
 test-s3: ## back up three nodes with MB=8 each to SeaweedFS on loopback, and restore them, through kills of the store for AWAY=45s; needs micromamba
@@ -188,7 +189,7 @@ bench-big: ## measure GB=4 of data a node in a tenth as much memory, beside Kvro
 bench-datacenters: ## measure two data centres on a slow, lossy and cut link; FLAGS=-publish writes the table; needs root
 	go run ./benchmarks/datacenters $(FLAGS)
 
-bench-moving: ## time an import beside redis-cli --pipe, and the lag of a live move; FLAGS=-publish writes the table
+bench-moving: ## time an import beside redis-cli --pipe, and the lag and the pause of a live move; FLAGS=-publish writes the table
 	tests/install
 	go test ./tests/moving -run '^$$' -bench . -benchtime 1x -timeout 0 -v $(FLAGS)
 

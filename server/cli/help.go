@@ -49,15 +49,18 @@ Redis 6 to 8.8 or Valkey 9.1. The command reads all of it before it writes.
   --any-version  tries to read a newer format
 ` + addressHelp
 	case "move":
-		return `Copies a running Redis, Valkey or Redis Cluster, and follows its writes. After
-an interruption the same command continues. --from may name a Sentinel.
+		return `Copies a running Redis, Valkey, Redis Cluster or kvstore, and follows its writes
+by PSYNC or CLIENT TRACKING. A source with neither, such as Kvrocks, is copied as
+with --scan. After an interruption the same command continues. --from may name a
+Sentinel.
   --master NAME    chooses one of the masters of that Sentinel
-  --check          only lists the commands and options in use that kvstore lacks
+  --check          only tries what the move needs, says which way applies, and
+                   lists the commands and options in use that kvstore lacks
   --ignore A,B     starts or finishes although kvstore lacks these commands, or
                    some of their options
   --replace        accepts a target with keys, and deletes them
   --skip           leaves out the keys that kvstore cannot take
-  --scan           copies once without PSYNC; the writers must be stopped
+  --scan           copies once, and ends; the writers must be stopped
   --any-version    tries to read a snapshot in a newer format
   --dir DIR        for the snapshot and the stream (default kvstore-move)
   --json           prints the progress as JSON
@@ -71,7 +74,8 @@ the writers are stopped. Without --from it asks the node of the configuration.
 With --valkey the file has expiring fields in the format of Valkey 9, not of Redis.
 
 With --to it makes a running Redis, Valkey or Redis Cluster equal instead, and
-prints "safe to switch". --to may name a Sentinel.
+prints "safe to switch". --to may name a Sentinel. If it names kvstore, this is
+kvstore move.
   --follow         keeps that server current while the application writes, until
                    kvstore move finish. After an interruption the same command
                    continues

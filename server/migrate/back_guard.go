@@ -26,7 +26,7 @@ type guard struct {
 	ignore  []string          // commands that others may run
 	sent    map[string]counts // by process, since its last check
 	used    map[string]bool   // the commands that were sent since the last call of rest
-	isWrite map[string]bool   // by command, as far as Redis was asked
+	isWrite writeFlags
 	// isNew and resumes say how the export has begun, until it has met all masters.
 	isNew, resumes bool
 }
@@ -62,7 +62,7 @@ var (
 
 // openGuard returns the guard of an export. It reads the ledger at path if the export resumes.
 func openGuard(path string, resumes bool, ignore []string) (*guard, error) {
-	g := &guard{path: path, ignore: slices.Concat(ignore, noWritesOfKeys), sent: map[string]counts{}, used: map[string]bool{}, isWrite: map[string]bool{}}
+	g := &guard{path: path, ignore: slices.Concat(ignore, noWritesOfKeys), sent: map[string]counts{}, used: map[string]bool{}, isWrite: writeFlags{}}
 	g.Accounts = map[string]account{}
 	if resumes {
 		err := readJSON(path, &g.ledger)
@@ -100,9 +100,21 @@ func (g *guard) save() error {
 	return onDisk(writeJSON(g.path, g.ledger, true))
 }
 
+// writeFlags says which commands write, as far as Redis was asked.
+type writeFlags map[string]bool
+
+// knownWrites returns the writes that a server has counted, or nil if they are unknown for any reason.
+func (isWrite writeFlags) knownWrites(c *client.Conn) counts {
+	calls, err := isWrite.writesOf(c)
+	if delete(calls, "info"); err != nil {
+		return nil
+	}
+	return calls
+}
+
 // writesOf returns the writes that a server has counted, or nil if it shows no statistics. The calls of INFO are
 // among them, because they fall at each reset.
-func (g *guard) writesOf(c *client.Conn) (counts, error) {
+func (isWrite writeFlags) writesOf(c *client.Conn) (counts, error) {
 	r, err := c.Do("INFO", "commandstats")
 	calls := callsOf(r)
 	if err == nil && calls["info"] == 0 { // a reset has just dropped the earlier ones
@@ -113,14 +125,14 @@ func (g *guard) writesOf(c *client.Conn) (counts, error) {
 		return nil, nil
 	}
 	for name := range calls {
-		if _, known := g.isWrite[name]; known || err != nil {
+		if _, known := isWrite[name]; known || err != nil {
 			continue
 		}
 		if r, err = c.Do("COMMAND", "INFO", name); err == nil {
-			g.isWrite[name] = slices.ContainsFunc(r.Item(0).Item(2).Items, func(flag client.Reply) bool { return string(flag.Text) == "write" })
+			isWrite[name] = slices.ContainsFunc(r.Item(0).Item(2).Items, func(flag client.Reply) bool { return string(flag.Text) == "write" })
 		}
 	}
-	maps.DeleteFunc(calls, func(name string, _ int64) bool { return !g.isWrite[name] && name != "info" })
+	maps.DeleteFunc(calls, func(name string, _ int64) bool { return !isWrite[name] && name != "info" })
 	return calls, err
 }
 
@@ -150,7 +162,7 @@ func (g *guard) meetReplicas(ctx context.Context, to *source) {
 			if err != nil {
 				continue
 			}
-			if calls, err := g.writesOf(c); err == nil {
+			if calls, err := g.isWrite.writesOf(c); err == nil {
 				g.Accounts[replica.Run] = account{calls, true}
 			}
 			c.Close()
@@ -169,7 +181,7 @@ func (g *guard) checkAll(masters []*tracker) error {
 
 // check stops the export if a master has counted a write that is not the export's.
 func (g *guard) check(t *tracker) error {
-	calls, err := g.writesOf(t.Conn)
+	calls, err := g.isWrite.writesOf(t.Conn)
 	if err := cmp.Or(g.stopped(), err); err != nil {
 		return err
 	} else if t.hidesCalls = calls == nil; t.hidesCalls {

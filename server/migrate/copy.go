@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/resp/client"
+	"kvstore/server/rdb"
 )
 
 const (
@@ -22,21 +22,19 @@ const (
 	leastRest = statusInterval
 )
 
-// copier makes the keys of Redis equal to those of kvstore. It belongs to one goroutine at a time.
+// copier makes the keys of a destination equal to those of an origin. It belongs to one goroutine at a time.
 //
 // Invariant: once the pass is over, a key of dbs differs only if it is refused, or if its name is in the queue,
-// among the notices, or on its way there.
+// among the notices, or on its way there, or if the next survey finds the change.
 type copier struct {
-	from  *target
-	to    *source
+	from  origin
+	to    destination
 	notes io.Writer
-	guard *guard
 
-	kvstore  *tracker   // nil without a connection
-	redis    []*tracker // one for each master
-	dbs      []int      // that have had keys on either side since the trackers were opened
-	absent   error      // says which members are down, or that one is being filled
-	surveyed time.Time
+	isConnected bool
+	dbs         []int // that have had keys on either side since the trackers were opened
+	absent      error // see stock
+	surveyed    time.Time
 
 	noticed     notices
 	queue       []string // names that were taken from the notices
@@ -44,6 +42,9 @@ type copier struct {
 	pass        []scan // what is left of it
 	keys, total int64  // of the pass
 	resting     map[string]time.Time
+
+	streams  streamMarks   // as they were copied
+	expiring expiringNames // nil unless the origin needs it
 
 	refused map[key]error
 	losses  losses
@@ -54,16 +55,18 @@ type copier struct {
 
 // scan is a part of a pass: the keys of a database at one server.
 type scan struct {
-	at     *tracker
-	db     int
-	cursor string
+	at       *tracker
+	db       int
+	cursor   string
+	ofOrigin bool
 }
 
-func newCopier(from *target, to *source, notes io.Writer) *copier {
-	return &copier{from: from, to: to, notes: notes, resting: map[string]time.Time{}, warned: map[string]bool{}}
+// newCopier returns a copier without its sides.
+func newCopier(notes io.Writer) *copier {
+	return &copier{notes: notes, resting: map[string]time.Time{}, warned: map[string]bool{}}
 }
 
-func (c *copier) trackers() []*tracker { return append([]*tracker{c.kvstore}, c.redis...) }
+func (c *copier) trackers() []*tracker { return slices.Concat(c.from.trackers(), c.to.trackers()) }
 
 // connect opens all trackers, and then begins a pass.
 func (c *copier) connect(ctx context.Context) (err error) {
@@ -72,55 +75,29 @@ func (c *copier) connect(ctx context.Context) (err error) {
 			c.disconnect()
 		}
 	}()
-	if err := c.connectRedis(ctx); err != nil {
+	if err := c.to.connect(ctx); err != nil { // first, so that a guard watches while the origin is down
 		return err
 	}
-	conn, host, err := c.from.dial(ctx)
-	if err == nil {
-		c.kvstore, err = openTracker(ctx, conn, c.from.address.At(host), &c.noticed)
-	}
-	if err != nil {
+	if err := c.from.connect(ctx); err != nil {
 		return err
-	} else if c.kvstore.untracked != nil {
-		return fmt.Errorf("track the keys of %s: %w", c.from.address.At(host), c.kvstore.untracked)
 	}
-	if slices.ContainsFunc(c.redis, func(t *tracker) bool { return t.valkey }) {
-		c.kvstore.dump = "DUMP-VALKEY"
+	for _, t := range c.from.trackers() {
+		if c.to.instruct(t); t.untracked != nil {
+			return fmt.Errorf("track the keys of %s: %w", t.shard.host, t.untracked)
+		}
 	}
-	c.dbs, c.surveyed = nil, time.Time{}
-	if err := c.survey(); err != nil {
+	c.isConnected, c.dbs, c.streams, c.surveyed = true, nil, nil, time.Time{}
+	if err := c.survey(ctx); err != nil {
 		return err
 	}
 	c.beginPass()
 	return nil
 }
 
-// connectRedis comes before the connection to kvstore, so that the guard watches while all nodes are down.
-func (c *copier) connectRedis(ctx context.Context) error {
-	shards, err := c.to.layout(ctx)
-	if err != nil {
-		return err
-	}
-	for _, shard := range shards {
-		a := c.to.address.At(shard.host)
-		conn, err := client.Dial(ctx, a)
-		if err != nil {
-			return err
-		}
-		redis, err := openTracker(ctx, conn, a, &c.noticed)
-		if err != nil {
-			return err
-		}
-		redis.shard, c.redis = shard, append(c.redis, redis)
-	}
-	return c.guard.meet(ctx, c.to, c.redis)
-}
-
 func (c *copier) disconnect() {
-	for _, t := range c.trackers() {
-		t.close()
-	}
-	c.kvstore, c.redis = nil, nil
+	c.from.disconnect()
+	c.to.disconnect()
+	c.isConnected = false
 }
 
 // recoverFrom ends the trackers after an error that may have cost notices or writes. A key whose type changes while it
@@ -132,51 +109,30 @@ func (c *copier) recoverFrom(err error) {
 	}
 }
 
-// survey looks at the members and the databases. Reads ask all replicas, because a write can be reported before a
-// majority has it. While a member is down or is being filled they ask a majority, so its return needs a pass.
-func (c *copier) survey() error {
-	if err := c.guard.rest(c.redis); err != nil {
-		return err
-	}
-	absent, level := c.from.allUp(c.kvstore.Conn), "all"
-	if isInDoubt := c.surveyed.IsZero() || c.absent != nil; isInDoubt && absent == nil {
-		absent = allAnswer(c.kvstore.Conn)
-	}
-	switch {
-	case isReply(absent) && passes(absent):
-		level = "quorum"
-	case absent != nil:
-		return absent
-	}
-	if _, err := c.kvstore.Do("QUORUM", "SET", "R", level); err != nil {
-		return err
-	}
-	if c.absent != nil && absent == nil {
-		c.noticed.reset()
-	}
-	c.absent = absent
-	dbs, total, err := countKeys(c.kvstore.Conn, c.kvstore.databases)
-	for _, redis := range c.redis {
-		used, _, failed := usedDatabases(redis.Conn, redis.databases)
-		dbs, err = append(dbs, used...), cmp.Or(err, failed)
-	}
+// survey looks at both sides, and adds new databases to the pass.
+func (c *copier) survey(ctx context.Context) error {
+	held, err := c.to.survey(ctx)
 	if err != nil {
 		return err
 	}
-	for _, db := range dbs {
-		if db < c.kvstore.databases && !slices.Contains(c.dbs, db) { // the notices of its keys were in vain
+	wanted, err := c.from.survey(ctx)
+	if err != nil {
+		return err
+	}
+	for _, db := range slices.Concat(wanted.dbs, held.dbs) {
+		if !slices.Contains(c.dbs, db) { // the notices of its keys were in vain
 			c.dbs = append(c.dbs, db)
 			c.addToPass(db)
 		}
 	}
 	maps.DeleteFunc(c.resting, func(_ string, until time.Time) bool { return time.Now().After(until) })
-	c.total, c.surveyed = total, time.Now()
+	c.absent, c.total, c.surveyed = cmp.Or(wanted.absent, held.absent), wanted.keys, time.Now()
 	return nil
 }
 
 // beginPass puts all keys in doubt.
 func (c *copier) beginPass() {
-	c.pass, c.keys, c.refused, c.losses = nil, 0, map[key]error{}, losses{}
+	c.pass, c.keys, c.refused, c.losses, c.streams = nil, 0, map[key]error{}, losses{}, streamMarks{}
 	for _, db := range c.dbs {
 		c.addToPass(db)
 	}
@@ -185,30 +141,30 @@ func (c *copier) beginPass() {
 func (c *copier) addToPass(db int) {
 	for _, t := range c.trackers() {
 		if db < t.databases {
-			c.pass = append(c.pass, scan{t, db, "0"})
+			c.pass = append(c.pass, scan{t, db, "0", slices.Contains(c.from.trackers(), t)})
 		}
 	}
 }
 
 // step copies a batch of noticed keys and a batch of the pass. It reports whether more work waits.
 func (c *copier) step(ctx context.Context) (busy bool, err error) {
-	if c.kvstore == nil {
+	if !c.isConnected {
 		err = c.connect(ctx)
 	} else if time.Since(c.surveyed) > surveyInterval {
-		err = c.survey()
+		err = c.survey(ctx)
 	}
 	if err == nil && len(c.queue) == 0 {
 		err = c.takeNotices()
 		c.queue = slices.DeleteFunc(c.queue, c.postpones)
 	}
 	if err == nil {
-		err = c.continueQueue()
+		err = c.continueQueue(ctx)
 	}
 	if err == nil {
-		err = c.continuePass()
+		err = c.continuePass(ctx)
 	}
 	if err == nil && len(c.pass) == 0 {
-		err = c.guard.notePass()
+		err = c.to.notePass()
 	}
 	return len(c.queue)+len(c.pass) > 0, err
 }
@@ -236,13 +192,13 @@ func (c *copier) postpones(name string) bool {
 }
 
 // continueQueue copies the first keys of the queue. A notice names no database, so it tries each.
-func (c *copier) continueQueue() error {
+func (c *copier) continueQueue(ctx context.Context) error {
 	var names [][]byte
 	for _, name := range c.queue[:min(len(c.queue), batchKeys)] {
 		names = append(names, []byte(name))
 	}
 	for _, db := range c.dbs {
-		if err := c.copy(db, names); err != nil {
+		if err := c.copy(ctx, db, names); err != nil {
 			return err
 		}
 	}
@@ -251,30 +207,30 @@ func (c *copier) continueQueue() error {
 }
 
 // continuePass copies the next pages of the pass, until they have had a batch of keys.
-func (c *copier) continuePass() (err error) {
+func (c *copier) continuePass(ctx context.Context) (err error) {
 	const perPage = batchKeys / 50 // so that empty pages end it too
 	for done := 0; err == nil && done < batchKeys && len(c.pass) > 0; {
 		var keys int
-		keys, err = c.copyPage(&c.pass[0])
+		keys, err = c.copyPage(ctx, &c.pass[0])
 		done += perPage + keys
 	}
 	return err
 }
 
-// copyPage copies the next page of a scan, and returns its length. Of the keys of Redis it takes only those that
-// kvstore lacks.
-func (c *copier) copyPage(s *scan) (keys int, err error) {
+// copyPage copies the next page of a scan, and returns its length. Of the keys of the destination it takes only those
+// that the origin lacks.
+func (c *copier) copyPage(ctx context.Context, s *scan) (keys int, err error) {
 	names, next, err := scanPage(s.at.Conn, s.db, s.cursor)
-	if keys = len(names); err == nil && s.at != c.kvstore {
+	if keys = len(names); err == nil && !s.ofOrigin {
 		names, err = c.lacking(s.db, names)
 	}
 	if err == nil {
-		err = c.copy(s.db, names)
+		err = c.copy(ctx, s.db, names)
 	}
 	if err != nil {
 		return 0, whileFilling(err)
 	}
-	if s.at == c.kvstore {
+	if s.ofOrigin {
 		c.keys += int64(keys)
 	}
 	s.cursor = next
@@ -284,102 +240,46 @@ func (c *copier) copyPage(s *scan) (keys int, err error) {
 	return keys, nil
 }
 
-// lacking returns the names of the keys that kvstore may lack.
-func (c *copier) lacking(db int, names [][]byte) (lacking [][]byte, err error) {
-	var commands client.Commands
-	for _, name := range names {
-		commands.Begin("EXISTS", 1).Arg(name)
+// lacking returns the names of the keys that the origin lacks.
+func (c *copier) lacking(db int, names [][]byte) (all [][]byte, err error) {
+	for _, t := range c.from.trackers() {
+		some, failed := t.lacking(db, t.ownNames(names))
+		all, err = append(all, some...), cmp.Or(err, failed)
 	}
-	if err := c.kvstore.use(db); err != nil {
-		return nil, err
-	}
-	err = c.kvstore.Exchange(&commands, func(i int, r client.Reply) {
-		if r.Int != 1 {
-			lacking = append(lacking, names[i])
-		}
-	})
-	return lacking, err
+	return all, err
 }
 
 // copy makes keys of a database equal.
-func (c *copier) copy(db int, names [][]byte) error {
-	for len(names) > 0 {
-		began := time.Now()
-		keys, err := c.kvstore.readSome(db, names)
-		for _, redis := range c.redis {
+func (c *copier) copy(ctx context.Context, db int, all [][]byte) error {
+	for _, t := range c.from.trackers() {
+		for names := t.ownNames(all); len(names) > 0; {
+			began := time.Now()
+			keys, err := t.readSome(db, names)
 			if err == nil {
-				err = c.copyTo(redis, db, redis.own(keys))
+				err = c.to.equalize(ctx, db, keys)
 			}
+			if err != nil {
+				return err
+			}
+			c.remember(db, keys)
+			c.rest(db, keys, time.Since(began))
+			names = names[len(keys):]
 		}
-		if err != nil {
-			return err
-		}
-		c.rest(db, keys, time.Since(began))
-		names = names[len(keys):]
 	}
 	return nil
 }
 
-// copyTo writes the keys that differ at a master, and reads them back.
-func (c *copier) copyTo(redis *tracker, db int, keys []dumped) error {
-	if db >= redis.databases {
-		for _, d := range keys {
-			if d.exists() {
-				d.refused = errNoDatabase
-			}
-			c.refuse(key{db, string(d.name)}, d.refused)
-		}
-		return nil
-	}
-	held, err := redis.read(db, namesOf(keys))
-	if err != nil {
-		return err
-	}
-	var differ []dumped
+// remember notes which of the copied keys are streams, and which may expire.
+func (c *copier) remember(db int, keys []dumped) {
 	for i := range keys {
-		want, k := &keys[i], key{db, string(keys[i].name)}
-		c.refuse(k, want.refused)
-		c.losses.set(k, want.lossInRedis())
-		if held[i].isCopyOf(want, redis.deadlines.tolerance()) {
-			continue
+		d, k := &keys[i], key{db, string(keys[i].name)}
+		if delete(c.streams, k); d.kind == rdb.Stream {
+			c.streams[k] = d.mark
 		}
-		same, err := held[i].resembles(want, redis.deadlines.tolerance())
-		if err == nil && !same && held[i].exists() {
-			err = c.guard.mayReplace(k)
-		}
-		if err != nil {
-			return err
-		}
-		if differ = append(differ, *want); !same {
-			c.changed.add(k)
+		if mayExpire := d.deadline != 0 || d.expiring; mayExpire && c.expiring != nil {
+			c.expiring.expires(k.name)
 		}
 	}
-	if len(differ) == 0 {
-		return nil
-	}
-	var refused map[string]error
-	err = c.guard.write(redis, func() (err error) {
-		refused, err = redis.restore(db, differ)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	if held, err = redis.read(db, namesOf(differ)); err != nil {
-		return err
-	}
-	for i := range differ {
-		k := key{db, string(differ[i].name)}
-		switch same, err := held[i].resembles(&differ[i], redis.deadlines.tolerance()); {
-		case err != nil:
-			return err
-		case refused[k.name] != nil:
-			c.refuse(k, refused[k.name])
-		case !same:
-			c.refused[k] = errChanged // without a warning: a key that is read in pages may just have changed
-		}
-	}
-	return nil
 }
 
 // refuse notes why a key is left out, or that it is not. It warns of each reason once.
@@ -390,7 +290,7 @@ func (c *copier) refuse(k key, why error) {
 	c.refused[k] = why
 	if !c.warned[why.Error()] && len(c.warned) < mostReasons {
 		c.warned[why.Error()] = true
-		fmt.Fprintf(c.notes, "warning: Redis cannot take %s: %v\n", k, why)
+		fmt.Fprintf(c.notes, "warning: %s cannot take %s: %v\n", c.to, k, why)
 	}
 }
 
@@ -416,13 +316,13 @@ func (c *copier) rest(db int, keys []dumped, took time.Duration) {
 }
 
 // drain works off the queue and the pass. It lets no key rest.
-func (c *copier) drain() (err error) {
+func (c *copier) drain(ctx context.Context) (err error) {
 	c.changed, c.large = examples{}, examples{}
 	for err == nil && len(c.queue) > 0 {
-		err = c.continueQueue()
+		err = c.continueQueue(ctx)
 	}
 	for err == nil && len(c.pass) > 0 {
-		err = c.continuePass()
+		err = c.continuePass(ctx)
 	}
 	return err
 }
@@ -430,7 +330,7 @@ func (c *copier) drain() (err error) {
 func (c *copier) status() Status {
 	names, bytes := c.noticed.size()
 	s := Status{Phase: PhaseFollowing, Keys: c.keys, TotalKeys: c.total, Suspect: names + len(c.queue), LagBytes: int64(bytes)}
-	if c.kvstore == nil || len(c.pass) > 0 {
+	if !c.isConnected || len(c.pass) > 0 {
 		s.Phase = PhaseComparing
 	}
 	if len(c.queue) > 0 {

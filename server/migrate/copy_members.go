@@ -6,10 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
-	"maps"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -115,80 +112,4 @@ func (all members) statistics(ctx context.Context) (nodes []statistics, failed e
 		}
 	}
 	return nodes, failed
-}
-
-// backWatch looks for writes to kvstore after the cut-over. Notices alone do not show one, because keys go on
-// expiring. So it counts the commands of the nodes, and takes only the names from the notices.
-type backWatch struct {
-	members
-	writes  []string                    // the names of the commands that write
-	before  map[string]map[string]int64 // the calls of each process at the cut-over
-	noticed *notices
-}
-
-func (c *copier) beginWatch(ctx context.Context, all members) (*backWatch, error) {
-	w := &backWatch{members: all, before: map[string]map[string]int64{}, noticed: &c.noticed}
-	nodes, err := all.statistics(ctx)
-	for _, node := range nodes {
-		w.before[node.process] = node.calls
-	}
-	return w, cmp.Or(err, c.kvstore.Each(func(name []byte) { w.writes = append(w.writes, string(name)) }, "COMMAND", "LIST", "FILTERBY", "ACLCAT", "write"))
-}
-
-// look counts the writes since the cut-over by command.
-func (w *backWatch) look(ctx context.Context) (late map[string]int64, running int, err error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), blindFor)
-	defer cancel()
-	nodes, err := w.statistics(ctx)
-	late = map[string]int64{}
-	for _, node := range nodes {
-		for _, name := range w.writes {
-			if n := node.calls[name] - w.before[node.process][name]; n > 0 {
-				late[strings.ToUpper(name)] += n
-			}
-		}
-	}
-	return late, len(nodes), err
-}
-
-// run watches until a write comes, ctx ends, or all nodes have stopped.
-func (w *backWatch) run(ctx context.Context, notes io.Writer, dir directory) error {
-	var names []string
-	for sighted := time.Now(); ; {
-		interrupted := sleep(ctx, 2*statusInterval) != nil
-		earlier := names
-		names, _, _ = w.noticed.take()
-		late, running, err := w.look(ctx)
-		switch {
-		case len(late) > 0:
-			names = append(names, earlier...)
-			_ = poll(ctx, "a notice", func() (bool, error) { // a command is counted before it, and may change nothing
-				err := sleep(ctx, retryPause)
-				later, _, _ := w.noticed.take()
-				names = append(names, later...)
-				return len(names) > 0, err
-			})
-			return lateCalls(late, names)
-		case err != nil && (interrupted || time.Since(sighted) > blindFor):
-			return lostSight(err)
-		case err != nil:
-			continue
-		case running == 0:
-			fmt.Fprintf(notes, "the export is complete; %s can be deleted\n", dir)
-			return nil
-		case interrupted:
-			fmt.Fprintf(notes, "the export has seen no write since the cut-over, and watches no longer; stop all nodes, then delete %s\n", dir)
-			return nil
-		}
-		sighted = time.Now()
-	}
-}
-
-func lateCalls(calls map[string]int64, names []string) error {
-	var keys examples
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		keys.add(key{name: name})
-	}
-	return fmt.Errorf("kvstore has taken writes after the cut-over, which Redis lacks: %s. Keys that have just changed or expired: %s\n"+
-		"point all clients at Redis, and repeat these writes there", strings.Join(slices.Sorted(maps.Keys(calls)), ", "), cmp.Or(keys.String(), "none"))
 }

@@ -73,14 +73,20 @@ type tracker struct {
 	*client.Conn
 	deadlines deadlineReader
 	dump      string // the command that returns a value
+	// items, unless nil, reads streams, and lets the tracker read by their types the keys that DUMP refuses.
+	items   itemReader
+	longest int // of the elements that the other side takes, or 0
+
+	isNode    bool // of kvstore
 	valkey    bool
 	databases int // that it can select
 	maxValue  int // 0 if it is unknown
 	shard     *shard
 	process   string // the ID of the server's process
-	// untracked is the reply with which the server has refused tracking. There is no listener then.
+	// untracked is the reply with which the server has refused tracking, or errUnasked. There is no listener then.
 	untracked  error
-	hidesCalls bool // the server shows no statistics of commands
+	calls      counts // at the last survey of an origin
+	hidesCalls bool   // the server shows no statistics of commands
 
 	listener *client.Conn
 	pongs    chan struct{} // the answers to awaitNotices
@@ -88,11 +94,17 @@ type tracker struct {
 	running  sync.WaitGroup
 }
 
+var errUnasked = errors.New("no notices were asked for")
+
 // openTracker turns a connection to an address into a tracker. After an error it closes the connection. A server
-// may refuse tracking; see untracked.
-func openTracker(ctx context.Context, c *client.Conn, a client.Address, to *notices) (*tracker, error) {
-	t := &tracker{Conn: c, deadlines: deadlinesOf(c), dump: "DUMP", pongs: make(chan struct{}, 1), deaf: make(chan struct{})}
+// may refuse tracking; see untracked. With nil for to, it is not asked.
+func openTracker(ctx context.Context, c *client.Conn, a client.Address, of *shard, to *notices) (*tracker, error) {
+	t := &tracker{Conn: c, shard: of, deadlines: deadlinesOf(c), dump: "DUMP", pongs: make(chan struct{}, 1), deaf: make(chan struct{})}
 	err := t.describe(a)
+	if err == nil && to == nil {
+		t.untracked = errUnasked
+		return t, nil
+	}
 	if err == nil {
 		if err = t.track(ctx, a); isDenial(err) {
 			t.listener.Close()
@@ -124,6 +136,7 @@ func (t *tracker) describe(a client.Address) error {
 	limit, _ := t.Do("CONFIG", "GET", "proto-max-bulk-len") // a user may lack the right
 	t.maxValue, _ = strconv.Atoi(string(limit.Item(1).Text))
 	t.process, t.valkey = cmp.Or(info["run_id"], a.Host), info["valkey_version"] != ""
+	t.isNode = info["kvstore_version"] != ""
 	t.databases, err = countDatabases(t.Conn)
 	return err
 }
@@ -145,19 +158,6 @@ func (t *tracker) track(ctx context.Context, a client.Address) (err error) {
 	}
 	_, err = t.Do("CLIENT", "TRACKING", "ON", "BCAST", "NOLOOP", "REDIRECT", strconv.FormatInt(id.Int, 10))
 	return err
-}
-
-// blindSpots says what an export cannot watch at a Redis.
-func (t *tracker) blindSpots() (warnings []string) {
-	if t.untracked != nil {
-		warnings = append(warnings, fmt.Sprintf("Redis refuses CLIENT TRACKING (%v), so the export cannot see which keys it evicts or drops; "+
-			"the cut-over compares only the counts of keys without a TTL", t.untracked))
-	}
-	if t.hidesCalls {
-		warnings = append(warnings, "Redis shows no INFO commandstats, so the export cannot see the writes of other clients, and overwrites them; "+
-			"stop it before any client writes there")
-	}
-	return warnings
 }
 
 func (t *tracker) use(db int) error {

@@ -14,7 +14,7 @@ import (
 var (
 	errNoDatabase = errors.New("keys in a database that Redis lacks")
 	errLongDump   = errors.New("values above proto-max-bulk-len")
-	errChanged    = errors.New("keys that hold another value in Redis after their copy")
+	errChanged    = errors.New("keys that hold another value after their copy")
 	errUnassigned = errors.New(`streams with released or late entries, which become pending for the consumer "` + stream.Unassigned + `"`)
 )
 
@@ -22,10 +22,14 @@ var (
 type dumped struct {
 	probe
 	payload []byte // of DUMP; nil for a collection that is read in pages
+	mark    streamMark
 }
 
 // readSome reads the first of some keys.
 func (t *tracker) readSome(db int, names [][]byte) ([]dumped, error) {
+	if db >= t.databases {
+		return missingKeys(names), nil
+	}
 	probes, err := choose(t.Conn, db, names[:min(len(names), verifyKeys)])
 	if err != nil {
 		return nil, err
@@ -45,6 +49,7 @@ func (t *tracker) readSome(db int, names [][]byte) ([]dumped, error) {
 	keys, width := make([]dumped, len(probes)), len(replies)/len(probes)
 	for i := 0; i < len(keys) && err == nil; i++ {
 		keys[i], err = t.decode(probes[i], replies[width*i:width*(i+1)])
+		keys[i].mark = markOf(&keys[i].value)
 	}
 	return keys, err
 }
@@ -63,8 +68,13 @@ func (t *tracker) decode(p probe, replies []client.Reply) (d dumped, err error) 
 	missing := dumped{probe: probe{value: value{name: p.name}}}
 	deadline, exists := t.deadlines.decode(replies[1:])
 	switch err := (client.Reply{Items: replies}).Err(); {
-	case err != nil && len(p.name) > maxKey: // kvstore has no such key
+	case err != nil && t.cannotHold(p.name):
 		return missing, nil
+	case t.readsByType(replies[0]) && readError(replies, p.byLength) == nil:
+		if d.probe, err = readByType(t.Conn, p.name, t.longest, t.items); d.exists() {
+			d.deadline = deadline
+		}
+		return d, err
 	case isRejection(err):
 		missing.refused = err
 		return missing, nil
@@ -74,7 +84,7 @@ func (t *tracker) decode(p probe, replies []client.Reply) (d dumped, err error) 
 	if d = missing; p.byLength {
 		d.each = func(fn func(rdb.Element)) error { return scanElements(t.Conn, string(p.name), p.kind, fn) }
 		err = d.each(func(e rdb.Element) { d.collect(p.kind, e) })
-	} else if v, why := fromDump(p.name, replies[0], 0); why == nil {
+	} else if v, why := fromDump(p.name, replies[0], t.longest); why == nil {
 		d.value, d.payload = v, replies[0].Text
 	} else {
 		d.refused = why
@@ -83,6 +93,48 @@ func (t *tracker) decode(p probe, replies []client.Reply) (d dumped, err error) 
 		d.deadline = deadline
 	}
 	return d, err
+}
+
+func (t *tracker) cannotHold(name []byte) bool { return t.isNode && len(name) > maxKey }
+
+// readsByType reports whether a reply of DUMP does not suffice. That of kvstore lacks the counters of a stream.
+func (t *tracker) readsByType(r client.Reply) bool {
+	if t.items == nil || r.Kind != '$' {
+		return t.items != nil && isDenial(r.Err())
+	}
+	kind, _ := rdb.TypeOf(r.Text)
+	return t.isNode && kind == rdb.Stream
+}
+
+func missingKeys(names [][]byte) []dumped {
+	keys := make([]dumped, len(names))
+	for i, name := range names {
+		keys[i].name = name
+	}
+	return keys
+}
+
+// lacking returns the names that have no key in a database.
+func (t *tracker) lacking(db int, names [][]byte) (lacking [][]byte, failed error) {
+	if db >= t.databases {
+		return names, nil
+	}
+	var commands client.Commands
+	for _, name := range names {
+		commands.Begin("EXISTS", 1).Arg(name)
+	}
+	if err := t.use(db); err != nil {
+		return nil, err
+	}
+	err := t.Exchange(&commands, func(i int, r client.Reply) {
+		if r.Int != 1 {
+			lacking = append(lacking, names[i])
+		}
+		if !t.cannotHold(names[i]) {
+			failed = cmp.Or(failed, r.Err())
+		}
+	})
+	return lacking, cmp.Or(err, failed)
 }
 
 // isRejection reports whether a server has refused a command for its arguments.
@@ -157,14 +209,14 @@ func (d *dumped) lasting(l lasting) (digest, error) {
 	return d.digest, nil
 }
 
-// lossInRedis returns what DUMP has changed in a value, or nil.
-func (d *dumped) lossInRedis() (loss error) {
+// lossOfStream returns what kvstore has changed in a value that it has handed out, or nil.
+func (d *dumped) lossOfStream() (loss error) {
 	if d.kind == rdb.Stream {
 		_ = d.eachElement(func(e rdb.Element) { // the payload has been decoded before
 			if stream.Kind(e.Text[0]) != stream.PendingItem {
 				return
 			}
-			if item, _ := stream.DecodeItem(e.Text, e.Value); string(item.Consumer) == stream.Unassigned {
+			if item, _ := stream.DecodeItem(e.Text, e.Value); string(item.Consumer) == stream.Unassigned && (d.payload != nil || item.Active != stream.ReleasedItem) {
 				loss = errUnassigned
 			}
 		})
@@ -182,4 +234,8 @@ func namesOf(keys []dumped) (names [][]byte) {
 // own returns the keys that belong to the shard of a tracker.
 func (t *tracker) own(keys []dumped) []dumped {
 	return slices.DeleteFunc(slices.Clone(keys), func(d dumped) bool { return !t.shard.has(d.name) })
+}
+
+func (t *tracker) ownNames(names [][]byte) [][]byte {
+	return slices.DeleteFunc(slices.Clone(names), func(name []byte) bool { return !t.shard.has(name) })
 }

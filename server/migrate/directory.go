@@ -20,14 +20,15 @@ import (
 // The files of a move's directory. A request counts while its process holds the
 // lock of its file.
 const (
-	lockFile    = "lock"
-	recordFile  = "move.json"
-	statusFile  = "status.json"
-	requestFile = "finish.json"
-	usersFile   = "users.json"
-	misfitsFile = "lacking.json"
-	ledgerFile  = "writes.json"
-	spoolPrefix = "master."
+	lockFile      = "lock"
+	recordFile    = "move.json"
+	statusFile    = "status.json"
+	requestFile   = "finish.json"
+	usersFile     = "users.json"
+	misfitsFile   = "lacking.json"
+	ledgerFile    = "writes.json"
+	processesFile = "processes.json"
+	spoolPrefix   = "master."
 )
 
 // record names the move to which a directory belongs. It is written before the first write.
@@ -35,7 +36,9 @@ type record struct {
 	From, To string
 	Master   string `json:",omitempty"` // its name, if From is a Sentinel
 	Slots    uint64 // a hash of the source's shards
-	Finished bool
+	// ByNotices says that a move runs a copier. It keeps its way when it resumes.
+	ByNotices bool `json:",omitempty"`
+	Finished  bool
 }
 
 // directory belongs to one move, in either direction. It carries the exchange with Finish.

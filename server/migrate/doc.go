@@ -1,6 +1,6 @@
 // Package migrate moves data between Redis and kvstore: Import loads a file, Move follows a running
 // server, Export writes a file, and Back keeps a running server current. All are ordinary clients, so the
-// cluster knows nothing of them. The type source is Redis and target is kvstore, on the way back too.
+// cluster knows nothing of them. The type source is Redis and target is kvstore, in either direction.
 //
 // # Values
 //
@@ -19,6 +19,9 @@
 //
 // # A live move
 //
+// Move tries what its source allows, and chooses a way (move_way.go): followers, a copier, or one scan. A statistic
+// that a server lacks is unknown, so only SCAN says which databases have keys (databases.go).
+//
 // Each master of the source has a follower with two goroutines. The receiver writes snapshot and
 // stream to a spool on the disk, and acknowledges what is synced. The applier reads the spool, writes
 // to the target, and verifies keys between two batches (follow_verify.go). All failures have one
@@ -33,15 +36,16 @@
 //
 // The directory of a move also carries the exchange with Finish, which runs in another process.
 //
-// # The way back
+// # The copier
 //
-// The writes of a cluster have no single order, so Back copies keys and not commands. Each tracker turns on
-// CLIENT TRACKING, which names the keys that change on its side, or says that any may have (back_tracker.go).
-// The copier takes names, then reads the keys, writes those that differ, and reads them back. A reset or a
-// lost connection begins a pass over all keys (back_copy.go). Keyspace events cannot serve, because they are lost
-// with a node and nobody is told.
+// The writes of a cluster have no single order, and a Redis without PSYNC shows none. So the copier copies keys and
+// not commands, from an origin to a destination (copy_side.go). Either is a cluster or a Redis (copy_from_*.go,
+// copy_to_*.go). A tracker turns on CLIENT TRACKING, which names the keys that change on its side, or says that any may
+// have (copy_tracker.go). The copier takes names, then reads the keys, writes those that differ, and reads them back.
+// A reset or a lost connection begins a pass over all keys (copy.go). Keyspace events cannot serve, because they need a
+// setting, and are lost with a node while nobody is told.
 //
-// A write of another client to Redis ends the export for good, because that may be the application (back_guard.go).
+// A write of another client to Redis ends an export for good, because that may be the application (back_guard.go).
 //
-// The cut-over pauses all nodes, awaits their last notices, and copies those keys (back_finish.go).
+// The cut-over pauses the origin, awaits its last notices, and copies those keys (copy_finish.go).
 package migrate

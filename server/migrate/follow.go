@@ -90,7 +90,7 @@ func (f *follower) connect(ctx context.Context) (link, error) {
 			return l, err
 		}
 		if f.watching.Load() {
-			if err := end.check(ctx, f); err != nil {
+			if err := end.check(ctx, f.group(), f.notes); err != nil {
 				return l, err
 			}
 		}
@@ -146,7 +146,7 @@ func (f *follower) requestStream(l *link, server group.Server) (err error) {
 	}
 	switch words := append(strings.Fields(string(r.Text)), "", "", ""); {
 	case isFatal(err):
-		err = fmt.Errorf("the source refuses PSYNC; --scan moves without it, while writers are stopped: %w", err)
+		err = fmt.Errorf("the source refuses PSYNC; to move without it, delete %s and begin again with --replace: %w", f.Dir, err)
 	case err != nil:
 	case words[0] == "CONTINUE":
 		l.id, l.offset, l.rewinds = cmp.Or(words[1], p.ID), end, rewinds

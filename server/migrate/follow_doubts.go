@@ -32,7 +32,7 @@ type doubts struct {
 	// trustsLengths says that this process knows all failures since the snapshot. The pass then compares
 	// large keys by their length.
 	trustsLengths bool
-	expiring      []uint64 // a Bloom filter of the names that have had a deadline
+	expiringNames
 }
 
 // pass is the comparison of all keys: first those of the source, then those of the target.
@@ -49,7 +49,7 @@ type passStep struct {
 }
 
 func newDoubts() doubts {
-	return doubts{suspect: keySet{}, touched: keySet{}, large: keySet{}, refused: map[key]error{}, losses: losses{}, expiring: make([]uint64, filterBits/64)}
+	return doubts{suspect: keySet{}, touched: keySet{}, large: keySet{}, refused: map[key]error{}, losses: losses{}, expiringNames: newExpiringNames()}
 }
 
 // beginPass puts all keys in doubt.
@@ -62,20 +62,25 @@ func (d *doubts) hasWork() bool {
 	return !d.pass.done || len(d.suspect) > 0 || len(d.touched) > manyTouched
 }
 
+// expiringNames is a Bloom filter of the names that have had a deadline.
+type expiringNames []uint64
+
+func newExpiringNames() expiringNames { return make(expiringNames, filterBits/64) }
+
 func filterPlaces(name string) [2]uint64 {
 	h := xxhash.Sum64String(name)
 	return [2]uint64{h % filterBits, h >> 32 % filterBits}
 }
 
-func (d *doubts) expires(name string) {
+func (f expiringNames) expires(name string) {
 	for _, at := range filterPlaces(name) {
-		d.expiring[at/64] |= 1 << (at % 64)
+		f[at/64] |= 1 << (at % 64)
 	}
 }
 
-func (d *doubts) mayExpire(name string) bool {
+func (f expiringNames) mayExpire(name string) bool {
 	at := filterPlaces(name)
-	return d.expiring[at[0]/64]>>(at[0]%64)&(d.expiring[at[1]/64]>>(at[1]%64))&1 != 0
+	return f[at[0]/64]>>(at[0]%64)&(f[at[1]/64]>>(at[1]%64))&1 != 0
 }
 
 // observe notes which of the observed keys a command may write.

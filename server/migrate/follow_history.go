@@ -50,15 +50,20 @@ func (f *follower) admit(l link, s group.Server) error {
 		if !s.HasKeys {
 			state = "is empty"
 		}
-		return fatal{fmt.Errorf("%w. It %s now, and kvstore keeps its copy. Which side is right?\n"+
-			"  if kvstore: point the application at it, or fill the source from kvstore export. The copy has had no last comparison\n"+
-			"  if the source: delete %s, and begin again with --replace", errOtherHistory, state, f.Dir)}
+		return whichSide(state, f.Dir)
 	}
 	if old.History != "" && s.Former == old.History && s.Fork < end {
 		fmt.Fprintf(f.notes, "warning: the new master %s lacks the last %s of the old master's stream; "+
 			"Redis has dropped any writes in them, and kvstore follows it\n", l.host, counted(end-s.Fork, "byte"))
 	}
 	return onDisk(writeJSON(f.lineageFile(), lineage{l.id, s.Run}, true))
+}
+
+// whichSide returns the error for a source that has lost data. state completes "It … now".
+func whichSide(state, dir string) error {
+	return fatal{fmt.Errorf("%w. It %s now, and kvstore keeps its copy. Which side is right?\n"+
+		"  if kvstore: point the application at it, or fill the source from kvstore export. The copy has had no last comparison\n"+
+		"  if the source: delete %s, and begin again with --replace", errOtherHistory, state, dir)}
 }
 
 // mustRewind reports whether a server was promoted before it had all of the spool. It can continue only from its fork.

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
 
 	"kvstore/resp/client"
+	"kvstore/server/migrate/group"
 )
 
 // blindFor is how long the source may be out of sight after the cut-over, before the move gives up.
@@ -30,8 +32,8 @@ type ending struct {
 }
 
 // check returns errSourceGone once no server is left that could become the master.
-func (e *ending) check(ctx context.Context, f *follower) error {
-	replicas, err := f.group().Remaining(ctx)
+func (e *ending) check(ctx context.Context, g *group.Group, notes io.Writer) error {
+	replicas, err := g.Remaining(ctx)
 	if err != nil {
 		if e.blindSince = cmp.Or(e.blindSince, time.Now()); time.Since(e.blindSince) > blindFor {
 			return lostSight(err)
@@ -42,7 +44,7 @@ func (e *ending) check(ctx context.Context, f *follower) error {
 		return errSourceGone
 	}
 	if !slices.Equal(replicas, e.waitsFor) {
-		fmt.Fprintf(f.notes, "the master has stopped, but a replica can take its place; stop %s too\n", strings.Join(replicas, ", "))
+		fmt.Fprintf(notes, "the master has stopped, but a replica can take its place; stop %s too\n", strings.Join(replicas, ", "))
 	}
 	*e = ending{waitsFor: replicas}
 	return nil

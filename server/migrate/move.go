@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -23,7 +24,7 @@ import (
 type MoveOptions struct {
 	From, To   client.Address
 	Dir        string   // for the spool, and for the exchange with Finish
-	Check      bool     // only check the commands
+	Check      bool     // only try what the move needs
 	Scan       bool     // copy by SCAN and DUMP, and end
 	Ignore     []string // commands that kvstore may lack
 	Replace    bool     // the target may have keys
@@ -42,6 +43,7 @@ type mover struct {
 	MoveOptions
 	directory
 	from      *source
+	old       *target // the source, if it is kvstore
 	to        *target
 	notes     io.Writer // for warnings
 	followers []*follower
@@ -53,13 +55,16 @@ type mover struct {
 	switched  atomic.Bool // the cut-over is complete
 }
 
-// Move follows a running Redis until ctx ends, or until the source stops after Finish.
+// Move follows a running server until ctx ends, or until the source stops after Finish.
 func Move(ctx context.Context, o MoveOptions) (err error) {
 	m := &mover{MoveOptions: o, directory: directory(o.Dir), notes: o.Progress}
 	if m.to, err = openTarget(ctx, o.To); err != nil {
 		return err
 	}
 	if m.from, err = openSource(ctx, "the source", o.From, o); err != nil {
+		return err
+	}
+	if err := m.openOld(ctx); err != nil {
 		return err
 	}
 	m.to.warnOfEviction(m.notes)
@@ -82,16 +87,59 @@ func Move(ctx context.Context, o MoveOptions) (err error) {
 	if m.misfits, err = openMisfits(o.Parse, m.memory(misfitsFile, resumes), m.notes); err != nil {
 		return err
 	}
-	if err := m.check(s); err != nil || o.Check {
+	if o.Check {
+		return errors.Join(m.check(s), m.tryAll(s))
+	}
+	if err := m.check(s); err != nil {
 		return err
 	}
 	if _, err := s.requireEmpty(o.Replace || resumes, "they are deleted"); err != nil {
 		return err
 	}
-	if o.Scan {
-		return m.scan(s)
+	switch way, err := m.wayFor(ctx, resumes); {
+	case err != nil:
+		return err
+	case way == byStream:
+		return m.follow(ctx, resumes)
+	case way == byNotices:
+		return m.copy(ctx, resumes)
 	}
-	return m.follow(ctx, resumes)
+	return m.scan(s)
+}
+
+// openOld opens a source that is kvstore as a cluster.
+func (m *mover) openOld(ctx context.Context) (err error) {
+	if !m.from.isKvstore {
+		return nil
+	}
+	if m.old, err = openTarget(ctx, m.from.address); err == nil && m.old.id == m.to.id {
+		err = fmt.Errorf("%s and %s are the same cluster, which cannot move to itself", m.From, m.To)
+	}
+	return err
+}
+
+// copy moves by a copier.
+func (m *mover) copy(ctx context.Context, resumes bool) error {
+	defer m.helpers.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	c := newCopier(m.notes)
+	to := &toCluster{clusterSide{c: c, cluster: m.to, name: "kvstore"}, m}
+	if c.to = to; m.old != nil {
+		c.from, to.name = &fromCluster{clusterSide: clusterSide{c: c, cluster: m.old, name: "the old cluster"}}, "the new cluster"
+	} else {
+		c.from = &fromRedis{redisSide: redisSide{c: c, servers: m.from}, target: m.to, dir: m.Dir, file: m.memory(processesFile, resumes)}
+		c.expiring = newExpiringNames()
+		m.helpers.Go(func() {
+			for ; ctx.Err() == nil; _ = sleep(ctx, time.Second) {
+				_, _ = m.from.survey(ctx) // the groups learn which replicas may take over
+			}
+		})
+	}
+	m.record.ByNotices = true
+	b := newCopying("move", m.MoveOptions, c, m.record)
+	m.helpers.Go(func() { m.followUsers(ctx, b.status) })
+	return b.run(ctx, resumes)
 }
 
 // check returns an error if the application needs what kvstore lacks.
@@ -133,10 +181,14 @@ func (m *mover) readRecord() (resumes bool, err error) {
 		fmt.Fprint(slots, s.slots)
 	}
 	m.record = record{From: m.From.Host, To: m.to.id, Master: m.from.name, Slots: slots.Sum64()}
+	if m.old != nil {
+		m.record.From = "the cluster " + m.old.id
+	}
 	old, resumes, err := m.resumes(func(old record) bool { return old.To == m.record.To && m.hasSourceOf(old) })
 	if resumes && old.Slots != m.record.Slots {
 		return false, errSlotsMove
 	}
+	m.record.ByNotices = old.ByNotices
 	return resumes, err
 }
 
@@ -226,6 +278,8 @@ func (m *mover) begin(ctx context.Context, stop func(error), begun chan<- struct
 
 // scan copies a source that takes no writes. A second pass proves that it has taken none.
 func (m *mover) scan(s *session) error {
+	isAsked, before := m.Scan, m.countWrites(s.ctx)
+	m.Scan = true
 	refused, lost, keys := refusals{}, losses{}, int64(0)
 	for shard := range m.from.shards {
 		m.followers = append(m.followers, &follower{mover: m, shard: shard})
@@ -248,12 +302,33 @@ func (m *mover) scan(s *session) error {
 			maps.Copy(lost, a.losses)
 		}
 	}
+	advice := ""
+	if !isAsked { // nobody has said that the writers are stopped
+		if writes := surplus(m.countWrites(s.ctx), before, nil, noWritesOfKeys); writes != "" {
+			return fmt.Errorf("the source has run %s during the copy; stop its writers, and repeat the command with --replace\n%s", writes, compared(keys))
+		}
+		advice = "the source is neither paused nor watched: switch only if its writers are stopped\n"
+	}
 	m.access.review(s, true)
 	if err := cmp.Or(copyLibraries(m.from, s, refused), refused.check(m.notes, m.Skip)); err != nil {
 		return errors.Join(err, errors.New(compared(keys)))
 	}
-	_, err := fmt.Fprintf(m.Text, "%s%s\n%s\n", lost, compared(keys), PhaseSafe)
+	_, err := fmt.Fprintf(m.Text, "%s%s\n%s%s\n", lost, compared(keys), advice, PhaseSafe)
 	return err
+}
+
+// countWrites adds up the writes that the masters show in their statistics.
+func (m *mover) countWrites(ctx context.Context) counts {
+	all, isWrite := counts{}, writeFlags{}
+	for shard := range m.from.shards {
+		if c, _, err := m.from.dial(ctx, shard); err == nil {
+			for name, n := range isWrite.knownWrites(c) {
+				all[name] += n
+			}
+			c.Close()
+		}
+	}
+	return all
 }
 
 // scan makes one pass, and verifies what that leaves in doubt.

@@ -127,15 +127,7 @@ func (p *printer) print(s Status) {
 func (m *mover) supervise(ctx context.Context, stop func(error)) {
 	defer m.helpers.Wait()
 	m.helpers.Go(func() { m.trackServers(ctx, stop) })
-	m.helpers.Go(func() {
-		s := m.to.session(ctx)
-		defer s.close()
-		for sleep(ctx, time.Second) == nil {
-			if m.hasCopy.Load() && m.present().Problem == "" { // a source that has restarted may have lost its users
-				m.access.follow(s, m.switched.Load())
-			}
-		}
-	})
+	m.helpers.Go(func() { m.followUsers(ctx, m.present) })
 	arrivals := make([][]arrival, len(m.followers))
 	earlier, earlierAt := Status{}, time.Now()
 	m.attend(ctx, stop, printer{Output: m.Output, json: m.JSON}, func() Status {
@@ -148,6 +140,17 @@ func (m *mover) supervise(ctx context.Context, stop func(error)) {
 		}
 		return s
 	}, m.cutOver)
+}
+
+// followUsers copies the users whenever they change, until ctx ends.
+func (m *mover) followUsers(ctx context.Context, status func() Status) {
+	s := m.to.session(ctx)
+	defer s.close()
+	for sleep(ctx, time.Second) == nil {
+		if now := status(); m.hasCopy.Load() && now.Problem == "" { // a source that has restarted may have lost its users
+			m.access.follow(s, now.Phase == PhaseSafe)
+		}
+	}
 }
 
 // trackServers notices what no stream shows: moved slots, new replicas, and new masters.

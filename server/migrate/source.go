@@ -26,7 +26,7 @@ func isFatal(err error) bool {
 	return is || slices.Contains([]string{"ERR", "NOPERM", "NOAUTH", "WRONGPASS", "DENIED"}, reply.Code())
 }
 
-var errSlotsMove = fatal{errors.New("slots of the source are moving, and the streams of two masters have no common order; " +
+var errSlotsMove = fatal{errors.New("slots of the source are moving, and a move cannot follow keys from one master to another; " +
 	"when the resharding is over, delete the directory of the move and begin again with --replace")}
 
 // shard is a master of the source with its slots.
@@ -41,10 +41,13 @@ func (s *shard) has(name []byte) bool { return s.slots[ring.SlotOf(name)] }
 type source struct {
 	address   client.Address
 	clustered bool
-	shards    []*shard       // as they were at the start
-	groups    []*group.Group // of each shard
-	name      string         // under which a Sentinel was asked for the master, or ""
-	first     group.Server   // the server at address, as it was at the start
+	isKvstore bool // the node at address then stands for its cluster
+	// appearsClustered says that clients take it for a Redis Cluster.
+	appearsClustered bool
+	shards           []*shard       // as they were at the start
+	groups           []*group.Group // of each shard
+	name             string         // under which a Sentinel was asked for the master, or ""
+	first            group.Server   // the server at address, as it was at the start
 
 	mu    sync.Mutex
 	hosts []string // of all known servers
@@ -94,11 +97,12 @@ func openSentinels(ctx context.Context, a client.Address, o MoveOptions) (*group
 
 func (s *source) learn(ctx context.Context, sentinels *group.Sentinels) error {
 	info, err := infoOf(ctx, s.address)
-	switch s.clustered, s.first = info["cluster_enabled"] == "1", group.Describe(info); {
+	s.appearsClustered = info["cluster_enabled"] == "1"
+	switch s.clustered, s.first = s.appearsClustered, group.Describe(info); {
 	case err != nil:
 		return err
 	case info["kvstore_version"] != "":
-		return errors.New("it is kvstore, not Redis; kvstore export takes the keys of a cluster")
+		s.isKvstore, s.clustered, s.shards = true, false, oneShard(s.address.Host)
 	case info["sentinel_masters"] != "":
 		return errors.New("this Sentinel does not name the master")
 	case s.clustered:

@@ -93,7 +93,7 @@ func warnOfMode(to *session, used []string) string {
 
 // warnOfAppearance warns if the target would turn a single server into a cluster.
 func warnOfAppearance(from *source, to *target) string {
-	if from.clustered || !to.clustered {
+	if from.appearsClustered || !to.clustered {
 		return ""
 	}
 	return fmt.Sprintf("warning: %s appears as a Redis Cluster, and the source does not. Software that asks can then use other names for its keys, "+

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"kvstore/resp/client"
+	"kvstore/server/rdb"
 	storagekey "kvstore/storage/key"
 )
 
@@ -41,6 +42,11 @@ func (l limits) refuseDatabase() error {
 		return fmt.Errorf("keys in databases above %d", storagekey.MaxDatabases-1)
 	}
 	return fmt.Errorf("beyond server.databases: keys in databases above %d", l.databases-1)
+}
+
+// refuseKey returns why a key can hold no value at all, or nil.
+func (l limits) refuseKey(k key) error {
+	return inspection{}.refusal(rdb.Record{DB: uint64(k.db), Key: []byte(k.name)}, l)
 }
 
 // target is a cluster of kvstore. Any goroutine may use it.

@@ -92,6 +92,11 @@ func readElements(name []byte, kind rdb.Type, maxValue int, read func(func(rdb.E
 	return p, err
 }
 
+// exportedItems is the itemReader for kvstore.
+func exportedItems(c *client.Conn, name string, fn func(rdb.Element)) error {
+	return c.Each(pairUp(rdb.Stream, fn), "XEXPORT", name)
+}
+
 func idOf(r client.Reply) stream.ID {
 	id, _ := stream.ParseID(r.Text, 0) // a field that an older server lacks is 0-0
 	return id

@@ -42,7 +42,7 @@ func TestExportToAServer(t *testing.T) {
 		s.source.do("SET", "stale", 1)
 		s.export().expect(s, 1, "has 1 key", "--replace")
 		s.run([]string{"export", "dump.rdb", "--follow"}).expect(s, 2, "--follow needs --to")
-		s.export("--to", s.node.Client).expect(s, 1, "it is kvstore")
+		s.export("--to", s.node.Client).expect(s, 1, "cannot move to itself")
 		s.export("--replace", "--ignore", "xackdel,xdelex").expect(s, 0, `the user "app"`, "safe to switch")
 		expectEqual(s, s.source.conn, s.target)
 		if expectLibrary(s.T, s.source.conn, s.source); s.source.has("function") && len(s.source.do("FUNCTION", "LIST").Items) != 1 {

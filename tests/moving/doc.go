@@ -4,5 +4,6 @@
 //	go test ./tests/moving                          with the redis-server of the system
 //	go test ./tests/moving -servers=PATH,PATH       with these programs; make test-moving gets some
 //	go test ./tests/moving -large -timeout 0        also a million elements, and gigabytes
+//	go test ./tests/moving -tags moving -kvrocks=PATH       also from Kvrocks and the last release
 //	go test ./tests/moving -run - -bench . -benchtime 1x    the speed beside Redis
 package moving

@@ -176,7 +176,7 @@ func TestMoveChecksAndScans(t *testing.T) {
 	node, dir := process.Single(t, "server.requirepass=ours"), t.TempDir()
 	fill(source.conn)
 	want := addRefused(source)
-	source.do("ACL", "SETUSER", "mover", "on", ">p@ss", "~*", "+@all", "-psync")
+	source.do("ACL", "SETUSER", "mover", "on", ">p@ss", "~*", "&*", "+@all", "-psync")
 	move := func(more ...string) *child {
 		return kvstore(t, dir, append([]string{"move", "--from", "rediss://mover:p%40ss@" + secure, "--from-ca", cert, "--to", "redis://:ours@" + node.Client}, more...)...)
 	}
@@ -186,9 +186,9 @@ func TestMoveChecksAndScans(t *testing.T) {
 	kvstore(t, dir, "move", "--from", source.address, "--to", node.Client).expect(t, 1, "NOAUTH", "password")
 	move("--check").expect(t, 1, "SCRIPT|DEBUG: 1 call", "--ignore")
 	move().expect(t, 1, "SCRIPT|DEBUG")
-	move("--check", ignore).expect(t, 0)
-	move(ignore).expect(t, 1, "refuses PSYNC", "--scan")
+	move("--check", ignore).expect(t, 1, "refuses PSYNC", "by CLIENT TRACKING", "databases above 15", "--skip")
 	source.do("ACL", "SETUSER", "mover", "+psync")
+	move("--check", ignore, "--skip").expect(t, 0, "as a replica")
 	move(ignore).expect(t, 1, want...)
 
 	target := dial(t, "redis://:ours@"+node.Client)
@@ -213,9 +213,9 @@ func TestMoveChecksAndScans(t *testing.T) {
 }
 
 // startRedisCluster starts masters with equal shares of the slots.
-func startRedisCluster(t *testing.T, program string, n int) (masters []*redis) {
+func startRedisCluster(t *testing.T, program string, n int, flags ...string) (masters []*redis) {
 	for i := range n {
-		r := joinRedisCluster(t, program, masters)
+		r := joinRedisCluster(t, program, masters, flags...)
 		args := []any{"CLUSTER", "ADDSLOTS"}
 		for slot := i * 16384 / n; slot < (i+1)*16384/n; slot++ {
 			args = append(args, slot)
@@ -233,8 +233,8 @@ func (r *redis) awaitCluster() {
 	process.Await(r.t, func() bool { return r.do("CLUSTER", "INFO").Fields()["cluster_state"] == "ok" }, func() string { return "the cluster does not form" })
 }
 
-func joinRedisCluster(t *testing.T, program string, others []*redis) *redis {
-	flags := []string{"--cluster-enabled", "yes"}
+func joinRedisCluster(t *testing.T, program string, others []*redis, more ...string) *redis {
+	flags := append([]string{"--cluster-enabled", "yes"}, more...)
 	_, bus := freeAddress(t)
 	if plain := startRedis(t, program, ""); len(plain.do("CONFIG", "GET", "cluster-port").Items) > 0 {
 		flags = append(flags, "--cluster-port", bus)

@@ -27,14 +27,14 @@ type scene struct {
 
 type scenes map[string]func(*scene)
 
-// play runs the quick scenes with each server, and with -large the long ones too.
-func play(t *testing.T, quick, long scenes) {
+// play runs the quick scenes with each server, and with -large the long ones too. flags are for the source.
+func play(t *testing.T, quick, long scenes, flags ...string) {
 	for _, some := range []scenes{quick, long}[:sized(1, 2)] {
 		for name, fn := range some {
 			t.Run(name, func(t *testing.T) {
 				eachServer(t, func(t *testing.T, program string) {
 					node := process.Single(t, "server.appear=single")
-					fn(&scene{T: t, program: program, dir: t.TempDir(), source: startRedis(t, program, ""), node: node, target: dial(t, node.Client)})
+					fn(&scene{T: t, program: program, dir: t.TempDir(), source: startRedis(t, program, "", flags...), node: node, target: dial(t, node.Client)})
 				})
 			})
 		}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -115,4 +116,33 @@ func timeMove(b *testing.B) (written float64, lag time.Duration) {
 	source.do("SET", "last", 1)
 	process.Await(b, func() bool { return target.do("EXISTS", "last").Int == 1 }, func() string { return "the last write does not arrive" })
 	return float64(steps*each) / ended.Sub(began).Seconds(), time.Since(ended)
+}
+
+// BenchmarkPause times the cut-over without PSYNC, from the last acknowledged write to the end of finish. The source
+// has 100,000 keys, and takes 1,000 writes a second.
+func BenchmarkPause(b *testing.B) {
+	const keys, perTick, tick = 100_000, 10, 10 * time.Millisecond
+	for _, profile := range []string{"redis", "dynamo"} {
+		b.Run(profile, func(b *testing.B) {
+			source, nodes, dir := startRedis(b, firstServer(), "", managed...), process.Cluster(b, 3, "cluster.profile="+profile), b.TempDir()
+			_, err := source.All(sets(0, keys))
+			var acknowledged time.Time
+			var writer sync.WaitGroup
+			began := time.Now()
+			writer.Go(func() {
+				for i := 0; err == nil; i++ {
+					acknowledged = time.Now()
+					time.Sleep(time.Until(began.Add(time.Duration(i) * tick)))
+					_, err = source.All(sets(speedKeys*(i+1)+i*perTick%keys, perTick))
+				}
+			})
+			kvstore(b, dir, "move", "--from", source.address, "--to", nodes[0].Client).await(b, "following", 1)
+			b.ReportMetric(time.Since(began).Seconds(), "s/pass")
+			kvstore(b, dir, "move", "finish").expect(b, 0, "compared 100000 keys")
+			ended := time.Now()
+			source.Kill()
+			writer.Wait()
+			b.ReportMetric(ended.Sub(acknowledged).Seconds(), "s/pause")
+		})
+	}
 }

@@ -41,7 +41,7 @@ func streamContent(c conn, name string) (list []string) {
 			list = append(list, string(word.Text))
 		}
 	}
-	list = append(list, string(c.do("XINFO", "STREAM", name).Item(7).Text))
+	list = append(list, string(c.do("XINFO", "STREAM", name).Field("last-generated-id").Text))
 	for _, g := range c.do("XINFO", "GROUPS", name).Items {
 		list = append(list, string(g.Item(1).Text), string(g.Item(7).Text))
 		for _, p := range c.do("XPENDING", name, string(g.Item(1).Text), "-", "+", 1000).Items {

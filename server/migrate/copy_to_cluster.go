@@ -1,0 +1,122 @@
+package migrate
+
+import (
+	"context"
+)
+
+// toCluster is the destination of a move. It compares and writes values as a follower does, and needs no notices.
+type toCluster struct {
+	clusterSide
+	m *mover
+}
+
+func (k *toCluster) connect(ctx context.Context) error {
+	t, err := k.cluster.track(ctx, nil)
+	if err == nil {
+		k.links = links{t}
+	}
+	return err
+}
+
+func (k *toCluster) admit(ctx context.Context, resumes bool) error {
+	k.reviewUsers(ctx)
+	if k.m.hasCopy.Store(true); resumes { // the last writes of the former process may still begin
+		return sleep(ctx, k.cluster.settle)
+	}
+	return nil
+}
+
+func (k *toCluster) instruct(t *tracker) { t.readFor(k.cluster) }
+
+// readFor makes a tracker read all values that a cluster can take.
+func (t *tracker) readFor(to *target) {
+	if t.longest, t.items = to.maxValue, listedItems; t.isNode {
+		t.items = exportedItems
+	}
+}
+
+// survey counts the keys only at first, because the copier knows the databases that it writes.
+func (k *toCluster) survey(ctx context.Context) (stock, error) {
+	if k.c.surveyed.IsZero() {
+		return k.clusterSide.survey(ctx)
+	}
+	err := k.surveyMembers()
+	return stock{absent: k.absent}, err
+}
+
+func (k *toCluster) notePass() error { return nil }
+
+func (k *toCluster) confirm(context.Context) error { return nil }
+
+func (k *toCluster) equalize(ctx context.Context, db int, keys []dumped) error {
+	differ, unknown := k.sortOut(db, keys)
+	if len(differ)+len(unknown) == 0 {
+		return nil
+	}
+	how := comparison{}
+	for _, t := range k.c.from.trackers() {
+		how.tolerance = max(how.tolerance, t.deadlines.tolerance())
+	}
+	more, err := how.differing(k.node().Conn, db, unknown)
+	if differ = append(differ, more...); err != nil || len(differ) == 0 {
+		return err
+	}
+	for i := range differ {
+		changed := key{db, string(differ[i].name)}
+		k.c.changed.add(changed)
+		delete(k.c.streams, changed)
+	}
+	if _, err := write(k.node().Conn, db, differ); err != nil {
+		if isUncertain(err) {
+			_ = sleep(ctx, k.cluster.settle) // it must not overtake the next copy
+		}
+		return err
+	}
+	differ, err = how.differing(k.node().Conn, db, differ)
+	for i := range differ {
+		k.c.refused[key{db, string(differ[i].name)}] = errChanged // without a warning: a key that is read in pages may just have changed
+	}
+	return err
+}
+
+// sortOut notes refusals and losses. It returns the streams with new marks, which a comparison may miss, and the other
+// values that the cluster can be asked for.
+func (k *toCluster) sortOut(db int, keys []dumped) (differ, unknown []value) {
+	for i := range keys {
+		d, at := &keys[i], key{db, string(keys[i].name)}
+		refused := d.refused
+		switch noPlace := k.cluster.refuseKey(at); {
+		case noPlace != nil && d.exists():
+			refused = noPlace
+		case noPlace != nil:
+		case d.mark != k.c.streams[at] && d.exists():
+			differ = append(differ, d.value)
+		default:
+			unknown = append(unknown, d.value)
+		}
+		k.c.refuse(at, refused)
+		if k.c.losses.set(at, d.loss); k.m.from.isKvstore {
+			k.c.losses.set(at, d.lossOfStream())
+		}
+	}
+	return differ, unknown
+}
+
+func (k *toCluster) checkCommands(ctx context.Context, ignore []string) (string, error) {
+	s := k.cluster.session(ctx)
+	defer s.close()
+	warnings, err := checkCommands(k.m.from, s, ignore)
+	return warnings + warnOfAppearance(k.m.from, k.cluster), err
+}
+
+func (k *toCluster) copyLibraries(ctx context.Context, refused refusals) error {
+	s := k.cluster.session(ctx)
+	defer s.close()
+	return copyLibraries(k.m.from, s, refused)
+}
+
+func (k *toCluster) reviewUsers(ctx context.Context) string {
+	s := k.cluster.session(ctx)
+	defer s.close()
+	return k.m.access.review(s, true)
+}

@@ -1,0 +1,119 @@
+package moving
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"sync"
+	"testing"
+
+	"kvstore/resp/client"
+)
+
+// relay returns an address that passes commands to a server. A command that begins with a key of instead is replaced.
+func relay(t *testing.T, to string, instead map[string]string) string {
+	socket, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var running sync.WaitGroup
+	t.Cleanup(func() { socket.Close(); running.Wait() })
+	pass := func(near net.Conn) {
+		defer near.Close()
+		far, err := net.Dial("tcp", to)
+		if err != nil {
+			return
+		}
+		defer far.Close()
+		running.Go(func() { _, _ = io.Copy(near, far); near.Close() })
+		commands := client.Reader{From: near}
+		for args, err := commands.Command(); err == nil; args, err = commands.Command() {
+			for old, other := range instead {
+				if bytes.HasPrefix(bytes.Join(args, []byte(" ")), []byte(old)) {
+					args = bytes.Fields([]byte(other))
+				}
+			}
+			var one client.Commands
+			one.Add(args)
+			_, _ = far.Write(one.Bytes) // the copy fails too
+		}
+	}
+	running.Go(func() {
+		for c, err := socket.Accept(); err == nil; c, err = socket.Accept() {
+			running.Go(func() { pass(c) })
+		}
+	})
+	return socket.Addr().String()
+}
+
+// withoutStatistics returns an address of the source at which INFO counts neither keys nor commands.
+func (s *scene) withoutStatistics() string {
+	return relay(s.T, s.source.address, map[string]string{"INFO keyspace": "INFO none", "INFO commandstats": "INFO none", "INFO default": "INFO none"})
+}
+
+func TestMissingStatisticsAreUnknown(t *testing.T) {
+	t.Parallel()
+	play(t, scenes{"scan and export": func(s *scene) {
+		hidden := s.withoutStatistics()
+		s.source.do("MSET", "a", 1, "b", 2, "c", 3)
+		s.source.do("MOVE", "c", 9)
+		s.export("--to", hidden).expect(s, 1, "has keys", "--replace")
+		s.start("--from", hidden, "--scan").expect(s, 0, "commands of the application are not checked", "compared 3 keys\nsafe to switch")
+		expectEqual(s, s.target, s.source.conn)
+		s.target.do("DEL", "a")
+		s.export("--to", hidden, "--replace").expect(s, 0, "compared 2 keys")
+		expectEqual(s, s.source.conn, s.target)
+	}, "SELECT is ignored": func(s *scene) {
+		s.source.do("MSET", "a", 1, "b", 2)
+		s.start("--from", relay(s.T, s.source.address, map[string]string{"SELECT": "SELECT 0"}), "--scan").expect(s, 0, "compared 2 keys")
+		expectEqual(s, s.target, s.source.conn)
+	}}, scenes{"SWAPDB and a late write": func(s *scene) {
+		s.source.do("SET", "k", 1, "PXAT", far)
+		s.source.do("MOVE", "k", 1)
+		s.source.do("SET", "k", 0, "PXAT", far)
+		s.follow("--from", s.withoutStatistics())
+		s.source.do("SWAPDB", 0, 1)
+		s.finish("--pause", "0").expect(s, 0)
+		expectEqual(s, s.target, s.source.conn)
+		s.source.do("INCR", "k")
+		s.move.expect(s, 1, "cannot see SWAPDB", `after the cut-over, which kvstore lacks: "k"`)
+	}}, managed...)
+}
+
+func TestMoveTriesWhatItNeeds(t *testing.T) {
+	t.Parallel()
+	deny := func(s *scene, command string) { s.source.do("ACL", "SETUSER", "default", "-"+command) }
+	play(t, scenes{"fewer and fewer rights": func(s *scene) {
+		fill(s.source.conn)
+		writeStreams(s.source.conn)
+		deny(s, "monitor")
+		s.start("--check", newStreams).expect(s, 0, "as a replica", "options of calls are not checked", "read a sample of 89 keys")
+		if forks := s.source.do("INFO", "stats").Fields()["sync_full"]; forks != "0" {
+			s.Errorf("the check has caused %s snapshots", forks)
+		}
+		deny(s, "psync")
+		s.start("--check", newStreams).expect(s, 0, "follows it by CLIENT TRACKING")
+		deny(s, "client")
+		deny(s, "dump")
+		s.start("--check", newStreams).expect(s, 0, "writers must be stopped")
+		s.start(newStreams).expect(s, 0, "compared 89 keys", "only if its writers are stopped")
+		expectEqual(s, s.target, s.source.conn)
+		deny(s, "scan")
+		s.start("--check", newStreams).expect(s, 1, "cannot read the source", "scan")
+	}}, scenes{"a replica without DUMP": func(s *scene) {
+		fill(s.source.conn)
+		writeStreams(s.source.conn)
+		deny(s, "dump")
+		s.follow(newStreams)
+		s.finish().expect(s, 0, "compared 89 keys")
+		expectEqual(s, s.target, s.source.conn)
+	}, "a scan beside a writer": func(s *scene) {
+		deny(s, "psync")
+		deny(s, "client")
+		fill(s.source.conn)
+		for s.move = s.start(); !s.move.hasEnded(); {
+			s.source.do("SET", "same", "value")
+		}
+		s.move.expect(s, 1, "of SET during the copy", "stop its writers")
+	}})
+}
