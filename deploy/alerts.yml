@@ -98,6 +98,16 @@ groups:
           description: "a node lacks data or votes, or waits to stop; kvstore status names it"
           guide: docs/failures.md#no-further-node-may-stop
 
+      - alert: KvstoreFewReplicas
+        expr: max by (job) (kvstore_partitions_underreplicated) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: Partitions lack replicas
+          description: "some partitions have fewer replicas than were asked for"
+          guide: docs/failures.md#partitions-lack-replicas
+
       - alert: KvstoreNodeIll
         expr: max by (job, node, cause) (max_over_time(kvstore_node_ill[2m])) > 0
         for: 5m

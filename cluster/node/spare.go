@@ -9,17 +9,18 @@ import (
 	"kvstore/cluster/rpc/call"
 )
 
-// standingProtocol is the first version with call.Standing.
-const standingProtocol = 12
+// stopWordsProtocol is the first version whose call.Standing has a request.
+const stopWordsProtocol = 13
 
 func (n *Node) openSpare() {
 	n.spare = spare.New(spare.Options{
 		Self: n.id.Node, Ring: n.ring.Load, Reliable: n.reliableCopies, Usable: n.reach.Usable,
-		Ask: func(ctx context.Context, id ring.NodeID) ([]byte, error) {
-			if version := n.calls.Speaks(id); version != 0 && version < standingProtocol {
-				return nil, nil
+		Refuses: func() bool { return n.db.WriteError() != nil },
+		Ask: func(ctx context.Context, id ring.NodeID, request []byte) ([]byte, error) {
+			if n.calls.Speaks(id) < stopWordsProtocol {
+				request = nil
 			}
-			return n.calls.Ask(ctx, id, call.Standing, nil)
+			return n.calls.Ask(ctx, id, call.Standing, request)
 		},
 	})
 	n.calls.Handle(call.Standing, n.spare.Serve)
@@ -41,6 +42,12 @@ func (n *Node) reliableCopies(r *ring.Ring) (reliable []ring.Partition) {
 
 // MayStop returns nil if every partition keeps its quorum without this node, or else the reason.
 func (n *Node) MayStop(ctx context.Context) error { return n.spare.MayStop(ctx) }
+
+// AnyMayStop is MayStop for each member in turn.
+func (n *Node) AnyMayStop(ctx context.Context) error { return n.spare.AnyMayStop(ctx) }
+
+// AllowStops ends all waits for a turn, for some time. See spare.Judge.AllowStops.
+func (n *Node) AllowStops(ctx context.Context) (unreached []string) { return n.spare.AllowStops(ctx) }
 
 // AwaitTurn returns when MayStop holds, or when ctx ends. The node must stop then. See spare.Judge.AwaitTurn.
 func (n *Node) AwaitTurn(ctx context.Context, waiting func(error)) { n.spare.AwaitTurn(ctx, waiting) }

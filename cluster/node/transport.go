@@ -65,6 +65,7 @@ func (e events) PeerUp(id ring.NodeID) {
 	n.greetScripts(id)
 	n.handoff.PeerUp(id)
 	n.cleared.PeerUp(id)
+	n.spare.PeerUp(id)
 	n.log.Info().Str("node", n.ring.Name(id)).Msg("connected")
 }
 

@@ -59,6 +59,8 @@ var routeRules = map[string]struct {
 	"POST /v1/cluster/resume":   {withUsers, Operate},
 	"POST /v1/cluster/recover":  {withUsers, Operate},
 
+	"POST /v1/cluster/allow-stop": {withUsers, Operate},
+
 	"GET /v1/backup":               {withUsers, SeeStatus},
 	"POST /v1/backup":              {withPassword, Operate},
 	"POST /v1/backup/archive":      {withPassword, Operate},
@@ -106,7 +108,9 @@ func withAllRoutes(t *testing.T, users Users) Options {
 		Archiver:    func(context.Context, bool, func() io.Writer) (Backup, error) { return Backup{}, nil },
 		Uploader:    func(context.Context, UploadRequest, func(Upload)) (Upload, error) { return Upload{}, nil },
 		DropFlushed: func(context.Context) (int, error) { return 0, nil },
+		AllowStop:   func(context.Context) StopAllowed { return StopAllowed{} },
 		MayStop:     func(context.Context) error { return nil },
+		AnyMayStop:  func(context.Context) error { return nil },
 	}
 	for field, value := range reflect.ValueOf(o).Fields() {
 		if kind := value.Kind(); (kind == reflect.Interface || kind == reflect.Func) && value.IsNil() {

@@ -9,7 +9,7 @@
 //	GET  /readyz         200 if clients may come to the node, else 503 with the reason
 //	GET  /stopz          200 if all keys keep their quorum without the node, else 503 with the reason
 //	GET  /metrics        metrics of the node, Go and the process in Prometheus format
-//	GET  /v1/nodes       NodeList: all nodes that this node knows
+//	GET  /v1/nodes       NodeList: all nodes that this node knows; ?spare asks whether any may stop
 //	POST /v1/nodes       merges another node's NodeList into this node's; returns the result
 //	GET  /v1/ring        Ring: members and partitions
 //	GET  /v1/hot         Hot: the busiest keys and partitions of the cluster; ?top=20 limits them
@@ -28,6 +28,7 @@
 //	POST /v1/cluster/plan     Change: returns its Plan without making the change
 //	POST /v1/cluster/commit   Change: makes the change; returns Changed, or 409
 //	POST /v1/cluster/abort | pause | resume | finalize   return Changed
+//	POST /v1/cluster/allow-stop   {}: suspends server.stop_wait at all members; returns StopAllowed
 //	POST /v1/cluster/double   Doubling: returns Changed, or 409
 //	POST /v1/cluster/recover  {"force": true}: returns Changed
 //	GET  /debug/pprof/   profiles

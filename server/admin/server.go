@@ -51,6 +51,10 @@ type Options struct {
 	Operator Operator // nil: no /v1/cluster
 	// MayStop returns why the cluster cannot spare the node now; nil: no /stopz.
 	MayStop func(context.Context) error
+	// AnyMayStop is the same for all members; nil: no NodeList.NoSpare.
+	AnyMayStop func(context.Context) error
+	// AllowStop suspends server.stop_wait at all members; nil: no /v1/cluster/allow-stop.
+	AllowStop func(context.Context) StopAllowed
 	// Hot returns the top busiest keys and partitions; nil: no /v1/hot.
 	Hot      func(ctx context.Context, top int) Hot
 	Console  Console  // nil: no page, and no /v1/overview
@@ -157,9 +161,18 @@ func addRoutes(mux router, o Options) {
 		mux.HandleFunc("GET /stopz", probe("may stop", o.MayStop))
 	}
 	mux.HandleFunc("GET "+metricsPath, metrics(o).ServeHTTP)
-	mux.HandleFunc("GET /v1/nodes", func(w http.ResponseWriter, _ *http.Request) {
-		reply(w, http.StatusOK, o.Source.Nodes())
+	mux.HandleFunc("GET /v1/nodes", func(w http.ResponseWriter, r *http.Request) {
+		list := o.Source.Nodes()
+		if o.AnyMayStop != nil && r.URL.Query().Has("spare") {
+			if err := o.AnyMayStop(r.Context()); err != nil {
+				list.NoSpare = err.Error()
+			}
+		}
+		reply(w, http.StatusOK, list)
 	})
+	if o.AllowStop != nil {
+		allowStopRoute(mux, o.AllowStop)
+	}
 	mux.HandleFunc("POST /v1/nodes", func(w http.ResponseWriter, r *http.Request) { merge(o.Source, w, r) })
 	mux.HandleFunc("GET /v1/ring", func(w http.ResponseWriter, _ *http.Request) {
 		reply(w, http.StatusOK, o.Source.Ring())

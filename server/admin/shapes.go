@@ -25,6 +25,7 @@ type NodeList struct {
 	Moves         *Moves               `json:"moves,omitempty"`          // progress of the node's transfers; absent if there are none
 	Unsettled     int                  `json:"unsettled"`                // partitions that others may have written without this node
 	MissingVotes  string               `json:"missing_votes,omitempty"`  // why strict keys fail although enough replicas are up
+	NoSpare       string               `json:"no_spare,omitempty"`       // why some member may not stop; only with ?spare
 	BackedUp      time.Time            `json:"backed_up,omitzero"`       // the time of the last good backup
 	Flushed       []Flushed            `json:"flushed,omitempty"`        // the data that the node keeps from before flushes
 	Epoch         uint64               `json:"epoch"`

@@ -45,6 +45,7 @@ func clusterVerbs() []clusterVerb {
 		{"double", "", false, (*clusterCall).double},
 		{"move-pause", "", false, (*clusterCall).changeWithoutPlan},
 		{"move-resume", "", false, (*clusterCall).changeWithoutPlan},
+		{"allow-stop", "", false, (*clusterCall).allowStop},
 		{"recover", "", false, (*clusterCall).recover},
 		{"finalize", "", false, (*clusterCall).changeWithoutPlan},
 	}

@@ -37,7 +37,7 @@ func (w watched) View(table bool) console.View {
 	v.Epoch, v.Partitions, v.Replicas, v.Paused = uint64(r.Epoch), r.Q, ring.ReplicationText(r.N, r.PerDC), r.Paused
 	v.Overdue, _ = w.node.Removals()
 	v.FewPartitions, v.DataCentres = fewPartitions(r), dataCentres(w.node)
-	v.CrowdedRack = crowdedRack(r)
+	v.CrowdedRack, v.FewReplicas = crowdedRack(r), fewReplicas(r)
 	var backups admin.NodeList
 	backer{w.node}.describe(&backups)
 	v.Backups = backupLines(backups, time.Now())

@@ -103,8 +103,9 @@ the nodes act as one Redis.
 	case "status":
 		return `Asks the node with the configured admin.listen, or --admin.listen=HOST:PORT.
   --in-sync   prints one line for rolling restarts. The exit code is 1 while a
-              node is down or the answering node lacks data. Wait for 0 before
-              you restart the next node. Its former name is --level
+              node is down, the answering node lacks data, or the cluster
+              cannot spare some node. Wait for 0 before you restart the next
+              node. Its former name is --level
   --hot       prints the busiest keys and partitions of the cluster
   --top N     number of keys and partitions (default 10)
   --json      prints JSON

@@ -106,6 +106,13 @@ moves until the next commit. You cannot undo this.
 			example: "cluster move-resume",
 		},
 		{
+			name: "cluster allow-stop", summary: "let all nodes stop without a wait",
+			details: `Suspends server.stop_wait for 15 minutes, so that you can stop the whole
+cluster. Nodes that wait already stop now.
+`,
+			example: "cluster allow-stop",
+		},
+		{
 			name: "cluster recover", usage: "--force", summary: "form a new cluster after the loss of the majority",
 			details: `The nodes that this one can reach stay members. All other nodes are removed.
 `,

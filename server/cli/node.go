@@ -229,6 +229,8 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 			config: live.Config, centres: func(list *admin.NodeList) { describeCentres(n.cluster, list) }},
 		Guard:       protect.guard(c, n.cluster.Protected),
 		MayStop:     n.cluster.MayStop,
+		AnyMayStop:  n.cluster.AnyMayStop,
+		AllowStop:   n.allowStop,
 		Repairer:    repairer{n.cluster},
 		Backer:      backer{n.cluster},
 		Archiver:    backer{n.cluster}.archive,

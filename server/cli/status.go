@@ -37,7 +37,11 @@ func runStatus(s *shell, args []string) error {
 	if *hot {
 		return showHot(s, client, addr, *top, *asJSON)
 	}
-	list, err := client.Nodes(context.Background())
+	nodes := client.Nodes
+	if *inSync || *level {
+		nodes = client.NodesWithSpare
+	}
+	list, err := nodes(context.Background())
 	if err != nil {
 		return requestError(addr, err)
 	}
@@ -81,7 +85,8 @@ func writeProblems(out io.Writer, o *console.Overview) {
 }
 
 // restartObstacle returns why the operator should not stop the next node yet, or "". All nodes must
-// be alive. Neither the answering node nor, to its knowledge, any other node may lack data.
+// be alive. Neither the answering node nor, to its knowledge, any other node may lack data. And the
+// cluster must be able to spare each node, by the rule of /stopz.
 func restartObstacle(list admin.NodeList) string {
 	if !list.Ready {
 		return list.Reason
@@ -97,13 +102,15 @@ func restartObstacle(list admin.NodeList) string {
 	switch {
 	case list.Filling > 0:
 		return plural(list.Filling, "partition") + " are still being filled"
+	case list.Moves != nil && list.Moves.Moving > 0:
+		return "the node is still moving " + plural(list.Moves.Moving, "partition")
 	case list.Unsettled > 0:
 		return plural(list.Unsettled, "partition") + " may lack writes of other nodes"
 	}
 	if i := slices.IndexFunc(list.Nodes, func(n admin.Node) bool { return n.Abstains > 0 }); i >= 0 {
 		return abstentionText(list.Nodes[i])
 	}
-	return ""
+	return list.NoSpare
 }
 
 func abstentionText(n admin.Node) string {

@@ -36,6 +36,7 @@ var (
 	nodeDead      = Condition{"NodeDead", Warning, "A node is dead", "failures.md#a-node-is-killed"}
 	notRemoved    = Condition{"NotRemoved", Warning, "A dead node is not removed", "failures.md#a-dead-node-is-not-removed"}
 	noSpareNode   = Condition{"NoSpareNode", Warning, "No further node may stop", "failures.md#no-further-node-may-stop"}
+	fewReplicas   = Condition{"FewReplicas", Warning, "Partitions lack replicas", "failures.md#partitions-lack-replicas"}
 	nodeIll       = Condition{"NodeIll", Warning, "A node is degraded", "failures.md#a-node-or-its-network-is-slow"}
 	nodeSuspect   = Condition{"NodeSuspect", Warning, "A node is suspect", "failures.md#a-node-hangs"}
 	nodeSilent    = Condition{"NodeSilent", Warning, "A node does not answer", "failures.md#a-node-cannot-be-reached"}
@@ -62,7 +63,7 @@ var (
 
 // Conditions returns all conditions, the most severe first.
 func Conditions() []Condition {
-	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, noSpareNode, nodeIll, nodeSuspect, nodeSilent, linkCut,
+	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, noSpareNode, fewReplicas, nodeIll, nodeSuspect, nodeSilent, linkCut,
 		dcBehind, timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, jobFailing, hintsDropped, modesDiffer, fewPartitions, rackCrowded, backupOld, expiring, hintsWaiting, clientsWait,
 		scriptsWait}
 }
@@ -191,6 +192,7 @@ func memberFindings(v *View) (f findings) {
 		}
 	}
 	f.addIf(v.FewPartitions != "", fewPartitions, "%s", v.FewPartitions)
+	f.addIf(v.FewReplicas != "", fewReplicas, "%s", v.FewReplicas)
 	f.addIf(v.CrowdedRack != "", rackCrowded, "%s", v.CrowdedRack)
 	f.addIf(v.Overdue > 0, notRemoved, "cluster.remove_after has passed for %s", plural(v.Overdue, "node"))
 	f.addIf(lost > 0 && 2*lost >= all, majorityLost, "%s cannot reach %d of %d nodes: they are down, or the cluster is split", v.Self, lost, all)

@@ -56,6 +56,8 @@ type View struct {
 	Backups []string `json:"backups,omitempty"`
 	// FewPartitions is the advice to double the partitions, if a member has few.
 	FewPartitions string `json:"-"`
+	// FewReplicas is the warning that partitions have fewer replicas than were asked for.
+	FewReplicas string `json:"-"`
 	// CrowdedRack is the advice to spread the replicas, if a rack holds a quorum needlessly.
 	CrowdedRack string `json:"-"`
 	// Table has the preference list of each partition, in the order of slots, as indexes of Members.

@@ -82,3 +82,24 @@ func TestAPlanMendsARackThatHoldsAQuorum(t *testing.T) {
 	mustRun(t, "cluster", "commit", "--yes", "--admin.listen="+nodes[3].Admin)
 	awaitResponse(t, nodes[3], "/metrics", "\nkvstore_crowded_partitions 0\n")
 }
+
+func TestTwoOfThreeReplicasStopOnlyOnPurpose(t *testing.T) {
+	t.Parallel()
+	nodes := process.Cluster(t, 2, "cluster.partitions=8", "server.stop_wait=1h")
+	const why = "only 2 of 3 replicas"
+	at, said := "--admin.listen="+nodes[0].Admin, ""
+	awaitStatus(t, nodes[0], "warning: Partitions lack replicas")
+	awaitResponse(t, nodes[1], "/stopz", why)
+	process.Await(t, func() bool {
+		out, err := kvstore(t, "status", "--in-sync", at)
+		said = out
+		return err != nil && strings.Contains(out, why)
+	}, func() string { return said })
+	nodes[1].Signal(syscall.SIGTERM)
+	awaitResponse(t, nodes[1], "/metrics", "\nkvstore_stop_waiting 1\n")
+	mustRun(t, "cluster", "allow-stop", at)
+	if err := nodes[1].Wait(); err != nil {
+		t.Error(err)
+	}
+	nodes[0].Stop()
+}

@@ -2,13 +2,18 @@
 // should go elsewhere while it catches up.
 //
 // A copy is reliable if it is neither damaged nor being filled, and has its vote. A node may stop if a majority
-// of each of its partitions' replicas has reliable copies without it. So routine stops take no quorum away.
+// of each of its partitions' replicas has reliable copies without it. So routine stops take no quorum away. A partition
+// that has only two of the replicas that were asked for can spare neither.
 //
 // # Two nodes that want to stop
 //
 // A node first says that it goes, and then asks the others. Of two nodes that do so together, at least one
-// hears of the other. It goes back to waiting, and tries again after a random time. If every node that answers
-// wants to stop, the whole cluster is being stopped, and none waits.
+// hears of the other. It goes back to waiting, and tries again after a random time.
+//
+// # A stop of the whole cluster
+//
+// No node waits if all members have said that they stop, or if a majority says so together and no answering
+// member stays. Silence says nothing. An operator can also end all waits, with AllowStops.
 //
 // Nodes are asked only when a method needs their answer. No reply to a client depends on this package. All
 // methods may be called concurrently.
@@ -18,6 +23,7 @@ import (
 	"context"
 	"encoding/json"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,10 +45,12 @@ type Options struct {
 	Ring func() *ring.Ring
 	// Reliable returns the partitions of which this node has a reliable copy, in ascending order.
 	Reliable func(*ring.Ring) []ring.Partition
+	// Refuses reports whether this node takes no writes.
+	Refuses func() bool
 	// Usable reports whether requests can use another member.
 	Usable func(ring.NodeID) bool
-	// Ask returns the answer of Judge.Serve at another member. It is nil for a release without this package.
-	Ask func(context.Context, ring.NodeID) ([]byte, error)
+	// Ask returns the answer of Judge.Serve at another member.
+	Ask func(ctx context.Context, id ring.NodeID, request []byte) ([]byte, error)
 }
 
 // Judge is a node's part in these decisions.
@@ -50,18 +58,26 @@ type Judge struct {
 	o      Options
 	stage  atomic.Int32
 	asking sync.Mutex // probes need no login, so they get one survey at a time
+	words  words
 }
 
 // New returns the Judge of a node that stays.
 func New(o Options) *Judge { return &Judge{o: o} }
 
 // Serve answers another member with this node's standing, in JSON.
-func (j *Judge) Serve(context.Context, ring.NodeID, []byte) ([]byte, error) {
+func (j *Judge) Serve(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+	var q request
+	if len(body) > 0 {
+		if err := json.Unmarshal(body, &q); err != nil {
+			return nil, err
+		}
+	}
+	j.words.hear(from, q)
 	return json.Marshal(j.own(j.o.Ring()))
 }
 
 func (j *Judge) own(r *ring.Ring) *standing {
-	s := &standing{Stage: stage(j.stage.Load())}
+	s := &standing{Stage: stage(j.stage.Load()), Refuses: j.o.Refuses(), Allowed: j.words.isAllowed()}
 	if r != nil {
 		s.Reliable = j.o.Reliable(r)
 	}
@@ -69,12 +85,13 @@ func (j *Judge) own(r *ring.Ring) *standing {
 }
 
 // survey asks the usable members. One that does not answer stays, and has no reliable copy.
-func (j *Judge) survey(ctx context.Context, r *ring.Ring) survey {
+func (j *Judge) survey(ctx context.Context, r *ring.Ring, allow bool) survey {
 	j.asking.Lock()
 	defer j.asking.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()
 	s := survey{ring: r, self: j.o.Self, members: map[ring.NodeID]*standing{j.o.Self: j.own(r)}}
+	body, _ := json.Marshal(request{Stops: s.members[s.self].Stage != stays, Allow: allow}) // two flags
 	var asked sync.WaitGroup
 	for _, m := range r.Members {
 		if m.ID == j.o.Self || m.State == ring.Removed || !j.o.Usable(m.ID) {
@@ -83,16 +100,14 @@ func (j *Judge) survey(ctx context.Context, r *ring.Ring) survey {
 		answer := new(standing)
 		s.members[m.ID] = answer
 		asked.Go(func() {
-			switch b, err := j.o.Ask(ctx, m.ID); {
-			case err != nil:
-			case b == nil:
-				answer.Reliable = heldBy(r, m.ID)
-			case json.Unmarshal(b, answer) != nil:
-				*answer = standing{}
+			if b, err := j.o.Ask(ctx, m.ID, body); err != nil || json.Unmarshal(b, answer) != nil {
+				*answer = standing{isSilent: true}
 			}
+			j.words.hear(m.ID, request{Stops: answer.Stage != stays})
 		})
 	}
 	asked.Wait()
+	s.stopping = j.words.stopping()
 	return s
 }
 
@@ -102,13 +117,44 @@ func (j *Judge) MayStop(ctx context.Context) error {
 	if r == nil {
 		return nil
 	}
-	return j.survey(ctx, r).mayStop()
+	return j.survey(ctx, r, false).mayStop()
 }
+
+// AnyMayStop returns nil if the cluster can spare any one of its members, or else the reason.
+func (j *Judge) AnyMayStop(ctx context.Context) error {
+	r := j.o.Ring()
+	if r == nil {
+		return nil
+	}
+	return j.survey(ctx, r, false).sparesAny()
+}
+
+// AllowStops lets all members stop without a wait for AllowedFor. It returns the names of those that have not
+// confirmed that.
+func (j *Judge) AllowStops(ctx context.Context) (unreached []string) {
+	j.words.hear(j.o.Self, request{Allow: true})
+	r := j.o.Ring()
+	if r == nil {
+		return nil
+	}
+	s := j.survey(ctx, r, true)
+	for _, m := range r.Members {
+		if said := s.members[m.ID]; m.State != ring.Removed && (said == nil || !said.Allowed) {
+			unreached = append(unreached, m.Name)
+		}
+	}
+	slices.Sort(unreached)
+	return unreached
+}
+
+// PeerUp says that a member has connected. It may have restarted since it said that it stops.
+func (j *Judge) PeerUp(id ring.NodeID) { j.words.forget(id) }
 
 // AwaitTurn returns when this node may stop, or when ctx ends. It tells waiting of each new reason to wait.
 // Afterwards the other members no longer count on this node, which must stop.
 func (j *Judge) AwaitTurn(ctx context.Context, waiting func(error)) {
 	defer j.stage.Store(int32(goes))
+	j.words.beginWait()
 	for said := ""; ctx.Err() == nil; {
 		j.stage.Store(int32(goes))
 		err := j.MayStop(ctx)
@@ -143,5 +189,5 @@ func (j *Judge) StepsBack(ctx context.Context) error {
 	if r == nil || j.Lacking() == 0 {
 		return nil
 	}
-	return j.survey(ctx, r).stepsBack()
+	return j.survey(ctx, r, false).stepsBack()
 }

@@ -15,7 +15,7 @@ import (
 
 // world has a Judge for each member of a ring. Each member is in one of the states of a picture:
 //
-//	. reliable    x down    f being filled    ? silent    o of an older release    w waits to stop    g goes
+//	. reliable    x down    f being filled    ? silent    d full disk    w waits to stop    g goes
 type world struct {
 	ring   *ring.Ring
 	judges []*Judge
@@ -28,10 +28,14 @@ func newWorld(t *testing.T, picture string, o ring.Options) *world {
 	for i, state := range picture {
 		id := ring.NodeID(i + 1)
 		members = append(members, ring.Member{ID: id, Name: fmt.Sprint("n", i+1), DC: fmt.Sprint("dc", i/3*min(len(o.PerDC), 1)), Rack: "r", Weight: 1})
-		j := New(Options{Self: id, Ring: func() *ring.Ring { return w.ring }, Ask: w.ask,
-			Usable: func(other ring.NodeID) bool { return w.states[other-1].Load() != 'x' },
+		j := New(Options{Self: id, Ring: func() *ring.Ring { return w.ring },
+			Ask: func(ctx context.Context, to ring.NodeID, request []byte) ([]byte, error) {
+				return w.ask(ctx, id, to, request)
+			},
+			Refuses: func() bool { return w.states[i].Load() == 'd' },
+			Usable:  func(other ring.NodeID) bool { return w.states[other-1].Load() != 'x' },
 			Reliable: func(r *ring.Ring) []ring.Partition {
-				if w.states[i].Load() == 'f' {
+				if now := w.states[i].Load(); now == 'f' || now == 'd' {
 					return nil
 				}
 				return heldBy(r, id)
@@ -48,15 +52,12 @@ func newWorld(t *testing.T, picture string, o ring.Options) *world {
 	return w
 }
 
-func (w *world) ask(ctx context.Context, id ring.NodeID) ([]byte, error) {
+func (w *world) ask(ctx context.Context, from, id ring.NodeID, request []byte) ([]byte, error) {
 	time.Sleep(time.Millisecond) // so that surveys overlap
-	switch w.states[id-1].Load() {
-	case '?':
+	if w.states[id-1].Load() == '?' {
 		return nil, errors.New("no answer")
-	case 'o':
-		return nil, nil
 	}
-	return w.judges[id-1].Serve(ctx, 0, nil)
+	return w.judges[id-1].Serve(ctx, from, request)
 }
 
 func expect(t *testing.T, what string, got error, want string) {
@@ -75,10 +76,11 @@ func TestWhenTheFirstNodeMayStop(t *testing.T) {
 		want    string
 	}{
 		{".", three, ""},
-		{"..", three, ""},
+		{"..", three, "only 2 of 3 replicas"},
+		{"..", ring.Options{N: 2}, ""},
+		{"...", five, ""},
 		{"...", three, ""},
 		{"f..", three, ""},
-		{".oo", three, ""},
 		{"..w", three, ""},
 		{"..x", three, "64 partitions have no quorum without n1: n3 is down"},
 		{"f.x", three, "n3 is down"},
@@ -87,7 +89,13 @@ func TestWhenTheFirstNodeMayStop(t *testing.T) {
 		{"..g", three, "n3 is stopping"},
 		{"......x", three, "n7 is down"},
 		{".wg", three, ""},
-		{".xx", three, ""},
+		{".xx", three, "n2 is down, n3 is down"},
+		{"fxx", three, "n2 is down, n3 is down"},
+		{".wx", three, ""},
+		{".wxxx", five, "n3 is down"},
+		{"dd.", three, ""},
+		{"d.x", three, "n3 is down"},
+		{".dd", three, "n2 lacks"},
 		{"fff", three, ""},
 		{"..x", ring.Options{N: 2}, ""},
 		{"....x", five, ""},
@@ -128,7 +136,7 @@ func TestTheReceiverOfAPartitionCounts(t *testing.T) {
 
 func TestTheFirstNodeStepsBackOnlyForAMajority(t *testing.T) {
 	for picture, want := range map[string]string{
-		"...": "", "..x": "", "f..": "in 64 partitions", "ff.....": "lacks the data", "foo": "lacks the data",
+		"...": "", "..x": "", "f..": "in 64 partitions", "ff.....": "lacks the data",
 		"f.x": "", "f.w": "", "ff.": "", "fff": "", "f": "", "f.?": "",
 	} {
 		expect(t, picture, newWorld(t, picture, ring.Options{N: 3}).judges[0].StepsBack(t.Context()), want)
@@ -173,5 +181,48 @@ func TestTheWaitEndsWithItsContext(t *testing.T) {
 		}
 		w.states[2].Store('.')
 		expect(t, "afterwards", w.judges[1].MayStop(t.Context()), "n1 is stopping")
+	})
+}
+
+func TestAnyMayStopAsksForEachMember(t *testing.T) {
+	for picture, want := range map[string]string{"...": "", "f..": "without n2: n1 lacks", "..": "only 2 of 3", ".": ""} {
+		expect(t, picture, newWorld(t, picture, ring.Options{N: 3}).judges[0].AnyMayStop(t.Context()), want)
+	}
+}
+
+func TestOnlyTheWordOfAPeerEndsAWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "...", ring.Options{N: 3})
+		stop := func(i int) {
+			w.judges[i].AwaitTurn(t.Context(), func(error) {})
+			w.states[i].Store('x')
+		}
+		stop(2)
+		go stop(1)
+		for _, state := range ".?x." {
+			w.states[0].Store(state)
+			if time.Sleep(time.Minute); w.states[1].Load() == 'x' {
+				t.Fatalf("n2 stops while n1 is %c", state)
+			}
+		}
+		w.judges[1].PeerUp(3) // n3 has returned, and crashed
+		stop(0)               // it is gone before n2 asks again
+		if time.Sleep(time.Minute); w.states[1].Load() != 'x' {
+			t.Error("n2 waits alone")
+		}
+	})
+}
+
+func TestAnOperatorAllowsStopsForAWhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "..x", ring.Options{N: 3})
+		if unreached := w.judges[0].AllowStops(t.Context()); fmt.Sprint(unreached) != "[n3]" {
+			t.Errorf("%v are not reached", unreached)
+		}
+		for _, want := range []string{"", "n3 is down"} {
+			expect(t, "n1", w.judges[0].MayStop(t.Context()), want)
+			expect(t, "n2", w.judges[1].MayStop(t.Context()), want)
+			time.Sleep(AllowedFor)
+		}
 	})
 }

@@ -22,6 +22,10 @@ const (
 type standing struct {
 	Stage    stage
 	Reliable []ring.Partition // ascending
+	Refuses  bool             `json:",omitempty"` // it takes no writes
+	Allowed  bool             `json:",omitempty"` // see Judge.AllowStops
+
+	isSilent bool // it has not answered
 }
 
 func (s *standing) has(p ring.Partition) bool {
@@ -48,6 +52,8 @@ type survey struct {
 	ring    *ring.Ring
 	self    ring.NodeID
 	members map[ring.NodeID]*standing
+	// stopping has the members that have said that they stop: true if they did while this node wanted to.
+	stopping map[ring.NodeID]bool
 }
 
 // absence says why requests cannot count on a member, or is "".
@@ -67,7 +73,7 @@ func (s survey) defect(p ring.Partition, position int) string {
 	if why := s.absence(id); why != "" {
 		return why
 	}
-	if !s.members[id].has(p) {
+	if at, ok := s.ring.Unfilled(p); !s.members[id].has(p) || ok && at == position {
 		return s.ring.Member(id).Name + " lacks data or votes"
 	}
 	if at, partner, ok := s.ring.Partner(p); ok && at == position {
@@ -81,57 +87,72 @@ func (s survey) isMendable(p ring.Partition) bool {
 	return slices.ContainsFunc(s.ring.Replicas(p), func(id ring.NodeID) bool { return s.members[id] != nil && s.members[id].has(p) })
 }
 
-// ownPosition returns the position of a partition's list that needs this node, or -1.
-func (s survey) ownPosition(p ring.Partition) int {
-	if at, partner, ok := s.ring.Partner(p); ok && partner == s.self {
-		return at
-	}
-	return slices.Index(s.ring.Replicas(p), s.self)
+// isHopeless reports whether all replicas of a partition have said that they lack it. No waiting helps then.
+func (s survey) isHopeless(p ring.Partition) bool {
+	return !s.isMendable(p) && !slices.ContainsFunc(s.ring.Replicas(p), func(id ring.NodeID) bool {
+		return !s.hasAnswered(id) && s.ring.Member(id).State != ring.Removed
+	})
 }
 
-// obstacles returns the defects because of which a partition's replicas in a data centre have no majority without
-// this node. The empty name stands for all replicas. Fewer than three never have one, so no waiting helps them.
-func (s survey) obstacles(p ring.Partition, dc string) (defects []string) {
-	own, all := s.ownPosition(p), 0
+func (s survey) hasAnswered(id ring.NodeID) bool {
+	return s.members[id] != nil && !s.members[id].isSilent
+}
+
+func (s survey) refuses(id ring.NodeID) bool { return s.members[id] != nil && s.members[id].Refuses }
+
+// positionOf returns the position of a partition's list that needs a member, or -1.
+func (s survey) positionOf(p ring.Partition, id ring.NodeID) int {
+	if at, partner, ok := s.ring.Partner(p); ok && partner == id {
+		return at
+	}
+	return slices.Index(s.ring.Replicas(p), id)
+}
+
+// leastToSpare is the least number of replicas that have a majority without one of them.
+const leastToSpare = 3
+
+// obstacles returns why a partition's replicas in a data centre have no majority without a member. The empty name
+// stands for all replicas. An operator who has asked for too few to spare one has accepted that.
+func (s survey) obstacles(p ring.Partition, without ring.NodeID, asked ring.DCReplicas) (defects []string) {
+	own, all := s.positionOf(p, without), 0
 	for position, id := range s.ring.Replicas(p) {
-		if dc != "" && s.ring.Member(id).DC != dc {
+		if asked.DC != "" && s.ring.Member(id).DC != asked.DC {
 			continue
 		}
 		all++
-		if why := s.defect(p, position); why != "" && position != own {
+		why := s.defect(p, position)
+		if s.refuses(without) && s.refuses(id) { // both serve only reads, and may need a restart to get better
+			why = s.absence(id)
+		}
+		if why != "" && position != own {
 			defects = append(defects, why)
 		}
 	}
-	if left := all - 1 - len(defects); all < 3 || 2*left > all {
+	switch left := all - 1 - len(defects); {
+	case 2*left > all || max(all, asked.N) < leastToSpare:
 		return nil
+	case all < asked.N:
+		return append(defects, fmt.Sprintf("they have only %d of %d replicas", all, asked.N))
 	}
 	return defects
 }
 
-// anyStays reports whether another member wants to go on.
-func (s survey) anyStays() bool {
-	for id, m := range s.members {
-		if id != s.self && m.Stage == stays {
-			return true
-		}
-	}
-	return false
-}
-
-// mayStop implements Judge.MayStop.
-func (s survey) mayStop() error {
-	self := s.ring.Member(s.self)
-	if self == nil || !s.anyStays() {
+// spares returns why the cluster cannot spare a member, or nil. All guards of stops rest on it. A single node is
+// no cluster.
+func (s survey) spares(m *ring.Member) error {
+	if m == nil || len(s.ring.Members) == 1 {
 		return nil
 	}
 	partitions, reasons := 0, map[string]bool{}
 	for p := range ring.Partition(s.ring.Q) {
-		if s.ownPosition(p) < 0 || !s.isMendable(p) {
+		if s.positionOf(p, m.ID) < 0 || s.isHopeless(p) {
 			continue
 		}
-		defects := s.obstacles(p, "")
-		if len(s.ring.PerDC) > 0 {
-			defects = append(defects, s.obstacles(p, self.DC)...)
+		defects := s.obstacles(p, m.ID, ring.DCReplicas{N: s.ring.N})
+		for _, asked := range s.ring.PerDC {
+			if asked.DC == m.DC {
+				defects = append(defects, s.obstacles(p, m.ID, asked)...)
+			}
 		}
 		for _, why := range defects {
 			reasons[why] = true
@@ -141,7 +162,49 @@ func (s survey) mayStop() error {
 	if partitions == 0 {
 		return nil
 	}
-	return fmt.Errorf("%d partitions have no quorum without %s: %s", partitions, self.Name, strings.Join(slices.Sorted(maps.Keys(reasons)), ", "))
+	return fmt.Errorf("%d partitions have no quorum without %s: %s", partitions, m.Name, strings.Join(slices.Sorted(maps.Keys(reasons)), ", "))
+}
+
+// sparesAny implements Judge.AnyMayStop.
+func (s survey) sparesAny() error {
+	for i := range s.ring.Members {
+		if err := s.spares(&s.ring.Members[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// allStop reports whether the whole cluster is being stopped, if this node is.
+func (s survey) allStop() bool {
+	all, together, earlier := 0, 0, 0
+	for _, m := range s.ring.Members {
+		if m.State == ring.Removed {
+			continue
+		}
+		all++
+		switch isRecent, hasSaid := s.stopping[m.ID]; {
+		case m.ID == s.self:
+			together++
+		case s.hasAnswered(m.ID) && s.members[m.ID].Stage == stays:
+			return false
+		case s.hasAnswered(m.ID) || isRecent:
+			together++
+		case hasSaid:
+			earlier++
+		case s.members[m.ID] != nil: // it runs
+			return false
+		}
+	}
+	return together+earlier == all || 2*together > all
+}
+
+// mayStop implements Judge.MayStop.
+func (s survey) mayStop() error {
+	if s.members[s.self].Allowed || s.allStop() {
+		return nil
+	}
+	return s.spares(s.ring.Member(s.self))
 }
 
 // lacks returns the number of copies that a member has lost and can get back. The replacement of a removed member
@@ -168,4 +231,23 @@ func (s survey) stepsBack() error {
 		return nil
 	}
 	return fmt.Errorf("the node lacks the data or its vote in %d partitions, and other nodes can take its clients", copies)
+}
+
+// Underreplicated returns the number of partitions that have fewer replicas than were asked for. A single node has none.
+func Underreplicated(r *ring.Ring) (partitions int) {
+	if r == nil || len(r.Members) == 1 {
+		return 0
+	}
+	for p := range ring.Partition(r.Q) {
+		replicas := 0
+		for _, i := range r.ReplicaIndexes(p) {
+			if r.Members[i].State != ring.Removed {
+				replicas++
+			}
+		}
+		if replicas < r.N {
+			partitions++
+		}
+	}
+	return partitions
 }

@@ -151,6 +151,7 @@ tests:
       - {series: 'kvstore_stop_waiting{job="kvstore-a", instance="n1"}', values: 0+0x20}
       - {series: 'kvstore_partitions_lacking{job="kvstore-b", instance="n1"}', values: 0+0x20}
       - {series: 'kvstore_stop_waiting{job="kvstore-b", instance="n1"}', values: 1+0x20}
+      - {series: 'kvstore_partitions_underreplicated{job="kvstore-c", instance="n1"}', values: 1+0x20}
       - {series: 'kvstore_crowded_partitions{job="kvstore-c", instance="n1"}', values: 64+0x20}
     promql_expr_test:
       - expr: *firing
@@ -158,6 +159,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="KvstoreNoSpareNode", job="kvstore-a", severity="warning"}', value: 1}
           - {labels: '{alertname="KvstoreNoSpareNode", job="kvstore-b", severity="warning"}', value: 1}
+          - {labels: '{alertname="KvstoreFewReplicas", job="kvstore-c", severity="warning"}', value: 1}
           - {labels: '{alertname="KvstoreRackHoldsQuorum", job="kvstore-c", severity="warning"}', value: 1}
 
   - name: a background job keeps failing
