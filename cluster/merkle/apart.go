@@ -101,14 +101,17 @@ func (c *contest) isContested(theirs, held *vclock.Object) bool {
 	})
 }
 
-// tombstone returns a record that deletes both objects. It is as early as it can be, so that later writes hold.
+// tombstone returns a record that deletes both objects.
 func (c *contest) tombstone(theirs, held *vclock.Object) ([]byte, error) {
 	var both vclock.Object
 	vclock.Merge(&both, theirs, held)
-	dot := vclock.Dot{Node: vclock.Contested, Time: max(c.horizon, both.Context.Newest()) + 1}
-	rules := vclock.Rules{Sums: true, Distant: true, KeepsDeadlines: true}
-	if _, err := rules.Put(&both, dot, nil, vclock.Sibling{Kind: vclock.Tombstone}, false); err != nil {
+	if err := both.Contest(c.horizon); err != nil {
 		return nil, err
 	}
 	return both.Append(nil), nil
+}
+
+// IsOutrun reports whether a copy is being filled because other replicas have collected tombstones without it.
+func (k *Keeper) IsOutrun(n ring.Partition) bool {
+	return k.partitionState(n).outrun
 }

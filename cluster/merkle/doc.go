@@ -75,7 +75,8 @@
 // A cache with several data centres abandons up to half of the replicas, so it outlasts the loss of one of two regions.
 // That keeps all strict writes, but not the others, so its policy has to allow the eviction of every key. Both halves
 // may go on then (apart.go). When they meet, the one with the lower collected horizon is filled. Its fill evicts each
-// key that it has changed meanwhile, or may have deleted, instead of taking the older value back.
+// key that it has changed meanwhile, or may have deleted, instead of taking the older value back. Such a copy is
+// outrun. It still answers the local reads that lack whole copies; package reads has the rule.
 //
 // # Filling
 //

@@ -327,7 +327,7 @@ func (k *Keeper) Appoint(ps []ring.Partition) error {
 		if !p.filling {
 			began++
 		}
-		p.filling = true
+		p.filling, p.outrun = true, false
 		p.renew()
 		p.agreed, p.collected = 0, 0
 	})

@@ -37,6 +37,7 @@ type partition struct {
 	lastTry        time.Time     // start of the last round
 	equalFrom      time.Time     // start of the last complete round that this node has led
 	reason         string        // why the last round did not end equal
+	outrun         bool          // see IsOutrun
 	unrestored     bool          // the last attempt to fill it has ended with errUnrestored
 	mayBeginEmpty  bool          // an operator has overruled errUnrestored
 	lostEverywhere bool          // all copies have lost records of the same keys
@@ -167,7 +168,7 @@ func (k *Keeper) change(ps []ring.Partition, sync bool, fn func(i int, p *partit
 	err := k.changeAndSave(ps, func(i int, p *partition) {
 		filling := p.filling
 		if fn(i, p); filling && !p.filling {
-			ended[ps[i]] = p.edition
+			ended[ps[i]], p.outrun = p.edition, false
 		}
 	})
 	if err == nil {
@@ -289,6 +290,9 @@ func (k *Keeper) learnHorizon(n ring.Partition, from ring.NodeID, collected hlc.
 	p.reported = max(p.reported, collected)
 	behind := p.agreed < collected
 	old := behind && !p.filling
+	if hasData := !p.filling || p.agreed != 0; behind && hasData {
+		p.outrun = true
+	}
 	k.mu.Unlock()
 	if r := k.o.Ring(); behind && r.Holds(n, k.o.Self) { // writes have to know it before the fill has its turn
 		first, last := r.SlotRange(n)

@@ -31,6 +31,21 @@ const Blank Incarnation = math.MaxUint64
 // Contested is the incarnation of the tombstones by which a cache evicts the keys that its data centres disagree about.
 const Contested = Blank - 1
 
+// HasValueUpTo reports whether the object is not deleted, and has a part from at or before a horizon.
+func (o *Object) HasValueUpTo(horizon hlc.Timestamp) bool {
+	shown, _ := o.Shown()
+	return shown != TypeNone && o.Oldest() <= horizon
+}
+
+// Contest deletes the object by a Contested tombstone. It is after a horizon, but as early as it can be, so that later
+// writes hold.
+func (o *Object) Contest(horizon hlc.Timestamp) error {
+	dot := Dot{Node: Contested, Time: max(horizon, o.Context.Newest()) + 1}
+	rules := Rules{Sums: true, Distant: true, KeepsDeadlines: true}
+	_, err := rules.Put(o, dot, nil, Sibling{Kind: Tombstone}, false)
+	return err
+}
+
 // IncidentalProtocol is the first protocol version with Strict.Incidental and Strict.Barred.
 const IncidentalProtocol = 10
 

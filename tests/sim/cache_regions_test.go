@@ -2,14 +2,15 @@ package sim
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"kvstore/cluster/keyspace/evict"
 )
 
-// A full cache goes on while one of two regions is lost or cut off, in the second case on both sides. Afterwards no
-// value is back that either side has deleted, overwritten or evicted.
+// A full cache goes on while one of two regions is lost or cut off, in the second case on both sides. Both serve while
+// they meet again. No value is back that either side has deleted, overwritten or evicted.
 func TestCacheWithoutARegion(t *testing.T) {
 	for i := range 2 * *outageSeeds {
 		seed := *fromSeed + i
@@ -35,6 +36,10 @@ func (s *cacheScene) loseRegion(isKilled bool) {
 		s.must("set hot:%d old", i)
 	}
 	s.runFor(time.Second)
+	for _, m := range s.machines {
+		m.moveRate = 500
+		m.up().SetTransferRate(m.moveRate)
+	}
 	strike := Strike{Fault: IsolateCentre, Draw: 1, Length: (away + 6) * time.Second}
 	if isKilled {
 		strike.Fault, sides = KillCentre, sides[:1]
@@ -48,7 +53,12 @@ func (s *cacheScene) loseRegion(isKilled bool) {
 		}
 	}
 	for step := range 20 * away {
-		for _, s.client = range sides {
+		for side, l := range sides {
+			if s.client = l; step%10 == 0 { // in use, and so not evicted
+				s.must("hset large%d f%d %s", side, step/10%6, padding)
+				s.must("incr count%d", side)
+				s.must("sadd small%d old", side)
+			}
 			s.must("%s", s.nextPage())
 			s.must("get hot:%d", step%(2*hot))
 		}
@@ -62,10 +72,53 @@ func (s *cacheScene) loseRegion(isKilled bool) {
 			s.t.Errorf("after %d pages %s holds %+v", s.pages, m.name(), held)
 		}
 	}
+	s.serveDuringFills(isKilled)
 	for _, m := range s.machines {
 		s.awaitFilled(m)
 	}
 	for side := range 2 {
 		s.checkKeys(side, "")
+	}
+}
+
+// serveDuringFills uses all types on both sides, while the fills of the regions that have met stand almost still.
+func (s *cacheScene) serveDuringFills(wasKilled bool) {
+	s.awaitWhole("to be whole again")
+	for _, m := range s.machines { // so that the keys below stay
+		m.up().Cache().SetLimit(evict.Limit{Bytes: 2 * cacheBytes, Policy: evict.AllKeysLRU})
+	}
+	s.runFor(time.Second)
+	for side := range 2 {
+		s.client = s.listen(side)
+		for _, command := range []string{"hlen large#", "incr count#", "sadd small# new", "hset large# g v", "del large# count# small#"} {
+			s.must("%s", strings.ReplaceAll(command, "#", fmt.Sprint(side)))
+		}
+		s.want[fmt.Sprintf("exists large%d count%d small%d", side, side, side)] = "0"
+		for i := range int64(12) {
+			s.client = s.listen((side + 2*int(i)) % len(s.machines))
+			s.must("hset fields%d f%d %s", side, i, padding)
+			s.must("mset a%d %d b%d %d", side, i+1, side, i+1)
+			s.must("incr n%d", side)
+			for _, read := range []string{"hlen fields", "get a", "get n"} {
+				if got := s.must("%s%d", read, side); got.Int() != i+1 {
+					s.t.Errorf("%s%d: %q, want %d", read, side, got.Raw, i+1)
+				}
+			}
+			s.must("hgetall fields%d", side)
+			get := fmt.Sprint("get hot:", i)
+			_, isDeleted := s.want[get]
+			isKnown := int(i)%2 == side || wasKilled
+			if got := s.must("%s", get).String(); isDeleted && isKnown && got != "" {
+				s.t.Errorf("%s in %s: %q", get, centre(side), got)
+			}
+		}
+	}
+	filling := int64(0)
+	for _, m := range s.machines {
+		filling += m.up().Entropy().Filling.Load()
+		m.up().SetTransferRate(1 << 30)
+	}
+	if filling == 0 {
+		s.t.Error("the fills have ended too soon")
 	}
 }

@@ -49,6 +49,8 @@ type machine struct {
 	upgraded     bool  // it has run a process that speaks the newest protocol
 	damagedFiles bool  // files that are read only at a start may be damaged
 	previousDisk image // the previous disk; its disk field is nil if there was none
+
+	moveRate int64 // of its next process, for fills and moves, in bytes a second; 0 is the default
 }
 
 // process is one run of a machine's server.
@@ -121,6 +123,7 @@ func (m *machine) options(p *process) cluster.Options {
 	if m.upgraded = !o.Earlier; w.isUpgraded() {
 		o.WayBack = time.Second
 	}
+	o.Transfer.Rate = m.moveRate
 	o.Storage.ScrubPeriod = w.c.Period
 	o.Storage.FS = &vfs.Faulty{FS: m.disk.View(), Inject: p.inject}
 	if w.c.Log != nil {

@@ -42,6 +42,8 @@ type Options struct {
 	Hints Hints
 	// Collections may be nil if no operation uses collections.
 	Collections Collections
+	// Cache may be nil if no key is ever evicted.
+	Cache Cache
 	// Lineage serves retries. LinkBytes bounds the links that the node keeps.
 	Lineage   Lineage
 	LinkBytes int

@@ -43,7 +43,8 @@ func (c *Coordinator) AcceptRead(v *quorum.View, from ring.NodeID, m *wire.Messa
 		c.node.Reject(from, m, c.node.MisplacedStatus(v, m), "")
 		return
 	}
-	if lacks := c.node.Lacks(v, partition); lacks != 0 {
+	answersOutrun := m.Flags&wire.Outrun != 0 && c.node.IsOutrun(partition, m.Key)
+	if lacks := c.node.Lacks(v, partition); lacks != 0 && !answersOutrun {
 		status := wire.NoQuorum
 		if lacks == owner.LacksLatest && !v.MoveOf(partition).Filling {
 			status = wire.WrongEpoch // the copy is about to catch up, so the read is worth trying again
@@ -151,7 +152,7 @@ func (c *Coordinator) ServeElements(_ context.Context, _ ring.NodeID, request []
 		return nil, op.ErrNotReady
 	}
 	answer, err := c.node.Options.Replica.ServeElements(request, replica.MergeRule{})
-	if use == replica.AsSource && !c.node.Filled(k.Token) {
+	if use == replica.AsSource && !c.node.IsSourceOf(k) {
 		return nil, op.ErrNotReady
 	}
 	return answer, err

@@ -100,6 +100,8 @@ type readCommand struct {
 	others    bool   // the local copy is known to be damaged and is not asked
 	legacy    syncLegacy
 	rotation  rotation // of a hot key: which replica is asked
+
+	takesOutrun bool // see read_outrun.go
 }
 
 // readAnswers are the answers of replicas. All of it is guarded by mu. Nodes are named by their position

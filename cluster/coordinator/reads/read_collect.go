@@ -76,6 +76,9 @@ func (o *readOp) send(pos int) {
 	if here := o.local; here >= 0 && o.tally.OK>>uint(here)&1 != 0 && len(o.answered[here].object) > 0 {
 		m.Digest = vclock.DigestOf(o.answered[here].object)
 	}
+	if o.takesOutrun {
+		m.Flags |= wire.Outrun
+	}
 	if o.collects != 0 {
 		m.Kind, m.Origin = wire.Collect, uint64(o.collects)
 	}
@@ -280,6 +283,11 @@ func (o *readOp) join(pos int, m *wire.Message) {
 func (o *readOp) conclude() readState {
 	if o.outlined > 0 {
 		return o.concludeOutline()
+	}
+	if o.takesOutrun {
+		if next, isDecided := o.screenOutrun(); isDecided {
+			return next
+		}
 	}
 	if o.comparesHeads() {
 		return o.compareHeads()

@@ -18,6 +18,9 @@ func (o *readOp) assign(place *quorum.Placement) {
 	lacking := place.Filling // a fallback lacks what these copies lack, too
 	if o.local >= 0 {
 		lacks := o.c.node.Lacks(v, o.partition)
+		if o.takesOutrun && o.c.node.IsOutrun(o.partition, o.key.Name) {
+			lacks = 0
+		}
 		switch {
 		case o.c.node.Votes(o.partition):
 		case o.linearizable:

@@ -79,7 +79,7 @@ func (c *Coordinator) putRead(o *readOp) {
 		large = large || cap(o.answered[i].object) > inflight.MaxKept
 	}
 	o.state, o.now, o.err, o.req, o.next, o.v, o.result, o.saw = readIdle, time.Time{}, nil, nil, nil, nil, nil, nil
-	o.others, o.damaged, o.loading = false, false, false
+	o.others, o.takesOutrun, o.damaged, o.loading = false, false, false, false
 	o.readPages, o.readStrict = readPages{}, readStrict{}
 	o.legacy = syncLegacy{}
 	o.merged.Reset()

@@ -57,7 +57,8 @@ func (o *readOp) ran(object *vclock.Object, err error) {
 // collection. Or the read serves a write on a copy that is being filled, whose values may have
 // been removed long ago. The caller holds mu.
 func (o *readOp) comparesHeads() bool {
-	if vclock.IsPaged(o.saw) || len(o.unequal) > 0 || o.c.node.MayBeCollected(o.partition, o.key.Token, o.saw) {
+	mayBeCollected := !o.takesOutrun && o.c.node.MayBeCollected(o.partition, o.key.Token, o.saw)
+	if vclock.IsPaged(o.saw) || len(o.unequal) > 0 || mayBeCollected {
 		return true
 	}
 	for set := o.tally.OK | o.spent; set != 0; set &= set - 1 {

@@ -103,7 +103,7 @@ func (o *readOp) loaded(pos int, s *replica.Scratch, err error) readState {
 	switch {
 	case !o.validatedBySync(bit) && !o.met():
 		return o.ask()
-	case o.tally.OK|o.spent == bit && o.next == nil:
+	case o.tally.OK|o.spent == bit && o.next == nil && !o.takesOutrun:
 		o.run(&s.Object, s.Buf[:0])
 		return o.end(nil)
 	}

@@ -34,6 +34,10 @@ func (o *readOp) awaitRing() readState {
 // awaitReach waits until the reach of another node is known. The read ends with err if no more nodes may
 // be up. The caller holds mu.
 func (o *readOp) awaitReach(err error) readState {
+	if o.mayTakeOutrun() {
+		o.takesOutrun, o.isWhole = true, true
+		return o.restart()
+	}
 	mayChange := o.unknown != 0 || o.assigned.Undecided || o.v.Undecided(o.partition, o.levels.Mode, o.levels.R)
 	if o.left() <= 0 || !mayChange {
 		return o.end(err)

@@ -142,7 +142,7 @@ func (c *Coordinator) answerQuery(operation *op.Op, q *wire.Message) (a wire.Mes
 // beginReply runs the operation of a query.
 func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message) (a wire.Message, err error) {
 	v, key := c.node.View(), replica.Key{Token: q.Token, DB: q.DB, Name: q.Key}
-	hasCopy := v != nil && v.Local[v.Ring.PartitionOf(q.Token)] >= 0 && c.node.Filled(q.Token)
+	hasCopy := v != nil && v.Local[v.Ring.PartitionOf(q.Token)] >= 0 && c.node.IsSourceOf(key)
 	if operation == nil || operation.Write || !hasCopy {
 		return a, op.ErrNoQuorum
 	}

@@ -195,6 +195,8 @@ type Flags uint8
 const (
 	// DigestOnly on a Read: the digest suffices, the reply need not contain the object.
 	DigestOnly Flags = 1 << 0
+	// Outrun on a Read: an outrun copy of a cache may answer too. Releases before 0.6.0 ignore it, and refuse.
+	Outrun Flags = 1 << 1
 	// Known on a Replicate with Repair: the partition's first replica holds the object.
 	Known Flags = 1 << 0
 	// Unvouched on a ReadReply or a ReplicateAck: the replica has not accepted the strict object under
