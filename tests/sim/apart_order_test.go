@@ -211,3 +211,12 @@ func runFollower(t *testing.T, seed uint64, centres int, fault func(*follower)) 
 		}
 	})
 }
+
+// One machine of the writer's data centre, the primary of its stream, reaches no other one. Its writes take a detour.
+func TestFollowerBesideAMachineWithoutARoute(t *testing.T) {
+	runFollower(t, *fromSeed, 2, func(f *follower) {
+		for place := range 3 {
+			f.separate(f.machineIn(0, 0), f.machineIn(1, place))
+		}
+	})
+}

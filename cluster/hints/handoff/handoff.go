@@ -16,7 +16,8 @@
 //
 // A replica passes the hints of another data centre on to the replicas beside it, and keeps hints for those that
 // do not take them (nearby.go). So one hint stands for a whole data centre, and any of its replicas may get it.
-// A long object is sent only if that replica lacks it (offer.go).
+// A long object is sent only if that replica lacks it (offer.go). A node without a route to that data centre sends
+// its hints by way of a node beside it (detour.go).
 //
 // # Writes that no hint stands for
 //
@@ -40,6 +41,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -116,6 +118,8 @@ type Handoff struct {
 	counted  chan struct{} // closed once the hints on disk are counted
 
 	abandoned sync.Map // its keys are the ids of members; see Abandon
+	refusals  sync.Map // the time of the last one, by the id of a distant node
+	detours   atomic.Pointer[call.Detours]
 
 	mu      sync.Mutex
 	targets map[ring.NodeID]*target // guarded by mu
@@ -131,6 +135,7 @@ type target struct {
 	stuck    bool            // the last pass ended no hint
 	replayer *hints.Replayer // goes on where the last pass ended
 	aged     time.Time       // when its hints were last looked through for their age
+	moved    time.Time       // when it last took a hint, or a part of a collection
 	logged   time.Time       // when a failed pass was last logged
 }
 
@@ -205,6 +210,7 @@ func (h *Handoff) Run() {
 		case <-h.wake:
 		}
 		h.logDropped()
+		h.findDetours()
 		for _, id := range h.hints.Doubtful() {
 			h.recount(id)
 		}
@@ -271,7 +277,7 @@ func (h *Handoff) pass(id ring.NodeID) {
 	began := time.Now()
 	ended, err := h.replayer(id).Pass(h.o.Work.Context())
 	h.mu.Lock()
-	h.target(id).stuck = ended == 0 && h.o.Prompt(id) // otherwise it was lost meanwhile
+	h.target(id).stuck = ended == 0 && h.reaches(id) // otherwise it was lost meanwhile
 	h.mu.Unlock()
 	if ended > 0 && !h.isAbandoned(id) {
 		h.o.Logger.Info().Str("node", h.o.Calls.Name(id)).Int("keys", ended).Dur("took_ms", time.Since(began)).Msg("a node got what it had missed")
@@ -411,5 +417,5 @@ func (h *Handoff) ask(ctx context.Context, to ring.NodeID, method call.Method, b
 	}
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	return h.o.Calls.Ask(ctx, to, method, body)
+	return h.o.Calls.AskBy(ctx, h.knownDetours(), to, method, body)
 }

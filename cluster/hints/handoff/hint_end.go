@@ -16,6 +16,9 @@ const endAttempts = 3
 
 // End implements hints.Host.
 func (h host) End(done []hints.Done) (ended int, err error) {
+	if len(done) > 0 {
+		h.noteMoved(done[0].Target)
+	}
 	var running sync.WaitGroup
 	var tasks []endTask
 	for i := range done {

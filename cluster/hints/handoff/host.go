@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"kvstore/cluster/hints"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/ring/transfer"
 	"kvstore/cluster/rpc/call"
@@ -36,9 +38,9 @@ func (h host) Holders(of *hints.Hint) (to []ring.NodeID, gone, ok bool) {
 		return nil, false, false // the copy is no source
 	}
 	receiver := h.receiverIn(r, p, of.Target)
-	isAwaited := h.o.Prompt(receiver) || !h.hints.Expired(of) && !h.isAbandoned(of.Target)
+	isAwaited := h.reaches(receiver) || !h.hints.Expired(of) && !h.isAbandoned(of.Target)
 	if transfer.Concerns(r, p, of.Target) && isAwaited {
-		return []ring.NodeID{receiver}, false, h.o.Prompt(receiver)
+		return []ring.NodeID{receiver}, false, h.reaches(receiver)
 	}
 	if r.Holds(p, h.o.Self) {
 		return nil, true, true
@@ -70,11 +72,16 @@ func (h host) Send(ctx context.Context, to ring.NodeID, batch []byte) ([]byte, e
 	for i := 0; i < len(items) && err == nil; i++ {
 		if vclock.IsPaged(items[i].Object) {
 			err = h.o.Replica.Push(items[i].Key, func(request []byte) ([]byte, error) {
-				return h.ask(ctx, to, call.Elements, request)
+				answer, err := h.ask(ctx, to, call.Elements, request)
+				if _, use, _ := replica.ParseRequest(request); err == nil && use == replica.AsTarget {
+					h.noteMoved(to)
+				}
+				return answer, err
 			}, 0)
 		}
 	}
 	if err != nil {
+		h.refusals.Store(to, time.Now())
 		return nil, err
 	}
 	if h.isDistant(to) {

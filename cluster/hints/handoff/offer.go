@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"slices"
+	"time"
 
 	"kvstore/cluster/hints"
 	"kvstore/cluster/op"
@@ -56,6 +58,9 @@ func (h *Handoff) sendLacking(ctx context.Context, to ring.NodeID, items []hints
 	})
 	if err == nil {
 		err = ask(call.HandoffNearby, func(object []byte) []byte { return object })
+	}
+	if slices.Contains(all.Held, false) {
+		h.refusals.Store(to, time.Now())
 	}
 	return all.Append(nil), err
 }

@@ -119,6 +119,9 @@ const (
 	// Hold and Unhold begin and end the hold of a flush; see package keyspace. Since protocol 12.
 	Hold   Method = 150
 	Unhold Method = 151
+	// Reaches asks which nodes the callee can pass a call to, and Detour makes it do so; see detour.go. Since protocol 13.
+	Reaches Method = 160
+	Detour  Method = 161
 	// Standing asks which reliable copies a member has, and whether it is about to stop; see package spare. Since protocol 12.
 	Standing Method = 170
 )
