@@ -28,7 +28,7 @@ func (n *Node) openEvictor() {
 			}
 			return count
 		},
-		Behind: n.reach.SaysBehind, Calls: n.calls, Work: n.work, Logger: n.log,
+		Refuses: n.refusesWrites, Behind: n.reach.SaysBehind, Calls: n.calls, Work: n.work, Logger: n.log,
 	})
 }
 
@@ -45,7 +45,14 @@ func (n *Node) reclaim(live int64) bool {
 // fillsCache reports whether this node is being filled as a member of a cache, as after it was abandoned.
 func (n *Node) fillsCache() bool { return n.evictor.IsActive() && n.keeper.Metrics.Filling.Load() > 0 }
 
-// mayHoldEvicted reports whether such a fill has not reached a slot yet.
+// hasOutdatedCache reports whether this node misses the keys of a cache, so that others have to choose what is evicted.
+func (n *Node) hasOutdatedCache() bool {
+	return n.fillsCache() || n.evictor.IsActive() && n.refusesWrites()
+}
+
+func (n *Node) refusesWrites() bool { return n.db.WriteError() != nil }
+
+// mayHoldEvicted reports whether the fill of a cache has not reached a slot yet.
 func (n *Node) mayHoldEvicted(s ring.Slot) bool {
 	if !n.fillsCache() {
 		return false

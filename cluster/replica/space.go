@@ -18,8 +18,9 @@ type space struct {
 	deleted [ring.Slots]atomic.Int64 // the part of bytes that deleted keys take
 	// expires is, by slot, a Unix millisecond before which no value that is worth dropping expires; 0
 	// if none ever does. earliest is the same for all slots.
-	expires  [ring.Slots]atomic.Int64
-	earliest atomic.Int64
+	expires   [ring.Slots]atomic.Int64
+	earliest  atomic.Int64
+	hasFields atomic.Bool // a field has had a deadline
 }
 
 // worthDropping is the size from which a record is clearly larger than a tombstone.
@@ -59,6 +60,7 @@ func (h *Head) deletedBytes() int64 {
 // noteDeadline notes the end of a record's value, or of its first field.
 func (p *space) noteDeadline(slot ring.Slot, h *Head) {
 	if h.FieldEnd != 0 {
+		p.hasFields.Store(true)
 		p.lower(slot, h.FieldEnd)
 	}
 	if e := h.expiry(); ends(e) && !h.Short {
@@ -117,6 +119,11 @@ func Expired(o *vclock.Object, at hlc.Timestamp) bool {
 func (r *Replica) MayHaveExpired(at hlc.Timestamp) bool {
 	earliest := r.space.earliest.Load()
 	return earliest != 0 && earliest < at.Millis()
+}
+
+// MayHaveExpiredFields is MayHaveExpired, but false if no field has had a deadline since the start.
+func (r *Replica) MayHaveExpiredFields(at hlc.Timestamp) bool {
+	return r.space.hasFields.Load() && r.MayHaveExpired(at)
 }
 
 // EndExpiredPass brings MayHaveExpired up to date after calls of EachExpired.

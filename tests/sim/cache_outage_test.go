@@ -165,3 +165,45 @@ func (s *cacheScene) checkSize(absent *machine, keysBefore int64) {
 		}
 	}
 }
+
+// Expired fields go before living keys, also while a machine is dead.
+func TestExpiredFieldsEvictNoKey(t *testing.T) {
+	for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
+		runCacheScene(t, func(c *Config) {
+			c.Machines, c.Mode, c.Cache.Strict, c.Cache.Bytes = 3, mode, true, 10*cacheBytes
+		}, func(s *cacheScene) {
+			store := func(from, to int) {
+				for i := from; i < to; i++ {
+					s.keep("", fmt.Sprint("user:", i), strings.Repeat("v", 2000))
+				}
+			}
+			store(0, 20)
+			s.machines[2].kill()
+			for i := range 12 {
+				s.runFor(time.Second)
+				s.must("hset h%d owner 1", i)
+				s.must("hsetex h%d px 200 fields 1 f %s", i, strings.Repeat("v", cacheBytes))
+			}
+			s.runFor(1300 * time.Millisecond)
+			store(20, 76) // a burst, for which only the last fields are in the way
+			s.runFor(time.Second)
+			s.checkKeys(0, "")
+		})
+	}
+}
+
+// A node above its limit whose disk takes no evictions neither stops the cache, nor empties it.
+func TestCacheBesideANodeThatCannotShrink(t *testing.T) {
+	runCacheScene(t, func(c *Config) { c.Machines = 3 }, func(s *cacheScene) {
+		s.browse(8)
+		m, before := s.machines[2], s.must("dbsize").Int()
+		m.disk.SetCapacity(m.disk.Used())
+		s.client.do(s.nextPage())
+		s.runFor(2 * time.Second)
+		m.up().Cache().SetLimit(evict.Limit{Bytes: m.up().Cache().Stats().Bytes, Policy: evict.AllKeysLRU})
+		s.browse(10)
+		if keys := s.must("keys *").Count; int64(keys) < before*8/10 {
+			t.Errorf("%d of %d keys are left", keys, before)
+		}
+	})
+}

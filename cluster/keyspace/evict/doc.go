@@ -31,7 +31,8 @@
 //
 // A pass over the slots that have expired values replaces them by tombstones (expired.go). It needs all
 // members, because a tombstone would hide a write that only an absent node has. The same pass removes the
-// expired fields of hashes.
+// expired fields of hashes. A cache that is about to evict does without absent members, and a pass comes before
+// its evictions.
 //
 // All methods may be called concurrently.
 package evict

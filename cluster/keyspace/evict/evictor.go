@@ -39,6 +39,8 @@ type Options struct {
 	Hints       func() (count int64)
 	// Behind reports whether a member says that its copies are out of date.
 	Behind func(ring.NodeID) bool
+	// Refuses reports whether the disk refuses writes. It may still take deletes.
+	Refuses func() bool
 	// LowOnSpace reports whether the disk is nearly full.
 	LowOnSpace func() bool
 	// Reclaim makes the engine free the space of obsolete values if it holds clearly more than so many
@@ -54,6 +56,9 @@ type Options struct {
 // fruitlessRest is the ratio of pause to work after a walk that has found no key.
 const fruitlessRest = 10
 
+// sweepEvery is the least time between two waits for expired fields. A new report comes within it.
+const sweepEvery = 2 * reportEvery
+
 // Evictor keeps the nodes whose partitions it leads within their limits, and drops expired values.
 type Evictor struct {
 	o        Options
@@ -64,6 +69,8 @@ type Evictor struct {
 	rooms    atomic.Pointer[[]Room] // by partition; nil if all are Free
 	evicted  atomic.Int64
 	spared   atomic.Bool // the last sample has passed over a key that Limit.Strict would allow
+
+	wantsPass, passed chan struct{} // hold a token when sweepFields asks for a pass, and after one
 
 	mu      sync.Mutex
 	limit   Limit                  // guarded by mu
@@ -78,7 +85,8 @@ func New(o Options) *Evictor {
 		o.OnEvicted = func(replica.Key, vclock.Dot) {}
 	}
 	e := &Evictor{o: o, limit: o.Limit, news: make(chan struct{}, 1), pressed: make(chan struct{}, 1),
-		burdened: make(chan struct{}, 1), reports: map[ring.NodeID]report{}}
+		burdened: make(chan struct{}, 1), wantsPass: make(chan struct{}, 1), passed: make(chan struct{}, 1),
+		reports: map[ring.NodeID]report{}}
 	o.Calls.Handle(call.Pressure, e.serve)
 	return e
 }
@@ -206,10 +214,15 @@ func (e *Evictor) pause(d time.Duration) bool {
 // relieve evicts for the members that are pressed. It skips reports from before its last evictions, whose
 // excess is out of date.
 func (e *Evictor) relieve() {
-	for ended := (time.Time{}); e.await(e.pressed); {
+	var ended, swept time.Time
+	for e.await(e.pressed) {
 		r, began := e.o.Ring(), time.Now()
 		policies, want := e.shares(r, ended)
 		if want == 0 {
+			continue
+		}
+		if began.Sub(swept) >= sweepEvery && e.sweepFields() {
+			ended, swept = time.Now(), time.Now()
 			continue
 		}
 		found := e.evict(r, policies, want)

@@ -30,12 +30,12 @@ func (e *Evictor) dropExpired() {
 	var ended time.Time
 	var took time.Duration
 	var last replica.ExpiredScan
-	for e.pause(shortEvery) {
+	for ; e.awaitPass(); notify(e.passed) {
 		r, now := e.o.Ring(), e.o.Now()
 		if r == nil || !e.o.Replica.MayHaveExpired(hlc.FromTime(now.Add(-expiryMargin))) {
 			continue
 		}
-		short, rest := e.own().excess > 0 || e.o.LowOnSpace(), max(passEvery, passRest*took)
+		short, rest := e.own().excess > 0 || e.isAnyEvicting() || e.o.LowOnSpace(), max(passEvery, passRest*took)
 		if short {
 			rest = min(passRest*took, time.Minute)
 		} else if last.Read > cheapPass && last.Found < last.Read/poorYield {
@@ -48,6 +48,36 @@ func (e *Evictor) dropExpired() {
 			ended, took = time.Now(), time.Since(began)
 		}
 	}
+}
+
+// awaitPass waits until a pass may be due. It returns false if the node ends first.
+func (e *Evictor) awaitPass() bool {
+	select {
+	case <-time.After(shortEvery):
+	case <-e.wantsPass:
+	case <-e.o.Work.Done():
+		return false
+	}
+	return true
+}
+
+// sweepFields gives a pass the time to remove expired fields, and reports whether there may have been any. The hand
+// would evict many living keys before it met the few hashes that have them. The wait ends early if writes wait.
+func (e *Evictor) sweepFields() bool {
+	if !e.o.Replica.MayHaveExpiredFields(hlc.FromTime(e.o.Now().Add(-expiryMargin))) {
+		return false
+	}
+	select {
+	case <-e.passed:
+	default:
+	}
+	notify(e.wantsPass)
+	for began := time.Now(); e.pause(lookEvery) && len(e.passed) == 0; {
+		if waited := time.Since(began); waited >= shortEvery || waited >= maxWalk && e.rooms.Load() != nil {
+			break
+		}
+	}
+	return true
 }
 
 // pass drops the expired values of all partitions that this node holds.
@@ -77,17 +107,25 @@ func (e *Evictor) pass(r *ring.Ring, now time.Time, short bool) (sum replica.Exp
 	return sum
 }
 
-// drop leaves out a partition of which a fallback has writes, because a tombstone would hide them.
+// drop leaves out a partition of which a fallback has writes, because a tombstone would hide them. A cache
+// that would soon evict the keys drops them at the level of evictions instead, and so needs no further replicas.
 func (e *Evictor) drop(r *ring.Ring, p ring.Partition, keys []replica.Key) error {
+	if e.isAnyEvicting() || e.isCrowded() && e.Policy() != NoEviction {
+		return e.atEvictionLevel(r, func(l op.Levels) error { return e.submitDrops(keys, l) })
+	}
 	if !e.o.Comparisons.OnlyAtReplicas(e.o.Work.Context(), r, p) {
 		return op.ErrNoQuorum
 	}
+	return e.submitDrops(keys, op.Levels{R: op.All, W: op.All})
+}
+
+func (e *Evictor) submitDrops(keys []replica.Key, levels op.Levels) error {
 	args := [][]byte{[]byte(dropName)}
 	for round := 0; round < dropRounds && len(keys) > 0; round++ {
 		requests := make([]op.Request, len(keys))
 		for i, k := range keys {
 			q := &requests[i]
-			q.Op, q.DB, q.Key, q.Args, q.Levels = e.o.Ops[dropName], k.DB, k.Name, args, op.Levels{R: op.All, W: op.All}
+			q.Op, q.DB, q.Key, q.Args, q.Levels = e.o.Ops[dropName], k.DB, k.Name, args, levels
 		}
 		if err := e.submit(requests); err != nil {
 			return err
@@ -108,4 +146,16 @@ func (e *Evictor) drop(r *ring.Ring, p ring.Partition, keys []replica.Key) error
 func (e *Evictor) isCrowded() bool {
 	limit := e.own().Bytes
 	return limit > 0 && e.size().keys > limit/2
+}
+
+// isAnyEvicting reports whether keys are being evicted for any member.
+func (e *Evictor) isAnyEvicting() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, r := range e.reports {
+		if r.excess > 0 && r.Policy != NoEviction {
+			return true
+		}
+	}
+	return false
 }

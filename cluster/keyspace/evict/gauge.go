@@ -16,6 +16,8 @@ const (
 	usesEvery = 50 * time.Millisecond
 	// stuckAfter is how long writes wait while a full node gets no emptier.
 	stuckAfter = 3 * time.Second
+	// helpedWithin is how long a node whose disk refuses writes asks for evictions that do not make it emptier.
+	helpedWithin = 2 * time.Second
 	// shedWithin is how long they wait while a backlog that overflows gets no smaller.
 	shedWithin = 15 * time.Second
 	// reclaimWithin is how long they wait for the disk. After that they run, and may find it full.
@@ -29,6 +31,8 @@ type gauge struct {
 	// roomAt is when the node was last below its limit or got emptier, and spaceAt when its disk last needed
 	// no reclaiming. spareAt is like roomAt, with the backlog and the spare room.
 	roomAt, spaceAt, spareAt time.Time
+	// helpedAt is when the node last took writes, needed no evictions, or got emptier.
+	helpedAt time.Time
 }
 
 // measure returns the report of a node of some size. reclaims says that its disk is nearly full, and
@@ -59,6 +63,15 @@ func (g *gauge) measure(l Limit, s size, reclaims bool, now time.Time) report {
 	return r
 }
 
+// isBeyondHelp reports whether the disk takes not even evictions. The node then asks for nothing, like a dead one, or
+// the others would evict all their keys for it. It comes before measure.
+func (g *gauge) isBeyondHelp(s size, refuses bool, now time.Time) bool {
+	if !refuses || !g.pressed || s.keys < g.last.keys {
+		g.helpedAt = now
+	}
+	return now.Sub(g.helpedAt) > helpedWithin
+}
+
 // watch measures this node and reports to the others while any member has a limit.
 func (e *Evictor) watch() {
 	var g gauge
@@ -75,7 +88,11 @@ func (e *Evictor) watch() {
 		if size.needsShedding(limit) {
 			notify(e.burdened)
 		}
+		isBeyondHelp := g.isBeyondHelp(size, e.o.Refuses(), time.Now())
 		own := g.measure(limit, size, e.IsActive() && e.o.LowOnSpace() && e.o.Reclaim(size.total()), time.Now())
+		if isBeyondHelp {
+			own.excess, own.room = 0, Free
+		}
 		u := e.takeOwn(own, len(r.Members))
 		used := map[ring.NodeID][]ring.Token{}
 		if u != nil && own.at.Sub(drained) >= min(usesEvery*time.Duration(1+len(r.Members)/8), reportEvery) {

@@ -64,12 +64,7 @@ func (e *Evictor) evict(r *ring.Ring, policies []Policy, want int64) (found bool
 		if len(chosen) == 0 {
 			return found
 		}
-		err := e.submitEvictions(chosen, op.LevelDefault)
-		// Below a majority an eviction reads more replicas than a quorum, and one of them may be down.
-		if errors.Is(err, op.ErrNoQuorum) && !e.o.Requests.State().Defaults().W.IsMajority(r.EffectiveN()) {
-			err = e.submitEvictions(chosen, op.Quorum)
-		}
-		if err != nil {
+		if err := e.atEvictionLevel(r, func(l op.Levels) error { return e.submitEvictions(chosen, l) }); err != nil {
 			e.o.Logger.Debug().Err(err).Msg("keys cannot be evicted yet")
 			return true
 		}
@@ -159,7 +154,17 @@ func candidateOf(k *replica.Head, u *uses, now int64) candidate {
 	return c
 }
 
-func (e *Evictor) submitEvictions(chosen []candidate, w op.Level) error {
+// atEvictionLevel has writes submitted at the configured level. Below a majority they read more replicas than a
+// quorum, and one of those may be down. They are repeated at a quorum then.
+func (e *Evictor) atEvictionLevel(r *ring.Ring, submit func(op.Levels) error) error {
+	err := submit(op.Levels{Mode: op.Sloppy}) // strict mode would make the key strict
+	if errors.Is(err, op.ErrNoQuorum) && !e.o.Requests.State().Defaults().W.IsMajority(r.EffectiveN()) {
+		err = submit(op.Levels{W: op.Quorum, Mode: op.Sloppy})
+	}
+	return err
+}
+
+func (e *Evictor) submitEvictions(chosen []candidate, levels op.Levels) error {
 	requests := make([]op.Request, len(chosen))
 	for i, c := range chosen {
 		q := &requests[i]
@@ -167,7 +172,7 @@ func (e *Evictor) submitEvictions(chosen []candidate, w op.Level) error {
 		if c.strict {
 			q.Args = append(q.Args, []byte("strict"))
 		}
-		q.Levels = op.Levels{W: w, Mode: op.Sloppy} // strict mode would make the key strict
+		q.Levels = levels
 	}
 	err := e.submit(requests)
 	for i, c := range chosen {
