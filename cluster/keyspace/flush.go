@@ -1,14 +1,18 @@
 package keyspace
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
+	"strings"
 	"time"
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/replica/hold"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -45,7 +49,14 @@ func (k *Keyspace) serveFlush(_ context.Context, _ ring.NodeID, body []byte) ([]
 	return binary.BigEndian.AppendUint64(nil, uint64(quorum.EpochOf(k.o.Ring()))), nil
 }
 
-// flushHere flushes databases at this node.
+// errUnstored says that a flush holds at a node only until it restarts, or its disk takes writes. Other nodes match its text.
+var errUnstored = errors.New("the flush is not stored")
+
+func isUnstored(err error) bool {
+	return err != nil && strings.Contains(err.Error(), errUnstored.Error())
+}
+
+// flushHere flushes databases at this node, also if it returns errUnstored.
 func (k *Keyspace) flushHere(first, last uint8, at hlc.Timestamp) error {
 	// Two flushes at once must not leave the earlier horizon on disk.
 	k.flushing.Lock()
@@ -59,13 +70,15 @@ func (k *Keyspace) flushHere(first, last uint8, at hlc.Timestamp) error {
 	if dbs != nil {
 		k.o.BeforeFlush(at.Time(), func() int64 { return k.keysHere(dbs) })
 	}
-	for _, db := range dbs {
-		if err := k.saveHorizon(db, at); err != nil {
-			return err
+	var err error
+	for db := first; db <= last && err == nil; db++ {
+		if held := k.o.Replica.Horizon(db); held < at || k.unstored.Load() {
+			err = k.saveHorizon(db, max(held, at))
 		}
 	}
-	if err := k.o.Commit(); err != nil {
-		return err
+	if err = cmp.Or(err, k.o.Commit()); err != nil {
+		k.unstored.Store(true)
+		err = fmt.Errorf("%w: %w", errUnstored, err)
 	}
 	if k.o.Replica.FlushRange(first, last, at) {
 		if k.o.Replica.HoldsData() && k.o.Replica.Holds().Over(hold.Database(first)) == nil { // keys may be later than the flush
@@ -74,7 +87,7 @@ func (k *Keyspace) flushHere(first, last uint8, at hlc.Timestamp) error {
 		k.o.Flushed()
 	}
 	k.startPurge()
-	return nil
+	return err
 }
 
 // keysHere returns the keys of some databases at this node. It is 0 while a node that has just started counts them.
@@ -92,7 +105,7 @@ func (k *Keyspace) saveHorizon(db uint8, at hlc.Timestamp) error {
 	return k.o.Store.SetOwn(key.AppendSystem(nil, SpaceFlushed, []byte{db}), binary.BigEndian.AppendUint64(nil, uint64(at)))
 }
 
-// SaveHorizons stores the horizons again, after damage.
+// SaveHorizons stores the horizons again, after damage or errUnstored.
 func (k *Keyspace) SaveHorizons() error {
 	k.flushing.Lock()
 	defer k.flushing.Unlock()
@@ -103,7 +116,11 @@ func (k *Keyspace) SaveHorizons() error {
 			}
 		}
 	}
-	return k.o.Store.DB.Commit()
+	if err := k.o.Store.DB.Commit(); err != nil {
+		return engine.Error(err)
+	}
+	k.unstored.Store(false)
+	return nil
 }
 
 // LoadHorizons reads up to when databases were flushed before the node started.
@@ -250,6 +267,11 @@ func (k *Keyspace) purge() (removed int, err error) {
 	for db := range uint8(replica.Databases) {
 		if at := k.o.Replica.Horizon(db); at > k.o.Replica.Purged(db) {
 			horizons[db] = at
+		}
+	}
+	if k.unstored.Load() {
+		if err := k.SaveHorizons(); err != nil {
+			return 0, err
 		}
 	}
 	removed, err = k.o.Replica.Purge(func() bool { return k.o.Work.Err() != nil })

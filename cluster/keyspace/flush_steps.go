@@ -76,6 +76,7 @@ type flush struct {
 	present []ring.NodeID
 	absent  ring.NodeID   // 0 if all members are present
 	asked   []ring.NodeID // for a hold
+	detours call.Detours  // to the present members that only others reach
 }
 
 // findMembers waits until enough members of the ring are connected.
@@ -94,6 +95,7 @@ func (f *flush) findMembers(ctx context.Context) error {
 				missing = append(missing, m.ID)
 			}
 		}
+		missing = f.findDetours(ctx, missing)
 		switch {
 		case len(missing) == 0:
 			return nil
@@ -110,9 +112,24 @@ func (f *flush) findMembers(ctx context.Context) error {
 	}
 }
 
+// findDetours makes the missing members present that others reach, and returns the rest.
+func (f *flush) findDetours(ctx context.Context, missing []ring.NodeID) (left []ring.NodeID) {
+	f.detours = f.k.o.Calls.FindDetours(ctx, missing, f.present)
+	for _, id := range missing {
+		if f.detours[id] != 0 {
+			f.present = append(f.present, id)
+		} else {
+			left = append(left, id)
+		}
+	}
+	return left
+}
+
 // canHold reports whether all present members know holds.
 func (f *flush) canHold() bool {
-	return !slices.ContainsFunc(f.present, func(id ring.NodeID) bool { return id != f.k.o.Self && f.k.o.Calls.Speaks(id) < holdProtocol })
+	return !slices.ContainsFunc(f.present, func(id ring.NodeID) bool {
+		return id != f.k.o.Self && f.detours[id] == 0 && f.k.o.Calls.Speaks(id) < holdProtocol
+	})
 }
 
 // hasOtherReplicas reports whether a member needs another replica for each of its quorums.
@@ -135,16 +152,27 @@ func (f *flush) hold(ctx context.Context) (latest hlc.Timestamp, err error) {
 	if !f.canHold() {
 		return 0, nil
 	}
-	for _, id := range f.present {
-		if id != o.Self && o.Requests.ReachOf(id) == quorum.Suspect {
-			return 0, fmt.Errorf("node %s does not answer", o.Calls.Name(id))
-		}
+	within := holdWithin + quorum.RoundTrips*o.Requests.View().RoundTrip()
+	if err := f.probeSuspects(ctx, within); err != nil {
+		return 0, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, holdWithin+quorum.RoundTrips*o.Requests.View().RoundTrip())
+	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	f.asked = f.present
 	times, err := f.askAll(ctx, f.present, call.Hold, binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(f.dbs[:], f.number), uint64(f.absent)))
 	return hlc.Timestamp(slices.Max(times)), err
+}
+
+// probeSuspects returns nil if the members answer that requests avoid, so that no client waits in a hold for a silent
+// one. The probe ends a hold that has not begun.
+func (f *flush) probeSuspects(ctx context.Context, within time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	suspects := slices.DeleteFunc(slices.Clone(f.present), func(id ring.NodeID) bool {
+		return f.k.o.Requests.ReachOf(id) != quorum.Suspect && f.detours[id] == 0
+	})
+	_, err := f.askAll(ctx, suspects, call.Unhold, binary.BigEndian.AppendUint64(nil, f.number))
+	return err
 }
 
 // serveHold answers flush.hold. A member that is connected with the absent one refuses: that one would go on writing.
@@ -162,8 +190,8 @@ func (k *Keyspace) serveHold(_ context.Context, from ring.NodeID, body []byte) (
 	if absent != 0 && k.o.Calls.Connected(absent) { // a later connection waits for the hold; see Meet
 		return nil, fmt.Errorf("a flush cannot reach %s, although that node is up", k.o.Calls.Name(absent))
 	}
-	now, err := k.o.Replica.AwaitTimestamp(k.o.Clock, 0)
-	return binary.BigEndian.AppendUint64(nil, uint64(now)), err
+	// A new timestamp would need the disk.
+	return binary.BigEndian.AppendUint64(nil, uint64(k.o.Clock.Present(time.Now()))), nil
 }
 
 // unhold ends the holds. The request is their number (8). A member that misses it has the lease.
@@ -225,13 +253,14 @@ func (f *flush) followRing(ctx context.Context, from ring.NodeID, epoch ring.Epo
 	return fmt.Errorf("%s cannot be reached", f.k.o.Calls.Name(f.absent))
 }
 
-// askAll calls some members at once. Each answers with a number (8, big endian).
+// askAll calls some members at once. Each answers with a number (8, big endian). One member may fail to store
+// the flush, in place of an absent one.
 func (f *flush) askAll(ctx context.Context, ids []ring.NodeID, method call.Method, body []byte) (numbers []uint64, _ error) {
 	numbers, errs := make([]uint64, len(ids)), make([]error, len(ids))
 	var wg sync.WaitGroup
 	for i, id := range ids {
 		wg.Go(func() {
-			answer, err := f.k.o.Calls.Ask(ctx, id, method, body)
+			answer, err := f.k.o.Calls.AskBy(ctx, f.detours, id, method, body)
 			if errs[i] = err; len(answer) == 8 {
 				numbers[i] = binary.BigEndian.Uint64(answer)
 			} else if err == nil {
@@ -240,5 +269,8 @@ func (f *flush) askAll(ctx context.Context, ids []ring.NodeID, method call.Metho
 		})
 	}
 	wg.Wait()
+	if i := slices.IndexFunc(errs, isUnstored); i >= 0 && f.absent == 0 && hasOtherReplicas(f.ring, ids[i]) {
+		errs[i] = nil // after a restart it is like a member that was down
+	}
 	return numbers, errors.Join(errs...)
 }

@@ -32,6 +32,8 @@ package keyspace
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -95,6 +97,8 @@ func refusal(err error) error {
 		return message.ErrClockSkew
 	case err != nil && strings.Contains(err.Error(), errUnfilled.Error()):
 		return errTooFewFilled
+	case errors.Is(err, call.ErrLost):
+		return fmt.Errorf("%w: %w", op.ErrNoQuorum, err)
 	}
 	return err
 }
@@ -116,6 +120,7 @@ type Keyspace struct {
 	purges     atomic.Int32  // the flushes whose records are still to be removed
 	unpurged   atomic.Bool   // the node has started with flushed records
 	miscounted atomic.Bool   // a flush has cleared the counts of keys that it has not deleted
+	unstored   atomic.Bool   // a horizon may be missing on the disk
 	counting   chan struct{} // holds a token while the stored keys are counted
 	expired    atomic.Int64  // see Expired
 }

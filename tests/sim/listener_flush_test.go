@@ -182,8 +182,8 @@ func TestFlushHasOneMoment(t *testing.T) {
 
 func TestFlushIsRefusedWhileANodeWouldMissIt(t *testing.T) {
 	for name, fail := range map[string]func(s *scene){
-		"two nodes are down":                 func(s *scene) { s.machines[3].kill(); s.machines[4].kill() },
-		"only other nodes reach one of them": func(s *scene) { s.separate(0, 4) },
+		"two nodes are down":           func(s *scene) { s.machines[3].kill(); s.machines[4].kill() },
+		"one is down, and one cut off": func(s *scene) { s.machines[3].kill(); s.isolate(4) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			runScene(t, func(c *Config) { c.Machines, c.Pipeliners, c.Loops, c.Unrecorded = 5, 1, 1, true }, func(s *scene) {
@@ -198,6 +198,47 @@ func TestFlushIsRefusedWhileANodeWouldMissIt(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A member that only others reach takes part in the flush.
+func TestFlushTakesADetour(t *testing.T) {
+	runScene(t, func(c *Config) {
+		c.Machines, c.Pipeliners, c.Loops, c.Mode, c.Timeout, c.Unrecorded = 3, 1, 1, op.Sloppy, 0, true
+	}, func(s *scene) {
+		s.awaitSettled()
+		l := s.listen(0)
+		l.do("set k v")
+		s.separate(0, 2)
+		s.runFor(5 * time.Second)
+		if flush, get := l.do("flushall"), s.listen(2).do("quorum call one one get k"); flush.String() != "OK" || get.String() != "" {
+			t.Errorf("FLUSHALL says %q, and then GET %q", flush.Raw, get.Raw)
+		}
+	})
+}
+
+// A member whose disk cannot store a flush applies it all the same, and stores it when it can.
+func TestFlushBesideAFullDisk(t *testing.T) {
+	runScene(t, func(c *Config) { c.Machines, c.Pipeliners, c.Loops, c.Timeout, c.Unrecorded = 3, 1, 1, 0, true }, func(s *scene) {
+		s.awaitSettled()
+		l, m := s.listen(0), s.machines[2]
+		l.do("quorum call all all set k v")
+		m.disk.SetCapacity(m.disk.Used())
+		l.do("set other v")
+		s.runFor(5 * time.Second)
+		if flush, get := l.do("flushall"), s.listen(2).do("quorum call one one get k"); flush.String() != "OK" || get.String() != "" {
+			t.Errorf("FLUSHALL says %q, and then GET %q", flush.Raw, get.Raw)
+		}
+		m.disk.SetCapacity(-1)
+		s.runFor(10 * time.Second)
+		m.kill()
+		s.isolate(2)
+		m.start()
+		s.runFor(10 * time.Second)
+		defer s.heal()
+		if get := s.listen(2).do("quorum call one one get k"); get.String() != "" {
+			t.Errorf("after a restart GET says %q", get.Raw)
+		}
+	})
 }
 
 // No command ends during a hold that has begun before its last step. Other databases are not held.
