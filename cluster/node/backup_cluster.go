@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"kvstore/cluster/coordinator/txn"
+	"kvstore/cluster/gossip/health"
 	"kvstore/cluster/ring"
 )
 
@@ -46,20 +47,24 @@ type backupMembers struct {
 func (n *Node) isConnected(id ring.NodeID) bool { return id == n.id.Node || n.calls.Connected(id) }
 
 // surveyMembers asks the members whether they can be backed up, and chooses among them. It does so by the step
-// "flush", which those that can have to do anyway.
+// "flush", which those that can have to do anyway. A member that fails in it is left out, like one that is down.
 func (n *Node) surveyMembers(ctx context.Context, r *ring.Ring, dc string) (backupMembers, error) {
 	reader, refusals := backupReader{calls: n.calls}, make([]error, len(r.Members))
+	incomplete := n.sparedDisks(r, dc)
 	var asking sync.WaitGroup
 	for i, m := range r.Members {
-		if isWanted := dc == "" || m.DC == dc; isWanted && m.State != ring.Removed && n.isConnected(m.ID) {
+		if isWanted := (dc == "" || m.DC == dc) && !incomplete[m.ID]; isWanted && m.State != ring.Removed && n.isConnected(m.ID) {
 			asking.Go(func() { _, refusals[i] = reader.ask(ctx, m.ID, stagedRequest{Step: "flush"}) })
 		}
 	}
 	asking.Wait()
-	incomplete := make(map[ring.NodeID]bool)
+	if err := ctx.Err(); err != nil {
+		return backupMembers{}, err
+	}
 	for i, err := range refusals {
-		if incomplete[r.Members[i].ID] = says(err, errBeingFilled) || says(err, errLostRecords); err != nil && !incomplete[r.Members[i].ID] {
-			return backupMembers{}, err
+		if err != nil {
+			incomplete[r.Members[i].ID] = true
+			n.log.Warn().Err(err).Msg("a node cannot take part in the backup")
 		}
 	}
 	c, err := chooseMembers(r, dc, n.isConnected, incomplete)
@@ -67,6 +72,18 @@ func (n *Node) surveyMembers(ctx context.Context, r *ring.Ring, dc string) (back
 		err = errors.Join(err, errors.Join(refusals...))
 	}
 	return c, err
+}
+
+// sparedDisks returns the members whose disks are ill, if a backup can do without them. Its lull would wait for those.
+func (n *Node) sparedDisks(r *ring.Ring, dc string) map[ring.NodeID]bool {
+	ill := make(map[ring.NodeID]bool)
+	for _, found := range n.Illnesses() {
+		ill[found.Node] = ill[found.Node] || found.Cause == health.Disk
+	}
+	if _, err := chooseMembers(r, dc, n.isConnected, ill); err != nil {
+		clear(ill)
+	}
+	return ill
 }
 
 // says reports whether the error of a call, which travels as text, has a reason.

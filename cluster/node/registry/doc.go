@@ -6,9 +6,9 @@
 //
 //  1. Registry.Change exchanges entries with all members. Without a majority it changes nothing.
 //  2. The caller's function computes the new values.
-//  3. The arbiter, the answering member with the lowest ID, stores them unless it has a newer version
+//  3. The arbiter, the answering member with the lowest ID, takes them unless it has a newer version
 //     of one of them. In that case the change begins again.
-//  4. All other members get the new entries. The change succeeds if a majority has them on disk.
+//  4. All members get the new entries. The change succeeds if a majority has them on disk.
 //
 // # Invariants
 //

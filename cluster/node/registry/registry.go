@@ -49,9 +49,10 @@ type Registry struct {
 	wake     chan struct{} // holds a token when Run has work
 	changing chan struct{} // holds a token during a Change
 
-	storing sync.Mutex     // held while state is replaced and saved
+	storing chan struct{}  // holds a token while state is replaced and saved
 	watch   func([]Update) // guarded by storing
 	unsaved bool           // guarded by storing
+	failing bool           // guarded by storing: the last save has failed
 
 	mu    sync.Mutex
 	peers map[ring.NodeID]*peer // guarded by mu, with the fields of its values
@@ -76,7 +77,7 @@ func Open(o Options, saved []byte) (*Registry, error) {
 		return nil, err
 	}
 	r := &Registry{o: o, opened: time.Now(), wake: make(chan struct{}, 1), changing: make(chan struct{}, 1),
-		watch: func([]Update) {}, peers: map[ring.NodeID]*peer{}}
+		storing: make(chan struct{}, 1), watch: func([]Update) {}, peers: map[ring.NodeID]*peer{}}
 	r.state.Store(newState(all))
 	return r, nil
 }
@@ -100,8 +101,8 @@ func (r *Registry) Values() map[string]string {
 
 // Watch calls fn with all values now, and then with each change, one call at a time.
 func (r *Registry) Watch(fn func([]Update)) {
-	r.storing.Lock()
-	defer r.storing.Unlock()
+	r.storing <- struct{}{}
+	defer func() { <-r.storing }()
 	var all []Update
 	for name, e := range r.state.Load().entries {
 		all = append(all, Update{Name: name, Value: e.value})
@@ -111,12 +112,18 @@ func (r *Registry) Watch(fn func([]Update)) {
 }
 
 // Serve answers the request of a node.
-func (r *Registry) Serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
+func (r *Registry) Serve(ctx context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
 	request, err := decodeMessage(body)
 	if err != nil {
 		return nil, err
 	}
-	answer := message{flags: r.merge(request)}
+	select {
+	case r.storing <- struct{}{}:
+		defer func() { <-r.storing }()
+	case <-ctx.Done(): // requests must not pile up behind a disk that hangs
+		return nil, ctx.Err()
+	}
+	answer := message{flags: r.store(request)}
 	s := r.state.Load()
 	if answer.digest = s.digest; s.digest != request.digest {
 		answer.entries = s.entries
@@ -124,10 +131,16 @@ func (r *Registry) Serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte,
 	return answer.encode(), nil
 }
 
-// merge stores the entries of m that are newer than this node's. It returns the flags of the answer.
-func (r *Registry) merge(m message) (flags byte) {
-	r.storing.Lock()
-	defer r.storing.Unlock()
+// merge stores the entries of m that are newer than this node's.
+func (r *Registry) merge(m message) {
+	r.storing <- struct{}{}
+	defer func() { <-r.storing }()
+	r.store(m)
+}
+
+// store is merge for a caller that holds storing. It returns the flags of the answer. An arbiter saves in the last step
+// of the change, like all others, so that no change waits for one disk.
+func (r *Registry) store(m message) (flags byte) {
 	own, newer := r.state.Load().entries, entries{}
 	for name, e := range m.entries {
 		if m.flags&conditional != 0 && own[name].after(e.base) {
@@ -141,7 +154,8 @@ func (r *Registry) merge(m message) (flags byte) {
 		next := maps.Clone(own)
 		maps.Copy(next, newer)
 		r.replace(next)
-	} else if r.unsaved {
+	}
+	if r.unsaved && m.flags&conditional == 0 {
 		r.save()
 	}
 	if r.unsaved {
@@ -150,7 +164,7 @@ func (r *Registry) merge(m message) (flags byte) {
 	return 0
 }
 
-// replace puts other entries in force, and then saves them: a full disk must not keep a password
+// replace puts other entries in force before they are saved: a full disk must not keep a password
 // valid. The caller holds storing.
 func (r *Registry) replace(next entries) {
 	old := r.state.Swap(newState(next)).entries
@@ -170,16 +184,16 @@ func (r *Registry) replace(next entries) {
 		if slices.ContainsFunc(updates, func(u Update) bool { return u.Late }) {
 			r.o.Outdated()
 		}
-		r.save()
+		r.unsaved = true
 	}
 }
 
 func (r *Registry) save() {
 	err := r.o.Save(r.state.Load().encoded)
-	if err != nil && !r.unsaved {
+	if err != nil && !r.failing {
 		r.o.Logger.Error().Err(err).Msg("cannot save the " + r.o.What + "; they are in force, and the node tries again")
 	}
-	r.unsaved = err != nil
+	r.unsaved, r.failing = err != nil, err != nil
 	r.o.Work.Jobs.Note("saving the "+r.o.What, err)
 }
 
@@ -195,10 +209,11 @@ func (r *Registry) CopyFrom(ask func(body []byte) ([]byte, error)) error {
 	if err != nil || answer.digest == own {
 		return err
 	}
-	r.storing.Lock()
-	defer r.storing.Unlock()
+	r.storing <- struct{}{}
+	defer func() { <-r.storing }()
 	if r.o.Ring() == nil { // a member may have acknowledged newer entries meanwhile
 		r.replace(answer.entries)
+		r.save()
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,6 +36,7 @@ type node struct {
 	side    int // nodes reach those of the same side
 	disk    []byte
 	full    bool
+	hangs   atomic.Bool
 	watched map[string]Update
 }
 
@@ -94,6 +96,9 @@ func (w *world) start(i int) {
 			return answer, err
 		},
 		Save: func(b []byte) error {
+			if n.hangs.Load() {
+				time.Sleep(askWithin)
+			}
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			if n.full {
@@ -256,6 +261,17 @@ func FuzzDecodeMessage(f *testing.F) {
 			if again, err := decodeMessage(m.encode()); err != nil || !maps.Equal(m.entries, again.entries) {
 				t.Errorf("%v became %v, %v", m, again, err)
 			}
+		}
+	})
+}
+
+func TestChangeDoesNotWaitForTheDiskOfItsArbiter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 3, 1)
+		w.nodes[0].hangs.Store(true)
+		began := time.Now()
+		if err := w.add(1, "name", "value"); err != nil || time.Since(began) >= askWithin {
+			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 	})
 }
