@@ -37,12 +37,27 @@ func (r *Replication) OfferLink(t ring.Token, link []byte) {
 	s := r.c.unsent.of(t)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	r.overtaken = s.appendLocked(r.overtaken, t)
+	s.links = append(s.links, unsentLink{r, t, r.offered[len(r.offered)-len(link):]})
+}
+
+// AppendUnsentLinks appends the unsent links of a key, for a write that holds the key until it has sent its own. The
+// caller holds the key's lock.
+func (c *Coordinator) AppendUnsentLinks(dst []byte, t ring.Token) []byte {
+	s := c.unsent.of(t)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.appendLocked(dst, t)
+}
+
+// appendLocked appends the links of a key. The caller holds mu.
+func (s *linkStripe) appendLocked(dst []byte, t ring.Token) []byte {
 	for _, earlier := range s.links {
 		if earlier.token == t {
-			r.overtaken = append(r.overtaken, earlier.link...)
+			dst = append(dst, earlier.link...)
 		}
 	}
-	s.links = append(s.links, unsentLink{r, t, r.offered[len(r.offered)-len(link):]})
+	return dst
 }
 
 // withdrawLinks reverses all calls of OfferLink, once the messages have left or none will.

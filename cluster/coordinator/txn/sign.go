@@ -121,7 +121,9 @@ func (k *workingCopy) endLink() {
 	if len(k.link) > 0 {
 		k.p.links = lineage.EndLink(append(k.p.links, k.link...), &k.s.Object, k.signatures)
 	}
-	if k.wholeLink = nil; k.p.b.claim == nil {
+	if isHeld := k.p.b.claim != nil || k.p.journal != nil; isHeld { // no write overtakes it, but it may overtake one
+		k.wholeLink, k.p.links = nil, k.p.c.replicas.AppendUnsentLinks(k.p.links, k.key.Token)
+	} else {
 		k.wholeLink = k.p.links[from:]
 	}
 }
