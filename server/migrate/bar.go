@@ -19,7 +19,8 @@ type Output struct {
 type bar struct {
 	out         Output
 	what        string
-	total       int64 // 0 if it is unknown; then done counts bytes
+	total       int64 // 0 if it is unknown
+	ofKeys      bool  // otherwise done counts bytes while total is unknown
 	mu          sync.Mutex
 	done        int64
 	began, next time.Time
@@ -76,6 +77,8 @@ func (b *bar) draw(last bool) {
 	if b.total > 0 {
 		share := min(float64(b.done)/float64(b.total), 1)
 		line = fmt.Sprintf("%-9s [%-*s] %3.0f%%", b.what, width, strings.Repeat("#", int(share*width)), 100*share)
+	} else if b.ofKeys {
+		line = fmt.Sprintf("%-9s %s", b.what, counted(b.done, "key"))
 	}
 	line += fmt.Sprintf(" %.1f s", time.Since(b.began).Seconds())
 	if b.out.Terminal {

@@ -144,7 +144,7 @@ func (b *copying) copyOnce(ctx context.Context) error {
 			return err
 		}
 		if !errors.Is(err, errNotNow) {
-			return errors.Join(err, errors.New(compared(b.status().Keys)))
+			return withCompared(err, b.status().Keys)
 		}
 	}
 	return cmp.Or(b.problem, errNotNow)

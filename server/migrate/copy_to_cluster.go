@@ -58,13 +58,16 @@ func (k *toCluster) equalize(ctx context.Context, db int, keys []dumped) error {
 		how.tolerance = max(how.tolerance, t.deadlines.tolerance())
 	}
 	more, err := how.differing(k.node().Conn, db, unknown)
-	if differ = append(differ, more...); err != nil || len(differ) == 0 {
+	if differ = append(differ, more...); err != nil {
 		return err
 	}
 	for i := range differ {
 		changed := key{db, string(differ[i].name)}
 		k.c.changed.add(changed)
 		delete(k.c.streams, changed)
+	}
+	if differ = withExpiring(differ, unknown); len(differ) == 0 {
+		return nil
 	}
 	if _, err := write(k.node().Conn, db, differ); err != nil {
 		if isUncertain(err) {
@@ -77,6 +80,20 @@ func (k *toCluster) equalize(ctx context.Context, db int, keys []dumped) error {
 		k.c.refused[key{db, string(differ[i].name)}] = errChanged // without a warning: a key that is read in pages may just have changed
 	}
 	return err
+}
+
+// withExpiring adds the values of which a comparison may have left out something that is about to expire.
+func withExpiring(differ, compared []value) []value {
+	has := make(map[string]bool, len(differ))
+	for i := range differ {
+		has[string(differ[i].name)] = true
+	}
+	for i := range compared {
+		if v := &compared[i]; (v.expiring || v.hasExpired()) && !has[string(v.name)] {
+			differ = append(differ, *v)
+		}
+	}
+	return differ
 }
 
 // sortOut notes refusals and losses. It returns the streams with new marks, which a comparison may miss, and the other

@@ -135,7 +135,7 @@ func Finish(ctx context.Context, dir string, pause time.Duration, ignore []strin
 		case !runs:
 			return errors.New("the move has ended, and its output says why; do not switch")
 		case p.Token == r.Token && p.Failure != "":
-			return fmt.Errorf("not safe to switch: %s\n%s", strings.TrimSpace(p.Failure), compared(p.Keys))
+			return withCompared(errors.New("not safe to switch: "+p.Failure), p.Keys)
 		case p.Token == r.Token:
 			_, err := fmt.Fprintf(out.Text, "%s%s, and followed the writes since\n%s%s\n", p.LeftOut, compared(p.Keys), p.Advice, PhaseSafe)
 			return err
@@ -153,6 +153,10 @@ func Finish(ctx context.Context, dir string, pause time.Duration, ignore []strin
 
 // compared is a part of every verdict. keys are those of the source in the last pass.
 func compared(keys int64) string { return "compared " + counted(keys, "key") }
+
+func withCompared(refusal error, keys int64) error {
+	return fmt.Errorf("%s\n%s", strings.TrimSpace(refusal.Error()), compared(keys))
+}
 
 // cutOver makes both sides equal for a request, and fills in the result. errNotNow means that the move is not ready.
 type cutOver func(ctx context.Context, r request, result *answer, publish func(answer)) error

@@ -311,7 +311,7 @@ func (m *mover) scan(s *session) error {
 	}
 	m.access.review(s, true)
 	if err := cmp.Or(copyLibraries(m.from, s, refused), refused.check(m.notes, m.Skip)); err != nil {
-		return errors.Join(err, errors.New(compared(keys)))
+		return withCompared(err, keys)
 	}
 	_, err := fmt.Fprintf(m.Text, "%s%s\n%s%s\n", lost, compared(keys), advice, PhaseSafe)
 	return err
@@ -333,6 +333,7 @@ func (m *mover) countWrites(ctx context.Context) counts {
 
 // scan makes one pass, and verifies what that leaves in doubt.
 func (a *applier) scan(bar *bar) (err error) {
+	bar.ofKeys = true
 	for failures := 0; !a.pass.done || len(a.suspect)+len(a.large) > 0; {
 		const mostFailures = 60
 		if err = sleepUntil(a.ctx, a.calm); err == nil {

@@ -77,6 +77,12 @@ func TestMoveWithoutPSYNC(t *testing.T) {
 		expectEqual(s, s.target, s.source.conn)
 		s.source.Kill()
 		s.move.expect(s, 0, "the move is complete")
+	}, "a key that is always about to expire": func(s *scene) {
+		s.follow()
+		s.await("the lock", func() bool {
+			s.source.do("SET", "lock", 1, "PX", 450)
+			return s.target.do("EXISTS", "lock").Int == 1
+		})
 	}, "the source returns empty": func(s *scene) {
 		s.source.do("MSET", "a", 1, "b", 2, "c", 3)
 		s.follow()
@@ -109,7 +115,7 @@ func TestMoveWithoutPSYNC(t *testing.T) {
 		s.follow("--skip")
 		s.finish().expect(s, 0, "left out")
 		s.expectInt(71, "LLEN", "large")
-		s.restartSource()
+		s.move.Kill()
 		s.start().expect(s, 1, "is finished")
 	}, "all sides fail": allSidesFail, "Redis Cluster": fromManagedCluster}, managed...)
 }

@@ -58,7 +58,7 @@ func TestMissingStatisticsAreUnknown(t *testing.T) {
 		s.source.do("MSET", "a", 1, "b", 2, "c", 3)
 		s.source.do("MOVE", "c", 9)
 		s.export("--to", hidden).expect(s, 1, "has keys", "--replace")
-		s.start("--from", hidden, "--scan").expect(s, 0, "commands of the application are not checked", "compared 3 keys\nsafe to switch")
+		s.start("--from", hidden, "--scan").expect(s, 0, "commands of the application are not checked", "comparing 3 keys", "compared 3 keys\nsafe to switch")
 		expectEqual(s, s.target, s.source.conn)
 		s.target.do("DEL", "a")
 		s.export("--to", hidden, "--replace").expect(s, 0, "compared 2 keys")
