@@ -210,7 +210,3 @@ func (c *Run) restore(rules vclock.Rules, o *vclock.Object, dot vclock.Dot) (int
 	}
 	return rules.Alter(o, dot, c.Value, true, c.Deadline)
 }
-
-// Settles reports whether a write without an effect has to end the doubt about earlier writes of a strict key that have
-// timed out. That holds for GETEX, and for a write of a deleted key. Any other one is like a read.
-func (c *Run) Settles() bool { return c.IsForced() || !c.Exists }

@@ -19,6 +19,9 @@ func (r *Replica) WriteError(frees func() bool) error {
 	return nil
 }
 
+// RefusesGrowth reports whether the store refuses writes that free no space.
+func (r *Replica) RefusesGrowth() bool { return r.WriteError(func() bool { return false }) != nil }
+
 // Frees reports whether an object deletes its key, or elements of the record that it replaces. A full
 // disk takes such objects while its reserve lasts. It also takes the head of a large collection that a new leader
 // stores again, because that comes before any removal of elements by a transaction.

@@ -11,7 +11,7 @@ import (
 // can still replace it. So a probe first stores the record in the present term for two kinds of steps:
 //
 //   - An edit of a large collection. A later leader could not apply its entry to that other version.
-//   - A write without an effect by which a client settles a timeout; see op.Run.Settles.
+//   - A write without an effect, such as SREM of a missing member, which that version would undo.
 
 // needsProbe reports whether a probe has to ask about the record that was just loaded, bring it into the present term,
 // or end that term.
@@ -35,8 +35,8 @@ func (k *workingCopy) mayKeep(o *vclock.Object) bool {
 	switch shown, _ := o.Shown(); {
 	case k.mustCarry:
 		return false
-	case k.p.c.node.Options.Replica.WriteError(func() bool { return false }) != nil: // most writes will be refused
-	case k.mayEdit && o.Paged():
+	case k.p.c.node.Options.Replica.RefusesGrowth(): // most writes will be refused
+	case k.mayEdit:
 		return false
 	case shown == vclock.TypeNone:
 		return !k.mayWrite
@@ -58,7 +58,8 @@ func (k *workingCopy) checkInherited(s *op.Step) error {
 		}
 		k.mustCarry = k.s.Object.Paged()
 	case op.NoEffect:
-		k.mustCarry = s.Op.Write && c.Settles() || s.Op == lineage.Sign
+		onlyReads := !s.Op.Write || s.Op.Declines != nil && s.Op.Declines(s.Args)
+		k.mustCarry = !onlyReads && k.p.runner.Settles() || s.Op == lineage.Sign
 	}
 	if !k.mustCarry {
 		return nil

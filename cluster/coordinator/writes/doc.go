@@ -122,7 +122,7 @@
 //     second run, so the client gets ErrTimeout if too few acknowledge.
 //   - A run without effect replicates too: it carries a record of an earlier term into its own, or
 //     repeats the record. Only a key that is not strict is confirmed by a read. Job.Unconfirmed has its errors.
-//   - Mostly it need not carry a record that a majority vouches for (writeOp.mayKeep).
+//   - A read need not carry a record that a majority vouches for (writeOp.mayKeep).
 //   - The leader decides by its own clock that a key has expired, and writes a tombstone.
 //   - A replica that has missed a part of a collection pulls it from the leader (gaps).
 //

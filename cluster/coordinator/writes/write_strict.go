@@ -139,10 +139,10 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 	return write, err
 }
 
-// isDeclined reports whether the run of a client's write has only read its key.
+// isDeclined reports whether the run of a client's write counts as a read.
 func (w *writeOp) isDeclined() bool {
 	isOfClient := !w.nested && w.Cmd.Op != lineage.Inquire
-	return w.call.Does() == op.NoEffect && isOfClient && !w.call.Settles()
+	return w.call.Does() == op.NoEffect && isOfClient && !w.runner.Settles()
 }
 
 func keepsAll(*vclock.Object) bool { return true }
