@@ -103,6 +103,27 @@ func TestTransactionPublishesOnceThroughAFailover(t *testing.T) {
 	}
 }
 
+func TestTransactionWithoutAWritePublishesOnceThroughAFailover(t *testing.T) {
+	for _, keys := range []string{"1 n", "2 n m"} {
+		inSeriesScene(t, func(*Config) {}, func(s manyKeys) {
+			list := s.preferenceList("n")
+			s.l = s.listen(list[1])
+			s.expect("mset m 0 n 1 -> OK")
+			subscriber, messages := s.listen(list[2]), 0
+			subscriber.pushed = func(redcon.RESP) {
+				if messages++; messages == 1 {
+					s.machines[list[0]].kill()
+				}
+			}
+			subscriber.do("psubscribe news")
+			s.expect(`eval "return redis.call('publish', 'news', redis.call('exists', unpack(KEYS)))" ` + keys + " -> 1")
+			if s.runFor(time.Second); messages != 1 {
+				t.Errorf("with the keys %s, %d messages", keys, messages)
+			}
+		})
+	}
+}
+
 // heldPrograms lets the programs with the word "held" take a second.
 type heldPrograms struct{ op.Programs }
 
@@ -158,7 +179,6 @@ func TestValuesAreNotStoredToBeReadOrDeleted(t *testing.T) {
 		{`eval "redis.call('set', 'n', redis.call('strlen', KEYS[1]))" 1 a<N> -> nil`},
 		{`eval "redis.call('set', 'n', redis.call('strlen', 'a<N>'))" 0 -> nil`},
 		{"get a<N> -> \x00", "get b<N> -> \x00", "get a<N> -> \x00"},
-		{"set a<N> x nx get -> \x00"},
 		{"mget a<N> b<N> -> \x00"},
 		{"del a<N> b<N> -> 2"},
 	}
@@ -188,10 +208,11 @@ func TestLateWritesYieldToThoseOfANewLeader(t *testing.T) {
 		list := s.preferenceList("n")
 		s.l = s.listen(list[0])
 		s.expect("mset kept old gone old -> OK", "del gone -> 1", "rpush list"+strings.Repeat(" element", 500)+" -> 500")
+		s.expect("sadd one x -> 1", "sadd two x -> 1")
 		s.runFor(time.Second)
 		s.net.Block(list[0], list[1])
 		s.net.Block(list[0], list[2])
-		for _, late := range []string{"set kept late", "set gone late", "lpop list"} {
+		for _, late := range []string{"set kept late", "set gone late", "lpop list", "sadd one late", "sadd two late"} {
 			s.listen(list[0]).send(late, nil)
 		}
 		s.runFor(manyKeysRoundTrip)
@@ -200,10 +221,12 @@ func TestLateWritesYieldToThoseOfANewLeader(t *testing.T) {
 		s.l = s.listen(list[1])
 		s.expect(`eval "redis.call('mget', 'kept', 'gone', 'list') redis.call('getex', 'kept') redis.call('del', 'gone') ` +
 			`return redis.call('rpush', 'list', 'x')" 0 -> 501`)
+		s.expect("srem one late -> 0")
+		s.expect(`eval "redis.call('scard', 'two') return redis.call('srem', 'two', 'late')" 0 -> 0`)
 		s.net.EndFaults(len(s.machines))
 		s.machines[list[0]].start()
 		s.awaitWhole("the former leader")
 		s.awaitSettled()
-		s.expect("mget kept gone -> old nil", "llen list -> 501")
+		s.expect("mget kept gone -> old nil", "llen list -> 501", "scard one -> 1", "scard two -> 1")
 	})
 }

@@ -38,9 +38,12 @@ func (t *txn) Publish(send func()) bool {
 	if v := t.local.v; !t.c.node.AllSpeak(publishProtocol) || v.Ring.AreApart(v.Self, t.client()) {
 		return false
 	}
-	t.after, t.publishes = append(t.after, send), true
+	t.after, t.publisher = append(t.after, send), t.job
 	return true
 }
+
+// mayPublishTwice reports whether a retry has to find the present request although it may have written nothing.
+func (t *txn) mayPublishTwice() bool { return t.publisher == t.job && !t.job.HasLocalClient() }
 
 // joinSequence returns a place for the keys of the branch, which it holds.
 func (b *branch) joinSequence() *sequence.Place {
@@ -53,7 +56,7 @@ func (b *branch) joinSequence() *sequence.Place {
 
 // takePlace comes before the commit.
 func (t *txn) takePlace() {
-	if t.publishes && !t.discarded {
+	if t.publisher != nil && !t.discarded {
 		t.publication = &publication{c: t.c, place: t.local.joinSequence(), within: t.local.reportWithin()}
 	}
 }

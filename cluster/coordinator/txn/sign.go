@@ -48,7 +48,7 @@ func (t *txn) signOrWaive() {
 	case t.err != nil, t.discarded:
 	case isSpread && t.job.Cmd.Attempt.Rerun.Hides():
 		t.err = message.ErrLost // only the local branch knows what to hide
-	case !t.job.Cmd.Attempt.Name.IsSet(), !t.local.wrote() && !isSpread, t.sign():
+	case !t.job.Cmd.Attempt.Name.IsSet(), !t.local.wrote() && !isSpread && !t.mayPublishTwice(), t.sign():
 	case t.job.HasLocalClient(), t.Detach() == nil:
 		t.err = t.job.Waive()
 	}
@@ -85,7 +85,7 @@ func (k *workingCopy) sign(s *op.Step, inherited int64) error {
 	if !k.wrote() && b.c.node.KeepsRule(term.Home) {
 		size := len(k.key.Name) + len(k.s.Stored())
 		isCheap := size <= inflight.MaxKept && len(k.key.Name) <= maxSharedKey && b.written+size <= maxEntries/2
-		if !k.strict || !isCheap || b.c.node.Options.Replica.WriteError(func() bool { return false }) != nil {
+		if !k.strict || !isCheap || b.c.node.Options.Replica.RefusesGrowth() {
 			s.Out = append(s.Out, 0)
 			return nil
 		}

@@ -40,7 +40,7 @@ type txn struct {
 	discarded   bool
 	aborted     bool
 	after       []func()
-	publishes   bool // some of after send messages
+	publisher   *writes.Job // the last request that has added a message to after, or nil
 	publication *publication
 	rest        uint64 // the number of the ticket that Continue has returned, or 0
 }
@@ -88,7 +88,7 @@ func (t *txn) commitLocked() error {
 func (t *txn) reset(v *quorum.View, now time.Time, lease time.Duration) {
 	t.dropRest()
 	t.err, t.steps, t.discarded, t.after = nil, 0, false, nil
-	t.aborted, t.publishes = false, false
+	t.aborted, t.publisher = false, nil
 	t.local.begin(v, t.job.To.Levels, t.client(), now, lease)
 	t.local.txn, t.local.sending = t, t.job.Sending
 	_, t.local.isShared = t.programs.(*sharedProgram)
