@@ -17,6 +17,7 @@ import (
 // inEachSetup runs a test with one leader, and in both modes on five machines.
 func inEachSetup(t *testing.T, act func(s manyKeys)) {
 	t.Run("one leader", func(t *testing.T) { inSeriesScene(t, func(*Config) {}, act) })
+	t.Run("batches", func(t *testing.T) { inSeriesScene(t, func(c *Config) { c.GatherFor = 10 * time.Millisecond }, act) })
 	t.Run("strict", func(t *testing.T) { inSeriesScene(t, onMachines(5), act) })
 	t.Run("sloppy", func(t *testing.T) { inSeriesScene(t, func(c *Config) { onMachines(5)(c); c.Mode = op.Sloppy }, act) })
 }

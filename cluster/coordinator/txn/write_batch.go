@@ -38,6 +38,7 @@ func newWriteBatch(c *Coordinator) *writeBatch {
 func (c *Coordinator) RunBatch(waiting []writes.Queued) (n int) {
 	g, token := c.batches.Get().(*writeBatch), waiting[0].Job.To.Key.Token
 	for waiting[0].Job.MayBatch() && !g.store(waiting) {
+		g.dropPlaces()
 		g.local.end()
 		g.jobs = g.jobs[:0]
 	}
@@ -49,7 +50,7 @@ func (c *Coordinator) RunBatch(waiting []writes.Queued) (n int) {
 	if g.job.Cmd.Op == op.Transaction {
 		c.node.Metrics.Transactions.Add(uint64(n))
 	}
-	if g.local.wrote() || !g.mayRunAgain() {
+	if isFinal := g.local.wrote() || !g.mayRunAgain(); isFinal && g.publication == nil {
 		g.local.replies = g.replies
 	}
 	g.local.replicate(nil, g)
@@ -77,6 +78,7 @@ func (g *writeBatch) store(waiting []writes.Queued) bool {
 		g.jobs, g.size = append(g.jobs, j), g.size+len(j.Reply())
 	}
 	g.job = first
+	g.takePlace()
 	if g.listReplies() && !g.c.node.Options.Replica.Pressed() && b.store(first.To.Deadline, false) == nil {
 		return true
 	}
@@ -112,7 +114,8 @@ func (g *writeBatch) add(j *writes.Job) (fits bool) {
 func (g *writeBatch) addProgram() (fits bool) {
 	g.programs, g.steps = g.c.writes.Programs(), 0
 	g.run()
-	hasEnded := len(g.after) == 0 && g.rest == 0
+	publishes := g.publisher != nil && g.local.wrote() // a retry finds it by that write
+	hasEnded := (len(g.after) == 0 || publishes) && g.rest == 0
 	return g.err == nil && !g.discarded && hasEnded
 }
 
@@ -135,6 +138,12 @@ func (g *writeBatch) mayRunAgain() bool { return g.job.Cmd.Op == op.Transaction 
 
 // committed implements committer.
 func (g *writeBatch) committed(err error) {
+	if p := g.publication; p != nil && err == nil {
+		g.publication = nil
+		p.send(g.after, func() { g.committed(nil) })
+		return
+	}
+	g.dropPlaces()
 	again, isUnconfirmed := isVoid(err) && g.mayRunAgain(), false
 	switch isUnanswered := isVoid(err) || errors.Is(err, op.ErrTimeout); {
 	case again, !isUnanswered:
