@@ -2,84 +2,121 @@ package main
 
 import (
 	"context"
-	crand "crypto/rand"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"kvstore/tests/lab"
 )
 
-// condition is the state of the cluster during a story.
-type condition string
-
-const (
-	idle    condition = "idle"
-	busy    condition = "busy"    // other clients write other keys
-	down    condition = "down"    // a node is killed during the first stories
-	paused  condition = "paused"  // nodes stand still, at times two, so leaders change and requests time out
-	filling condition = "filling" // a node has lost its disk
-)
-
-var conditions = []condition{idle, busy, down, paused, filling}
-
-// size leaves a node that is no replica of a key.
-const size = 4
-
-// settings make tables, repairs and the collection of tombstones happen within seconds.
-var settings = []string{
-	"replication.mode=strict", "cluster.partitions=16", "storage.memtable_size=1MiB", "storage.cache_size=1MiB",
-	"repair.period=3s", "repair.tombstone_age=2s", "server.loops=1", "server.ordered_pipelines=true",
-}
-
-// slowFill and quickFill are values of transfer.rate.
-const slowFill, quickFill = "64KiB", "256MiB"
-
 // cluster is the cluster under test.
 type cluster struct {
+	setup     setup
 	nodes     []*lab.Node
 	condition condition
-	victim    *lab.Node // the node that is down or being filled
-	stop      func()    // ends what runs beside the stories
+	victim    *lab.Node  // the node that is down, paused or being filled
+	stop      func()     // ends what runs beside the stories
+	failed    chan error // the errors of those tasks; they are dropped while it is full
+
+	faults    faults
+	unwatch   func()
+	calm      metrics // of the last checkCalm, or nil
+	calmAt    time.Time
+	slowTurns int // of an empty loop in Lua that takes slowFor
 }
 
-func startCluster(program, dir string) (*cluster, error) {
-	c := &cluster{condition: idle, stop: func() {}}
+// newNodes configures nodes that form a cluster.
+func newNodes(program, dir string, size int, settings ...string) (nodes []*lab.Node, err error) {
 	addresses, err := lab.FreeAddresses(nil, 4*size)
 	if err != nil {
-		return c, err
+		return nil, err
 	}
-	join := "cluster.join=" + strings.Join(addresses[:size], ",")
+	if size > 1 {
+		settings = append(slices.Clip(settings), "cluster.join="+strings.Join(addresses[:size], ","))
+	}
 	for i := range size {
 		name := "n" + strconv.Itoa(i+1)
 		n := &lab.Node{Server: lab.Server{Name: name, Dir: filepath.Join(dir, name)}, Client: addresses[size+i], Admin: addresses[2*size+i]}
-		n.Configure(program, addresses[i], addresses[3*size+i], append(slices.Clip(settings), join)...)
-		if err := n.Start(); err != nil {
-			return c, err
-		}
-		c.nodes = append(c.nodes, n)
+		n.Configure(program, addresses[i], addresses[3*size+i], settings...)
+		nodes = append(nodes, n)
 	}
-	return c, c.recover()
+	return nodes, nil
 }
 
-func (c *cluster) close() {
+// startCluster returns a cluster that has to be closed, also after an error.
+func startCluster(program, dir string, with setup) (c *cluster, err error) {
+	c = &cluster{setup: with, condition: idle, stop: func() {}, failed: make(chan error, 64)}
+	c.nodes, err = newNodes(program, dir, with.size, slices.Concat(settings, profiles[with.profile])...)
+	c.unwatch = beside(func(ctx context.Context) { c.faults.watch(ctx, c.nodes) })
+	for _, n := range c.nodes {
+		n.Env = with.environment()
+		err = errors.Join(err, n.Start())
+	}
+	if err != nil {
+		return c, err
+	}
+	if err := c.recover(); err != nil {
+		return c, err
+	}
+	if err := c.timeLua(); err != nil {
+		return c, err
+	}
+	return c, c.checkCalm()
+}
+
+// timeLua sets slowTurns. It goes by processor time, which other processes do not stretch.
+func (c *cluster) timeLua() error {
+	const turns = 20_000_000
+	n := c.nodes[0]
+	before := figure(n, "used_cpu_user")
+	err := do(n, []string{"EVAL", emptyLoop(turns), "0"})
+	c.slowTurns = int(turns * slowFor.Seconds() / max(figure(n, "used_cpu_user")-before, 0.01))
+	return err
+}
+
+// close ends the nodes, and leaves only their logs.
+func (c *cluster) close() (err error) {
 	c.stop()
+	c.unwatch()
+	if isCovered() {
+		err = c.shutDown()
+	}
 	for _, n := range c.nodes {
 		n.Kill()
+		err = errors.Join(err, os.RemoveAll(n.Dir))
 	}
+	return err
+}
+
+// isCovered reports whether the nodes record their coverage, which a killed one loses.
+func isCovered() bool { return os.Getenv("GOCOVERDIR") != "" }
+
+// shutDown stops all nodes with SIGTERM.
+func (c *cluster) shutDown() error {
+	ctx, cancel := context.WithTimeout(context.Background(), lab.Patience)
+	defer cancel()
+	var stopping sync.WaitGroup
+	errs := make([]error, len(c.nodes))
+	for i, n := range c.nodes {
+		if n.Running() {
+			stopping.Go(func() { errs[i] = n.Stop(ctx) })
+		}
+	}
+	stopping.Wait()
+	return errors.Join(errs...)
 }
 
 // serving returns the nodes that clients use, in a random order.
 func (c *cluster) serving() []*lab.Node {
-	nodes := slices.DeleteFunc(slices.Clone(c.nodes), func(n *lab.Node) bool { return c.condition == down && n == c.victim })
+	nodes := slices.DeleteFunc(slices.Clone(c.nodes), func(n *lab.Node) bool { return c.lacksNode() && n == c.victim })
 	rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	return nodes
 }
@@ -88,105 +125,10 @@ func (c *cluster) serving() []*lab.Node {
 func (c *cluster) checkAlive() error {
 	for _, n := range c.serving() {
 		if !n.Running() {
-			return fmt.Errorf("%s has ended: %v", n.Name, n.Err())
+			return fmt.Errorf("%s has ended: %v; see %s", n.Name, n.Err(), n.Log())
 		}
 	}
 	return nil
-}
-
-// enter ends the present condition, and begins another one.
-func (c *cluster) enter(next condition) error {
-	c.stop()
-	if c.stop = func() {}; c.condition == down && next != filling {
-		if err := c.victim.Start(); err != nil {
-			return err
-		}
-	}
-	if c.condition != down || next != filling {
-		if err := c.recover(); err != nil {
-			return err
-		}
-		c.victim = c.nodes[rand.IntN(size)]
-	}
-	if next == filling {
-		_ = c.pushToDisk() // without data the fill only ends sooner
-	}
-	switch c.condition = next; next {
-	case busy:
-		c.beside(c.load, c.load)
-	case down:
-		c.beside(func(ctx context.Context) {
-			sleep(ctx, rand.N(200*time.Millisecond))
-			c.victim.Kill()
-		})
-	case paused:
-		c.beside(c.pause, c.pause)
-	case filling:
-		return c.replaceDisk()
-	}
-	return nil
-}
-
-// beside runs tasks until the condition ends.
-func (c *cluster) beside(tasks ...func(context.Context)) {
-	var running sync.WaitGroup
-	ctx, cancel := context.WithCancel(context.Background())
-	for _, task := range tasks {
-		running.Go(func() { task(ctx) })
-	}
-	c.stop = func() { cancel(); running.Wait() }
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}
-
-// pause stops nodes for up to twice the timeout of a write.
-func (c *cluster) pause(ctx context.Context) {
-	for ; ctx.Err() == nil; sleep(ctx, rand.N(4*time.Second)) {
-		n := c.nodes[rand.IntN(size)]
-		if n.Signal(syscall.SIGSTOP) != nil {
-			return // checkAlive reports the node
-		}
-		sleep(ctx, rand.N(2*time.Second))
-		_ = n.Signal(syscall.SIGCONT)
-	}
-}
-
-// load writes a few keys at one node, in bursts that leave the processors some time.
-func (c *cluster) load(ctx context.Context) {
-	const burst, rest = 100, 20 * time.Millisecond
-	conn, err := connect(c.nodes[rand.IntN(size)], otherDB)
-	if err != nil {
-		return
-	}
-	defer conn.Close()
-	for ; ctx.Err() == nil && err == nil; time.Sleep(rest) {
-		var calls [][]string
-		for range burst / 2 {
-			n := strconv.Itoa(rand.IntN(burst))
-			calls = append(calls, []string{"INCR", "count" + n}, []string{"HSET", "hash" + n, n, n})
-		}
-		_, err = conn.Pipeline(lab.Patience, calls...)
-	}
-}
-
-// replaceDisk restarts the victim without its data. It is filled slowly.
-func (c *cluster) replaceDisk() error {
-	c.victim.Kill()
-	if err := os.RemoveAll(filepath.Join(c.victim.Dir, "data")); err != nil {
-		return err
-	}
-	command := c.victim.Command
-	defer func() { c.victim.Command = command }()
-	c.victim.Command = append(slices.Clip(command), "--transfer.rate="+slowFill)
-	if err := c.victim.Start(); err != nil {
-		return err
-	}
-	return c.awaitWhole()
 }
 
 func (c *cluster) awaitWhole() error {
@@ -200,7 +142,6 @@ func (c *cluster) awaitWhole() error {
 
 // recover waits until the cluster can lose a node again.
 func (c *cluster) recover() error {
-	c.condition = idle
 	if err := c.awaitWhole(); err != nil {
 		return err
 	}
@@ -208,7 +149,9 @@ func (c *cluster) recover() error {
 	defer cancel()
 	for _, n := range c.nodes {
 		isFilled := func() bool {
-			return do(n, []string{"CONFIG", "SET", "transfer.rate", quickFill}) == nil && figure(n, "repair_partitions_filling") == 0
+			err := do(n, []string{"CONFIG", "SET", "transfer.rate", quickFill})
+			m, _ := measure([]*lab.Node{n}) // nil after an error
+			return err == nil && m != nil && m["repair_filling"]+m["partitions_lacking"] == 0
 		}
 		if err := n.Await(ctx, "it is filled", isFilled); err != nil {
 			return err
@@ -217,24 +160,17 @@ func (c *cluster) recover() error {
 	return lab.AwaitHanded(ctx, c.nodes)
 }
 
-// isAsWanted reports whether the condition still holds. A fill ends by itself.
-func (c *cluster) isAsWanted() bool {
-	return c.condition != filling || figure(c.victim, "repair_partitions_filling") != 0
-}
-
 // pushToDisk writes until each serving node has made a table of its memtable.
 func (c *cluster) pushToDisk() error {
-	const valueSize, perWrite, maxWrites = 64 << 10, 8, 20
-	nodes, before := c.serving(), map[*lab.Node]int{}
+	const valueSize, perWrite = 64 << 10, 8
+	nodes, before := c.serving(), map[*lab.Node]float64{}
 	for _, n := range nodes {
 		before[n] = figure(n, "storage_flushes")
 	}
-	value := make([]byte, valueSize)
-	for i := range maxWrites {
-		calls := [][]string{{"SELECT", otherDB}}
+	for i, end := 0, time.Now().Add(lab.Patience); time.Now().Before(end); i++ {
+		var calls [][]string
 		for j := range perWrite {
-			crand.Read(value)
-			calls = append(calls, []string{"SET", fmt.Sprint("filler", (i*perWrite+j)%32), string(value)})
+			calls = append(calls, []string{"SET", fmt.Sprint("filler", (i*perWrite+j)%32), letters(valueSize)})
 		}
 		if err := do(nodes[0], calls...); err != nil {
 			return err
@@ -242,30 +178,40 @@ func (c *cluster) pushToDisk() error {
 		if !slices.ContainsFunc(nodes, func(n *lab.Node) bool { return figure(n, "storage_flushes") <= before[n] }) {
 			return nil
 		}
+		if err := c.checkAlive(); err != nil {
+			return err
+		}
 	}
-	return errors.Join(errDisturbed, errors.New("a node has made no table"))
+	return errors.New("a node makes no table")
 }
 
-// do sends commands on a new connection, and returns an error unless all succeed.
-func do(n *lab.Node, calls ...[]string) error {
+// leader returns the primary of the most partitions.
+func (c *cluster) leader() *lab.Node {
+	ring := info(c.nodes[0], "ring")
+	led := func(n *lab.Node) (partitions int) {
+		if match := regexp.MustCompile("name=" + n.Name + `,.*primary=(\d+)`).FindStringSubmatch(ring); match != nil {
+			fmt.Sscan(match[1], &partitions)
+		}
+		return partitions
+	}
+	return slices.MaxFunc(c.nodes, func(a, b *lab.Node) int { return led(a) - led(b) })
+}
+
+// info returns sections of INFO, or nothing.
+func info(n *lab.Node, sections ...string) string {
 	c, err := connect(n, "0")
 	if err != nil {
-		return err
+		return ""
 	}
 	defer c.Close()
-	return expectSuccess(c.Conn, calls...)
+	r, _ := c.Do(lab.Patience, append([]string{"INFO"}, sections...)...) // an error leaves no text
+	return r.Text
 }
 
 // figure returns a number of INFO, or -1.
-func figure(n *lab.Node, name string) int {
-	c, err := connect(n, "0")
-	if err != nil {
-		return -1
-	}
-	defer c.Close()
-	info, _ := c.Do(lab.Patience, "INFO", "storage", "repair") // an error leaves no text
-	_, rest, _ := strings.Cut(info.Text, "\n"+name+":")
-	number := -1
+func figure(n *lab.Node, name string) float64 {
+	_, rest, _ := strings.Cut(info(n, "storage", "repair", "cpu"), "\n"+name+":")
+	number := -1.0
 	fmt.Sscan(rest, &number)
 	return number
 }

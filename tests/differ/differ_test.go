@@ -15,13 +15,16 @@ import (
 )
 
 func someStories() (stories []story) {
-	d := newDrawer(1)
-	for i := range 3000 {
-		s := d.story(conditions[i%len(conditions)], states)
-		if i%10 == 0 {
-			s = d.withFlush(s, d.Any([]string{"flushdb", "flushall"}))
+	for i := range len(tour) + len(shapes) {
+		l := lifeOf(1, i)
+		d := newDrawer(l.setup)
+		for _, v := range l.visits {
+			some, meanwhile := d.round(v.condition, true)
+			stories = append(stories, some...)
+			for range batch {
+				stories = append(stories, meanwhile())
+			}
 		}
-		stories = append(stories, s)
 	}
 	return stories
 }
@@ -55,7 +58,7 @@ func TestEachCommandIsDrawnOrLeftOut(t *testing.T) {
 func TestANewCommandNeedsNoForms(t *testing.T) {
 	novel := *table.Lookup([]byte("get"))
 	novel.Args = []command.Arg{{Name: "k", Type: command.ArgKey}, {Name: "novelty", Type: command.ArgInteger, Token: "NEW"}}
-	d := newDrawer(1)
+	d := newDrawer(setup{})
 	d.Keys = []string{"@0"}
 	if args := d.drawCall(&novel); len(args) != 4 || args[1] != "@0" || args[2] != "NEW" || strings.Trim(args[3], "-0123456789") != "" {
 		t.Errorf("drawn as %q", args)
@@ -82,13 +85,13 @@ func TestThePrintedStoryIsTheStory(t *testing.T) {
 	for _, s := range someStories() {
 		read, err := parseStory(s.String())
 		isSame := func(a, b step) bool {
-			return a.spelling == b.spelling && a.follows == b.follows && slices.EqualFunc(a.calls, b.calls, slices.Equal)
+			return a.spelling == b.spelling && a.follows == b.follows && a.givesUp == b.givesUp && slices.EqualFunc(a.calls, b.calls, slices.Equal)
 		}
 		if err != nil || read.String() != s.String() || !slices.EqualFunc(read.steps, s.steps, isSame) || strings.Contains(s.String(), "'") {
 			t.Fatalf("%v\nis read as\n%v\n%v", s, read, err)
 		}
 	}
-	for _, text := range []string{"cluster calm", "key @9 present small set", "4 plain GET @0", "1 plain GET @0 ; GET @1", "1 sung GET @0", "1"} {
+	for _, text := range []string{"setup redis 0 release 1", "setup redis 1 release 1 / cluster down", "cluster calm", "key @9 present small set", "4 plain GET @0", "1 plain GET @0 ; GET @1", "1 sung GET @0", "1"} {
 		if _, err := parseStory(text); err == nil {
 			t.Errorf("%q is a story", text)
 		}
@@ -110,7 +113,7 @@ func TestShrinkKeepsOnlyWhatMatters(t *testing.T) {
 		}
 		return nil
 	})
-	if got := d.story.String(); got != "cluster idle / key @0 expired small hash / 1 plain WATCH @0 / 1 plain INCR @0" {
+	if got := d.story.String(); got != "setup redis 3 invariants 0 / cluster idle / key @0 expired small hash / 1 plain WATCH @0 / 1 plain INCR @0" {
 		t.Error(got)
 	}
 }

@@ -28,6 +28,8 @@ var forms = map[string]string{
 	"min-idle-time": "0|99999999", "xadd id": "4-%|90-%|91-%|92-%", "xread id": "0|2|90", "xreadgroup id": ">|>|0",
 	"xgroup|create id": "0|2|$", "xgroup|setid id": "0|2|$", "xsetid count": "999",
 	"xreadgroup min-idle-time": "99999999", // others are claimed in the order of the milliseconds of their deliveries
+	"json path":                "$|.|$.n|.n|$..n|$.s|.s|$.t|$.a|.a|$..a|$.a[0]|$.o|$.new|$.%", "json value": `1|2.5|"x"|"x"|null|[1]|{"n":3}|{"a":[4]}`,
+	"json amount": "2|-1|0.5", "json exponent": "1|2",
 }
 
 // omitted has the reason for each option that is never drawn, by its token, alone or with its command.
@@ -129,6 +131,8 @@ func (c *call) word(a command.Arg) string {
 		return "100000"
 	case form == "score" && c.kind == "lex":
 		return "0"
+	case c.largest > 0 && (form == forms["value"] || a.Name == "element") && c.oneIn(6):
+		return lettersWord + strconv.Itoa(c.upTo(10, c.largest)*bytesPerElement+c.Random.IntN(bytesPerElement))
 	case form != "":
 	case strings.HasSuffix(a.Name, "seconds"):
 		return c.deadline(a)

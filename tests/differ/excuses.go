@@ -3,10 +3,8 @@ package main
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"kvstore/server/command"
-	"kvstore/tests/linear"
 )
 
 // excuse is a difference from Redis that docs/reference/exceptions.md states. Its value is the beginning of its row.
@@ -27,11 +25,19 @@ const (
 	anyOrder          excuse = "Hashes and sets have another order"
 	streamFigures     excuse = "Streams have another `lag`"
 	noCachedCount     excuse = "`PFCOUNT` stores no count"
+	ownClientsLose    excuse = "Its own clients lose their connections"
+	othersTimeOut     excuse = "Clients of other nodes get `TIMEOUT`"
+	longReplyEnds     excuse = "A long reply ends with a closed connection"
+	collectionLags    excuse = "A large collection gives `NOQUORUM`"
+	sideWithoutQuorum excuse = "Requests get `NOQUORUM`, and write nothing"
+	messagesGetLost   excuse = "[Pub/Sub messages and keyspace events]"
+	modesMix          excuse = "A client uses a [strict key]"
 )
 
 var excuses = []excuse{
 	listingsSeeWrites, countLags, flushMeetsFailure, oldFunction, flushOfOthers, keysInTurn, flushShowsEarly,
-	noFlushInScripts, watchSeesEffects, olderVersion, anyOrder, streamFigures, noCachedCount,
+	noFlushInScripts, watchSeesEffects, olderVersion, anyOrder, streamFigures, noCachedCount, ownClientsLose,
+	othersTimeOut, longReplyEnds, collectionLags, sideWithoutQuorum, messagesGetLost, modesMix,
 }
 
 // excusedOptions are never drawn, because their results differ.
@@ -54,11 +60,34 @@ func isLooselyWatched(args []string) bool {
 	return slices.Contains(looselyWatched, args[0]) || at > 0 && args[at+1] == pastTime
 }
 
-// isFailedFlush reports whether flushMeetsFailure may hold for a request. After a pause of half a second a node counts
-// as failed, although the flush may still succeed.
-func (r *request) isFailedFlush() bool {
-	isLate := r.Outcome == linear.Acknowledged && r.Return-r.Call > 500*time.Millisecond
-	return r.has("FLUSHDB", "FLUSHALL") && (r.isUnknown() || isLate)
+func (s step) flushes() bool { return s.has("FLUSHDB", "FLUSHALL") }
+
+// spoiltByFlush returns the requests for whose replies flushMeetsFailure holds. They use a key that was written during
+// a flush which a fault has held up, or they list such a key.
+func (p *play) spoiltByFlush() map[*request]bool {
+	spoilt := map[*request]bool{}
+	for _, flush := range p.requests {
+		if !flush.flushes() || !flush.meetsFault || !flush.isUnknown() && flush.Return-flush.Call < 2*stall {
+			continue
+		}
+		var keys []string
+		for range 1 + len(keyNames()) { // a write can spoil further keys
+			for _, q := range p.requests {
+				own := keysOf(q.calls...)
+				for _, watch := range q.watches {
+					own = append(own, keysOf(watch.calls...)...)
+				}
+				uses := len(keys) > 0 && q.has("KEYS", "SCAN") || slices.ContainsFunc(own, func(k string) bool { return slices.Contains(keys, k) })
+				if uses && (q.Return >= flush.Call || q.isUnknown()) {
+					spoilt[q] = true
+				}
+				if slices.ContainsFunc(q.calls, isWrite) && (spoilt[q] || flush.overlaps(q, q) || q.overlaps(flush, flush)) {
+					keys = append(keys, own...)
+				}
+			}
+		}
+	}
+	return spoilt
 }
 
 // overlaps reports whether a request may take effect between two others, or during them.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -18,50 +19,66 @@ const (
 	expired  = "expired"
 	lapsed   = "lapsed" // one field of a hash has expired; any other value is present
 	flushed  = "flushed"
-	onDisk   = "disk" // it is in no memtable
+	onDisk   = "disk"  // it is in no memtable
+	older    = "older" // it was written before the cluster entered its condition
 )
 
+// The sizes. Any other is a number of elements.
 const small, large = "small", "large"
 
-var states = []string{present, volatile, deleted, expired, lapsed, flushed, onDisk}
+var states = []string{present, volatile, deleted, expired, lapsed, flushed, onDisk, older}
 
 // kinds has the kinds of values, each with the groups of the commands that work on it. The scores of "lex" are all 0,
 // because ranges of names are undefined otherwise.
 var kinds = map[string][]string{
 	"string": {"string"}, "counter": {"string"}, "bits": {"string", "bitmap"}, "sketch": {"hyperloglog"},
 	"hash": {"hash"}, "set": {"set"}, "list": {"list"}, "stream": {"stream"},
-	"zset": {"sorted-set"}, "lex": {"sorted-set"}, "geo": {"geo"},
+	"zset": {"sorted-set"}, "lex": {"sorted-set"}, "geo": {"geo"}, "json": {"json"},
 }
 
 func (k key) isValid() bool {
 	isKnown := slices.Contains(keyNames(), k.name) && slices.Contains(states, k.state) && kinds[k.kind] != nil
-	return isKnown && (k.size == small || k.size == large)
+	return isKnown && k.len() > 0 && k.len() <= largestLen
 }
 
 // largeLen is the number of elements of a large collection, which no longer fits one record.
 const largeLen = 80
 
+// largestLen is the highest size. A string has bytesPerElement times its size.
+const largestLen, bytesPerElement = 20_000, 100
+
+// len returns the number of elements, or 0 for an invalid size.
+func (k key) len() int {
+	switch k.size {
+	case small:
+		return 3
+	case large:
+		return largeLen
+	}
+	n, _ := strconv.Atoi(k.size)
+	return n
+}
+
 // fill returns the commands that give the key its value.
 func (k key) fill() (calls []string) {
-	n := 3
-	if k.size == large {
-		n = largeLen
-	}
+	n := k.len()
 	each := func(command string, element func(i int) string) []string {
-		command += " " + k.name
+		words := []string{command, k.name}
 		for i := range n {
-			command += " " + element(i)
+			words = append(words, element(i))
 		}
-		return []string{command}
+		return []string{strings.Join(words, " ")}
 	}
-	text := map[string]string{small: "7", large: longWord}[k.size]
+	text := cmp.Or(map[string]string{small: "7", large: longWord}[k.size], lettersWord+strconv.Itoa(n*bytesPerElement))
 	switch k.kind {
 	case "string":
 		return []string{"SET " + k.name + " " + text}
 	case "counter":
 		return []string{"INCRBY " + k.name + " " + strconv.Itoa(1000*n)}
 	case "bits":
-		return []string{"SET " + k.name + " " + text, "SETBIT " + k.name + " " + strconv.Itoa(n*n*4) + " 1"}
+		return []string{"SET " + k.name + " " + text, "SETBIT " + k.name + " " + strconv.Itoa(n*largeLen*4) + " 1"}
+	case "json":
+		return []string{fmt.Sprintf(`JSON.SET %s $ {"n":1,"s":"%s","t":true,"a":[%s2],"o":{"n":2.5,"a":[]}}`, k.name, letters(n*bytesPerElement/2), strings.Repeat("1,", n-1))}
 	case "sketch":
 		return each("PFADD", strconv.Itoa)
 	case "hash":
@@ -75,7 +92,7 @@ func (k key) fill() (calls []string) {
 	case "lex":
 		return each("ZADD", func(i int) string { return fmt.Sprint(0, i) })
 	case "geo":
-		return each("GEOADD", func(i int) string { return fmt.Sprint(float64(i*i)/997, float64(i)/13, i) })
+		return each("GEOADD", func(i int) string { return fmt.Sprint(float64(i*i%170003)/997, float64(i%1009)/13, i) })
 	}
 	for i := range n {
 		calls = append(calls, fmt.Sprintf("XADD %s %d f %d", k.name, i+1, i))
@@ -120,7 +137,7 @@ func (s story) preparation(isRedis bool) (calls [][]string) {
 func readers(name, keyType string) (calls [][]string) {
 	all := map[string]string{
 		"string": "GET #", "hash": "HGETALL #,HLEN #,HPEXPIRETIME # FIELDS 3 0 1 2", "set": "SMEMBERS #,SCARD #", "list": "LRANGE # 0 -1",
-		"zset": "ZRANGE # 0 -1 WITHSCORES", "stream": "XRANGE # - +,XINFO GROUPS #,XPENDING # g - + 999",
+		"zset": "ZRANGE # 0 -1 WITHSCORES", "stream": "XRANGE # - +,XINFO GROUPS #,XPENDING # g - + 999", "ReJSON-RL": "JSON.GET #",
 	}[keyType]
 	if all == "" {
 		return nil

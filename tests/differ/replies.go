@@ -12,6 +12,7 @@ import (
 // comparison compares the replies of kvstore with those of Redis.
 type comparison struct {
 	listingsDiffer bool // see listingsSeeWrites
+	meetsFault     bool // see messagesGetLost
 }
 
 // ofStep reports whether the replies to a step agree.
@@ -34,9 +35,11 @@ func (c comparison) ofCall(args []string, got, want lab.Reply) bool {
 	name, tolerance := args[0], 0.0
 	switch {
 	case got.Error || want.Error:
+	case name == "PUBLISH": // the judge has no subscriber
+		return got.Kind == ':' && (got.Text == "1" || c.meetsFault && got.Text == "0")
 	case name == "DBSIZE", c.listingsDiffer && (name == "KEYS" || name == "SCAN"):
 		return true // see listingsSeeWrites; checkCount has the last DBSIZE
-	case name == "SCAN" && len(got.Items) == 2 && len(want.Items) == 2 && got.Items[0].Text != "0":
+	case strings.HasSuffix(name, "SCAN") && len(got.Items) == 2 && len(want.Items) == 2 && got.Items[0].Text != "0":
 		return isSubset(got.Items[1].Items, want.Items[1].Items) // COUNT is a hint, so a page may end early
 	case strings.HasSuffix(name, "PTTL"), strings.HasSuffix(name, "PEXPIRETIME"):
 		tolerance = 1000 * deadlineStep / 4
@@ -68,9 +71,24 @@ func equal(a, b lab.Reply, tolerance float64) bool {
 }
 
 func isSubset(some, all []lab.Reply) bool {
-	return !slices.ContainsFunc(some, func(a lab.Reply) bool {
-		return !slices.ContainsFunc(all, func(b lab.Reply) bool { return a.Text == b.Text })
-	})
+	known := map[string]bool{}
+	for _, r := range all {
+		known[r.Text] = true
+	}
+	return !slices.ContainsFunc(some, func(r lab.Reply) bool { return !known[r.Text] })
+}
+
+// brief returns the beginning of a reply, for people.
+func brief(r lab.Reply) lab.Reply {
+	const text, items = 200, 50
+	if len(r.Text) > text {
+		r.Text = strconv.Itoa(len(r.Text)) + " bytes: " + r.Text[:text/4]
+	}
+	r.Items = slices.Clone(r.Items[:min(len(r.Items), items)])
+	for i, item := range r.Items {
+		r.Items[i] = brief(item)
+	}
+	return r
 }
 
 // isZero ignores the sign of a score, which Redis keeps only in large sorted sets.

@@ -20,7 +20,7 @@ type spelling struct {
 	wrapper []string
 }
 
-const plain, multi, discard, script = "plain", "multi", "discard", "script"
+const plain, multi, discard, script, slow = "plain", "multi", "discard", "script", "slow"
 
 var spellings = map[string]spelling{
 	plain:           {send: asTheyAre},
@@ -29,6 +29,7 @@ var spellings = map[string]spelling{
 	multi:           {several: true, send: between("MULTI", "EXEC")},
 	discard:         {several: true, send: between("MULTI", "DISCARD")},
 	script:          {several: true, takes: fitsScript, send: literally},
+	slow:            {several: true, takes: fitsScript, send: literally}, // see slowed
 	"strict-script": {several: true, takes: fitsScript, send: literally, wrapper: []string{"QUORUM", "STRICT"}},
 	"cached":        {several: true, takes: fitsScript, send: interpreted("EVALSHA", fmt.Sprintf("%x", sha1.Sum([]byte(interpreter))), true)},
 	"undeclared":    {several: true, takes: fitsScript, send: interpreted("EVAL", interpreter, false)},
@@ -108,6 +109,13 @@ func literally(calls [][]string) [][]string {
 	}
 	return [][]string{slices.Concat([]string{"EVAL", "return {" + strings.Join(lines, ", ") + "}", strconv.Itoa(len(keys))}, keys, values)}
 }
+
+// slowed returns a script that goes on after its calls, and so holds their keys. The judge gets the quick one.
+func slowed(script string, turns int) string {
+	return "local replies = " + strings.TrimPrefix(script, "return ") + " " + emptyLoop(turns) + " return replies"
+}
+
+func emptyLoop(turns int) string { return fmt.Sprintf("for i = 1, %d do end", turns) }
 
 // request returns the commands of a step for a run with a name, without the wrapper.
 func (s step) request(name string) [][]string {

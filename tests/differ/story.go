@@ -2,17 +2,20 @@ package main
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
-// story is what a few clients do to a few keys. Its text has a part for the cluster, for each key and for each step:
+// story is what a few clients do to a few keys. Its text has parts for the cluster, and one for each key and step:
 //
-//	cluster idle / key @0 expired small string / 1 plain WATCH @0 / 1 multi GET @0 ; SET @0 x
+//	setup redis 3 release 7 / cluster idle / key @0 expired small string / 1 plain WATCH @0 / 1 multi GET @0 ; SET @0 x
 //
 // Each run replaces @ by a new name. See expand for the other abbreviations.
 type story struct {
+	setup   setup
 	cluster condition
 	keys    []key // the others are absent
 	steps   []step
@@ -26,6 +29,8 @@ type step struct {
 	// follows says that the client sends it in one pipeline with its step before. Otherwise the client first waits for
 	// that reply. The text has a + behind the number of the client.
 	follows bool
+	// givesUp says that the client waits only briefly for the pipeline that this step begins. The text has a ! there.
+	givesUp bool
 }
 
 const maxClients = 3
@@ -42,11 +47,14 @@ func (s step) String() string {
 	if s.follows {
 		client += "+"
 	}
+	if s.givesUp {
+		client += "!"
+	}
 	return fmt.Sprintf("%s %s %s", client, s.spelling, strings.Join(calls, " ; "))
 }
 
 func (s story) parts() []string {
-	parts := []string{"cluster " + string(s.cluster)}
+	parts := []string{s.setup.String(), "cluster " + string(s.cluster)}
 	for _, k := range s.keys {
 		parts = append(parts, fmt.Sprintf("key %s %s %s %s", k.name, k.state, k.size, k.kind))
 	}
@@ -60,11 +68,14 @@ func (s story) String() string { return strings.Join(s.parts(), " / ") }
 
 // parseStory reads the output of story.String.
 func parseStory(text string) (s story, err error) {
-	s.cluster = idle
+	s.setup, s.cluster = setup{redisProfile, 3, checked, 0}, idle
 	for part := range strings.SplitSeq(text, " / ") {
 		if !s.add(strings.Fields(part)) {
 			return s, fmt.Errorf("%q is no part of a story", part)
 		}
+	}
+	if !slices.Contains(s.setup.conditions(), s.cluster) {
+		return s, fmt.Errorf("%v has no condition %q", s.setup, s.cluster)
 	}
 	return s, nil
 }
@@ -72,6 +83,8 @@ func parseStory(text string) (s story, err error) {
 // add adds a part, and reports whether it is valid.
 func (s *story) add(words []string) bool {
 	switch {
+	case len(words) == 5 && words[0] == "setup":
+		return s.setup.parse(strings.Join(words, " "))
 	case len(words) == 2 && words[0] == "cluster":
 		s.cluster = condition(words[1])
 		return slices.Contains(conditions, s.cluster)
@@ -81,9 +94,10 @@ func (s *story) add(words []string) bool {
 	case len(words) < 3:
 		return false
 	}
-	number, follows := strings.CutSuffix(words[0], "+")
+	number, givesUp := strings.CutSuffix(words[0], "!")
+	number, follows := strings.CutSuffix(number, "+")
 	client, _ := strconv.Atoi(number)
-	st := step{client: client, spelling: words[1], follows: follows}
+	st := step{client: client, spelling: words[1], follows: follows, givesUp: givesUp}
 	for call := range strings.SplitSeq(strings.Join(words[2:], " "), " ; ") {
 		st.calls = append(st.calls, strings.Fields(call))
 	}
@@ -125,6 +139,26 @@ func (s story) hasKeyThatIs(state string) bool {
 	return slices.ContainsFunc(s.keys, func(k key) bool { return k.state == state })
 }
 
+func (s story) hasOneClient() bool {
+	return !slices.ContainsFunc(s.steps, func(st step) bool { return st.client != s.steps[0].client })
+}
+
+// hasWord reports whether a word of a call begins with a prefix.
+func (s story) hasWord(prefix string) bool {
+	return slices.ContainsFunc(s.steps, func(st step) bool {
+		return slices.ContainsFunc(slices.Concat(st.calls...), func(word string) bool { return strings.HasPrefix(word, prefix) })
+	})
+}
+
+func (s story) usesJSON() bool {
+	return s.hasWord("JSON.") || slices.ContainsFunc(s.keys, func(k key) bool { return k.kind == "json" })
+}
+
+// isLarge reports whether a value may need more than one record.
+func (s story) isLarge() bool {
+	return s.hasWord(longWord) || s.hasWord(lettersWord) || slices.ContainsFunc(s.keys, func(k key) bool { return k.size != small })
+}
+
 // waits reports whether the keys of the story take time to reach their states.
 func (s story) waits() bool {
 	return s.hasKeyThatIs(expired) || s.hasKeyThatIs(lapsed) || s.hasKeyThatIs(onDisk)
@@ -135,7 +169,22 @@ const (
 	emptyWord   = "(empty)"
 	longWord    = "(long)"    // a value that needs several chunks or a page of its own
 	payloadWord = "(payload)" // a DUMP of the list a, b
+	lettersWord = "letters:"  // with a number: so many letters
 )
+
+// longestValue is the size of the longest string, in bytes.
+const longestValue = largestLen * bytesPerElement
+
+var allLetters = sync.OnceValue(func() string {
+	text, random := make([]byte, longestValue), rand.New(rand.NewPCG(1, 1))
+	for i := range text {
+		text[i] = 'a' + byte(random.IntN(26))
+	}
+	return string(text)
+})
+
+// letters returns a text that depends only on its length, and does not repeat itself.
+func letters(n int) string { return allLetters()[longestValue-min(n, longestValue):] }
 
 // expand returns the arguments that a run with a name sends.
 func expand(args []string, name string) []string {
@@ -150,6 +199,10 @@ func expand(args []string, name string) []string {
 			args[i] = listPayload
 		default:
 			args[i] = strings.ReplaceAll(word, "@", name)
+			if digits, ok := strings.CutPrefix(word, lettersWord); ok {
+				n, _ := strconv.ParseUint(digits, 10, 31) // anything else is no letter
+				args[i] = letters(int(n))
+			}
 		}
 	}
 	return args

@@ -10,10 +10,9 @@ import (
 // table is the server's table of commands.
 var table = command.NewTable()
 
-// leftOut has the reason for each command on data that no story draws. A name stands for its subcommands too, and
-// one with @ for a group.
+// leftOut has the reason for each command on data that no story draws. A name stands for its subcommands too.
 var leftOut = map[string]string{
-	"@json":          "the Redis that is compared has no JSON module",
+	"json.debug":     "it describes how a server stores a value",
 	"vclock":         "Redis does not have it",
 	"quorum|key":     "Redis does not have it",
 	"xexport":        "Redis does not have it",
@@ -42,7 +41,7 @@ func usesData(c *command.Command) bool {
 // leftOutAs returns the entry of leftOut that covers a command, or "".
 func leftOutAs(c *command.Command) string {
 	container, _, _ := strings.Cut(c.FullName(), "|")
-	for _, name := range []string{c.FullName(), container, "@" + string(c.Group)} {
+	for _, name := range []string{c.FullName(), container} {
 		if leftOut[name] != "" {
 			return name
 		}
@@ -77,6 +76,11 @@ func commandOf(args []string) *command.Command {
 func hasFlag(args []string, f command.Flags) bool {
 	c := commandOf(args)
 	return c != nil && c.Flags&f != 0
+}
+
+func isWrite(args []string) bool {
+	c := commandOf(args)
+	return c != nil && c.Writes()
 }
 
 // keysOf returns the keys that calls name, each once.

@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,7 +18,9 @@ import (
 const (
 	// lanes is the number of stories that run at a time, and batch that of those whose keys wait meanwhile. Each has a
 	// database of its own.
-	lanes, batch = 4, 11
+	lanes, batch = 4, 24
+	// firstDB is the first of those databases.
+	firstDB = 16
 	// ripensIn is the time after which an expired key is gone under any leader, and DBSIZE knows it.
 	ripensIn = term.ExpiryMargin + time.Second
 	// flushEndsIn is the time after which a flush with an unknown outcome no longer begins.
@@ -31,33 +32,10 @@ const (
 // trial runs stories on a cluster, and judges them.
 type trial struct {
 	*cluster
-	redis       *redis
+	*search
 	countWithin time.Duration // see play.checkCount; 0 for no check
 	startsEmpty bool          // each batch begins with FLUSHALL, so that no story gets the blame for an earlier one
 	lastFlush   atomic.Int64  // Unix nanoseconds
-	tally       tally
-}
-
-// difference is a run that Redis could not have had.
-type difference struct {
-	*play
-	cause error
-}
-
-func (d *difference) Error() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "%v\n", d.cause)
-	for _, part := range d.parts()[:1+len(d.keys)] {
-		fmt.Fprintf(&b, "\n  %s", part)
-	}
-	for _, q := range d.requests {
-		if mismatch, ok := d.cause.(*linear.Mismatch); ok && mismatch.Op == &q.Op {
-			fmt.Fprintf(&b, "\n> %s", q)
-		} else {
-			fmt.Fprintf(&b, "\n  %s", q)
-		}
-	}
-	return b.String()
 }
 
 // tryAll runs stories up to the first *difference or other error. While their keys wait, it runs
@@ -76,53 +54,90 @@ func (t *trial) tryAll(stories []story, meanwhile func() story) error {
 	return nil
 }
 
+// tryBatch runs stories with the same condition. If the cluster is in another one, their keys are written first.
 func (t *trial) tryBatch(stories []story, meanwhile func() story) error {
-	var plays []*play
-	var ripe time.Time
-	needsDisk := false
-	if t.startsEmpty {
-		t.lastFlush.Store(time.Now().UnixNano())
-		if err := do(t.serving()[0], []string{"FLUSHALL"}); err != nil {
-			return t.tolerate(err)
-		}
-	}
-	for i, s := range stories {
-		p, err := t.prepare(s, strconv.Itoa(lanes+i))
-		if err == nil {
-			plays = append(plays, p)
-		} else if t.tolerate(err) != nil {
-			return err
-		}
-		if needsDisk = needsDisk || s.hasKeyThatIs(onDisk); s.waits() {
-			ripe = time.Now().Add(ripensIn)
-		}
-	}
-	if needsDisk {
-		if err := t.tolerate(t.pushToDisk()); err != nil {
+	hasOlder := slices.ContainsFunc(stories, func(s story) bool { return s.hasKeyThatIs(older) })
+	in := stories[0].cluster
+	if in != t.condition || hasOlder {
+		if err := t.leave(); err != nil {
 			return err
 		}
 	}
-	err := t.inLanes(func(lane int) func() error {
-		if meanwhile == nil || time.Now().After(ripe) {
+	plays, ripe, err := t.prepareAll(stories)
+	if err == nil && in != t.condition {
+		err = t.tolerate(t.enter(in))
+	}
+	if err != nil {
+		return err
+	}
+	until := time.Now().Add(ripensIn / 2) // even if the condition took long to enter
+	err = t.inLanes(func(lane int) func() error {
+		if now := time.Now(); meanwhile == nil || now.After(ripe) && now.After(until) {
 			return nil
 		}
 		s := meanwhile()
-		return func() error { return t.tryOne(s, strconv.Itoa(lane)) }
+		return func() error { return t.tryOne(s, strconv.Itoa(firstDB+lane)) }
 	})
 	if err != nil {
 		return err
 	}
 	time.Sleep(time.Until(ripe))
-	err = t.inLanes(func(int) func() error {
-		if len(plays) == 0 || plays[0].has("FLUSHALL") {
-			return nil
+	err = t.finishAll(plays)
+	for err == nil && len(t.failed) > 0 {
+		err = t.tolerate(<-t.failed)
+	}
+	if err = cmp.Or(t.checkAlive(), err); err != nil {
+		return err
+	}
+	return t.tolerate(t.checkCalm())
+}
+
+// prepareAll writes the keys of stories, and returns when they will be in their states.
+func (t *trial) prepareAll(stories []story) (plays []*play, ripe time.Time, err error) {
+	if t.startsEmpty {
+		t.lastFlush.Store(time.Now().UnixNano())
+		if err := do(t.serving()[0], []string{"FLUSHALL"}); err != nil {
+			return nil, ripe, t.tolerate(err)
 		}
-		p := plays[0]
-		plays = plays[1:]
-		return func() error { return t.judge(p, flushRepeats) }
+	}
+	for i, s := range stories {
+		if p, err := t.prepare(s, strconv.Itoa(firstDB+lanes+i)); err == nil {
+			plays = append(plays, p)
+		} else if err = t.tolerate(err); err != nil {
+			return nil, ripe, err
+		}
+		if s.waits() {
+			ripe = time.Now().Add(ripensIn)
+		}
+	}
+	// Without data a fill would end at once.
+	if slices.ContainsFunc(stories, func(s story) bool { return s.hasKeyThatIs(onDisk) || s.cluster == filling }) {
+		err = t.tolerate(t.pushToDisk())
+	}
+	return plays, ripe, err
+}
+
+// finishAll runs stories whose keys are ready. Those that need the cluster for themselves come last.
+func (t *trial) finishAll(plays []*play) error {
+	var alone []*play
+	err := t.inLanes(func(int) func() error {
+		for len(plays) > 0 {
+			p := plays[0]
+			if plays = plays[1:]; !p.has("FLUSHALL") && !p.isWeighed() {
+				return func() error { return t.finish(p, flushRepeats) }
+			}
+			alone = append(alone, p)
+		}
+		return nil
 	})
-	if err == nil && len(plays) > 0 {
-		err = t.tolerate(t.judge(plays[0], flushRepeats))
+	for _, p := range alone {
+		switch {
+		case err != nil:
+		case p.isWeighed():
+			err = t.tolerate(t.weigh(p))
+		default:
+			err = t.tolerate(t.finish(p, flushRepeats))
+		}
 	}
 	return err
 }
@@ -156,73 +171,98 @@ func (t *trial) tryOne(s story, db string) error {
 	if err != nil {
 		return err
 	}
-	return t.judge(p, flushRepeats)
+	return t.finish(p, flushRepeats)
 }
 
-// tolerate counts the errors that prove nothing, and returns the others.
+// tolerate counts the errors after which the search goes on, and returns the others.
 func (t *trial) tolerate(err error) error {
-	switch {
-	case errors.Is(err, errDisturbed):
-		t.tally.skip("disturbed")
+	if f, failed := errors.AsType[*failure](err); failed {
+		if err = t.faults.explain(f); err != nil {
+			err = t.differs(err)
+		} else if t.tally.note("cut short by a fault"); f.flushes {
+			time.Sleep(flushEndsIn) // or it could meet the next story
+		}
+		err = cmp.Or(t.checkAlive(), err)
+	}
+	if d, differs := errors.AsType[*difference](err); differs && t.goesOn {
+		if t.tally.find(d.kind()) {
+			fmt.Printf("a difference: %v\nwith %s\n\n", d, d.setup.choices())
+		}
 		return t.checkAlive()
-	case errors.Is(err, linear.ErrUndecided):
-		t.tally.skip("undecided")
+	}
+	if errors.Is(err, linear.ErrUndecided) {
+		t.tally.note("undecided")
 		return nil
 	}
 	return err
 }
 
 func (t *trial) prepare(s story, db string) (*play, error) {
-	p := &play{story: s, name: fmt.Sprintf("k%08x:", rand.Uint32()), db: db}
+	p := &play{story: s, name: fmt.Sprintf("k%08x:", rand.Uint32()), db: db, slowTurns: t.slowTurns}
 	err := p.prepare(t.serving()[0])
 	if s.hasKeyThatIs(flushed) {
 		t.lastFlush.Store(time.Now().UnixNano())
 	}
-	return p, err
+	return p, p.sized(err)
 }
 
 // flushRepeats is how often a story runs again that only flushOfOthers explains. That depends on the names of the
 // keys, so it does not happen each time.
 const flushRepeats = 2
 
-// judge runs a story whose keys are ready.
-func (t *trial) judge(p *play, repeats int) error {
+// finish runs a story whose keys are ready, and deletes them.
+func (t *trial) finish(p *play, repeats int) error {
+	err := t.playAndJudge(p, repeats)
+	return cmp.Or(err, p.clear(t.serving()[0]))
+}
+
+func (t *trial) playAndJudge(p *play, repeats int) error {
 	nodes := t.serving()
-	err := p.run(nodes)
+	err := p.run(nodes, &t.faults)
 	if p.has("FLUSHDB", "FLUSHALL") {
 		t.lastFlush.Store(time.Now().UnixNano())
 	}
-	defer p.clear(nodes[0])
+	if slices.ContainsFunc(p.requests, func(q *request) bool { return q.flushes() && q.isUnknown() }) {
+		time.Sleep(flushEndsIn) // or it could meet the next story
+	}
 	if err != nil {
 		return err
 	}
 	t.tally.count(p, t.condition)
-	err = t.redis.check(p, false)
-	if i := slices.IndexFunc(p.requests, (*request).isFailedFlush); i >= 0 {
-		if p.requests[i].isUnknown() {
-			time.Sleep(flushEndsIn) // or it could meet the next story
-		}
-		if _, differs := err.(*linear.Mismatch); differs {
-			return errDisturbed
+	for _, q := range p.requests {
+		if f := p.failureOf(q); f != nil {
+			if err := t.faults.explain(f); err != nil {
+				return &difference{p, err}
+			}
 		}
 	}
-	if _, differs := err.(*linear.Mismatch); differs && repeats > 0 && time.Since(time.Unix(0, t.lastFlush.Load())) < flushShowsFor {
-		if t.redis.check(p, true) == nil {
-			t.tally.skip("repeated")
-			return t.repeat(p, repeats-1)
-		}
+	j := t.redis
+	if p.usesJSON() {
+		j = t.documents
+	}
+	p.markFaults(&t.faults)
+	err = j.verdict(p)
+	if isDifference(err) && len(t.faults.since(p.began)) > 0 && p.markFaults(&t.faults) {
+		err = j.verdict(p)
+	}
+	mayMeetFlush := p.has("WATCH") && time.Since(time.Unix(0, t.lastFlush.Load())) < flushShowsFor
+	if isDifference(err) && repeats > 0 && mayMeetFlush && j.check(p, freeAborts) == nil && p.checkDelivery() == nil {
+		t.tally.note("repeated")
+		return t.playAgain(p, repeats-1)
 	}
 	hasCaughtUp := t.condition == idle || t.condition == busy // see countLags
 	if err == nil && hasCaughtUp && t.countWithin > 0 {
 		err = p.checkCount(nodes[0], t.countWithin)
 	}
-	if _, differs := err.(*linear.Mismatch); differs || errors.Is(err, errMiscount) {
-		return &difference{p, err}
-	}
 	return err
 }
 
-func (t *trial) repeat(first *play, repeats int) error {
+func isDifference(err error) bool {
+	_, differs := err.(*difference)
+	return differs
+}
+
+func (t *trial) playAgain(first *play, repeats int) error {
 	p, err := t.prepare(first.story, first.db)
 	if err != nil {
 		return err
@@ -230,5 +270,5 @@ func (t *trial) repeat(first *play, repeats int) error {
 	if p.waits() {
 		time.Sleep(ripensIn)
 	}
-	return t.judge(p, repeats)
+	return t.finish(p, repeats)
 }
