@@ -54,7 +54,7 @@ func newNodes(program, dir string, size int, settings ...string) (nodes []*lab.N
 // startCluster returns a cluster that has to be closed, also after an error.
 func startCluster(program, dir string, with setup) (c *cluster, err error) {
 	c = &cluster{setup: with, condition: idle, stop: func() {}, failed: make(chan error, 64)}
-	c.nodes, err = newNodes(program, dir, with.size, slices.Concat(settings, profiles[with.profile])...)
+	c.nodes, err = newNodes(program, dir, with.size, with.settings()...)
 	c.unwatch = beside(func(ctx context.Context) { c.faults.watch(ctx, c.nodes) })
 	for _, n := range c.nodes {
 		n.Env = with.environment()

@@ -197,28 +197,34 @@ func (d *drawer) crossing(in condition) story {
 	return s
 }
 
-// withSlowClient lets the first client begin with a slow script of the story's writes. The others give up their first
-// pipelines. No client watches, because that ends with the connection. None publishes, because pipelines repeat.
+// withSlowClient lets the first client begin with a slow script of the story's writes. The second one gives up one of
+// its pipelines, and then tries those commands again one by one. No client watches, because that ends with the
+// connection. None publishes, because commands repeat.
 func (d *drawer) withSlowClient(s story) story {
-	first := step{client: 1, spelling: slow}
-	var hasBegun [1 + maxClients]bool
 	for i, st := range s.steps {
 		s.steps[i].calls = slices.DeleteFunc(st.calls, func(args []string) bool { return args[0] == "WATCH" || args[0] == "PUBLISH" })
 	}
 	s.steps = slices.DeleteFunc(s.steps, func(st step) bool { return len(st.calls) == 0 })
-	for i, st := range s.steps {
-		if st.client > 1 && !hasBegun[st.client] {
-			s.steps[i].givesUp, s.steps[i].follows, hasBegun[st.client] = true, false, true
-		}
+	first := step{client: 1, spelling: slow}
+	for _, st := range s.steps {
 		for _, args := range st.calls {
 			if isWrite(args) && fitsScript(args) && !first.writesKeyOf(plainStep(1, args...)) {
 				first.calls = append(first.calls, args)
 			}
 		}
 	}
-	if len(first.calls) > 0 {
-		s.steps = slices.Insert(s.steps, 0, first)
+	held := slices.DeleteFunc(s.pipelinesOf(2), func(steps []step) bool { return !slices.ContainsFunc(steps, first.writesKeyOf) })
+	if len(held) == 0 {
+		return s
 	}
+	steps := held[d.Random.IntN(len(held))]
+	steps[0].givesUp, steps[0].follows = true, false
+	for _, st := range steps {
+		if args := st.calls[0]; !waitsForSeveral(args) {
+			steps = append(steps, plainStep(2, args...))
+		}
+	}
+	s.steps = slices.Concat([]step{first}, steps, slices.DeleteFunc(s.steps, func(st step) bool { return st.client == 2 }))
 	return s
 }
 

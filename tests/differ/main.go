@@ -154,6 +154,7 @@ func (t *trial) stay(in condition, length time.Duration, next func() ([]story, f
 		return nil
 	}
 	err := t.leave()
+	fmt.Printf("%s   %s\n", time.Now().Format(time.TimeOnly), in)
 	for since := time.Now(); err == nil; {
 		if err = t.tryAll(next()); time.Since(since) >= length || !t.hasTime() || in == filling && t.isFilled() {
 			break

@@ -164,7 +164,7 @@ func (p *play) send(c client, steps ...step) (sent []*request) {
 func (p *play) persist(c client, steps []step) (sent []*request) {
 	for {
 		if steps[0].givesUp {
-			time.Sleep(returnsAfter + time.Since(p.began)/5)
+			time.Sleep(returnsAfter + time.Since(p.began)/4)
 		}
 		sent = append(sent, p.send(c, steps...)...)
 		if slices.ContainsFunc(steps, step.isSlow) {

@@ -32,9 +32,15 @@ var profiles = map[string][]string{
 
 // settings make tables, repairs and the collection of tombstones happen within seconds. A slow script has time to
 // end on a busy machine.
-var settings = []string{
-	"storage.memtable_size=1MiB", "storage.cache_size=1MiB", "repair.period=3s", "repair.tombstone_age=2s", "server.loops=1",
-	"script.time_limit=1m", "cache.policy=volatile-lru", fmt.Sprint("server.databases=", firstDB+lanes+batch),
+func (s setup) settings() []string {
+	period := "3s"
+	if s.profile == dynamo || s.profile == redisProfile && s.size > 3 { // these have 256 partitions to compare
+		period = "15s"
+	}
+	return append([]string{
+		"storage.memtable_size=1MiB", "storage.cache_size=1MiB", "repair.period=" + period, "repair.tombstone_age=2s", "server.loops=1",
+		"script.time_limit=1m", "cache.policy=volatile-lru", fmt.Sprint("server.databases=", firstDB+lanes+batch),
+	}, profiles[s.profile]...)
 }
 
 const setupFormat = "setup %s %d %s %d"
@@ -85,7 +91,7 @@ type visit struct {
 
 // tour has the first clusters of each run. It takes about a minute.
 var tour = []life{
-	{setup{redisProfile, 3, release, 0}, []visit{{idle, phase}, {failover, phase}}},
+	{setup{redisProfile, 3, release, 0}, []visit{{idle, phase / 2}, {failover, phase}}},
 	{setup{redisProfile, 1, checked, 0}, []visit{{restarted, 0}}},
 	{setup{redisProfile, 5, checked, 0}, []visit{{idle, 0}, {down, 0}}},
 	{setup{dynamo, 3, checked, 0}, []visit{{idle, 0}}},
