@@ -23,6 +23,7 @@ type memStore struct {
 	batches       int           // guarded by mu: calls of Apply
 	noHints       bool          // guarded by mu: there is no room for hints
 	uncached      bool          // guarded by mu: TryGet would need the disk
+	nextTryErr    error         // guarded by mu: returned by one TryGet
 	gate          chan struct{} // guarded by mu: if not nil, Get waits until it is closed
 }
 
@@ -42,6 +43,10 @@ func (m *memStore) Get(dst, key []byte) ([]byte, bool, error) {
 func (m *memStore) TryGet(dst, key []byte) ([]byte, bool, bool, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if err := m.nextTryErr; err != nil {
+		m.nextTryErr = nil
+		return dst, false, true, err
+	}
 	if m.uncached {
 		return dst, false, false, nil
 	}

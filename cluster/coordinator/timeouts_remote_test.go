@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -109,23 +110,33 @@ func TestSlowBranchShowsThatItRuns(t *testing.T) {
 	})
 }
 
-// The keys of a transaction leave the cache after its vote. So its effects are merged from the journal, and that
-// takes longer than a timeout.
+func TestKeysThatLeaveTheCacheNeedNoRecovery(t *testing.T) { commitOnASlowDisk(t, nil, 0) }
+
+// After an error the effects are merged from the journal.
 func TestRecoveryHasItsTimeAfterASlowMerge(t *testing.T) {
+	commitOnASlowDisk(t, errors.New("a read fails"), 1)
+}
+
+// commitOnASlowDisk lets the keys of a transaction leave the cache after its vote. Reading them takes longer than a
+// timeout.
+func commitOnASlowDisk(t *testing.T, firstRead error, want uint64) {
 	inStrictScene(t, func(s *txnScene) {
 		s.expect(s.run(s.a, "incr A1; incr A2"), "1,1,")
 		s.flow()
 		r := s.run(s.a, "incr A1; incr A2")
 		s.holdFor(deadline.Every, anyMessage, func() {}) // the vote is stored and sent
 		release := s.a.hangDisk()
+		s.a.store.mu.Lock()
+		s.a.store.nextTryErr = firstRead
+		s.a.store.mu.Unlock()
 		s.flowFor(longWait)
 		release()
 		s.holdFor(5*deadline.Every, anyMessage, func() {})
 		s.expect(r, "2,2,")
 		s.flowFor(longWait)
 		recoveries, hinted := s.a.node.Metrics.JournalRecoveries.Load(), s.a.hintTargets(s.tags.Replace("A1"))
-		if recoveries != 1 || len(hinted) > 0 {
-			t.Errorf("%d recoveries and hints for %v, want one that reaches all replicas", recoveries, hinted)
+		if recoveries != want || len(hinted) > 0 {
+			t.Errorf("%d recoveries and hints for %v, want %d and none", recoveries, hinted, want)
 		}
 	})
 }

@@ -3,6 +3,8 @@ package replica
 import (
 	"math/bits"
 
+	"github.com/cespare/xxhash/v2"
+
 	"kvstore/cluster/ring"
 	"kvstore/storage/pieces"
 )
@@ -153,7 +155,7 @@ func (g *Group) Load(s *Scratch, k Key, block bool) (ready bool, err error) {
 	return g.LoadFor(s, k, block, true)
 }
 
-// LoadFor is Load that may give an outline, unless whole is set; see Replacer. An outline has no Stamp.
+// LoadFor is Load that may give an outline, unless whole is set; see Replacer.
 func (g *Group) LoadFor(s *Scratch, k Key, block, whole bool) (ready bool, err error) {
 	ready, err = g.r.loadFor(s, k, block, whole)
 	s.MayBlock = block
@@ -161,9 +163,16 @@ func (g *Group) LoadFor(s *Scratch, k Key, block, whole bool) (ready bool, err e
 }
 
 // Stamp returns a hash of a record that was just loaded. Any change of its bytes or pages changes it, and
-// so does a flush of its database.
+// so does a flush of its database. An outline has the stamp of its record.
 func (g *Group) Stamp(s *Scratch, k Key) uint64 {
-	return pieces.Hash(s.raw) + uint64(len(s.stored)) ^ uint64(g.r.flushed.of(k.DB))
+	stamp, showsAll := s.before.Sum, s.Found
+	if !s.isOutline {
+		stamp, showsAll = mix(xxhash.Sum64(s.key), pieces.Hash(s.raw)), len(s.stored) > 0
+	}
+	if showsAll {
+		stamp++
+	}
+	return stamp ^ uint64(g.r.flushed.of(k.DB))
 }
 
 // Check returns the error of work on a key. It notes damaged pages, so that they are repaired.

@@ -23,9 +23,13 @@ func Sum(k, value []byte) uint64 {
 
 // sumOf is Sum for a caller that has the hash of the key.
 func sumOf(keyHash uint64, value []byte) uint64 {
+	return mix(keyHash, pieces.Hash(vclock.Head(value)))
+}
+
+func mix(keyHash, valueHash uint64) uint64 {
 	// The finalizer of splitmix64 (Steele, Lea, Flood, 2014). Without it, two keys that exchange
 	// their values would keep the same XOR.
-	x := keyHash ^ pieces.Hash(vclock.Head(value))*0x9e3779b97f4a7c15
+	x := keyHash ^ valueHash*0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	x ^= x >> 31

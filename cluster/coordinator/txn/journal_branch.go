@@ -209,16 +209,18 @@ func (p *partitionWrite) voteConfirmed(stored bool, err error) {
 // apply stores and replicates the effects of a committed run, and ends the branch. It does not wait. After
 // ErrTimeout, the only error, the entries have to be finished.
 func (b *branch) apply(then committer) {
+	err := errDetach
 	if !b.isLong() {
-		b.applyNow(then)
-	} else if !b.c.node.Tasks.Go(0, func() { b.applyNow(then) }) {
-		b.end()
-		then.committed(op.ErrTimeout)
+		err = b.storeDecided(false)
+	}
+	if err != errDetach || !b.c.node.Tasks.Go(0, func() { b.replicateDecided(b.storeDecided(true), then) }) {
+		b.replicateDecided(err, then)
 	}
 }
 
-func (b *branch) applyNow(then committer) {
-	if !b.storeDecided() {
+// replicateDecided follows storeDecided, and takes its error.
+func (b *branch) replicateDecided(err error, then committer) {
+	if err != nil {
 		b.end()
 		then.committed(op.ErrTimeout)
 		return
@@ -234,29 +236,41 @@ func (b *branch) applyNow(then committer) {
 	}))
 }
 
-// storeDecided stores the working copies, and reports whether it could. They are of no use once a record, the
-// ring or a term has changed.
-func (b *branch) storeDecided() bool {
+// storeDecided stores the working copies. They are of no use once a record, the ring or a term has changed. Unless it
+// may wait for a lock or the disk, it returns errDetach instead, and has done nothing.
+func (b *branch) storeDecided(mayWait bool) error {
 	b.now = time.Now()
-	if b.isLong() {
+	if mayWait {
 		b.group.LockLong(len(b.keys), b.tokenAt)
 	} else if !b.group.Lock(len(b.keys), b.tokenAt, false) {
-		return false
+		return errDetach
 	}
 	defer b.group.Unlock()
 	v := b.c.node.View()
 	if slices.ContainsFunc(b.partitions, func(p *partitionWrite) bool { return v.Changed(p.to.Partition, p.to.View) || !p.journal.leads() }) {
-		return false
+		return message.ErrConflict
 	}
 	for _, k := range b.keys {
 		if !k.wrote() {
 			continue
 		}
-		if ready, err := b.group.Load(&b.stored, k.key, false); !ready || err != nil || b.group.Stamp(&b.stored, k.key) != k.stamp {
-			return false
+		wasWhole := len(k.s.Stored()) > 0
+		switch ready, err := b.group.LoadFor(&b.stored, k.key, mayWait, wasWhole); {
+		case !ready:
+			return errDetach
+		case err != nil:
+			return err
+		case b.group.Stamp(&b.stored, k.key) != k.stamp:
+			return message.ErrConflict
 		}
 	}
-	return b.storeEffects(b.commitDeadline()) == nil
+	if mayWait { // the wait must not use up the time of the replicas
+		b.now = time.Now()
+	}
+	if b.storeEffects(b.commitDeadline()) != nil {
+		return op.ErrTimeout
+	}
+	return nil
 }
 
 // leaveEntries is called when a branch ends. It frees the keys if their effects are stored and sent.
