@@ -85,9 +85,12 @@ func TestAPlanMendsARackThatHoldsAQuorum(t *testing.T) {
 
 func TestTwoOfThreeReplicasStopOnlyOnPurpose(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 2, "cluster.partitions=8", "server.stop_wait=1h")
+	nodes := process.Cluster(t, 3, "cluster.partitions=8", "server.stop_wait=1h")
 	const why = "only 2 of 3 replicas"
 	at, said := "--admin.listen="+nodes[0].Admin, ""
+	nodes[2].Kill()
+	awaitStatus(t, nodes[0], "1 dead")
+	mustRun(t, "cluster", "remove", nodes[2].Name, "--yes", at)
 	awaitStatus(t, nodes[0], "warning: Partitions lack replicas")
 	awaitResponse(t, nodes[1], "/stopz", why)
 	process.Await(t, func() bool {

@@ -3,7 +3,7 @@
 //
 // A copy is reliable if it is neither damaged nor being filled, and has its vote. A node may stop if a majority
 // of each of its partitions' replicas has reliable copies without it. So routine stops take no quorum away. A partition
-// that has only two of the replicas that were asked for can spare neither.
+// that has lost or awaits its third replica can spare neither of the other two.
 //
 // # Two nodes that want to stop
 //

@@ -15,7 +15,7 @@ import (
 
 // world has a Judge for each member of a ring. Each member is in one of the states of a picture:
 //
-//	. reliable    x down    f being filled    ? silent    d full disk    w waits to stop    g goes
+//	. reliable    x down    f being filled    ? silent    d full disk    w waits to stop    g goes    - has left
 type world struct {
 	ring   *ring.Ring
 	judges []*Judge
@@ -25,8 +25,13 @@ type world struct {
 func newWorld(t *testing.T, picture string, o ring.Options) *world {
 	w := &world{states: make([]atomic.Int32, len(picture))}
 	var members []ring.Member
+	var gone []ring.Gone
 	for i, state := range picture {
 		id := ring.NodeID(i + 1)
+		if state == '-' {
+			gone = append(gone, ring.Gone{ID: id})
+			continue
+		}
 		members = append(members, ring.Member{ID: id, Name: fmt.Sprint("n", i+1), DC: fmt.Sprint("dc", i/3*min(len(o.PerDC), 1)), Rack: "r", Weight: 1})
 		j := New(Options{Self: id, Ring: func() *ring.Ring { return w.ring },
 			Ask: func(ctx context.Context, to ring.NodeID, request []byte) ([]byte, error) {
@@ -49,6 +54,7 @@ func newWorld(t *testing.T, picture string, o ring.Options) *world {
 	if w.ring, _, err = ring.Build(nil, members, o); err != nil {
 		t.Fatal(err)
 	}
+	w.ring.Gone = gone
 	return w
 }
 
@@ -76,7 +82,9 @@ func TestWhenTheFirstNodeMayStop(t *testing.T) {
 		want    string
 	}{
 		{".", three, ""},
-		{"..", three, "only 2 of 3 replicas"},
+		{"..", three, ""},
+		{"..-", three, "only 2 of 3 replicas"},
+		{".w-", three, "only 2 of 3 replicas"},
 		{"..", ring.Options{N: 2}, ""},
 		{"...", five, ""},
 		{"...", three, ""},
@@ -88,11 +96,12 @@ func TestWhenTheFirstNodeMayStop(t *testing.T) {
 		{".??", three, "n2 lacks data or votes, n3 lacks"},
 		{"..g", three, "n3 is stopping"},
 		{"......x", three, "n7 is down"},
-		{".wg", three, ""},
-		{".xx", three, "n2 is down, n3 is down"},
+		{"gwg", three, ""},
+		{"gxx", three, "n2 is down, n3 is down"},
 		{"fxx", three, "n2 is down, n3 is down"},
-		{".wx", three, ""},
-		{".wxxx", five, "n3 is down"},
+		{"gwx", three, ""},
+		{".wx", three, "n3 is down"},
+		{"gwxxx", five, "n3 is down"},
 		{"dd.", three, ""},
 		{"d.x", three, "n3 is down"},
 		{".dd", three, "n2 lacks"},
@@ -185,7 +194,7 @@ func TestTheWaitEndsWithItsContext(t *testing.T) {
 }
 
 func TestAnyMayStopAsksForEachMember(t *testing.T) {
-	for picture, want := range map[string]string{"...": "", "f..": "without n2: n1 lacks", "..": "only 2 of 3", ".": ""} {
+	for picture, want := range map[string]string{"...": "", "f..": "without n2: n1 lacks", "..-": "only 2 of 3", "..": "", ".": ""} {
 		expect(t, picture, newWorld(t, picture, ring.Options{N: 3}).judges[0].AnyMayStop(t.Context()), want)
 	}
 }

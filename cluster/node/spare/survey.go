@@ -111,6 +111,19 @@ func (s survey) positionOf(p ring.Partition, id ring.NodeID) int {
 // leastToSpare is the least number of replicas that have a majority without one of them.
 const leastToSpare = 3
 
+// expected lowers the replicas that were asked for to the number of members that the cluster has ever had for them.
+// A cluster that was built of two nodes awaits no third replica, and has to be restarted too.
+func (s survey) expected(asked ring.DCReplicas) ring.DCReplicas {
+	members := len(s.ring.Gone) // their data centres are unknown
+	for _, m := range s.ring.Members {
+		if m.Weight > 0 && (asked.DC == "" || m.DC == asked.DC) {
+			members++
+		}
+	}
+	asked.N = min(asked.N, members)
+	return asked
+}
+
 // obstacles returns why a partition's replicas in a data centre have no majority without a member. The empty name
 // stands for all replicas. An operator who has asked for too few to spare one has accepted that.
 func (s survey) obstacles(p ring.Partition, without ring.NodeID, asked ring.DCReplicas) (defects []string) {
@@ -143,16 +156,20 @@ func (s survey) spares(m *ring.Member) error {
 	if m == nil || len(s.ring.Members) == 1 {
 		return nil
 	}
+	groups := []ring.DCReplicas{s.expected(ring.DCReplicas{N: s.ring.N})}
+	for _, asked := range s.ring.PerDC {
+		if asked.DC == m.DC {
+			groups = append(groups, s.expected(asked))
+		}
+	}
 	partitions, reasons := 0, map[string]bool{}
 	for p := range ring.Partition(s.ring.Q) {
 		if s.positionOf(p, m.ID) < 0 || s.isHopeless(p) {
 			continue
 		}
-		defects := s.obstacles(p, m.ID, ring.DCReplicas{N: s.ring.N})
-		for _, asked := range s.ring.PerDC {
-			if asked.DC == m.DC {
-				defects = append(defects, s.obstacles(p, m.ID, asked)...)
-			}
+		var defects []string
+		for _, asked := range groups {
+			defects = append(defects, s.obstacles(p, m.ID, asked)...)
 		}
 		for _, why := range defects {
 			reasons[why] = true
@@ -175,7 +192,7 @@ func (s survey) sparesAny() error {
 	return nil
 }
 
-// allStop reports whether the whole cluster is being stopped, if this node is.
+// allStop reports whether the whole cluster is being stopped. It is not while this node stays.
 func (s survey) allStop() bool {
 	all, together, earlier := 0, 0, 0
 	for _, m := range s.ring.Members {
@@ -184,8 +201,6 @@ func (s survey) allStop() bool {
 		}
 		all++
 		switch isRecent, hasSaid := s.stopping[m.ID]; {
-		case m.ID == s.self:
-			together++
 		case s.hasAnswered(m.ID) && s.members[m.ID].Stage == stays:
 			return false
 		case s.hasAnswered(m.ID) || isRecent:
