@@ -115,7 +115,7 @@ func TestReplayToSeveralNodes(t *testing.T) {
 			defer delete(refused, name)
 			return refused[name]
 		}
-		if ended, err := r.Pass(t.Context()); ended != 99 || err != nil {
+		if ended, err := r.Pass(t.Context()); ended != 99 || !errors.Is(err, ErrRefused) {
 			t.Errorf("of one key one of two has it: %d ended, %v", ended, err)
 		}
 		if ended, err := r.Pass(t.Context()); ended != 1 || err != nil || stat(h.s, 7).Count != 0 {

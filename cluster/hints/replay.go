@@ -44,6 +44,9 @@ type Done struct {
 // dropped, so that the replicas of its partition are compared.
 var ErrLost = errors.New("the copy is damaged")
 
+// ErrRefused is the error of a pass in which a receiver has not stored some objects.
+var ErrRefused = errors.New("the node cannot store some of the writes")
+
 const (
 	// maxItems and maxBatch bound a batch. It is large enough to be worth a round trip and a
 	// commit, and small enough to be merged in a few milliseconds.
@@ -328,7 +331,7 @@ func (r *Replayer) acceptedHints(b *batch, a Answer, took time.Duration) (held [
 		if len(b.done[i].Object) > 0 {
 			next++
 			if !a.Held[next-1] {
-				r.keepHint(b.done[i].Made, nil)
+				r.keepHint(b.done[i].Made, ErrRefused)
 				refused = true
 				continue
 			}

@@ -93,7 +93,8 @@ func (f *fetcher) run(peers *gossip.Members) {
 		case <-f.wake:
 		case <-again.C:
 		}
-		if err := f.sync(peers); err != nil {
+		err := f.sync(peers)
+		if f.work.Jobs.Note("fetching the ring", err); err != nil {
 			f.log.Warn().Err(err).Msg("a newer ring cannot be fetched")
 			again.Reset(fetchAgain)
 		}

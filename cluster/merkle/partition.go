@@ -37,6 +37,7 @@ type partition struct {
 	lastTry        time.Time     // start of the last round
 	equalFrom      time.Time     // start of the last complete round that this node has led
 	reason         string        // why the last round did not end equal
+	failures       int           // the rounds in a row that have failed; see isFailure
 	outrun         bool          // see IsOutrun
 	unrestored     bool          // the last attempt to fill it has ended with errUnrestored
 	mayBeginEmpty  bool          // an operator has overruled errUnrestored

@@ -379,6 +379,9 @@ func (k *Keeper) report(ctx context.Context, tries []*attempt) []Tally {
 			if p.reason = out[i].Reason; out[i].Complete && t.at.After(p.equalFrom) {
 				p.equalFrom = t.at
 			}
+			if p.failures++; !isFailure(p.reason) {
+				p.failures = 0
+			}
 		}
 		k.mu.Unlock()
 	}

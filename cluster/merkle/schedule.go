@@ -2,7 +2,10 @@ package merkle
 
 import (
 	"encoding/binary"
+	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"time"
 
 	"kvstore/cluster/ring"
@@ -96,7 +99,32 @@ func (k *Keeper) runRounds() {
 		if due = k.afterHints(due); len(due) > 0 {
 			k.Round(k.ctx, due)
 		}
+		k.o.Jobs.Note("comparing replicas", k.repeatedFailure())
 	}
+}
+
+// isFailure reports whether a round has ended for another reason than a state that operators see anyway. The errors of
+// other nodes arrive as text.
+func isFailure(reason string) bool {
+	states := []error{errUnreachable, errFilling, errInexact, errDamaged, errMoving}
+	return reason != "" && !slices.ContainsFunc(states, func(state error) bool { return strings.Contains(reason, state.Error()) })
+}
+
+// repeatedFailure returns why the rounds that this node starts keep failing in some partition, or nil. One failure says
+// little: the next attempt may be a period away.
+func (k *Keeper) repeatedFailure() error {
+	r := k.o.Ring()
+	if r == nil {
+		return nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for i := range min(len(k.parts), r.Q) {
+		if p := &k.parts[i]; p.failures > 1 && k.initiator(r, ring.Partition(i)) == k.o.Self {
+			return fmt.Errorf("partition %d: %s", i, p.reason)
+		}
+	}
+	return nil
 }
 
 // afterHints postpones the rounds of partitions to whose replicas any node is replaying hints, and

@@ -4,6 +4,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"kvstore/cluster/ring"
+	"kvstore/storage/jobs"
 )
 
 // A requested round may be unable to begin, because the copy is being filled or no holder is
@@ -42,4 +45,22 @@ func TestBlockedRoundIsCheap(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRoundsThatKeepFailingAreReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, board := newWorld(t, 3), new(jobs.Board)
+		w.set("key", "v", 0, 1, 2)
+		replicas := w.ring.Replicas(w.ring.PartitionOf(ring.TokenOf(0, []byte("key"))))
+		first, last := w.nodes[replicas[0]-1], w.nodes[replicas[2]-1]
+		first.keeper.o.Jobs = board
+		first.keeper.Start()
+		for _, state := range []string{"down", "full", "sound"} {
+			last.down.Store(state == "down")
+			last.engine.full.Store(state == "full")
+			if time.Sleep(2 * time.Hour); len(board.Failing()) > 0 != (state == "full") {
+				t.Errorf("beside a node that is %s, these jobs fail: %v", state, board.Failing())
+			}
+		}
+	})
 }

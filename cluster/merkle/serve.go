@@ -342,7 +342,7 @@ func (k *Keeper) agree(ps []ring.Partition, editions, disturbances []uint32, hor
 		}
 		p.agreed = max(p.agreed, horizons[i])
 		if complete {
-			p.ended, p.reason, p.parted = now, "", 0
+			p.ended, p.reason, p.failures, p.parted = now, "", 0, 0
 		} else if parted != nil && horizons[i] != 0 {
 			p.parted = max(p.parted, parted[i])
 		}

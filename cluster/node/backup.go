@@ -79,6 +79,8 @@ type backups struct {
 
 	staging sync.Mutex // held while a staged backup begins
 	staged  atomic.Pointer[staged]
+
+	hasFailed atomic.Bool // the last attempt; see noteResult
 }
 
 // openBackups connects the backups to the node.
@@ -108,10 +110,14 @@ type backupJob struct {
 }
 
 // start begins to write a backup to a new directory of the node's machine; see Node.StartBackup.
-func (b *backups) start(dir string) error {
+func (b *backups) start(dir string) (err error) {
 	b.age.expect()
-	dir, err := b.check(dir)
-	if err != nil {
+	defer func() {
+		if err != nil {
+			b.noteResult(err)
+		}
+	}()
+	if dir, err = b.check(dir); err != nil {
 		return err
 	}
 	claim, err := backup.NewClaim(b.dir.FS, dir)
@@ -156,11 +162,24 @@ func (b *backups) begin(ctx context.Context, job backupJob) (state *Backup, writ
 			left := claim.Discard()
 			b.log.Error().Err(err).AnErr("left", left).Str("dir", dir).Msg("the backup failed")
 		}
+		if !job.isStaged {
+			b.noteResult(err)
+		}
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		b.last.Manifest, b.last.Err, b.last.Ended = m, err, b.now()
 	})
 	return b.last, written, nil
+}
+
+// noteResult reports backups that keep failing. One failure may be a typing error, and its caller has seen it.
+func (b *backups) noteResult(err error) {
+	if errors.Is(err, ErrBackup) {
+		return // the one that runs has a result of its own
+	}
+	if b.hasFailed.Swap(err != nil) {
+		b.work.Jobs.Note("the backup", err)
+	}
 }
 
 // latest returns the backup under way or the last one, nil when there was none since the start.

@@ -2,11 +2,14 @@ package node
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/replica/datadir"
+	"kvstore/storage/jobs"
 	"kvstore/storage/vfs"
 )
 
@@ -40,4 +43,20 @@ func TestNoWrongClockHidesTheAgeOfABackup(t *testing.T) {
 	expect("its own clock was ahead", noted, start)
 	now = now.Add(time.Hour)
 	expect("later", noted, start)
+}
+
+func TestTheSecondFailedBackupIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := datadir.Dir{FS: vfs.NewMem(), Path: "/data"}
+		b := &backups{dir: dir, work: new(work.Group), age: newBackupAge(dir, time.Now, zerolog.Nop())}
+		for want := range 2 {
+			err := b.start("relative")
+			if time.Sleep(jobs.Patience); len(b.work.Jobs.Failing()) != want {
+				t.Errorf("after %d times %v, these jobs fail: %v", want+1, err, b.work.Jobs.Failing())
+			}
+		}
+		if b.noteResult(nil); len(b.work.Jobs.Failing()) > 0 {
+			t.Error("a good backup does not end the warning")
+		}
+	})
 }

@@ -50,7 +50,7 @@ func (n *Node) BackUpTo(ctx context.Context, o RepositoryBackup) (_ *repository.
 		}
 	}
 	b, sent, err := n.backUpTo(repository.WithPatience(ctx, func(reason error) { o.Waiting(reason.Error()) }), o)
-	if err != nil {
+	if n.backups.noteResult(err); err != nil {
 		n.log.Error().Err(err).Msg("the backup to a repository failed")
 		return nil, 0, err
 	}

@@ -253,6 +253,7 @@ func (r *backupReader) fitting(ctx context.Context, members *ring.Ring) ([]*back
 // StreamBackup writes a backup of this node, or of all members that are up, as an archive of package backup.
 // Once the parts are complete and fit together, it calls open for the writer.
 func (n *Node) StreamBackup(ctx context.Context, all bool, open func(parts []*backup.Manifest) io.Writer) (err error) {
+	defer func() { n.backups.noteResult(err) }()
 	r, members := backupReader{calls: n.calls, id: datadir.Random64(), nodes: []ring.NodeID{n.id.Node}}, n.ring.Load()
 	if n.backups.age.expect(); !all {
 		members = nil

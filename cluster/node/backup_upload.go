@@ -133,6 +133,7 @@ func (b *backups) serveBackups(ctx context.Context, from ring.NodeID, body []byt
 		return json.Marshal(p)
 	case "succeeded":
 		b.age.succeeded(q.At)
+		b.noteResult(nil)
 		return nil, nil
 	case "drop":
 		dropped, err := b.flushed.Drop()

@@ -279,6 +279,7 @@ func (h *Handoff) pass(id ring.NodeID) {
 	h.mu.Lock()
 	h.target(id).stuck = ended == 0 && h.reaches(id) // otherwise it was lost meanwhile
 	h.mu.Unlock()
+	h.o.Work.Jobs.NoteOnDemand("replaying hints to "+h.o.Calls.Name(id), err)
 	if ended > 0 && !h.isAbandoned(id) {
 		h.o.Logger.Info().Str("node", h.o.Calls.Name(id)).Int("keys", ended).Dur("took_ms", time.Since(began)).Msg("a node got what it had missed")
 	}

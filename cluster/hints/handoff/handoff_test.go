@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -16,6 +17,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/storage"
+	"kvstore/storage/jobs"
 	"kvstore/storage/vfs"
 )
 
@@ -204,4 +206,21 @@ func (h *hinted) Apply(s *replica.Scratch) (write []byte, err error) {
 		err = op.ErrOverloaded
 	}
 	return []byte{1}, err
+}
+
+func TestPassesThatKeepFailingAreReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		k := w.key("key", true)
+		target := w.replicas(k)[0]
+		w.prompt[target] = true
+		w.store(k, object(t, "v"))
+		w.missed(k, target)
+		for want := range 2 {
+			w.pass(target)
+			if time.Sleep(jobs.Patience); len(w.o.Work.Jobs.Failing()) != want {
+				t.Errorf("after %d passes these jobs fail: %v", want+1, w.o.Work.Jobs.Failing())
+			}
+		}
+	})
 }

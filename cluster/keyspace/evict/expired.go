@@ -1,6 +1,7 @@
 package evict
 
 import (
+	"errors"
 	"time"
 
 	"kvstore/cluster/op"
@@ -88,6 +89,7 @@ func (e *Evictor) pass(r *ring.Ring, now time.Time, short bool) (sum replica.Exp
 	if e.isCrowded() {
 		leftFor = crowdedFor
 	}
+	var failure error
 	for p := ring.Partition(0); int(p) < r.Q && e.o.Work.Err() == nil; p++ {
 		if !r.Holds(p, e.o.Self) {
 			continue
@@ -102,8 +104,12 @@ func (e *Evictor) pass(r *ring.Ring, now time.Time, short bool) (sum replica.Exp
 		err := e.o.Replica.EachExpired(first, last, due, at, &sum, func(keys []replica.Key) error { return e.drop(r, p, keys) })
 		if err != nil {
 			e.o.Logger.Debug().Err(err).Uint16("partition", uint16(p)).Msg("expired values cannot be dropped yet")
+			if !errors.Is(err, op.ErrNoQuorum) { // an absent replica has its own warning
+				failure = err
+			}
 		}
 	}
+	e.o.Work.Jobs.NoteOnDemand("removing expired keys", failure)
 	return sum
 }
 

@@ -64,7 +64,8 @@ func (e *Evictor) evict(r *ring.Ring, policies []Policy, want int64) (found bool
 		if len(chosen) == 0 {
 			return found
 		}
-		if err := e.atEvictionLevel(r, func(l op.Levels) error { return e.submitEvictions(chosen, l) }); err != nil {
+		err := e.atEvictionLevel(r, func(l op.Levels) error { return e.submitEvictions(chosen, l) })
+		if e.o.Work.Jobs.NoteOnDemand("eviction", err); err != nil {
 			e.o.Logger.Debug().Err(err).Msg("keys cannot be evicted yet")
 			return true
 		}
@@ -131,7 +132,7 @@ func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate) (s
 			}
 			return true
 		})
-		if err != nil {
+		if e.o.Work.Jobs.NoteOnDemand("looking for keys to evict", err); err != nil {
 			e.o.Logger.Debug().Err(err).Uint16("partition", uint16(p)).Msg("cannot look for keys to evict")
 		}
 		if isComplete() {
