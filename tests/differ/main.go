@@ -168,6 +168,7 @@ func (t *trial) shrink(d *difference) *difference {
 	if t.countWithin = 0; errors.Is(d.cause, errMiscount) {
 		t.countWithin, t.startsEmpty = 2*ripensIn, true
 	}
+	t.end = time.Now().Add(shrinkWithin)
 	shrunk := shrink(d, shrinkWithin, shrinkPatience, func(stories []story) error { return t.tryAll(stories, nil) })
 	if shrunk == d {
 		fmt.Println("No shorter story shows it. It may be a rare race, or the result of an earlier story.")

@@ -52,6 +52,15 @@ func (t *trial) weigh(p *play) error {
 		if slices.ContainsFunc(t.faults.since(p.began), func(f fault) bool { return f.isStall }) {
 			return nil // a replica may have missed the value
 		}
+		// The count includes background work. So it has to rise twice in a batch: in a repetition or another story.
+		if !t.hasCarried {
+			t.hasCarried = true
+			t.tally.note("weighed again")
+			if p, err = t.prepare(p.story, p.db); err != nil {
+				return err
+			}
+			return t.weigh(p)
+		}
 		return &difference{p, fmt.Errorf("%w: %d records, with %d bytes of log", errReadStores, carried, logged)}
 	case p.heavyKey() < 0:
 		return nil
