@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -139,4 +140,27 @@ func commitOnASlowDisk(t *testing.T, firstRead error, want uint64) {
 			t.Errorf("%d recoveries and hints for %v, want %d and none", recoveries, hinted, want)
 		}
 	})
+}
+
+func TestTombstoneThatGoesAfterTheVoteNeedsNoRecovery(t *testing.T) {
+	for write, want := range map[string][2]string{"incr A1": {"1,", "2,"}, "push A1 2000": {"2000,", "4000,"}} {
+		inStrictScene(t, func(s *txnScene) {
+			addWriteOps(s.a.node.Options.Ops)
+			s.expect(s.run(s.a, "incr A1; incr A2"), "1,1,")
+			s.expect(s.run(s.a, "del A1"), ",")
+			s.flow()
+			r := s.run(s.a, write+"; incr A2")
+			s.holdFor(deadline.Every, anyMessage, func() {}) // the vote is stored and sent
+			s.a.store.mu.Lock()
+			before := len(s.a.store.records)
+			maps.DeleteFunc(s.a.store.records, func(k string, _ []byte) bool { return strings.Contains(k, s.tags.Replace("A1")) })
+			removed := before - len(s.a.store.records)
+			s.a.store.mu.Unlock()
+			s.expect(r, want[0]+"2,")
+			s.expect(s.run(s.a, write), want[1])
+			if recoveries := s.a.node.Metrics.JournalRecoveries.Load(); recoveries > 0 || removed != 1 {
+				t.Errorf("%s: %d recoveries after the removal of %d records", write, recoveries, removed)
+			}
+		})
+	}
 }

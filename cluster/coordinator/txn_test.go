@@ -84,24 +84,29 @@ type txnScene struct {
 	tags    *strings.Replacer
 }
 
+// addWriteOps adds the operations that remove a key, and those on lists.
+func addWriteOps(ops map[string]*op.Op) {
+	ops["del"] = &op.Op{Name: "del", Write: true, Run: (*op.Call).Remove}
+	ops["push"] = &op.Op{Name: "push", Write: true, Run: func(c *op.Call) {
+		n, _ := strconv.Atoi(string(c.Args[2]))
+		for i := range n {
+			c.Collection(op.List).Push(false, fmt.Append(nil, i))
+		}
+		c.Out = fmt.Append(c.Out, c.Collection(op.List).Len())
+	}}
+	ops["pop"] = &op.Op{Name: "pop", Write: true, Run: func(c *op.Call) {
+		c.Out = append(c.Out, c.Collection(op.List).At(0).Value...)
+		c.Collection(op.List).RemoveRange(0, 1)
+	}}
+}
+
 func inTxnScene(t *testing.T, test func(s *txnScene)) {
 	synctest.Test(t, func(t *testing.T) {
 		tc := newTestCluster(t, 3, func(o *Options) {
 			o.Defaults.Mode = op.Sloppy
 			o.Ops["slow"] = &op.Op{Name: "slow", Run: func(*op.Call) { time.Sleep(3 * time.Second) }}
 			o.Ops["fail"] = &op.Op{Name: "fail", Write: true, Run: func(c *op.Call) { c.Out = append(c.Out, "-ERR"...) }}
-			o.Ops["del"] = &op.Op{Name: "del", Write: true, Run: (*op.Call).Remove}
-			o.Ops["push"] = &op.Op{Name: "push", Write: true, Run: func(c *op.Call) {
-				n, _ := strconv.Atoi(string(c.Args[2]))
-				for i := range n {
-					c.Collection(op.List).Push(false, fmt.Append(nil, i))
-				}
-				c.Out = fmt.Append(c.Out, c.Collection(op.List).Len())
-			}}
-			o.Ops["pop"] = &op.Op{Name: "pop", Write: true, Run: func(c *op.Call) {
-				c.Out = append(c.Out, c.Collection(op.List).At(0).Value...)
-				c.Collection(op.List).RemoveRange(0, 1)
-			}}
+			addWriteOps(o.Ops)
 		})
 		s := &txnScene{testCluster: tc, a: tc.nodes[1], b: tc.nodes[2], c: tc.nodes[3]}
 		var tags []string

@@ -260,7 +260,10 @@ func (b *branch) storeDecided(mayWait bool) error {
 			return errDetach
 		case err != nil:
 			return err
-		case b.group.Stamp(&b.stored, k.key) != k.stamp:
+		case b.group.Stamp(&b.stored, k.key) == k.stamp:
+		case b.stored.Object.Empty() && k.horizon == b.c.node.Options.Replica.Horizon(k.key.DB):
+			k.changed = true // a flushed or dead base was removed in the background
+		default:
 			return message.ErrConflict
 		}
 	}
