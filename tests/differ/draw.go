@@ -151,7 +151,7 @@ func (d *drawer) story(in condition, from []string) story {
 // reading draws a story without writes.
 func (d *drawer) reading(in condition, from []string) story {
 	s := d.begin(in, from, d.someClients())
-	d.unwritten = d.Keys
+	d.unwritten, d.publishes = d.Keys, false
 	return d.withSteps(s)
 }
 

@@ -35,7 +35,6 @@ type trial struct {
 	*search
 	countWithin time.Duration // see play.checkCount; 0 for no check
 	startsEmpty bool          // each batch begins with FLUSHALL, so that no story gets the blame for an earlier one
-	hasCarried  bool          // a story of this batch may have stored what it read; see weigh
 	lastFlush   atomic.Int64  // Unix nanoseconds
 }
 
@@ -131,7 +130,6 @@ func (t *trial) finishAll(plays []*play) error {
 		}
 		return nil
 	})
-	t.hasCarried = false
 	for _, p := range alone {
 		switch {
 		case err != nil, !t.hasTime():

@@ -22,10 +22,11 @@ func (s step) writes(name string) bool {
 	return slices.ContainsFunc(s.calls, func(args []string) bool { return isWrite(args) && slices.Contains(keysOf(args), name) })
 }
 
-// onlyReads reports whether nothing changes the story's keys, neither a step nor a deadline.
+// onlyReads reports whether nothing changes the story's keys, neither a step nor a deadline. A transaction that
+// publishes stores a marker for its retry.
 func (s story) onlyReads() bool {
 	writes := slices.ContainsFunc(s.steps, func(st step) bool { return slices.ContainsFunc(st.calls, isWrite) })
-	return !writes && !s.hasKeyThatIs(expired) && !s.hasKeyThatIs(lapsed)
+	return !writes && !s.has("PUBLISH") && !s.hasKeyThatIs(expired) && !s.hasKeyThatIs(lapsed)
 }
 
 // heavyKey returns the index of a long string that the story only reads, or -1.
@@ -51,15 +52,6 @@ func (t *trial) weigh(p *play) error {
 	case p.onlyReads() && carried > 0:
 		if slices.ContainsFunc(t.faults.since(p.began), func(f fault) bool { return f.isStall }) {
 			return nil // a replica may have missed the value
-		}
-		// The count includes background work. So it has to rise twice in a batch: in a repetition or another story.
-		if !t.hasCarried {
-			t.hasCarried = true
-			t.tally.note("weighed again")
-			if p, err = t.prepare(p.story, p.db); err != nil {
-				return err
-			}
-			return t.weigh(p)
 		}
 		return &difference{p, fmt.Errorf("%w: %d records, with %d bytes of log", errReadStores, carried, logged)}
 	case p.heavyKey() < 0:
