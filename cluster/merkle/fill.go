@@ -15,18 +15,23 @@ import (
 
 const (
 	// fillAgain is the first pause between attempts to fill a copy. It doubles up to fillSeldom.
-	// The return of a peer ends a pause.
+	// The return of a peer ends a pause, and only the time that has passed makes the next one longer.
 	fillAgain  = 500 * time.Millisecond
 	fillSeldom = 8 * time.Second
 )
 
 // runFill fills copies that lack data they once held.
 func (k *Keeper) runFill() {
-	for wait, next := fillAgain, fillAgain; k.waitFor(wakeFill, wait); {
+	var paused time.Duration // since the work began
+	for wait, idle, rested := fillAgain, true, time.Now(); k.waitFor(wakeFill, wait); rested = time.Now() {
+		if paused += time.Since(rested); idle {
+			paused = 0
+		}
 		damaged := k.findLost()
 		filling := k.fillingNow()
-		if wait, next = next, min(2*next, fillSeldom); len(filling) == 0 && !damaged {
-			wait, next = fillSeldom, fillAgain // new work wakes this goroutine
+		wait = min(fillAgain+paused, fillSeldom)
+		if idle = len(filling) == 0 && !damaged; idle {
+			wait = fillSeldom // new work wakes this goroutine
 		}
 		var wg sync.WaitGroup
 		slots := make(chan struct{}, maxConcurrentPairs)
@@ -42,7 +47,7 @@ func (k *Keeper) runFill() {
 			})
 		}
 		wg.Wait()
-		k.o.Jobs.Note("filling", cmp.Or(failures...))
+		k.o.Jobs.Note("filling", cmp.Or(k.needsOperator(), cmp.Or(failures...)))
 	}
 }
 

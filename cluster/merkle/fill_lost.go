@@ -38,6 +38,17 @@ func (k *Keeper) findLost() (damaged bool) {
 	return true
 }
 
+// needsOperator returns errLostInAllCopies while that keeps a fill from beginning.
+func (k *Keeper) needsOperator() error {
+	r := k.o.Ring()
+	for n := ring.Partition(0); r != nil && int(n) < r.Q; n++ {
+		if k.partitionState(n).lostEverywhere && len(k.lost(r, n)) > 0 {
+			return errLostInAllCopies
+		}
+	}
+	return nil
+}
+
 // Damaged reports that records were lost; see Store.Lost. The keeper checks for them soon.
 func (k *Keeper) Damaged() { k.wakeUp(wakeFill) }
 

@@ -64,3 +64,36 @@ func TestRoundsThatKeepFailingAreReported(t *testing.T) {
 		}
 	})
 }
+
+// A start wakes the fills several times at once. The partition may have no quorum until their next attempt.
+func TestWakingAFillDoesNotPostponeIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newWorld(t, 3).nodes[0]
+		n.begin(nil)
+		n.down.Store(true)
+		n.keeper.Start()
+		for range 6 {
+			n.keeper.Damaged()
+			synctest.Wait()
+		}
+		n.down.Store(false)
+		if time.Sleep(fillSeldom / 2); !n.answers() {
+			t.Error("the copy is not filled")
+		}
+	})
+}
+
+func TestALossInAllCopiesIsReportedWithItsRemedy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, board := newWorld(t, 3), new(jobs.Board)
+		w.nodes[0].keeper.o.Jobs = board
+		for _, n := range w.nodes {
+			n.engine.lose(0)
+		}
+		w.start()
+		time.Sleep(2 * jobs.Patience)
+		if f := board.Failing(); len(f) != 1 || f[0].Err != errLostInAllCopies {
+			t.Errorf("these jobs fail: %v", f)
+		}
+	})
+}
