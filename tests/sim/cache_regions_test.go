@@ -122,3 +122,29 @@ func (s *cacheScene) serveDuringFills(wasKilled bool) {
 		s.t.Error("the fills have ended too soon")
 	}
 }
+
+// A cache that has room keeps the keys whose TTLs one region has renewed while they ended in the other.
+func TestCacheWithRoomKeepsRenewedKeys(t *testing.T) {
+	for _, policy := range []evict.Policy{evict.VolatileLRU, evict.AllKeysLRU} {
+		runCacheScene(t, func(c *Config) {
+			c.Centres, c.PerCentre, c.LocalPrimaries, c.LocalDefaults = 2, 2, true, true
+			c.Machines, c.Members, c.N, c.Cache.Policy = 4, 4, 4, policy
+		}, func(s *cacheScene) {
+			value := strings.Repeat("v", cacheBytes*3/10)
+			for _, key := range []string{"lasting", "renewed"} {
+				s.must("set %s %s ex 8", key, value)
+			}
+			s.runFor(time.Second)
+			s.strikeCentre(Strike{Fault: IsolateCentre, Draw: 1, Length: 15 * time.Second})
+			s.runFor(4 * time.Second)
+			s.must("persist lasting")
+			s.must("expire renewed 9000")
+			s.awaitWhole("to be whole again")
+			s.runFor(5 * time.Second)
+			s.want["exists lasting renewed"] = "2"
+			for side := range 2 {
+				s.checkKeys(side, "")
+			}
+		})
+	}
+}

@@ -116,13 +116,30 @@ func (e *Evictor) pass(r *ring.Ring, now time.Time, short bool) (sum replica.Exp
 // drop leaves out a partition of which a fallback has writes, because a tombstone would hide them. A cache
 // that would soon evict the keys drops them at the level of evictions instead, and so needs no further replicas.
 func (e *Evictor) drop(r *ring.Ring, p ring.Partition, keys []replica.Key) error {
-	if e.isAnyEvicting() || e.isCrowded() && e.Policy() != NoEviction {
+	if e.isAnyEvicting() || e.isCrowded() && e.mayDropEarly(r) {
 		return e.atEvictionLevel(r, func(l op.Levels) error { return e.submitDrops(keys, l) })
 	}
 	if !e.o.Comparisons.OnlyAtReplicas(e.o.Work.Context(), r, p) {
 		return op.ErrNoQuorum
 	}
 	return e.submitDrops(keys, op.Levels{R: op.All, W: op.All})
+}
+
+// mayDropEarly reports whether a cache that still has room may drop at the level of evictions. It must not if absent
+// nodes can renew a TTL unseen: at a level below a majority, or by a sloppy quorum among themselves. A sloppy quorum
+// may also miss a renewal just after a partition, so the policy has to allow the loss of any key.
+func (e *Evictor) mayDropEarly(r *ring.Ring) bool {
+	levels := e.o.Requests.State().Defaults()
+	if e.Policy() == NoEviction || !levels.W.IsMajority(r.EffectiveN()) {
+		return false
+	}
+	absent := 0
+	for _, m := range r.Members {
+		if m.ID != e.o.Self && m.State != ring.Removed && !e.o.Calls.Connected(m.ID) {
+			absent++
+		}
+	}
+	return levels.Mode == op.Strict || absent == 1 && e.Policy() == AllKeysLRU
 }
 
 func (e *Evictor) submitDrops(keys []replica.Key, levels op.Levels) error {
