@@ -68,8 +68,24 @@ func (r *fromRedis) admitProcess(t *tracker) error {
 	if lost > 0 && 2*lost >= sampled {
 		return whichSide(fmt.Sprintf("lacks %d of %s", lost, counted(int64(sampled), "sampled key")), r.dir)
 	}
+	switch isSnapshot, err := hasOnlyASnapshot(t); {
+	case err != nil:
+		return err
+	case isSnapshot && sampled > 0:
+		return whichSide("has only its last snapshot", r.dir)
+	}
 	fmt.Fprintf(r.c.notes, "warning: the source at %s has restarted or failed over; if it has lost writes, kvstore drops them too\n", t.shard.host)
 	return nil
+}
+
+// hasOnlyASnapshot reports whether a new process shows that its keys come neither from a log nor from a former master.
+func hasOnlyASnapshot(t *tracker) (bool, error) {
+	reply, err := t.Do("INFO")
+	if isDenial(err) {
+		return false, nil
+	}
+	info := reply.Fields()
+	return info["run_id"] != "" && info["aof_enabled"] == "0" && info["second_repl_offset"] == "-1", err
 }
 
 func (r *fromRedis) survey(ctx context.Context) (stock, error) {

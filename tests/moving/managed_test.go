@@ -91,6 +91,14 @@ func TestMoveWithoutPSYNC(t *testing.T) {
 		s.move.expect(s, 1, "keeps its copy")
 		s.start("--replace").expect(s, 1, "lacks 2 of 3", "keeps its copy")
 		s.expectInt(3, "DBSIZE")
+	}, "the source returns with an old snapshot": func(s *scene) {
+		s.source.do("SET", "a", 1)
+		s.source.do("SAVE")
+		s.source.do("SET", "a", 2)
+		s.follow()
+		s.restartSource()
+		s.move.expect(s, 1, "only its last snapshot", "keeps its copy")
+		s.expectInt(3, "INCR", "a")
 	}}, scenes{"no right to pause": func(s *scene) {
 		from := relay(s.T, s.source.address, map[string]string{"CLIENT PAUSE": "CLIENT FORBIDDEN"})
 		stop := work(s.T, s.source.address, "a")
