@@ -12,6 +12,7 @@ import (
 
 	"kvstore/storage/compaction"
 	"kvstore/storage/manifest"
+	"kvstore/storage/values"
 )
 
 // Damage describes a damaged file to Options.OnDamage.
@@ -214,6 +215,7 @@ func (d *DB) replaceDamagedTable(s *readState, t *table, level int) error {
 	c, err := change{}, error(nil)
 	if level == valueLevel {
 		c.inherited = []*table{t}
+		walk.Known = sync.OnceValues(func() ([]values.Block, error) { return d.referencedBlocks(s.version.levels[:], t.Table) })
 		c.added, err = b.buildValues(walk, true)
 	} else {
 		c.added, err = b.build(walk, d.newRecordFilter(s, s.version.flushed, false), d.quit)

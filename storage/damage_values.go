@@ -27,6 +27,34 @@ func (s *lostSet) hasValue(key []byte, seq uint64) bool {
 	return found
 }
 
+// referrers returns those tables of the levels that may refer to a value table.
+func referrers(tree [][]*table, to manifest.Table) []*table {
+	return slices.DeleteFunc(slices.Concat(tree...), func(t *table) bool {
+		isOfItsTime := t.MinSeq <= to.MaxSeq && to.MinSeq <= t.MaxSeq
+		return t.Referenced == 0 || !isOfItsTime
+	})
+}
+
+// referencedBlocks returns the blocks of a value table that reads find without its index, in the order of the file.
+func (d *DB) referencedBlocks(tree [][]*table, of manifest.Table) (blocks []values.Block, err error) {
+	for _, t := range referrers(tree, of) {
+		if d.closing() {
+			return nil, ErrClosed
+		}
+		it := t.reader.NewSalvage()
+		for ok := it.First(); ok; ok = it.Next() {
+			if ref := values.ParseRef(it.Value()); it.Kind() == entry.KindRef && ref.Origin == of.Number {
+				blocks = append(blocks, ref.Block)
+			}
+		}
+		if err := it.Close(); err != nil {
+			return nil, fmt.Errorf("find the blocks of values: %w", err)
+		}
+	}
+	slices.SortFunc(blocks, func(a, b values.Block) int { return cmp.Compare(a.Offset, b.Offset) })
+	return slices.Compact(blocks), nil
+}
+
 // valueLoss is what a value table has lost.
 type valueLoss struct {
 	of   manifest.Table
@@ -36,9 +64,8 @@ type valueLoss struct {
 
 // markValues returns the marks for a loss. It reads those tables of the levels that may refer to the lost values.
 func (d *DB) markValues(tree [][]*table, l valueLoss) (marks []manifest.Mark, err error) {
-	for _, t := range slices.Concat(tree...) {
-		isOfItsTime := t.MinSeq <= l.of.MaxSeq && l.of.MinSeq <= t.MaxSeq
-		if t.Referenced == 0 || !isOfItsTime || len(l.keys.touching(t.Smallest, successor(t.Largest))) == 0 {
+	for _, t := range referrers(tree, l.of) {
+		if len(l.keys.touching(t.Smallest, successor(t.Largest))) == 0 {
 			continue
 		}
 		if d.closing() {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvstore/storage/jobs"
+	"kvstore/storage/sstable"
 	"kvstore/storage/vfs"
 )
 
@@ -88,6 +89,48 @@ func TestLostValuesCostOnlyTheirKeys(t *testing.T) {
 					t.Errorf("after one write %d keys are unreadable, and %d lost", n, len(db.Lost()))
 				}
 			})
+		})
+	}
+}
+
+// A reference names the block of its value, so a damaged index hides nothing from reads.
+func TestSalvageKeepsEveryReadableValue(t *testing.T) {
+	for name, damaged := range map[string]map[string][]int{
+		"the first index":          {"partition": {0}},
+		"a later index":            {"partition": {1}},
+		"all indexes and 2 values": {"partition": {0, 1, 2}, "data": {5, 128}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk, now, r := vfs.NewMem(), map[string]string{}, rand.New(rand.NewPCG(1, 2))
+			o := reclaimOptions(disk, SyncNever)
+			o.MemtableSize, o.TableSize = 16<<20, 16<<20
+			db, err := Open("/db", o)
+			must(t, err)
+			defer db.Close()
+			db.SeparateIf(fromOneKB)
+			for i := range 300 {
+				k := string(numbered(i))
+				now[k] = string(noise(r, longSize))
+				mustSet(t, db, k, now[k])
+			}
+			must(t, db.Flush())
+			apart, offsets := db.state.Load().version.values[0], map[string][]int64{}
+			must(t, apart.reader.Blocks(func(b *sstable.BlockInfo) error {
+				offsets[b.Kind] = append(offsets[b.Kind], int64(b.Offset))
+				return nil
+			}))
+			for kind, blocks := range damaged {
+				for _, i := range blocks {
+					must(t, disk.Flip("/db/"+tableName(apart.Number), offsets[kind][i], 0))
+				}
+			}
+			must(t, db.Scrub(t.Context()))
+			if n, want := unreadableKeys(t, db, now), len(damaged["data"]); n != want || len(db.Lost()) != want {
+				t.Errorf("%d keys are unreadable and %d lost, want %d", n, len(db.Lost()), want)
+			}
+			if !db.hasLeftTree(apart.Number) {
+				t.Error("the damaged table is still in use")
+			}
 		})
 	}
 }

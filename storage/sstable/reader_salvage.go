@@ -7,6 +7,7 @@ import (
 
 	"kvstore/storage/corrupt"
 	"kvstore/storage/entry"
+	"kvstore/storage/values"
 )
 
 // Lost is a part of a table that cannot be read. It may have held records of the keys from Lo up to
@@ -21,6 +22,9 @@ type Lost struct {
 type Salvage struct {
 	Iter
 	Lost []Lost
+	// Known, if set, is called for a damaged partition. It returns data blocks of the table in the order of the file,
+	// and those are read without their index. Lost still lists the partition, which may have had other blocks.
+	Known func() ([]values.Block, error)
 }
 
 // NewSalvage returns an iterator over the readable records of the table.
@@ -47,7 +51,7 @@ func (s *Salvage) Next() bool {
 // firstReadable moves to the first readable record at or after a data block of a partition.
 func (s *Salvage) firstReadable(top, part int) bool {
 	for ; top < s.r.top.n; top, part = top+1, 0 {
-		if !s.skipDamage(s.loadPartition(top), top, -1) {
+		if !s.skipDamage(s.loadPartition(top), top, -1) && !s.indexKnown(top) {
 			if s.err != nil {
 				return false
 			}
@@ -63,6 +67,33 @@ func (s *Salvage) firstReadable(top, part int) bool {
 		}
 	}
 	return false
+}
+
+// indexKnown puts an index of the Known blocks in the place of a damaged partition, and reports whether it has any.
+func (s *Salvage) indexKnown(top int) (ok bool) {
+	if s.err != nil || s.Known == nil {
+		return false
+	}
+	known, err := s.Known()
+	if err != nil {
+		return s.fail(err)
+	}
+	start, at := uint64(0), s.r.parts[top].at
+	if top > 0 {
+		start = s.r.parts[top-1].at.offset
+	}
+	separator, _ := s.r.keysOf(top, -1, nil) // any key of the partition serves, since Lost has them all
+	var index blockBuilder
+	for _, b := range known {
+		if start <= b.Offset && b.Offset < at.offset {
+			index.add(separator, 0, entry.KindSet, appendHandle(nil, handle{b.Offset, b.Length}))
+		}
+	}
+	if len(index.rows) > 0 {
+		s.part.index, ok = parseBlock(index.finish(nil))
+		s.inTop, s.partAt = top, at
+	}
+	return ok
 }
 
 // setReadableRow moves to a row of the current block. If the row cannot be read or is out of order,
