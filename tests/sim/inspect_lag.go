@@ -78,7 +78,7 @@ func (w *World) holderOutside(dc string, o *Op, disks []*contents, successors ma
 	for i, m := range w.machines {
 		isThere, held := m.centre() == dc, new(vclock.Object)
 		isUnreadable := disks[i] == nil && !m.out
-		if isThere && (w.lostSince(i, w.began.Add(o.At)) || isUnreadable) {
+		if at := w.began.Add(o.At); isThere && (w.lostSince(i, at) || m.removedAt.After(at) || isUnreadable) {
 			return nil
 		}
 		if disks[i] == nil || disks[i].objects[o.Key] != nil && held.Decode(disks[i].objects[o.Key]) != nil {

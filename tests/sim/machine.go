@@ -43,6 +43,8 @@ type machine struct {
 	lastRing  *ring.Ring // latest ring of the node
 	lostAt    time.Time
 	joining   bool // in the last ring that has the node
+	// removedAt is when the machine last left the cluster without handing over all its data.
+	removedAt time.Time
 	// lostData is true from the loss of more than unsynced writes until an inspection finds the
 	// machine level with the others.
 	lostData     bool

@@ -62,6 +62,9 @@ func (m *machine) leaveCluster() {
 		m.disk.Kill()
 		m.terminate(time.Millisecond)
 	}
+	if m.lostData {
+		m.removedAt = time.Now()
+	}
 	m.disk, m.previousDisk = newDisk(), image{}
 	m.out, m.leaving, m.shouldRun, m.lostData, m.damagedFiles, m.nodeID = true, false, false, false, false, 0
 	m.w.net.ForgetIncarnations(m.index)
