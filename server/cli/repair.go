@@ -197,5 +197,6 @@ func repairSampler(n *cluster.Node) admin.Sampler {
 		emit(admin.Sample{Name: "kvstore_partitions_unsettled", Help: "Partitions that other nodes may have written without this node.", Kind: admin.Gauge, Value: float64(n.Unsettled())})
 		emit(admin.Sample{Name: "kvstore_partitions_abstaining", Help: "Partitions in which this node may have lost writes, and has no vote until it has compared.", Kind: admin.Gauge, Value: float64(len(n.Terms().Abstaining()))})
 		emit(admin.Sample{Name: "kvstore_partitions_unsynced", Help: "Partitions that are read key by key until this node has compared their replicas.", Kind: admin.Gauge, Value: float64(n.Unsynced())})
+		emit(admin.Sample{Name: "kvstore_partitions_late", Help: "Partitions with strict writes that this node got after their leader was replaced, and has not yet compared with all replicas.", Kind: admin.Gauge, Value: float64(n.Late())})
 	}
 }

@@ -32,6 +32,9 @@ func measure(nodes []*lab.Node) (metrics, error) {
 
 const carries, logBytes, evictions = "strict_carries_total", "storage_log_bytes_total", "evicted_keys_total"
 
+// late is missing in release 0.5.0, which therefore has no such excuse.
+const late = "partitions_late"
+
 func (m metrics) add(n *lab.Node) error {
 	response, err := web.Get("http://" + n.Admin + "/metrics")
 	if err != nil {

@@ -91,6 +91,7 @@ func (t *trial) logged(s story, db string) (int, error) {
 }
 
 // weight judges a story. It returns how many records the nodes have written again meanwhile, and their bytes of log.
+// Records do not count while a replica has late ones: the leader then has no other way to know that they are committed.
 func (t *trial) weight(p *play) (carried, logged int, err error) {
 	before, err := measure(t.serving())
 	if err != nil {
@@ -104,5 +105,10 @@ func (t *trial) weight(p *play) (carried, logged int, err error) {
 		return 0, 0, err
 	}
 	t.tally.note("weighed")
-	return after.growth(before, carries), after.growth(before, logBytes), p.clear(t.serving()[0])
+	carried = after.growth(before, carries)
+	if carried > 0 && before[late]+after[late] > 0 {
+		t.tally.note("stored again beside late records")
+		carried = 0
+	}
+	return carried, after.growth(before, logBytes), p.clear(t.serving()[0])
 }

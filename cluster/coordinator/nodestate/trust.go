@@ -54,6 +54,11 @@ func (n *Node) Unsettled() int {
 	return len(n.replicated(func(_ *quorum.View, p ring.Partition) bool { return n.IsUnsettled(p) }))
 }
 
+// Late returns the number of partitions for which HasLate holds.
+func (n *Node) Late() int {
+	return len(n.replicated(func(_ *quorum.View, p ring.Partition) bool { return n.HasLate(p) }))
+}
+
 // Unsynced returns the number of partitions whose reads wait for this node to compare their replicas.
 func (n *Node) Unsynced() int { return len(n.replicated(n.isUnsynced)) }
 
