@@ -69,7 +69,7 @@ kind: StatefulSet
 metadata:
   name: kvstore
   annotations:
-    checksum/pods: cfe3e4a0d9bf21f03c3b8fb755de5dabfbfcdae83b340dd00dcfbcba8c3276e5
+    checksum/pods: 5d7b9ca3c2789fe1f5c21ea9566b9854cc62d16637eb7a605433154d1bceea8e
 spec:
   replicas: 3
   serviceName: kvstore-nodes
