@@ -155,7 +155,7 @@ type noScripts struct{}
 func (noScripts) Serve(context.Context, []byte) ([]byte, error) { return nil, nil }
 func (noScripts) Greet() iter.Seq[[]byte]                       { return func(func([]byte) bool) {} }
 
-// What works beside a dead machine also works beside one that lives and is in trouble, and takes little longer.
+// A request that works beside a dead machine also works beside an ill one, and takes little longer.
 func TestWaitsBesideATroubledNode(t *testing.T) {
 	const slack = 2 * time.Second
 	inRegions := func(c *Config) {
