@@ -16,8 +16,7 @@ type call struct {
 	cmd          *command.Command
 	gather       *gather // the Scatter command that it belongs to, or nil
 	slot         uint64
-	hash         uint64    // of database and key; set when the call is parked
-	began        time.Time // zero unless the call is timed
+	hash         uint64 // of database and key; set when the call is parked
 	slowInfo     slowInfo
 	returnsValue bool   // the command returns the key's value, even if it writes
 	lookedUp     []byte // a copy of the key, if a miss is to be published
@@ -58,10 +57,6 @@ func (c *call) Run() {
 	s.replyReady(c.slot)
 }
 
-// timingSample is the sampling interval of request times. Each measured time counts for that many
-// requests, because reading the clock twice costs as much as looking up the command.
-const timingSample = 16
-
 // prepareCall returns a call for one key.
 func (s *session) prepareCall(cmd *command.Command, op *op.Op, key []byte, args [][]byte, levels op.Levels) *call {
 	c := s.server.pools.call()
@@ -71,7 +66,7 @@ func (s *session) prepareCall(cmd *command.Command, op *op.Op, key []byte, args 
 	if s.server.hub.ReportsMisses() {
 		c.lookedUp = append([]byte{}, key...)
 	}
-	c.Out, c.Examined = c.Out[:0], 0
+	c.Out, c.Examined, c.IsCounted = c.Out[:0], 0, false
 	c.returnsValue = cmd.ReturnsValue != nil && cmd.ReturnsValue(args)
 	c.slowInfo.since = time.Time{}
 	return c
@@ -95,10 +90,9 @@ func (s *session) runOp(cmd *command.Command, args [][]byte, levels op.Levels) b
 		start = time.Now()
 	}
 	c := s.prepareCall(cmd, cmd.Op, key, args, levels)
-	c.began, c.Paged = time.Time{}, true
-	if s.counters.started%timingSample == 0 {
-		c.began = time.Now()
-	}
+	c.Paged = true
+	stats := &s.server.stats.Commands[cmd.Index()]
+	sample := s.counters.sampler.Begin(stats)
 	parked, behind := true, !c.maySubmit(before)
 	if !behind {
 		parked, behind = c.submit()
@@ -118,7 +112,7 @@ func (s *session) runOp(cmd *command.Command, args [][]byte, levels op.Levels) b
 		c.slot = s.pipeline.push(slot{noReply: mute, call: c})
 		return true
 	}
-	if !start.IsZero() {
+	if sample.End(stats); !start.IsZero() {
 		s.slowLog.add(cmd, args, time.Since(start))
 	}
 	if s.pipeline.len() > 0 || c.More != nil {
@@ -141,11 +135,9 @@ func (s *session) appendCallReply(c *call, mute bool) {
 	} else {
 		out.b = append(out.b, c.Out...)
 	}
-	if !c.began.IsZero() {
-		s.server.stats.Commands[c.cmd.Index()].Time(time.Since(c.began), timingSample)
+	if s.counters.complete(c.cmd, out.b[from:], 0); c.slowInfo.since != (time.Time{}) {
+		s.counters.time(c.cmd, s.slowLog.addIfSlow(c.cmd, &c.slowInfo))
 	}
-	s.counters.complete(c.cmd, out.b[from:], 0)
-	s.slowLog.addParked(c.cmd, &c.slowInfo)
 	s.counters.lookup(c, out.b[from:])
 	if mute {
 		out.b = out.b[:from]

@@ -33,7 +33,8 @@
 //	  - flow, turns, presence, memoryShare and windowShare know whether the next command may start.
 //	    retry resumes a session that no event will wake.
 //	  - blocking, yields and deliveries are the session's side of blocking commands.
-//	  - counters, slowLog and listing report on the session; turnClock gives it the time of a turn.
+//	  - counters, slowLog, latencyProbe and listing report on the session; turnClock gives it the time of a turn.
+//	    accounting.go divides the time of a shared request among its commands.
 //
 // The session itself has the rules that concern several parts: session.go handles the events of the
 // connection, and dispatch*.go admits and starts commands. A running command has a type for its kind:

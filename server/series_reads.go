@@ -3,6 +3,7 @@ package server
 import (
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"kvstore/cluster/op"
 )
@@ -14,7 +15,8 @@ import (
 type seriesReads struct {
 	sights   []op.Sight // of the members of the attempt
 	refs     atomic.Int32
-	isSecond bool // the present reads are such a second run
+	isSecond bool         // the present reads are such a second run
+	charged  atomic.Int64 // the time since series.accounted that reads have as their run times
 }
 
 // mayReadSideBySide reports whether the members of the attempt are such reads, and this node has all keys.
@@ -29,8 +31,13 @@ func (g *series) mayReadSideBySide() bool {
 // readsOwner is the op.Completer of the reads.
 type readsOwner series
 
-func (o *readsOwner) Complete(*op.Request) {
-	if g := (*series)(o); g.reads.refs.Add(-1) == 0 {
+func (o *readsOwner) Complete(r *op.Request) {
+	g := (*series)(o)
+	if r != nil && (r.Op.Elements || r.Examined > op.QuickBytes) { // it may have run long, since the last such one
+		now := time.Since(g.accounted)
+		r.Sight.Took = now - time.Duration(g.reads.charged.Swap(int64(now)))
+	}
+	if g.reads.refs.Add(-1) == 0 {
 		g.session.post(g)
 	}
 }
@@ -39,6 +46,7 @@ func (g *series) runReads(isSecond bool) {
 	reads := &g.reads
 	g.stage, reads.isSecond = runsReads, isSecond
 	reads.sights = append(reads.sights[:0], make([]op.Sight, g.span)...)
+	reads.charged.Store(0)
 	reads.refs.Store(int32(g.span) + 1)
 	for i, m := range g.attempted() {
 		m.call.Sight = &reads.sights[i]
@@ -54,7 +62,9 @@ func (g *series) takeReads() {
 	for i, m := range g.attempted() {
 		c := m.call
 		if hasOrder := c.Err != nil || c.Sight.WasCurrent || i == g.span-1; hasOrder && sure == i {
-			sure++
+			if sure++; c.Sight.Took >= op.LongRun {
+				g.times.add(i, c.Sight.Took)
+			}
 		} else if c.More != nil {
 			c.More.Close()
 			c.More = nil

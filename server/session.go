@@ -55,6 +55,7 @@ type session struct {
 	clock    turnClock
 	counters counters
 	slowLog  slowLog
+	latency  latencyProbe
 	listing  listing
 }
 
@@ -90,7 +91,7 @@ func newSession(server *Server, c resp.Conn, id uint64) *session {
 	s.memory = memoryShare{held: &server.held, arrivals: &server.arrivals, shortage: &server.shortage, retry: &s.retry}
 	s.window = windowShare{all: &server.window}
 	s.deliveries = deliveries{output: &s.output}
-	s.counters = counters{stats: server.stats, hub: server.hub}
+	s.counters = counters{stats: server.stats, hub: server.hub, sampler: command.NewSampler()}
 	s.slowLog = slowLog{log: env.Slow, client: &s.client, clock: &s.clock}
 	s.publish()
 	return s
@@ -102,6 +103,7 @@ func (s *session) Receive(in []byte) {
 	s.server.stats.InputBytes.Add(int64(len(in)))
 	now := time.Now() // the process may have paused within this turn
 	s.clock.beginTurn(now)
+	s.latency.arrive(now, s.input.received)
 	s.checkPatience(now)
 	if s.checkPresence(now, len(in)); s.flow.isClosing() {
 		return
@@ -326,6 +328,7 @@ func (s *session) IsWorking() bool {
 func (s *session) Seal() {
 	s.clock.endTurn()
 	s.turns.report()
+	s.latency.advance(s)
 	s.observeClient()
 	if s.output.seal(); s.output.canHold() && s.mayHold() && s.conn.Hold() {
 		s.output.hold()
@@ -346,7 +349,7 @@ func (s *session) mayHold() bool {
 
 // Flush sends the sealed replies.
 func (s *session) Flush() {
-	if s.output.sealed == 0 {
+	if s.latency.flush(s.counters.started, &s.server.stats.Latency); s.output.sealed == 0 {
 		return
 	}
 	s.server.stats.OutputBytes.Add(int64(s.output.sealed))
@@ -409,7 +412,7 @@ func (s *session) Closed(err error) {
 // publish updates the copy of the session's state that other goroutines see.
 func (s *session) publish() {
 	s.counters.publish()
-	s.client.Commands, s.client.TotalIn, s.client.TotalOut = s.counters.started, s.input.received, s.output.sent
+	s.client.Commands, s.client.TotalIn, s.client.TotalOut = s.counters.started, s.input.received, s.output.sent+uint64(s.output.sealed)
 	s.client.QueryBytes = s.input.pending() + s.deferrals.bytes + s.client.Multi.Size()
 	s.client.OutputBytes = s.unreadOutput()
 	s.memory.count(s.buffered(s.client.OutputBytes))

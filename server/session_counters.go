@@ -17,6 +17,31 @@ type counters struct {
 	started      uint64 // all commands of the session
 	processed    int64  // commands not yet added to stats
 	hits, misses int64  // lookups not yet added to stats
+
+	sampler command.Sampler // of the commands that complete at once
+	timed   timedCalls      // not yet added to stats
+}
+
+// timedCalls is calls of one command that took the same time, as those of a pipeline mostly do.
+type timedCalls struct {
+	cmd   *command.Command
+	took  time.Duration
+	calls int64
+}
+
+// time notes how long a command has taken.
+func (n *counters) time(cmd *command.Command, took time.Duration) {
+	if n.timed.cmd != cmd || n.timed.took != took {
+		n.publishTimed(timedCalls{cmd: cmd, took: took})
+	}
+	n.timed.calls++
+}
+
+func (n *counters) publishTimed(next timedCalls) {
+	if t := &n.timed; t.calls > 0 {
+		n.stats.Commands[t.cmd.Index()].Time(t.took, t.calls)
+	}
+	n.timed = next
 }
 
 // start counts a command that will get a reply.
@@ -33,6 +58,7 @@ func (n *counters) addLookups(hits, misses int64) {
 
 // publish adds the session's counts to the server's.
 func (n *counters) publish() {
+	n.publishTimed(timedCalls{})
 	moveCount(&n.processed, &n.stats.Processed)
 	moveCount(&n.hits, &n.stats.Hits)
 	moveCount(&n.misses, &n.stats.Misses)

@@ -18,11 +18,12 @@ type slowLog struct {
 // slowInfo is the slow log's information about a parked command. The arguments are no longer
 // available when the command completes, and copying them would slow down every command.
 type slowInfo struct {
-	since time.Time // zero for a command that was not parked
-	key   [48]byte  // the first bytes of the first key
-	size  int       // length of the whole key
-	args  int       // number of arguments of the whole command
-	all   [][]byte  // a copy of these, or nil; see slowLog.keep
+	since  time.Time // zero for a command that was not parked
+	key    [48]byte  // the first bytes of the first key
+	size   int       // length of the whole key
+	args   int       // number of arguments of the whole command
+	all    [][]byte  // a copy of these, or nil; see slowLog.keep
+	script []byte    // the first argument of a command that runs a script
 }
 
 // maxSlowCopy bounds the size of a command whose arguments are copied for the slow log.
@@ -49,18 +50,35 @@ func (l *slowLog) addParked(cmd *command.Command, b *slowInfo) {
 	}
 }
 
-func (l *slowLog) addIfSlow(cmd *command.Command, b *slowInfo) {
+// addIfSlow is addParked for a command that is known to have been parked. It returns the command's time.
+func (l *slowLog) addIfSlow(cmd *command.Command, b *slowInfo) time.Duration {
 	took := l.clock.now().Sub(b.since)
-	if !l.log.Slow(took) || took == l.last && !l.timesLocal() {
-		return
+	if l.log.Slow(took) && (took != l.last || l.timesLocal()) {
+		args := b.knownArgs(cmd)
+		l.log.Add(cmd, l.client, args, b.args-len(args), took)
+		l.last = took
 	}
-	if l.last = took; b.all != nil {
-		l.log.Add(cmd, l.client, b.all, 0, took)
-		return
+	return took
+}
+
+// knownArgs returns the arguments that an entry can show.
+func (b *slowInfo) knownArgs(cmd *command.Command) [][]byte {
+	if b.all != nil {
+		return b.all
 	}
 	args := bytes.Split([]byte(cmd.FullName()), []byte("|"))
-	more := b.args - len(args) - 1
-	l.log.Add(cmd, l.client, append(args, b.key[:min(b.size, len(b.key))]), more, took)
+	if cmd.RunsScript() {
+		args = append(args, b.script)
+	}
+	return append(args, b.key[:min(b.size, len(b.key))])
+}
+
+// takes reports whether a command that has shared a request belongs in the log.
+func (l *slowLog) takes(c charge) bool {
+	if c.hasWait || l.timesLocal() {
+		return l.log.Slow(c.took())
+	}
+	return l.log.Slow(c.run)
 }
 
 // add adds a command to the slow log if it was slow. args are still valid.

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bytes"
+	"time"
 
 	"github.com/tidwall/redcon"
 
@@ -118,11 +119,11 @@ func (t *transaction) continueExec() (done bool) {
 			}
 			t.out = append(t.out, overloadedReply...)
 		case !s.flow.isClosed() && !s.presence.isGone():
-			c := s.ctx
+			c, began := s.ctx, time.Now()
 			c.Args, c.Levels, c.Out, c.Err, c.InExec = args, s.client.Levels, nil, nil, true
 			cmd.Local(&c)
 			t.out = append(t.out, replyOf(&c)...)
-			s.counters.complete(cmd, t.out[len(out):], 0)
+			t.accountOuter(cmd, args, t.out[len(out):], began)
 			if cmd.Messaging != 0 {
 				s.server.hub.Sync(func() { s.conn.Post((*announceWork)(t)) })
 				return false

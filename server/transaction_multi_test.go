@@ -54,3 +54,5 @@ func TestQueuedCommandsFillThePipeline(t *testing.T) {
 }
 
 func (allowMulti) LevelsFor(_ []byte, asked op.Levels) op.Levels { return asked }
+
+func (allowMulti) CountKey(uint8, []byte, bool) {}

@@ -32,6 +32,9 @@ func (n *Node) serveHot(context.Context, ring.NodeID, []byte) ([]byte, error) {
 	return n.HotHere().Append(nil), nil
 }
 
+// CountKey counts a client's use of a key towards the hot keys; see op.Request.IsCounted.
+func (n *Node) CountKey(db uint8, key []byte, isWrite bool) { n.state.CountKey(db, key, isWrite) }
+
 // HotHere returns what this node's own clients use most.
 func (n *Node) HotHere() *hot.Report { return n.state.Hot(time.Now()) }
 

@@ -52,6 +52,8 @@ type Request struct {
 	Repeats bool
 	// OnlyReads says that a transaction cannot write, so that it may do without claims.
 	OnlyReads bool
+	// IsCounted says that the owner counts the keys of the request towards the hot keys.
+	IsCounted bool
 	// Patience lets a retry go on for longer than the timeout.
 	Patience time.Duration
 	// Rerun is set on the second attempt of a write; see package retry.

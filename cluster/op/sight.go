@@ -1,6 +1,10 @@
 package op
 
-import "kvstore/cluster/vclock"
+import (
+	"time"
+
+	"kvstore/cluster/vclock"
+)
 
 // Sight says which version of its key a linearizable read has seen, and when. It lets the owner of several reads that
 // are under way together find out whether they have an order.
@@ -11,4 +15,6 @@ type Sight struct {
 	WasCurrent bool
 	// WasCold says that memory could not answer the read. A second one may know more.
 	WasCold bool
+	// Took is the run time of the read, as its owner estimates it.
+	Took time.Duration
 }

@@ -2,6 +2,7 @@ package op
 
 import (
 	"context"
+	"time"
 
 	"kvstore/cluster/ring"
 )
@@ -22,6 +23,8 @@ type Step struct {
 	Reserve func(bytes int) error
 	// IsUnwanted says that Reserve has returned ErrUnwanted.
 	IsUnwanted bool
+	// Took is the run time of the step without waiting, or 0 if that was less than LongRun.
+	Took time.Duration
 }
 
 // ErrUnwanted is the error by which a program stops its own run, also from Step.Reserve. The program then calls

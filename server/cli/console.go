@@ -113,7 +113,7 @@ func (w watched) Sample() console.Sample {
 	n, m := w.node, w.node.Requests()
 	s := console.Sample{
 		Figures: console.Figures{Version: Version, Hints: map[string]int64{}, Compared: n.Entropy().Keys.Load(), Repaired: n.Entropy().Differing.Load()},
-		Total: console.Counters{Reads: m.Reads.Load(), Writes: m.Writes.Load(), NoQuorum: m.NoQuorum.Load(), Timeouts: m.Timeouts.Load(),
+		Total: console.Counters{Reads: m.KeyReads.Load(), Writes: m.KeyWrites.Load(), NoQuorum: m.NoQuorum.Load(), Timeouts: m.Timeouts.Load(),
 			Overloaded: m.Overloaded.Load(), Damage: uint64(n.Storage().DamageFound)},
 		Delivered: map[string]uint64{}, ClockSkew: n.ClockSkew(), Strained: n.Strained(), SlowDisk: n.SlowDisk(),
 	}

@@ -85,6 +85,19 @@ func syncSample(h storage.Histogram) admin.Sample {
 	return s
 }
 
+// latencySample returns the histogram of the latency that clients see.
+func latencySample(t *command.Timings) admin.Sample {
+	s := admin.Sample{Name: "kvstore_client_latency_seconds", Help: "Time from the arrival of a command until the replies to its packet are sent.",
+		Kind: admin.Histogram, Sum: float64(t.Nanos.Load()) / 1e9, Buckets: map[float64]uint64{}}
+	counts := t.Counts()
+	for i, n := range counts {
+		if s.Count += uint64(n); i < len(counts)-1 {
+			s.Buckets[float64(int64(1)<<i)/1e6] = s.Count
+		}
+	}
+	return s
+}
+
 // waitSampler emits for what clients wait.
 func waitSampler(waits func() []command.Wait) admin.Sampler {
 	return func(emit func(admin.Sample)) {
@@ -113,6 +126,7 @@ func serverSampler(table *command.Table, stats *command.Stats, clients command.C
 		counter("output_bytes_total", "Bytes sent to clients.", float64(stats.OutputBytes.Load()))
 		counter("keyspace_hits_total", "Lookups of existing keys.", float64(stats.Hits.Load()))
 		counter("keyspace_misses_total", "Lookups of missing keys.", float64(stats.Misses.Load()))
+		emit(latencySample(&stats.Latency))
 		for code, n := range stats.ErrorCounts() {
 			counter("error_replies_total", "Error replies by their code. OTHER counts the codes that scripts make up.", float64(n), "code", code)
 		}

@@ -209,6 +209,9 @@ func appendClient(dst []byte, client *ClientInfo, now time.Time) []byte {
 	number(" resp=", int64(s.Proto))
 	text(" lib-name=", s.LibName)
 	text(" lib-ver=", s.LibVer)
+	number(" tot-net-in=", int64(s.TotalIn))
+	number(" tot-net-out=", int64(s.TotalOut))
+	number(" tot-cmds=", int64(s.Commands))
 	return append(dst, '\n')
 }
 

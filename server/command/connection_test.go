@@ -164,7 +164,7 @@ func TestClientList(t *testing.T) {
 	f.session.LibName, f.session.LibVer, f.session.NoEvict = "lib", "1", true
 	f.session.LastCommand = f.env.Table.Lookup([]byte("client")).Subcommand([]byte("info"))
 	const want = "id=1 addr=127.0.0.1:5001 laddr=127.0.0.1:7001 fd=-1 name= age=0 idle=0 flags=e db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf=0 qbuf-free=0 " +
-		"argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=client|info user=default redir=-1 resp=2 lib-name=lib lib-ver=1\n"
+		"argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=client|info user=default redir=-1 resp=2 lib-name=lib lib-ver=1 tot-net-in=0 tot-net-out=0 tot-cmds=0\n"
 	if got := parseReply(t, f.do("client", "info")); got.kind != '$' || got.text != want {
 		t.Errorf("CLIENT INFO\n got %q\nwant %q", got.text, want)
 	}

@@ -212,6 +212,18 @@ func (m *Multi) EachCommand(fn func(cmd *Command, db uint8, args [][]byte)) {
 	}
 }
 
+// EachInner calls fn for each command of the segment.
+func (m *Multi) EachInner(fn func(cmd *Command, args [][]byte)) {
+	m.EachCommand(func(cmd *Command, _ uint8, args [][]byte) {
+		if cmd.isInner() {
+			fn(cmd, args)
+		}
+	})
+}
+
+// HasRun reports whether the commands of the segment have replied.
+func (m *Multi) HasRun() bool { return m.replies != nil }
+
 // EachKey calls fn for each key that is watched or that a command declares.
 func (m *Multi) EachKey(fn func(db uint8, key []byte)) {
 	m.EachCommand(func(cmd *Command, db uint8, args [][]byte) { cmd.EachStoredKey(db, args, fn) })

@@ -2,6 +2,7 @@ package command
 
 import (
 	"encoding/binary"
+	"time"
 
 	"kvstore/cluster/op"
 	storagekey "kvstore/storage/key"
@@ -94,9 +95,10 @@ func runSegment(c *Ctx) {
 			}
 		default:
 			if c.Out, c.Err = t.runBatch(c.Out); c.Err == nil {
-				at := len(c.Out)
+				at, began := len(c.Out), time.Now()
 				c.Out, c.Err = t.Run(beginFrame(c.Out), cmd, args)
 				endFrame(c.Out, at)
+				t.noteRunTime(time.Since(began))
 			}
 		}
 		if len(c.Out) > op.MaxTxnBytes {
@@ -123,6 +125,7 @@ func (t *Tx) runBatch(out []byte) ([]byte, error) {
 			steps = steps[b.steps:]
 			continue
 		}
+		t.noteRunTime(runTimeOf(steps[:b.steps]))
 		at := len(out)
 		out, steps = t.appendReply(beginFrame(out), b.cmd, steps[:b.steps]), steps[b.steps:]
 		endFrame(out, at)

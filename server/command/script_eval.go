@@ -160,10 +160,12 @@ func (h *scriptHost) Call(out []byte, proto uint8, args [][]byte, ignored bool) 
 		h.noteCall(args)
 	}
 	h.session.Proto, h.needs = proto, cmd.needs(ignored)
-	before := len(out)
+	before, stats := len(out), &h.env.Stats.Commands[cmd.index]
+	sample := h.sampler.Begin(stats)
 	out, err := h.Run(out, cmd, args)
 	if err == nil {
 		h.count(cmd, out[before:])
+		sample.End(stats)
 	}
 	return out, err
 }

@@ -163,7 +163,8 @@ func (t *Tx) runOutputs(short *shortRun, out []byte) []byte {
 			return out
 		}
 		if err == nil {
-			t.hits, t.misses = 0, 0
+			t.hits, t.misses, t.messages = 0, 0, t.messages[:0]
+			t.noteRunTime(runTimeOf(own))
 			out = t.appendTrailer(t.appendReply(beginFrame(out), b.cmd, own))
 			endFrame(out, at)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvstore/resp"
+	"kvstore/server/lua"
 )
 
 // SlowLog keeps the last commands that took longer than a threshold. The zero SlowLog has no
@@ -26,7 +27,7 @@ type slowCommand struct {
 	at         time.Time
 	took       time.Duration
 	command    *Command
-	key        string // the first one, or ""
+	key        string // the first one, the name of a script, or ""
 	args       []string
 	addr, name string // of the client
 }
@@ -56,7 +57,9 @@ func (l *SlowLog) Add(c *Command, s *Session, args [][]byte, more int, took time
 		return
 	}
 	e := slowCommand{at: time.Now(), took: took, addr: s.Addr, name: s.Name, command: c}
-	if c.FirstKey > 0 && c.FirstKey < len(args) {
+	if c.RunsScript() {
+		e.key = c.scriptName(args[1])
+	} else if c.FirstKey > 0 && c.FirstKey < len(args) {
 		e.key = cutArgument(args[c.FirstKey], len(args[c.FirstKey]))
 	}
 	args = Redact(c, args)
@@ -70,12 +73,23 @@ func (l *SlowLog) Add(c *Command, s *Session, args [][]byte, more int, took time
 	if more > 0 {
 		e.args = append(e.args, fmt.Sprintf("... (%d more arguments)", more))
 	}
+	if c.script == byText {
+		e.args = append(e.args, "... (script "+e.key+")")
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	e.id = l.next
 	l.next++
 	l.entries = append(l.entries, e)
 	l.trim()
+}
+
+// scriptName returns the SHA-1 of the script that the first argument of a call names, or the name of its function.
+func (c *Command) scriptName(arg []byte) string {
+	if c.script == byText {
+		return lua.DigestOf(arg).String()
+	}
+	return cutArgument(arg, len(arg))
 }
 
 // SetSize changes how many entries the log keeps.
@@ -135,7 +149,7 @@ func slowlogCommand() *Command {
 				Name: "get", Arity: -2, Flags: flags, Since: "2.2.12", Complexity: "O(N) where N is the number of entries returned",
 				Tips:    []string{"request_policy:all_nodes", "nondeterministic_output"},
 				History: []Change{{"4.0.0", "Added the address and name of the client."}},
-				Summary: "Returns the last commands that took longer than `server.slow_command`, including the time spent waiting for other nodes. For commands that waited, the log has only the name and the first key, unless that setting is below 1ms. Commands of a pipeline that waited together share an entry.",
+				Summary: "Returns the last commands that took longer than `server.slow_command`, including the time spent waiting for other nodes. For commands that waited, the log may have only the name and the first key, unless that setting is below 1ms. If commands of a pipeline or a transaction waited together, the one that ran longest has the entry. A script has its SHA-1.",
 				Args:    []Arg{integerArg("count").optional()},
 				Local:   runSlowlogGet,
 			},

@@ -22,6 +22,8 @@ type Stats struct {
 	Saved       atomic.Int64 // the Unix second of the last SAVE
 	// ExpiredAtReset is the number of expired keys at the last reset of the counters.
 	ExpiredAtReset atomic.Int64
+	// Latency has the times from the arrival of commands until their replies are sent. Reset leaves it.
+	Latency Timings
 
 	byCode [len(errorCodes)]atomic.Int64 // error replies
 }
@@ -71,11 +73,9 @@ func (s *Stats) ErrorCounts() map[string]int64 {
 // CommandStats holds the counters of one command.
 type CommandStats struct {
 	Calls    atomic.Int64
-	Nanos    atomic.Int64 // total run time, including waiting
 	Rejected atomic.Int64 // rejected before it ran, for example because of its arguments
 	Failed   atomic.Int64 // replied with an error
-
-	latencies latencies
+	Timings               // including waiting
 }
 
 // NewStats returns the counters for the commands of a table.

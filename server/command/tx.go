@@ -37,6 +37,8 @@ type Tx struct {
 	trackedAt    ring.NodeID // the node of the client, if that tracks what it reads
 	counted      []countedCommand
 	hits, misses uint32
+	finished     int       // commands; see noteRunTime
+	sampler      Sampler   // of the calls of scripts
 	rest         op.Ticket // see continueIn
 	short        error     // the lack of memory for which the run was discarded
 }
@@ -64,7 +66,7 @@ func (t *Tx) reset() (small bool) {
 		s := &t.steps[:i+1][i]
 		s.Key, s.Args, s.Later, size = nil, nil, nil, size+512+cap(s.Out)
 	}
-	t.short = nil
+	t.short, t.finished = nil, 0
 	t.messages, t.missBytes, t.own, t.rest = nil, 0, ownWrites{}, op.Ticket{}
 	clear(t.args[:cap(t.args)])
 	t.run, t.User, t.step[0], t.hits, t.misses = nil, nil, op.Step{}, 0, 0
@@ -252,7 +254,7 @@ func (t *Tx) addStep(op *op.Op, key []byte, args [][]byte) {
 	t.steps = slices.Grow(t.steps, 1)[:len(t.steps)+1]
 	s := &t.steps[len(t.steps)-1]
 	s.Op, s.DB, s.Proto, s.Key, s.Args, s.Out = op, t.session.DB, t.session.Proto, key, args, s.Out[:0]
-	s.Needs, s.Later, s.IsUnwanted = t.needs, nil, false
+	s.Needs, s.Later, s.IsUnwanted, s.Took = t.needs, nil, false, 0
 }
 
 // addSteps adds the operations of an Op or Scatter command, and returns their number.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/tidwall/redcon"
 
@@ -107,11 +108,18 @@ func (p *Programs) runCommand(run op.Tx, levels op.Levels, args [][]byte, out []
 		run.CommitLast(t.session.DB, args[1+cmd.KeySpecs[0].First])
 	}
 	from := len(out)
+	var began time.Time
+	if _, inSeries := run.(*shortRun); inSeries && !cmd.Has(Executes) {
+		began = time.Now()
+	}
 	var err error
 	if cmd.Atomic != nil {
 		out, err = t.call(out, cmd.Atomic, args[1:])
 	} else {
 		out, err = t.dispatch(out, cmd, args[1:])
+	}
+	if !began.IsZero() {
+		t.noteRunTime(time.Since(began))
 	}
 	if t.script.reading != 0 {
 		t.env.Scripts.EndReading(&t.script.reading)
@@ -134,7 +142,7 @@ func (p *Programs) runCommand(run op.Tx, levels op.Levels, args [][]byte, out []
 func (p *Programs) begin(run op.Tx, levels op.Levels, header []byte) *Tx {
 	t, _ := p.pool.Get().(*Tx)
 	if t == nil {
-		t = &Tx{env: p.Env}
+		t = &Tx{env: p.Env, sampler: NewSampler()}
 	}
 	t.run, t.levels, t.User, t.user = run, levels, header[headerSize:], nil
 	t.session = Session{DB: header[0], Proto: header[1], ID: binary.LittleEndian.Uint64(header[2:]), Levels: levels, Authenticated: true}

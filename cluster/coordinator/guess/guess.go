@@ -164,6 +164,7 @@ func reserve(bytes int) error {
 
 // run runs a step on a copy.
 func (g *Guesser) run(on *replica.Scratch, s *op.Step) error {
+	defer s.EndTiming(s.StartTiming(&on.Object, len(on.Stored())))
 	g.cmd.Op, g.cmd.Args, g.cmd.Proto = s.Op, s.Args, s.Proto
 	if err := g.runner.Run(on, &on.Object); err != nil || g.call.Does() == op.NoEffect {
 		return err

@@ -8,17 +8,31 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// CountRead counts a client's read, and samples its key.
-func (n *Node) CountRead(r *op.Request, t ring.Token, p ring.Partition) {
-	if count := n.Metrics.Reads.Add(1); n.hot.Reads.Due(count) {
-		n.hot.Reads.Sample(count, t, p, r.DB, r.Key)
+// CountRead counts a client's read.
+func (n *Node) CountRead(r *op.Request) {
+	if n.Metrics.Reads.Add(1); !r.IsCounted {
+		n.CountKey(r.DB, r.Key, false)
 	}
 }
 
-// CountWrite counts a client's write, and samples its key.
-func (n *Node) CountWrite(r *op.Request, t ring.Token, p ring.Partition) {
-	if count := n.Metrics.Writes.Add(1); n.hot.Writes.Due(count) {
-		n.hot.Writes.Sample(count, t, p, r.DB, r.Key)
+// CountWrite counts a client's write.
+func (n *Node) CountWrite(r *op.Request) {
+	if n.Metrics.Writes.Add(1); !r.IsCounted {
+		n.CountKey(r.DB, r.Key, true)
+	}
+}
+
+// CountKey counts a client's use of a key towards the hot keys.
+func (n *Node) CountKey(db uint8, key []byte, isWrite bool) {
+	stream, uses := &n.hot.Reads, &n.Metrics.KeyReads
+	if isWrite {
+		stream, uses = &n.hot.Writes, &n.Metrics.KeyWrites
+	}
+	if number := uses.Add(1); stream.Due(number) {
+		if v := n.View(); v != nil {
+			token := ring.TokenOf(db, key)
+			stream.Sample(number, token, v.Ring.PartitionOf(token), db, key)
+		}
 	}
 }
 
@@ -27,12 +41,12 @@ func (n *Node) IsHot(t ring.Token) bool { return n.hot.Hot(t) }
 
 // Hot returns the keys that this node's clients ask for most.
 func (n *Node) Hot(now time.Time) *hot.Report {
-	return n.hot.Report(now, n.Metrics.Reads.Load(), n.Metrics.Writes.Load())
+	return n.hot.Report(now, n.Metrics.KeyReads.Load(), n.Metrics.KeyWrites.Load())
 }
 
 // TickHot finds out anew which keys are hot. It is to be called a few times a second.
 func (n *Node) TickHot(now time.Time) {
-	n.hot.Tick(now, n.Metrics.Reads.Load(), n.Metrics.Writes.Load())
+	n.hot.Tick(now, n.Metrics.KeyReads.Load(), n.Metrics.KeyWrites.Load())
 }
 
 // HotKeys returns of how many keys this node spreads the reads over the replicas.

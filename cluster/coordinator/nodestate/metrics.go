@@ -12,6 +12,8 @@ import (
 // Metrics counts events since the start of the process.
 type Metrics struct {
 	Writes, Reads     atomic.Uint64 // requests of this node's clients
+	KeyWrites         atomic.Uint64 // keys that these write; a transaction may have many
+	KeyReads          atomic.Uint64 // keys that these only read
 	Forwards          atomic.Uint64 // writes forwarded to another soft primary
 	Served            atomic.Uint64 // requests on keys from other nodes
 	NoQuorum          atomic.Uint64

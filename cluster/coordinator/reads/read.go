@@ -157,7 +157,7 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 		c.node.Refuse(r, op.ErrLevel)
 		return
 	}
-	c.node.CountRead(r, token, partition)
+	c.node.CountRead(r)
 	if r.Op == op.Snapshot {
 		c.snapshots.Submit(v, token, r, t, levels)
 		return

@@ -35,7 +35,7 @@ func New(node *nodestate.Node, w *writes.Coordinator) *Coordinator {
 
 // Submit begins a request that may only read, if it gains by that. It does not block. After false it has done nothing.
 func (c *Coordinator) Submit(v *quorum.View, req *op.Request) bool {
-	p, token, gains := c.programOf(v, req)
+	p, gains := c.programOf(v, req)
 	size := inflight.SizeOf(req.Key, req.Args)
 	if !gains || size > op.Large {
 		return false
@@ -45,7 +45,7 @@ func (c *Coordinator) Submit(v *quorum.View, req *op.Request) bool {
 		return false
 	}
 	if req.Key != nil {
-		c.node.CountRead(req, token, v.Ring.PartitionOf(token))
+		c.node.CountRead(req)
 	}
 	keep(req)
 	req.Track.Take(op.NoPath)

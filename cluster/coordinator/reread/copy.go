@@ -135,7 +135,9 @@ func (r *copyReader) run(k replica.Key, s *op.Step) (version uint64, err error) 
 	c.Call = op.Call{Args: s.Args, Key: s.Key, DB: s.DB, Proto: s.Proto, ClusterID: r.v.Ring.ClusterID, Out: c.Out[:0], Buf: c.Buf[:0]}
 	c.Load(&r.s.Object, r.now, r.s.Buf[:0])
 	c.OpenWith(r, nil)
+	began := s.StartTiming(&r.s.Object, len(r.s.Stored()))
 	err = c.Do(s.Op)
+	s.EndTiming(began)
 	if _, waits := err.(*replica.Wait); waits {
 		return 0, errWouldWait
 	} else if err != nil || c.Does() != op.NoEffect {

@@ -18,17 +18,18 @@ func MayTake(req *op.Request) bool {
 	return req.Op.Declines != nil && req.Op.Declines(req.Args)
 }
 
-// programOf returns the program of a request, and the token of its first key. A request gains by a reread in two cases:
+// programOf returns the program of a request. A request gains by a reread in two cases:
 //
 //   - Its keys have several first replicas. At one of them a transaction is faster.
 //   - A key has a long string or document, which a transaction or a write would read whole at each replica.
-func (c *Coordinator) programOf(v *quorum.View, req *op.Request) (p program, first ring.Token, gains bool) {
+func (c *Coordinator) programOf(v *quorum.View, req *op.Request) (p program, gains bool) {
 	if p.programs = c.writes.Programs(); req.Op != op.Transaction {
 		p.programs = (*declinedWrite)(req)
 	}
 	if p.programs == nil || req.After != nil || req.Rerun != nil {
-		return p, 0, false
+		return p, false
 	}
+	var first ring.Token
 	firstAt := func(t ring.Token) ring.NodeID { return v.Firsts[v.Ring.PartitionOf(t)] }
 	keys, isSpread, isLong := 0, false, false
 	open, readOnly := p.programs.Keys(req.Args, func(db uint8, name []byte) {
@@ -45,9 +46,9 @@ func (c *Coordinator) programOf(v *quorum.View, req *op.Request) (p program, fir
 	p.args, p.isOpen = req.Args, open
 	p.levels, _ = c.node.LevelsAndTimeout(req.Effective, false)
 	if readOnly {
-		return p, first, isSpread || isLong
+		return p, isSpread || isLong
 	}
-	return p, first, isLong && p.levels.W.IsMajority(v.Ring.EffectiveN()) // at any other level it would read more than W
+	return p, isLong && p.levels.W.IsMajority(v.Ring.EffectiveN()) // at any other level it would read more than W
 }
 
 // declinedWrite is a write as the program of a reread, which succeeds if the write has no effect; see op.Op.Declines.

@@ -283,7 +283,7 @@ func (d *round) take(from ring.NodeID, body codec.Reader) bool {
 			return false
 		}
 		if s.step != nil {
-			s.step.Found = body.Uvarint() != 0
+			s.step.SetFinding(body.Uvarint())
 			s.step.Out = append(s.step.Out, body.Bytes()...)
 		}
 	}

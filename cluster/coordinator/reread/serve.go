@@ -75,11 +75,7 @@ func (r *copyReader) serve(out []byte, entries *codec.Reader) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		found := 0
-		if step.Found {
-			found = 1
-		}
-		out = message.AppendNumber(binary.LittleEndian.AppendUint64(out, version), found)
+		out = message.AppendNumber(binary.LittleEndian.AppendUint64(out, version), step.Finding())
 		out, replied = message.AppendString(out, step.Out), replied+len(step.Out)
 	}
 	if entries.Failed() {

@@ -216,14 +216,15 @@ func (r *remote) awaitSteps() error {
 		return err
 	}
 	for _, s := range steps {
-		switch found, reply := body.Uvarint() != 0, body.Bytes(); {
+		switch finding, reply := body.Uvarint(), body.Bytes(); {
 		case body.Failed():
 			return wire.ErrMalformed
 		case s.waits != nil:
-			s.waits.Found, s.waits.Out = found, pieces.Append(s.waits.Out, reply)
+			s.waits.SetFinding(finding)
+			s.waits.Out = pieces.Append(s.waits.Out, reply)
 		case s.later != nil:
 			*s.later = bytes.Clone(reply)
-		case s.guess.Matches(found, reply):
+		case s.guess.Matches(finding != 0, reply):
 			r.d.unchecked--
 		case s.guess.IsExact():
 			return r.d.refute(guessHeld)

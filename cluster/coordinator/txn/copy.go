@@ -215,6 +215,7 @@ func (k *workingCopy) run(s *op.Step) error {
 	o := &k.s.Object
 	p.cmd.Op, p.to.Key, p.cmd.Args, p.cmd.Proto, p.cmd.Began, p.cmd.Kept = s.Op, k.key, s.Args, s.Proto, b.now, b.claim != nil
 	p.cmd.Reserve, p.cmd.Blocks = s.Reserve, b.claim != nil
+	began := s.StartTiming(o, len(k.s.Stored()))
 	var inherited int64
 	if k.strict {
 		if inherited, err = p.runner.RunStrict(&k.s, o, false); err == nil {
@@ -229,7 +230,7 @@ func (k *workingCopy) run(s *op.Step) error {
 	if err == nil && s.Op == lineage.Sign {
 		err = k.sign(s, inherited)
 	}
-	if err != nil {
+	if s.EndTiming(began); err != nil {
 		s.IsUnwanted = err == op.ErrUnwanted
 		return k.failure(err)
 	}

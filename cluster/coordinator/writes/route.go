@@ -39,7 +39,7 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 		c.node.Refuse(r, err)
 		return
 	}
-	c.node.CountWrite(r, token, partition)
+	c.node.CountWrite(r)
 	now := time.Now()
 	mayBeAlone := len(v.Peers) == 1 && levels.Mode == op.Sloppy && size <= inflight.MaxKept
 	if mayBeAlone && !vary.WriteAlone.IsSkipped() && c.writeAlone(v, partition, token, r, now) {

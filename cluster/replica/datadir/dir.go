@@ -13,6 +13,7 @@
 //	users       the users of the cluster, with the hashes of their passwords
 //	revoked     the hashes of passwords in this node's configuration that a rule has removed
 //	functions   the libraries of FUNCTION LOAD
+//	settings    what CONFIG SET has changed for all nodes
 //	key         what takes the place of cluster.secret; see package memberkey
 //	met         the members that the node has met since the cluster was restored
 //	unrestored  there while an empty node in the place of a restored member is being filled

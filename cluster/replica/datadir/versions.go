@@ -24,7 +24,7 @@ func (d Dir) CheckVersions() error {
 		newer func(content []byte) string
 	}{
 		{IdentityName, newerIdentity}, {ClockName, newerClock}, {RingName, newerRing}, {RegisterName, newerRegister}, {usersName, newerUsers},
-		{functionsName, newerUsers}, {prefixesName, newerUsers},
+		{functionsName, newerUsers}, {prefixesName, newerUsers}, {settingsName, newerUsers},
 	} {
 		content, found, err := d.read(f.name)
 		if err != nil {

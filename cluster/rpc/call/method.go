@@ -124,4 +124,8 @@ const (
 	Detour  Method = 161
 	// Standing asks which reliable copies a member has, and whether it is about to stop; see package spare. Since protocol 12.
 	Standing Method = 170
+	// Clients carries a command on the callee's clients; see package server/command. Since protocol 13.
+	Clients Method = 190
+	// Settings is Users for the settings that all nodes share. Since protocol 13.
+	Settings Method = 191
 )

@@ -1,0 +1,11 @@
+package datadir
+
+// settingsName is the file of the settings that CONFIG SET has changed for all nodes. It has the form of that of the
+// users. Backups leave it out, like all configuration.
+const settingsName = "settings"
+
+// Settings returns what SaveSettings has stored, nil if there never were any.
+func (d Dir) Settings() ([]byte, error) { return d.registry(settingsName) }
+
+// SaveSettings keeps the shared settings of the cluster.
+func (d Dir) SaveSettings(entries []byte) error { return d.saveRegistry(settingsName, entries) }

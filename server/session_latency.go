@@ -1,0 +1,55 @@
+package server
+
+import (
+	"time"
+
+	"kvstore/server/command"
+)
+
+// latencyProbe measures the latency that a client sees: from the arrival of some input until the replies to all its
+// commands are sent. That includes the waits for admission, for earlier commands and for the log. The probe follows one
+// piece of input at a time, and its result stands for all commands since the last one.
+type latencyProbe struct {
+	stage   probeStage
+	arrived time.Time
+	end     uint64 // of the input, among all bytes of the connection
+	tail    uint64 // of the pipeline, once all commands of the input have started
+	counted uint64 // the commands of the session up to the last result
+}
+
+type probeStage uint8
+
+const (
+	probeIdle probeStage = iota
+	probeStarting
+	probeRunning
+	probeAnswered
+)
+
+// arrive follows the input up to end, unless the probe is busy.
+func (p *latencyProbe) arrive(now time.Time, end uint64) {
+	if p.stage == probeIdle {
+		p.stage, p.arrived, p.end = probeStarting, now, end
+	}
+}
+
+// advance notes how far the session is at the end of a turn. A wait for elements is no latency.
+func (p *latencyProbe) advance(s *session) {
+	if s.blocking.isWaiting() {
+		p.stage, p.counted = probeIdle, s.counters.started
+	}
+	if p.stage == probeStarting && (!s.flow.stalled || s.input.received-uint64(s.input.pending()) >= p.end) {
+		p.stage, p.tail = probeRunning, s.pipeline.tail
+	}
+	if p.stage == probeRunning && s.pipeline.head >= p.tail && !s.blocking.isRunning() {
+		p.stage = probeAnswered
+	}
+}
+
+// flush records the result if the last reply is being sent. started counts all commands of the session.
+func (p *latencyProbe) flush(started uint64, to *command.Timings) {
+	if p.stage == probeAnswered {
+		to.Time(time.Since(p.arrived), int64(started-p.counted))
+		p.stage, p.counted = probeIdle, started
+	}
+}
