@@ -141,3 +141,25 @@ func foreignStruct(here *types.Package, t types.Type) string {
 	}
 	return from.Name() + "." + named.Obj().Name()
 }
+
+// TestReadersAskTheJudge checks that no reader decides for itself whether a copy may answer.
+func TestReadersAskTheJudge(t *testing.T) {
+	readers := regexp.MustCompile(`cluster/coordinator/(reads/|reread/|writes/query)`)
+	parts := []string{"Lacks", "Votes", "HasPendingEffect", "Vouches", "MayHaveExpired"}
+	files, sources := read(t)
+	checked := 0
+	for _, s := range sources {
+		if s.test || !readers.MatchString(files.Position(s.file.Pos()).Filename) {
+			continue
+		}
+		checked++
+		for n := range ast.Preorder(s.file) {
+			if e, ok := n.(*ast.SelectorExpr); ok && slices.Contains(parts, e.Sel.Name) {
+				t.Errorf("%v: %s belongs to package judge", files.Position(e.Pos()), e.Sel.Name)
+			}
+		}
+	}
+	if checked == 0 {
+		t.Error("no file of a reader was found")
+	}
+}

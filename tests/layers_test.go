@@ -35,10 +35,11 @@ cluster/merkle/clearance
 cluster/merkle
 cluster/coordinator/lead
 cluster/coordinator
-cluster/coordinator/txn cluster/coordinator/retry cluster/coordinator/snapshot
+cluster/coordinator/txn cluster/coordinator/retry
 cluster/coordinator/reread
 cluster/coordinator/guess cluster/coordinator/writes
 cluster/coordinator/reads cluster/coordinator/replicate
+cluster/coordinator/judge
 cluster/coordinator/nodestate
 cluster/coordinator/progress cluster/coordinator/inflight cluster/coordinator/outbox
 cluster/coordinator/deadline cluster/coordinator/hot cluster/coordinator/message

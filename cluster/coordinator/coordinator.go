@@ -9,7 +9,6 @@ import (
 	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/coordinator/reread"
 	"kvstore/cluster/coordinator/retry"
-	"kvstore/cluster/coordinator/snapshot"
 	"kvstore/cluster/coordinator/txn"
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/internal/invariant"
@@ -20,15 +19,14 @@ import (
 // Coordinator runs requests: it passes each request, message and event to its layer. All methods may be called
 // concurrently.
 type Coordinator struct {
-	node      *nodestate.Node
-	replicas  *replicate.Coordinator
-	reads     *reads.Coordinator
-	writes    *writes.Coordinator
-	txns      *txn.Coordinator
-	rereads   *reread.Coordinator
-	snapshots *snapshot.Coordinator
-	retries   *retry.Coordinator
-	setsRing  atomic.Bool // only where invariants are checked
+	node     *nodestate.Node
+	replicas *replicate.Coordinator
+	reads    *reads.Coordinator
+	writes   *writes.Coordinator
+	txns     *txn.Coordinator
+	rereads  *reread.Coordinator
+	retries  *retry.Coordinator
+	setsRing atomic.Bool // only where invariants are checked
 }
 
 // New returns a coordinator without a ring. It refuses every request until SetRing.
@@ -37,12 +35,11 @@ func New(o Options) *Coordinator {
 	c.replicas = replicate.New(c.node)
 	c.reads = reads.New(c.node)
 	c.writes = writes.New(c.node, c.replicas, c.reads)
-	c.rereads = reread.New(c.node, c.writes)
+	c.rereads = reread.New(c.node, c.reads, c.writes)
 	c.txns = txn.New(c.node, c.replicas, c.reads, c.writes, c.rereads)
-	c.snapshots = snapshot.New(c.node, c.reads, c.writes)
 	c.retries = retry.New(c.node, c.writes, c.Submit)
 	c.node.OnLoopback(c.Receive)
-	c.reads.Connect(c.writes, c.txns, c.snapshots)
+	c.reads.Connect(c.writes, c.txns)
 	c.writes.Connect(c.txns, c.retries)
 	return c
 }

@@ -5,10 +5,10 @@
 //	coordinator  passes requests, messages and events to their layer
 //	txn          transactions and journals
 //	reread       runs programs that only read, without claims
-//	snapshot     reads several keys of one slot at one moment
 //	writes       routes, queues and runs the writes of single keys
 //	reads        reads R replicas and repairs them; answers and merges as a replica
 //	replicate    makes a version and brings it to W replicas; it and reads do not know each other
+//	judge        says whether a copy may answer a read
 //	nodestate    what the node knows between requests
 //	quorum       preference lists, fallbacks and tallies (cluster/quorum)
 //	inflight     the requests that wait, and their timers

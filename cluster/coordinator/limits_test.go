@@ -10,5 +10,5 @@ const (
 	maxBatchReads = 512
 	syncHead      = 18
 	replyIdle     = time.Minute
-	snapshotHedge = 20 * time.Millisecond
+	rereadHedge   = 20 * time.Millisecond
 )

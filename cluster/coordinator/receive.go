@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"kvstore/cluster/coordinator/reread"
-	"kvstore/cluster/coordinator/snapshot"
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
@@ -66,8 +65,8 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 		c.writes.Accept(v, from, m)
 	case wire.Branch:
 		switch m.Method {
-		case snapshot.Method:
-			c.snapshots.Accept(v, from, m)
+		case reread.SnapshotMethod:
+			c.rereads.AcceptSnapshot(from, m)
 		case writes.WithdrawMethod:
 			c.writes.AcceptWithdrawal(from, m)
 		case reread.Method:

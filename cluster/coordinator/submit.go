@@ -35,7 +35,7 @@ func (c *Coordinator) Submit(r *op.Request) {
 // raiseForPrefixes makes a request strict if its key is, or any key that its program declares.
 func (c *Coordinator) raiseForPrefixes(r *op.Request) {
 	r.Effective = c.node.LevelsFor(r.Key, r.Effective)
-	if programs := c.writes.Programs(); programs != nil && (r.Op == op.Transaction || r.Op == op.Snapshot) {
+	if programs := c.writes.Programs(); programs != nil && r.Op == op.Transaction {
 		programs.Keys(r.Args, func(_ uint8, key []byte) { r.Effective = c.node.LevelsFor(key, r.Effective) })
 	}
 }

@@ -22,8 +22,8 @@ import (
 
 // testPrograms runs programs whose arguments are lines: "op key [value]", "?op key [value]" for an
 // undeclared key, "last key" for CommitLast, "flush first|later", "sleep duration", "redo op key [value]",
-// or "alone key", which keeps a program out of groups. The reply has the replies of the operations, each with a
-// comma. After an operation, "~" allows a guess and "!" ignores the reply.
+// "getall key…" for several steps at once, or "alone key", which keeps a program out of groups. The reply has the
+// replies of the operations, each with a comma. After an operation, "~" allows a guess and "!" ignores the reply.
 type testPrograms struct {
 	ops   map[string]*op.Op
 	flush func() error
@@ -65,6 +65,10 @@ func (p testPrograms) Run(tx op.Tx, _ op.Levels, lines [][]byte, out []byte) []b
 			tx.CommitLast(0, words[1])
 			continue
 		}
+		if string(words[0]) == "getall" {
+			out = p.getAll(tx, words[1:], out)
+			continue
+		}
 		name := strings.TrimRight(string(words[0]), "~!")
 		needs := map[string]op.Need{"~": op.LikelyReply, "!": op.OnlySuccess}[string(words[0][len(name):])]
 		steps := []op.Step{{Op: p.ops[name], Key: words[1], Args: words, Out: out, Needs: needs}}
@@ -72,6 +76,18 @@ func (p testPrograms) Run(tx op.Tx, _ op.Levels, lines [][]byte, out []byte) []b
 			return out
 		}
 		out = append(steps[0].Out, ',')
+	}
+	return out
+}
+
+func (p testPrograms) getAll(tx op.Tx, keys [][]byte, out []byte) []byte {
+	steps := make([]op.Step, len(keys))
+	for i, key := range keys {
+		steps[i] = op.Step{Op: p.ops["get"], Key: key, Args: keys[:1]}
+	}
+	_ = tx.Do(steps) // the run keeps its error
+	for _, s := range steps {
+		out = append(append(out, s.Out...), ',')
 	}
 	return out
 }

@@ -116,15 +116,5 @@ func (r *Request) Lends(args [][]byte) bool {
 // one (Request.After), nor may it be followed.
 var Transaction = &Op{Name: "transaction", Write: true}
 
-// Snapshot is the Op of a request whose arguments are a program that only reads strings of its key's slot.
-//
-// R replicas run the program under the slot's lock, and the reply counts if all have read the same records.
-// A replica stores a transaction whole, so the program sees no part of one. Unlike a transaction, a snapshot
-// needs no lead, and goes on without a silent soft primary.
-var Snapshot = &Op{Name: "snapshot"}
-
-// ErrNoSnapshot ends a Snapshot whose replicas differ or cannot run it. A Transaction can take its place.
-var ErrNoSnapshot = Internal("the replicas have no common snapshot of the keys")
-
 // DependsOnValue reports whether the reply or the effect of an operation depends on the value of its key.
 func (o *Op) DependsOnValue(args [][]byte) bool { return o.Depends == nil || o.Depends(args) }

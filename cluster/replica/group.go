@@ -51,12 +51,26 @@ func (r *Replica) NewGroup() *Group { return &Group{r: r} }
 // Lock takes the locks of n keys, in an order that excludes deadlocks. The group must have none. If a long task
 // has one of the keys, Lock waits for it without locks, or returns false unless block is set.
 func (g *Group) Lock(n int, token func(i int) ring.Token, block bool) bool {
-	return g.lock(n, token, block, (*stripeLock).loanOf)
-}
-
-// TryLockSlot is Lock for all keys in the slot of a token. It does not wait for long work.
-func (g *Group) TryLockSlot(t ring.Token) bool {
-	return g.lock(1, func(int) ring.Token { return t }, false, (*stripeLock).loanInSlot)
+	for {
+		for i := range n {
+			word, bit := g.locked.place(token(i))
+			*word |= bit
+		}
+		for i := range g.locked.all {
+			g.r.stripes[i].mu.lockUnparked()
+		}
+		var lent chan struct{}
+		for i := 0; i < n && lent == nil; i++ {
+			lent = g.r.stripeOf(token(i)).mu.loanOf(token(i))
+		}
+		if lent == nil {
+			return true
+		}
+		if g.Unlock(); !block {
+			return false
+		}
+		<-lent
+	}
 }
 
 // LockLong is Lock for work that may take seconds. Until Store or Unlock, the group keeps only its own keys, and
@@ -85,29 +99,6 @@ func (g *Group) takeBack() {
 	}
 	close(g.lent)
 	g.lent = nil
-}
-
-func (g *Group) lock(n int, token func(i int) ring.Token, block bool, loanOf func(*stripeLock, ring.Token) chan struct{}) bool {
-	for {
-		for i := range n {
-			word, bit := g.locked.place(token(i))
-			*word |= bit
-		}
-		for i := range g.locked.all {
-			g.r.stripes[i].mu.lockUnparked()
-		}
-		var lent chan struct{}
-		for i := 0; i < n && lent == nil; i++ {
-			lent = loanOf(&g.r.stripeOf(token(i)).mu, token(i))
-		}
-		if lent == nil {
-			return true
-		}
-		if g.Unlock(); !block {
-			return false
-		}
-		<-lent
-	}
 }
 
 // Prefetch announces loads of n keys; see Replica.Prefetch. A single key has nothing to overlap with.

@@ -47,16 +47,6 @@ func (l *stripeLock) loanOf(t ring.Token) chan struct{} {
 	return nil
 }
 
-// loanInSlot is loanOf for all keys in the slot of a token.
-func (l *stripeLock) loanInSlot(t ring.Token) chan struct{} {
-	for _, loan := range l.loans {
-		if loan.token.Slot() == t.Slot() {
-			return loan.over
-		}
-	}
-	return nil
-}
-
 func (l *stripeLock) unlockAndAwait(over chan struct{}) {
 	l.Unlock()
 	<-over

@@ -42,7 +42,7 @@ func TestLongTaskHoldsOnlyItsKey(t *testing.T) {
 		}
 		group.Unlock()
 		both := func(i int) ring.Token { return theKey.Token ^ ring.Token(1-i) }
-		if group.Lock(2, both, false) || group.TryLockSlot(both(0)) || n.AwaitKey(theKey.Token, false) {
+		if group.Lock(2, both, false) || n.AwaitKey(theKey.Token, false) {
 			t.Error("an event loop must not get the key of the long task")
 		}
 		go func() {

@@ -86,16 +86,12 @@ func TestPinned040Operations(t *testing.T) {
 		}
 		return c.Out
 	}
-	p.Check("stamp, missing", run(Stamp))
 	missing := run(opMark, markOfWatch...)
 	if _, err := o.Update(vclock.Dot{Node: 1, Time: 2}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("v")}); err != nil {
 		t.Fatal(err)
 	}
-	p.Check("stamp, sloppy", run(Stamp))
 	p.Check("verdict, changed", run(opMark, wordOfExec, missing))
 	p.Check("verdict, unchanged", run(opMark, wordOfExec, run(opMark, markOfWatch...)))
-	o.Term = 7
-	p.Check("stamp, strict", run(Stamp))
 }
 
 func TestPinned050Operations(t *testing.T) {

@@ -14,15 +14,13 @@ import (
 // combines their replies.
 type Scatter struct {
 	Op *op.Op
-	// IfStamped is Op for a key that still has the reply of Stamp. It is nil if Op writes.
-	IfStamped *op.Op
 	// Reply is the way to combine the replies.
 	Reply GatherKind
 }
 
 // reading returns the Scatter of a read.
 func reading(read *op.Op, reply GatherKind) *Scatter {
-	return &Scatter{Op: read, IfStamped: ifStamped(read), Reply: reply}
+	return &Scatter{Op: read, Reply: reply}
 }
 
 // GatherKind is the way to combine the replies of a Scatter command's parts.

@@ -132,9 +132,6 @@ func (c *Command) operations() []*op.Op {
 	if c.Scatter != nil {
 		ops = append(ops, c.Scatter.Op)
 	}
-	if c.Scatter != nil && c.Scatter.IfStamped != nil {
-		ops = append(ops, Stamp, c.Scatter.IfStamped)
-	}
 	return ops
 }
 

@@ -38,7 +38,6 @@ const (
 	SyncedReads                     // the reads that one message confirms
 	RereadKeys                      // the keys that a reread takes on an event loop
 	RereadBytes                     // their bytes
-	SnapshotBytes                   // the bytes of the keys of a snapshot
 	ReplyPage                       // the bytes of a page of a long reply
 )
 
@@ -79,7 +78,6 @@ var thresholds = [...]struct {
 	SyncedReads:    {"SyncedReads", 2},
 	RereadKeys:     {"RereadKeys", 2},
 	RereadBytes:    {"RereadBytes", 100},
-	SnapshotBytes:  {"SnapshotBytes", 100},
 	ReplyPage:      {"ReplyPage", 64},
 }
 
@@ -93,7 +91,6 @@ const (
 	WriteAlone                 // the short way of a SET at the only node
 	ReadBySync                 // one message confirms the reads of a turn
 	Reread                     // a program that only reads takes no claims
-	Snapshot                   // MGET of one slot needs no lead
 	AtOnce                     // a transaction runs under the locks of its keys
 	Group                      // transactions share a run
 	Guess                      // a script guesses the replies of other nodes
@@ -105,7 +102,6 @@ var fastPaths = [...]string{
 	WriteAlone: "WriteAlone",
 	ReadBySync: "ReadBySync",
 	Reread:     "Reread",
-	Snapshot:   "Snapshot",
 	AtOnce:     "AtOnce",
 	Group:      "Group",
 	Guess:      "Guess",

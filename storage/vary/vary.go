@@ -18,6 +18,9 @@ import (
 // Env is the environment variable from which a process with invariants takes its seed.
 const Env = "KVTEST_VARY"
 
+// EnvOff is the environment variable that names a fast path which such a process never takes, to measure its gain.
+const EnvOff = "KVTEST_OFF"
+
 // choices has a bit for each threshold that is tiny, and behind them one for each fast path that is skipped.
 type choices uint64
 

@@ -68,15 +68,17 @@ func Operations() []Operation {
 
 // Pipelines returns the operations on ten keys. The first one writes what the others read.
 func Pipelines() []Operation {
-	mget := []string{"mget"}
-	for _, get := range onTenKeys("get", "piped") {
-		mget = append(mget, get[1])
+	mget, ofSlot, fill := []string{"mget"}, []string{"mget"}, []string{"mset"}
+	for i, get := range onTenKeys("get", "piped") {
+		key := fmt.Sprint("{0}slot", i)
+		mget, ofSlot, fill = append(mget, get[1]), append(ofSlot, key), append(fill, key, strings.Repeat("v", 64))
 	}
 	return []Operation{
 		{Name: "10 SETs", commands: onTenKeys("set", "piped", strings.Repeat("v", 64))},
 		{Name: "10 GETs", commands: onTenKeys("get", "piped")},
 		{Name: "MGET", commands: [][]string{mget}},
 		{Name: "GET and INCR", commands: [][]string{{"get", "{0}piped"}, {"incr", "{1}counter"}}},
+		{Name: "MGET slot", commands: [][]string{ofSlot}, prepare: fill},
 	}
 }
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/judge"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
-	"kvstore/cluster/owner"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -19,18 +19,17 @@ import (
 
 // answerTask reads a key for another node.
 type answerTask struct {
-	c       *Coordinator
-	v       *quorum.View
-	from    ring.NodeID
-	id      uint64
-	digest  uint64
-	flags   wire.Flags
-	key     replica.Key
-	kept    bool
-	votes   bool // before the record was read
-	pending bool // likewise
-	mem     []byte
-	msg     wire.Message // the answer; here, because it would escape to the heap
+	c      *Coordinator
+	v      *quorum.View
+	from   ring.NodeID
+	id     uint64
+	digest uint64
+	flags  wire.Flags
+	key    replica.Key
+	kept   bool
+	doubts judge.Doubts
+	mem    []byte
+	msg    wire.Message // the answer; here, because it would escape to the heap
 
 	timeout  time.Duration
 	deadline time.Time // set once the read waits, zero before
@@ -44,9 +43,10 @@ func (c *Coordinator) AcceptRead(v *quorum.View, from ring.NodeID, m *wire.Messa
 		return
 	}
 	answersOutrun := m.Flags&wire.Outrun != 0 && c.node.IsOutrun(partition, m.Key)
-	if lacks := c.node.Lacks(v, partition); lacks != 0 && !answersOutrun {
+	doubts := judge.BeforeLoad(c.node, v, m.Token)
+	if judge.Judge(doubts, judge.SomeValue) == judge.Abstains && !answersOutrun {
 		status := wire.NoQuorum
-		if lacks == owner.LacksLatest && !v.MoveOf(partition).Filling {
+		if !doubts.Has(judge.Unfilled) && !v.MoveOf(partition).Filling {
 			status = wire.WrongEpoch // the copy is about to catch up, so the read is worth trying again
 		}
 		c.node.Reject(from, m, status, "")
@@ -55,8 +55,7 @@ func (c *Coordinator) AcceptRead(v *quorum.View, from ring.NodeID, m *wire.Messa
 	t := c.answers.Get().(*answerTask)
 	t.v, t.from, t.id, t.digest, t.flags, t.kept = v, from, m.ID, m.Digest, m.Flags, false
 	t.key = replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}
-	t.timeout, t.deadline = m.Timeout, time.Time{}
-	t.votes, t.pending = c.node.Votes(partition), c.node.HasPendingEffect(m.Token)
+	t.timeout, t.deadline, t.doubts = m.Timeout, time.Time{}, doubts
 	t.read()
 }
 
@@ -85,6 +84,7 @@ func (t *answerTask) Loaded(s *replica.Scratch, err error) {
 	v := c.node.View()
 	if err == nil {
 		c.node.IgnoreForeign(v, v.Ring.PartitionOf(t.key.Token), s)
+		t.doubts |= judge.AfterLoad(c.node, t.key.Token, &s.Object)
 	}
 	switch {
 	case v != t.v && v.Changed(v.Ring.PartitionOf(t.key.Token), t.v):
@@ -108,18 +108,29 @@ func (t *answerTask) Loaded(s *replica.Scratch, err error) {
 			m.Object = object
 		}
 	}
-	if !t.votes {
-		m.Flags = wire.Abstains
-	} else if err == nil && !c.node.Vouches(t.key.Token, &s.Object) {
-		m.Flags = wire.Unvouched
-	}
-	if t.pending {
-		m.Flags |= wire.Pending
-	}
+	m.Flags = flagsOf(t.doubts)
 	_ = c.node.Send(t.from, t.v, m)
 	t.msg = wire.Message{}
 	t.v = nil
 	c.answers.Put(t)
+}
+
+// flagsOf returns the flags by which an answer tells its doubts. Only the reader knows what its read promises.
+func flagsOf(d judge.Doubts) (f wire.Flags) {
+	if d.Has(judge.NoVote) {
+		f = wire.Abstains
+	} else if d.Has(judge.Unvouched) {
+		f = wire.Unvouched
+	}
+	if d.Has(judge.PendingEffect) {
+		f |= wire.Pending
+	}
+	return f
+}
+
+// doubtsOf reverses flagsOf.
+func doubtsOf(f wire.Flags) judge.Doubts {
+	return judge.NoVote.If(f&wire.Abstains != 0) | judge.Unvouched.If(f&wire.Unvouched != 0) | judge.PendingEffect.If(f&wire.Pending != 0)
 }
 
 // AcceptCollect answers the read of a leader. The record comes after all writes of earlier terms.

@@ -15,10 +15,9 @@ import (
 // Coordinator runs the reads of a node, and lets other nodes read and update its copies. All methods may be
 // called concurrently.
 type Coordinator struct {
-	node      *nodestate.Node
-	writes    Writes
-	txns      Transactions
-	snapshots Snapshots
+	node   *nodestate.Node
+	writes Writes
+	txns   Transactions
 
 	beats    atomic.Int64                      // calls of Beat
 	declined quorum.PerPartition[atomic.Int64] // 1 + beats when a peer last declined to validate reads
@@ -36,12 +35,6 @@ type Writes interface {
 	CompleteForwarded(id uint64, body []byte, epoch ring.Epoch)
 	// StartQuery completes a read that the answers of the replicas cannot.
 	StartQuery(r *op.Request, q Query)
-}
-
-// Snapshots is all that this package needs of package snapshot.
-type Snapshots interface {
-	// Submit completes a read whose operation is op.Snapshot.
-	Submit(v *quorum.View, token ring.Token, r *op.Request, t quorum.Tally, l op.Levels)
 }
 
 // Transactions is all that this package needs of package txn.
@@ -66,9 +59,7 @@ func New(node *nodestate.Node) *Coordinator {
 }
 
 // Connect sets the layers above. It comes before the first request.
-func (c *Coordinator) Connect(w Writes, t Transactions, s Snapshots) {
-	c.writes, c.txns, c.snapshots = w, t, s
-}
+func (c *Coordinator) Connect(w Writes, t Transactions) { c.writes, c.txns = w, t }
 
 // Beat is called with each heartbeat. It reports whether the caller has to end the turn.
 func (c *Coordinator) Beat() bool {

@@ -158,14 +158,10 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 		return
 	}
 	c.node.CountRead(r)
-	if r.Op == op.Snapshot {
-		c.snapshots.Submit(v, token, r, t, levels)
-		return
-	}
 	key := replica.Key{Token: token, DB: r.DB, Name: r.Key}
-	if here := v.Local[partition]; here >= 0 && c.node.Owner.Lacks(partition) == 0 {
+	if here := v.Local[partition]; here >= 0 {
 		alone := t.MetBy(1 << uint(here))
-		if alone && c.node.Votes(partition) && c.readHere(v, partition, r, key) {
+		if alone && c.readHere(v, partition, r, key) {
 			return
 		}
 		if r.Glance != op.NoGlance && c.mayGlance(v.LeadOf(partition, levels.W), r.Glance) && c.readHere(v, partition, r, key) {

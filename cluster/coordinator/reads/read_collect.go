@@ -5,6 +5,7 @@ import (
 	"math/bits"
 	"time"
 
+	"kvstore/cluster/coordinator/judge"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
@@ -136,12 +137,12 @@ func (o *readOp) received(from ring.NodeID, m *wire.Message) (next readState, an
 
 // answer takes a replica's answer. The caller holds mu.
 func (o *readOp) answer(pos int, m *wire.Message) readState {
-	if o.linearizable && m.Flags&wire.Abstains != 0 {
+	doubts := doubtsOf(m.Flags)
+	if judge.Judge(doubts, o.promise()) == judge.Abstains {
 		o.wrongRing(pos) // it is about to vote
 		return o.ask()
 	}
-	o.unvouched = o.unvouched || m.Flags&wire.Unvouched != 0
-	o.notePending(m.Flags&wire.Pending != 0)
+	o.note(doubts)
 	a := &o.answered[pos]
 	switch m.Status {
 	case wire.Superseded:
@@ -164,7 +165,7 @@ func (o *readOp) answer(pos int, m *wire.Message) readState {
 		o.fail(pos, message.ErrorOf(m))
 		return o.proceed()
 	}
-	if m.Flags&wire.Abstains != 0 && o.assigned.Fallback[pos] == 0 {
+	if doubts.Has(judge.NoVote) && o.assigned.Fallback[pos] == 0 {
 		o.doubtful |= 1 << uint(pos)
 	}
 	o.tally.OK |= 1 << uint(pos)

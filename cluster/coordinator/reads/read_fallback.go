@@ -3,8 +3,8 @@ package reads
 import (
 	"math/bits"
 
+	"kvstore/cluster/coordinator/judge"
 	"kvstore/cluster/op"
-	"kvstore/cluster/owner"
 	"kvstore/cluster/quorum"
 )
 
@@ -17,19 +17,16 @@ func (o *readOp) assign(place *quorum.Placement) {
 	o.unknown = unknown
 	lacking := place.Filling // a fallback lacks what these copies lack, too
 	if o.local >= 0 {
-		lacks := o.c.node.Lacks(v, o.partition)
+		doubts, here := judge.BeforeLoad(o.c.node, v, o.key.Token), uint64(1)<<uint(o.local)
 		if o.takesOutrun && o.c.node.IsOutrun(o.partition, o.key.Name) {
-			lacks = 0
+			doubts &^= judge.Unfilled
 		}
-		switch {
-		case o.c.node.Votes(o.partition):
-		case o.linearizable:
-			lacks |= owner.LacksLatest
-		case lacks == 0:
-			o.doubtful = 1 << uint(o.local)
-		}
-		if o.outdated = lacks == owner.LacksLatest && lacking == 0; lacks != 0 {
-			lacking |= 1 << uint(o.local)
+		if judge.Judge(doubts, o.promise()) == judge.Abstains {
+			// A copy that is about to count is worth a wait only if it would complete a quorum.
+			helps := l.Mode == op.Sloppy || o.tally.MetBy(usable|unknown|here)
+			o.outdated, lacking = !doubts.Has(judge.Unfilled) && lacking == 0 && helps, lacking|here
+		} else if doubts.Has(judge.NoVote) {
+			o.doubtful = here
 		}
 	}
 	if usable &^= lacking; o.others || lacking>>uint(o.local)&1 != 0 {

@@ -14,16 +14,13 @@ func (o *readOp) run(object *vclock.Object, buf []byte) {
 		o.result = object
 		return
 	}
-	if o.pending {
-		o.aborted = true
-		return
-	}
 	now := o.clock().UnixMilli()
 	if object.Term != 0 {
 		now = o.c.node.Millis(o.now)
-		if o.aborted = o.needsLeader(object, now); o.aborted {
-			return
-		}
+	}
+	if o.needsLeader(object, now) {
+		o.aborted = true
+		return
 	}
 	c := &o.call
 	c.Reset()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/bits"
 
+	"kvstore/cluster/coordinator/judge"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
@@ -159,8 +160,9 @@ func (o *readOp) handOver() bool {
 	}
 	switch next := o.next.(type) {
 	case nil:
-		strict := o.pending || o.linearizable && o.merged.Term != 0
-		o.c.writes.StartQuery(o.req, Query{Key: o.key, Args: o.args, Agreed: o.agreed, Strict: strict, Pending: o.pending, Large: o.isLarge()})
+		pending := o.doubts.Has(judge.PendingEffect)
+		strict := pending || o.linearizable && o.merged.Term != 0
+		o.c.writes.StartQuery(o.req, Query{Key: o.key, Args: o.args, Agreed: o.agreed, Strict: strict, Pending: pending, Large: o.isLarge()})
 	case WriteReader:
 		next.Reconcile(o.unequal)
 	default:

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/deadline"
+	"kvstore/cluster/coordinator/judge"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
@@ -33,10 +34,10 @@ func (c *Coordinator) mayGlance(lead ring.Partition, g op.Glance) bool {
 	return isCurrent && (leads || g == op.GlanceAlways)
 }
 
-// runHere runs a read on the local copy, if memory has it, and leaves the reply in r. at is the time of
-// the read, zero for now.
+// runHere runs a read on the local copy, if memory has it and no other copy can be better. It leaves the reply in r.
+// at is the time of the read, zero for now.
 func (c *Coordinator) runHere(v *quorum.View, partition ring.Partition, r *op.Request, key replica.Key, args [][]byte, at time.Time) bool {
-	if c.node.HasPendingEffect(key.Token) {
+	if judge.Judge(judge.BeforeLoad(c.node, v, key.Token), judge.Linearizable) != judge.Answers {
 		return false
 	}
 	s, ready, err := c.node.Options.Replica.TryRead(key)
@@ -54,10 +55,11 @@ func (c *Coordinator) runHere(v *quorum.View, partition ring.Partition, r *op.Re
 	}
 	op := c.readOps.Get().(*readOp)
 	op.v, op.key, op.args, op.req, op.now = v, key, append(op.args[:0], args...), r, at
+	op.doubts = judge.AfterLoad(c.node, key.Token, &s.Object)
 	op.run(&s.Object, s.Buf[:0])
 	c.node.Options.Replica.Release(s)
 	ran := !op.aborted
-	op.v, op.req, op.now, op.readPages = nil, nil, time.Time{}, readPages{}
+	op.v, op.req, op.now, op.readPages, op.doubts = nil, nil, time.Time{}, readPages{}, 0
 	op.call.Reset()
 	c.readOps.Put(op)
 	return ran
@@ -68,7 +70,7 @@ func (c *Coordinator) runHere(v *quorum.View, partition ring.Partition, r *op.Re
 // mu.
 func (o *readOp) readLocal(pos int) readState {
 	r := o.c.node.Options.Replica
-	o.notePending(o.c.node.HasPendingEffect(o.key.Token))
+	o.note(judge.BeforeLoad(o.c.node, o.v, o.key.Token))
 	s, ready, err := r.TryRead(o.key)
 	defer r.Release(s)
 	if ready || o.tryOutline(pos, s) {
@@ -116,7 +118,7 @@ func (o *readOp) take(pos int, s *replica.Scratch) {
 	a.object = a.object[:0]
 	if !s.Object.Empty() {
 		a.object = pieces.Append(a.object, message.Record(s))
-		o.unvouched = o.unvouched || !o.c.node.Vouches(o.key.Token, &s.Object)
+		o.note(judge.AfterLoad(o.c.node, o.key.Token, &s.Object))
 	}
 	// The other replicas have as much to read before they can say that theirs is the same.
 	if more := deadline.TransferTime(len(a.object)); more > 0 {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvstore/cluster/coordinator/deadline"
+	"kvstore/cluster/coordinator/judge"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
@@ -139,7 +140,7 @@ func (o *readOp) repairHere(pos int, flags wire.Flags, known bool) {
 
 // repairedHere notes that the local copy is up to date. The caller holds mu.
 func (o *readOp) repairedHere(pos int, err error, t *mergeTask) readState {
-	o.unvouched = o.unvouched || t.uncounted
+	o.note(judge.Unvouched.If(t.uncounted))
 	switch {
 	case o.state != readRepairing:
 		return o.state
@@ -156,7 +157,7 @@ func (o *readOp) repairedHere(pos int, err error, t *mergeTask) readState {
 
 // repaired notes a replica's answer to the merged object. The caller holds mu.
 func (o *readOp) repaired(pos int, m *wire.Message) readState {
-	o.unvouched = o.unvouched || m.Flags&wire.Unvouched != 0
+	o.note(judge.Unvouched.If(m.Flags&wire.Unvouched != 0))
 	switch {
 	case message.ErrorOf(m) != nil:
 		o.level.Bad |= 1 << uint(pos)
@@ -185,7 +186,7 @@ func (o *readOp) unseen(held []byte) bool {
 // the first. The acknowledgements of what was sent before have another id, and count no more. The caller
 // holds mu.
 func (o *readOp) mergeAgain(pos int, held []byte) readState {
-	o.unvouched = true // the replica has not said whether it vouches for a strict object
+	o.note(judge.Unvouched) // the replica has not said whether it vouches for a strict object
 	o.noteRepaired()
 	a := &o.answered[pos]
 	a.object = append(a.object[:0], held...)

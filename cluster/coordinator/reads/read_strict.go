@@ -1,18 +1,18 @@
 package reads
 
 import (
+	"kvstore/cluster/coordinator/judge"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/vclock"
 )
 
 // readStrict is what a linearizable read has beside the rest.
 type readStrict struct {
-	linearizable bool        // only replicas that vote may answer
-	collects     vclock.Term // of the leader that reads; 0 for other reads
-	repairs      bool        // some answers stand for acknowledged repairs
-	unvouched    bool        // a replica holds its answer, or the repair, without having accepted it
-	differs      bool        // some replica has answered with an older record
-	pending      bool        // only the leader can answer the client; see journal.Pending
+	linearizable bool         // only replicas that vote may answer
+	collects     vclock.Term  // of the leader that reads; 0 for other reads
+	repairs      bool         // some answers stand for acknowledged repairs
+	differs      bool         // some replica has answered with an older record
+	doubts       judge.Doubts // about the records that count, and their repairs
 }
 
 // chooseStrict decides whether the read is linearizable. The caller holds mu.
@@ -25,10 +25,23 @@ func (o *readOp) chooseStrict() {
 	o.linearizable = o.collects != 0 || isForClient && o.c.node.IsLinearizable(o.v, o.partition, o.levels.Mode, o.levels.R)
 }
 
-// notePending takes what a replica says of its journal. The caller holds mu.
-func (o *readOp) notePending(is bool) {
-	if is && o.next == nil && o.levels.R.IsMajority(o.v.Placements[o.partition].N) {
-		o.pending = true
+// promise returns what the read promises. The caller holds mu.
+func (o *readOp) promise() judge.Promise {
+	switch {
+	case o.linearizable:
+		return judge.Linearizable
+	case o.levels.R.IsMajority(o.v.Placements[o.partition].N):
+		return judge.Committed
+	}
+	return judge.SomeValue
+}
+
+// note keeps the doubts about the record of a replica that counts. A read on behalf of a write needs no word of
+// pending effects, because the write waits for them. The caller holds mu.
+func (o *readOp) note(d judge.Doubts) {
+	o.doubts |= d & judge.Unvouched
+	if pending := d & judge.PendingEffect; o.next == nil && judge.Judge(pending, o.promise()) == judge.NeedsLeader {
+		o.doubts |= pending
 	}
 }
 
@@ -36,7 +49,7 @@ func (o *readOp) notePending(is bool) {
 func (o *readOp) concludeStrict(behind uint64) readState {
 	o.differs = o.differs || behind != 0
 	// A leader repairs by writing the record in its own term.
-	goesToLeader := o.next != nil || o.unvouched || o.pending
+	goesToLeader := o.next != nil || judge.Judge(o.doubts, judge.Linearizable) == judge.NeedsLeader
 	if behind == 0 || goesToLeader || !o.c.node.KeepsRule(term.Finish) {
 		return o.reply()
 	}
@@ -44,19 +57,28 @@ func (o *readOp) concludeStrict(behind uint64) readState {
 	return o.repairAll(behind)
 }
 
-// needsLeader reports whether a client's read must not answer with a strict object: the replicas have
-// not shown that it is decided, or it may have expired.
+// needsLeader reports whether a client's read must not answer with an object.
 func (o *readOp) needsLeader(object *vclock.Object, now int64) bool {
-	if (!o.unvouched || o.v.Placements[o.partition].N == 1) && !o.c.node.MayHaveExpired(object, now) {
+	doubts := o.doubts
+	if object.Term != 0 {
+		doubts |= judge.AtTime(o.c.node, object, now)
+	}
+	if doubts == 0 {
 		return false
 	}
-	levels, _ := o.c.node.LevelsAndTimeout(o.req.Effective, false)
-	return o.c.node.IsLinearizable(o.v, o.v.Ring.PartitionOf(o.key.Token), levels.Mode, levels.R)
+	p, promise := o.v.Ring.PartitionOf(o.key.Token), judge.Committed
+	if o.v.Placements[p].N == 1 { // no other leader can have decided otherwise
+		doubts &^= judge.Unvouched
+	}
+	if l, _ := o.c.node.LevelsAndTimeout(o.req.Effective, false); object.Term != 0 && o.c.node.IsLinearizable(o.v, p, l.Mode, l.R) {
+		promise = judge.Linearizable
+	}
+	return judge.Judge(doubts, promise) == judge.NeedsLeader
 }
 
 // noteDecided follows a leader's read that has succeeded.
 func (o *readOp) noteDecided() {
-	if isAccepted := !o.differs && !o.unvouched; isAccepted && o.result.Term != 0 {
+	if isAccepted := !o.differs && !o.doubts.Has(judge.Unvouched); isAccepted && o.result.Term != 0 {
 		o.c.node.NoteDecided(o.key.Token, o.result)
 	}
 }

@@ -1,12 +1,13 @@
 package reread
 
 import (
-	"slices"
 	"sync"
 
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/coordinator/reads"
 	"kvstore/cluster/coordinator/writes"
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 )
@@ -22,66 +23,97 @@ var (
 // Coordinator runs the rereads of a node, and answers the questions of other nodes.
 type Coordinator struct {
 	node    *nodestate.Node
+	reads   *reads.Coordinator
 	writes  *writes.Coordinator
 	readers sync.Pool // *copyReader
+	runs    sync.Pool // *run
 }
 
 // New returns the coordinator of a node's rereads.
-func New(node *nodestate.Node, w *writes.Coordinator) *Coordinator {
-	c := &Coordinator{node: node, writes: w}
+func New(node *nodestate.Node, r *reads.Coordinator, w *writes.Coordinator) *Coordinator {
+	c := &Coordinator{node: node, reads: r, writes: w}
 	c.readers.New = func() any { return &copyReader{c: c, group: node.Options.Replica.NewGroup()} }
+	c.runs.New = func() any {
+		r := &run{c: c, outcome: make(chan bool, 1)}
+		r.round.r = r
+		return r
+	}
 	return c
 }
 
 // Submit begins a request that may only read, if it gains by that. It does not block. After false it has done nothing.
 func (c *Coordinator) Submit(v *quorum.View, req *op.Request) bool {
-	p, gains := c.programOf(v, req)
 	size := inflight.SizeOf(req.Key, req.Args)
-	if !gains || size > op.Large {
+	if size > op.Large {
 		return false
 	}
-	r := &run{c: c, program: p}
+	p, gains := c.programOf(v, req)
+	if !gains {
+		return false
+	}
+	r := c.newRun(p)
 	if req.Out = r.runOnce(req.Out[:0]); r.err == errNeedsClaims {
+		r.release()
 		return false
 	}
 	if req.Key != nil {
 		c.node.CountRead(req)
 	}
-	keep(req)
-	req.Track.Take(op.NoPath)
-	if r.args = req.Args; r.err == nil {
-		r.confirm(func(ok bool) { c.finish(req, ok) })
+	r.keep(req)
+	if req.Track.Take(op.NoPath); r.err == nil {
+		r.beginConfirming()
 		return true
 	}
 	return c.node.Tasks.Go(size, func() {
 		var ok bool
 		req.Out, ok = r.runAndWait(req.Out[:0])
-		c.finish(req, ok)
+		r.finish(ok)
 	})
-}
-
-// keep gives a request copies of its key and arguments.
-func keep(req *op.Request) {
-	_, key, args := inflight.Keep(nil, req.Key, slices.Clone(req.Args))
-	if req.Args = args; req.Key != nil {
-		req.Key = key
-	}
-}
-
-// finish completes a request, or has it run as a transaction.
-func (c *Coordinator) finish(req *op.Request, isConfirmed bool) {
-	if !isConfirmed {
-		c.writes.Submit(c.node.View(), req)
-		return
-	}
-	req.Err = nil
-	req.Track.End()
-	req.Owner.Complete(req)
 }
 
 // Run runs a script that is likely to only read, at the level W, and appends its reply to out. It blocks. After
 // false the script has to run as a transaction.
-func (c *Coordinator) Run(programs op.Programs, args [][]byte, levels op.Levels, out []byte) (_ []byte, ok bool) {
-	r := &run{c: c, program: program{programs, args, levels, true}}
+func (c *Coordinator) Run(programs op.Programs, args [][]byte, levels op.Levels, readOnly bool, out []byte) (_ []byte, ok bool) {
+	r := c.newRun(program{programs: programs, args: args, levels: levels, isOpen: true, readOnly: readOnly})
+	defer r.release()
 	return r.runAndWait(out)
+}
+
+func (c *Coordinator) newRun(p program) *run {
+	r := c.runs.Get().(*run)
+	r.program, r.mayBlock = p, false
+	return r
+}
+
+// release gives a run back for its next use.
+func (r *run) release() {
+	invariant.Check(r.round.id == 0, "reread: a run is released during a round")
+	r.program, r.req, r.v, r.index, r.round.steps = program{}, nil, nil, nil, nil
+	if len(r.keys) <= 4*inflight.FewKeys && cap(r.mem)+cap(r.names) <= inflight.MaxKept {
+		r.c.runs.Put(r)
+	}
+}
+
+// keep gives a request copies of its key and arguments.
+func (r *run) keep(req *op.Request) {
+	var key []byte
+	r.mem, key, r.keptArgs = inflight.Keep(r.mem, req.Key, append(r.keptArgs[:0], req.Args...))
+	if r.req, r.args, req.Args = req, r.keptArgs, r.keptArgs; req.Key != nil {
+		req.Key = key
+	}
+}
+
+// finish completes the request, or has it run as a transaction.
+func (r *run) finish(isConfirmed bool) {
+	c, req := r.c, r.req
+	if !isConfirmed {
+		r.mem, r.keptArgs = nil, nil // the request keeps them
+		r.release()
+		c.writes.Submit(c.node.View(), req)
+		return
+	}
+	defer r.release()
+	req.Err = nil
+	req.Track.End()
+	req.Owner.Complete(req)
 }

@@ -3,11 +3,15 @@ package reread
 import (
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/judge"
 	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
@@ -18,6 +22,9 @@ import (
 const (
 	// maxInlineBytes bounds the records that an event loop reads for a run or a question.
 	maxInlineBytes = 4 * op.Large
+	// maxReply bounds one value that a step reads whole, and the results in one answer. A transaction can wait for
+	// the memory of more, and reads it only once.
+	maxReply = 4 * op.Large
 	// longValue is the length from which the version of a string leaves its bytes out. Shorter ones have no outline.
 	longValue = op.Large / 2
 )
@@ -37,6 +44,21 @@ type query struct {
 	now      int64 // Unix time in milliseconds
 	level    level
 	mayBlock bool
+	// inOneBatch says that the program only reads, and that a replica stores all writes of one transaction to its
+	// keys in one batch.
+	inOneBatch bool
+	isAnyCopy  bool // one replica is the quorum
+}
+
+// promise returns what a copy has to be good for. Strict keys are linearizable at any majority.
+func (q *query) promise() judge.Promise {
+	switch {
+	case q.level != belowMajority:
+		return judge.Linearizable
+	case q.isAnyCopy && q.inOneBatch:
+		return judge.SomeValue
+	}
+	return judge.Committed
 }
 
 // copyReader reads keys of the local copy, one after another. It is the op.Opener of their steps.
@@ -46,39 +68,54 @@ type copyReader struct {
 	s     replica.Scratch
 	call  op.Run
 	query
-	key    replica.Key
-	loaded int // bytes
+	key     replica.Key
+	loaded  int // bytes of records
+	replied int // bytes of results
+	// keepsLocks says that the reader still has the locks of all keys that it has read. So it has read them at one moment.
+	keepsLocks bool
+
+	versions []keyVersion // that an answer has told
+	answer   wire.Message
 }
 
 func (c *Coordinator) readerFor(q query) *copyReader {
 	r := c.readers.Get().(*copyReader)
-	r.query, r.loaded = q, 0
+	r.query, r.loaded, r.replied, r.keepsLocks = q, 0, 0, !q.mayBlock
 	return r
 }
 
 func (r *copyReader) release() {
-	if r.query, r.key, r.call = (query{}), (replica.Key{}), (op.Run{}); !r.s.Oversized() {
+	r.group.Unlock()
+	clear(r.versions)
+	r.query, r.key, r.versions = query{}, replica.Key{}, r.versions[:0]
+	r.call = op.Run{Call: op.Call{Out: r.call.Out}}
+	if !r.s.Oversized() && cap(r.call.Out)+cap(r.answer.Body) <= inflight.MaxKept {
 		r.c.readers.Put(r)
 	}
 }
 
-// position returns this node's place among the replicas of a key, or -1 if its copy does not count.
+// position returns this node's place among the replicas of a key, or -1 if other copies are better.
 func (r *copyReader) position(t ring.Token) int {
-	node, p := r.c.node, r.v.Ring.PartitionOf(t)
-	if r.v.Local[p] < 0 || node.Owner.Lacks(p) != 0 || !node.Votes(p) {
+	pos := int(r.v.Local[r.v.Ring.PartitionOf(t)])
+	if pos >= 0 && judge.Judge(judge.BeforeLoad(r.c.node, r.v, t), judge.Linearizable) == judge.Abstains {
 		return -1
 	}
-	return int(r.v.Local[p])
+	return pos
 }
 
 // load reads a key, and returns a hash of its version; 0 if it has no record. It fails if this copy cannot confirm
-// that. Of a long string it may read only the outline.
-func (r *copyReader) load(k replica.Key) (version uint64, err error) {
-	if r.awaitsEffect(k.Token) { // first, because the effect is stored before that ends
+// that. Unless whole is set, it may read only the outline of a long string.
+func (r *copyReader) load(k replica.Key, whole bool) (version uint64, err error) {
+	doubts, ok := r.beforeLoad(k.Token)
+	if !ok {
 		return 0, errNeedsClaims
 	}
 	ready, err := r.group.Load(&r.s, k, false)
-	if ready = ready || r.c.node.Options.Replica.TryOutline(&r.s, k); !ready && r.mayBlock {
+	if !ready && r.c.node.Options.Replica.TryOutline(&r.s, k) {
+		ready = !whole || r.s.Object.Omitted > maxReply
+	}
+	if !ready && r.mayBlock {
+		invariant.Check(!r.keepsLocks, "reread: the disk is read under locks")
 		ready, err = r.group.Load(&r.s, k, true)
 	}
 	r.s.MayBlock = r.mayBlock
@@ -86,7 +123,9 @@ func (r *copyReader) load(k replica.Key) (version uint64, err error) {
 	switch {
 	case !ready, !r.mayBlock && r.loaded > vary.RereadBytes.Or(maxInlineBytes):
 		return 0, errWouldWait
-	case err != nil, r.position(k.Token) < 0, r.c.node.View().Epoch != r.v.Epoch, !r.isDecided():
+	case err != nil, r.position(k.Token) < 0, r.c.node.View().Epoch != r.v.Epoch:
+		return 0, errNeedsClaims
+	case judge.Judge(doubts|r.afterLoad(), r.promise()) != judge.Answers, !r.showsUnfinishedWrites():
 		return 0, errNeedsClaims
 	}
 	return r.version(), nil
@@ -104,31 +143,49 @@ func (r *copyReader) version() uint64 {
 	return bare.Digest()
 }
 
-// awaitsEffect reports whether a transaction may have stored effects on other keys, and not yet on this one.
-func (r *copyReader) awaitsEffect(t ring.Token) bool {
-	defer r.group.Unlock()
-	return !r.group.TryLock(t) || r.c.writes.HasUnstoredEffects(t) || r.c.node.HasPendingEffect(t)
+// beforeLoad is judge.BeforeLoad under the lock of the key, so that no batch is half stored. The effects under a claim
+// are pending too. ok is false if long work holds the key.
+func (r *copyReader) beforeLoad(t ring.Token) (_ judge.Doubts, ok bool) {
+	if r.keepsLocks = r.keepsLocks && r.inOneBatch && r.group.TryLock(t); !r.keepsLocks {
+		r.group.Unlock()
+		defer r.group.Unlock()
+	}
+	ok = r.keepsLocks || r.group.TryLock(t)
+	return judge.PendingEffect.If(r.c.writes.HasUnstoredEffects(t)) | judge.BeforeLoad(r.c.node, r.v, t), ok
 }
 
-// isDecided reports whether the loaded record counts at the level of the run without a leader.
-func (r *copyReader) isDecided() bool {
+// afterLoad returns the doubts about the loaded record.
+func (r *copyReader) afterLoad() judge.Doubts {
 	node, o := r.c.node, &r.s.Object
-	switch {
-	case r.level == belowMajority:
-		return o.Term == 0 && !node.HasStrictPrefix(r.key.Name)
-	case o.Term == 0: // no journal covers its writes
+	doubts := judge.AfterLoad(node, r.key.Token, o)
+	if _, deadline := o.Shown(); deadline != 0 { // other records need no look at the clock
+		doubts |= judge.AtTime(node, o, max(r.now, node.Millis(time.Now())))
+	}
+	return doubts
+}
+
+// showsUnfinishedWrites reports whether the rounds would notice a transaction that has stored other keys, and not yet
+// the loaded one. They need a majority for a strict key, and the soft primary for any other.
+func (r *copyReader) showsUnfinishedWrites() bool {
+	switch o := &r.s.Object; {
+	case r.level == belowMajority && r.c.node.HasStrictPrefix(r.key.Name):
+		return false
+	case r.inOneBatch:
+		return true
+	case o.Term != 0:
+		return r.level != belowMajority
+	default:
 		return o.Empty() || r.level != linearizable
 	}
-	_, deadline := o.Shown()
-	return node.Vouches(r.key.Token, o) && (deadline == 0 || !node.MayHaveExpired(o, max(r.now, node.Millis(time.Now()))))
 }
 
-// run is load, and runs a step on the key. A large value is not worth reading again for each round.
+// run is load, and runs a step on the key.
 func (r *copyReader) run(k replica.Key, s *op.Step) (version uint64, err error) {
-	if version, err = r.load(k); err != nil {
+	invariant.Check(!s.Op.Write, "reread: a step may write")
+	if version, err = r.load(k, !s.Op.Outline); err != nil {
 		return 0, err
 	}
-	if isLarge := r.s.Object.Omitted > 0 || len(r.s.Stored()) > op.Large; isLarge && !s.Op.Outline {
+	if isLarge := r.s.Object.Omitted > 0 || len(r.s.Stored()) > maxReply; isLarge && !s.Op.Outline {
 		return 0, errNeedsClaims
 	}
 	c := &r.call
@@ -168,9 +225,9 @@ func (r *copyReader) Vanished() hlc.Timestamp {
 	return 0
 }
 
-// Reserve implements op.Reserver. A transaction can wait for the memory of a large reply.
+// Reserve implements op.Reserver.
 func (r *copyReader) Reserve(bytes int) error {
-	if bytes > op.Large {
+	if bytes > maxReply {
 		return errNeedsClaims
 	}
 	return budget.TryReserve(bytes)

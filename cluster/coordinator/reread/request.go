@@ -18,10 +18,11 @@ func MayTake(req *op.Request) bool {
 	return req.Op.Declines != nil && req.Op.Declines(req.Args)
 }
 
-// programOf returns the program of a request. A request gains by a reread in two cases:
+// programOf returns the program of a request, and whether it gains by a reread:
 //
-//   - Its keys have several first replicas. At one of them a transaction is faster.
-//   - A key has a long string or document, which a transaction or a write would read whole at each replica.
+//   - A program that only reads does, unless it is a script whose keys are all at one other node. Each of its calls
+//     would take a round trip from here.
+//   - Any other one does if a key has a long string or document, which a write would read whole at each replica.
 func (c *Coordinator) programOf(v *quorum.View, req *op.Request) (p program, gains bool) {
 	if p.programs = c.writes.Programs(); req.Op != op.Transaction {
 		p.programs = (*declinedWrite)(req)
@@ -29,26 +30,34 @@ func (c *Coordinator) programOf(v *quorum.View, req *op.Request) (p program, gai
 	if p.programs == nil || req.After != nil || req.Rerun != nil {
 		return p, false
 	}
-	var first ring.Token
-	firstAt := func(t ring.Token) ring.NodeID { return v.Firsts[v.Ring.PartitionOf(t)] }
-	keys, isSpread, isLong := 0, false, false
-	open, readOnly := p.programs.Keys(req.Args, func(db uint8, name []byte) {
-		if isSpread || isLong {
-			return
-		}
-		k := replica.Key{Token: ring.TokenOf(db, name), DB: db, Name: name}
-		if keys++; keys == 1 {
-			first = k.Token
-		}
-		isSpread = firstAt(k.Token) != firstAt(first)
-		isLong = keys <= maxPeeks && c.node.Options.Replica.HasOutline(k)
-	})
-	p.args, p.isOpen = req.Args, open
+	p.args = req.Args
+	p.isOpen, p.readOnly = p.programs.Keys(req.Args, func(uint8, []byte) {})
 	p.levels, _ = c.node.LevelsAndTimeout(req.Effective, false)
-	if readOnly {
-		return p, isSpread || isLong
+	if p.readOnly {
+		first := ring.TokenOf(req.DB, req.Key)
+		isAway := p.isOpen && req.Key != nil && v.Local[v.Ring.PartitionOf(first)] < 0
+		return p, !isAway || p.isSpread(v, first)
 	}
-	return p, isLong && p.levels.W.IsMajority(v.Ring.EffectiveN()) // at any other level it would read more than W
+	return p, p.levels.W.IsMajority(v.Ring.EffectiveN()) && c.hasLongValue(p) // at any other level it would read more than W
+}
+
+// isSpread reports whether a declared key has another first replica than a token.
+func (p program) isSpread(v *quorum.View, t ring.Token) (is bool) {
+	p.programs.Keys(p.args, func(db uint8, name []byte) {
+		is = is || v.Firsts[v.Ring.PartitionOf(ring.TokenOf(db, name))] != v.Firsts[v.Ring.PartitionOf(t)]
+	})
+	return is
+}
+
+// hasLongValue reports whether one of the first keys has an outline here.
+func (c *Coordinator) hasLongValue(p program) (has bool) {
+	keys := 0
+	p.programs.Keys(p.args, func(db uint8, name []byte) {
+		if keys++; keys <= maxPeeks && !has {
+			has = c.node.Options.Replica.HasOutline(replica.Key{Token: ring.TokenOf(db, name), DB: db, Name: name})
+		}
+	})
+	return has
 }
 
 // declinedWrite is a write as the program of a reread, which succeeds if the write has no effect; see op.Op.Declines.

@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
@@ -20,62 +21,48 @@ import (
 // leastHedge is the least time before further replicas are asked.
 const leastHedge = 20 * time.Millisecond
 
-// stepOnKey is a step, and the index of its key in the run.
-type stepOnKey struct {
-	step *op.Step // nil if only the version is asked for
-	key  int
+// awayStep is a step on a key of which this node has no copy.
+type awayStep struct {
+	*op.Step
+	key       int // the index in the run
+	pos       int // of the replica that was asked first
+	hasResult bool
 }
 
-// round asks replicas about the keys of a run that are not confirmed. It owns the run until it calls then.
+// entry is a part of a question.
+type entry struct {
+	key  int       // the index in the run
+	step *awayStep // nil if only the version is asked for
+}
+
+// round asks replicas about the keys of a run that are not confirmed. It owns the run until it calls roundEnded.
 type round struct {
-	r    *run
-	then func(ok bool)
+	r *run
 
 	mu        sync.Mutex // guards the rest
 	id        uint64     // 0 once the round is over
-	questions []*question
-	sent      int // of questions
+	steps     []awayStep
+	questions []*question // the elements behind the length are reused
+	sent      int         // of questions
 	isHedged  bool
+	msg       wire.Message // here, because it would escape to the heap
 }
 
 // question is one message of a round.
 type question struct {
 	to         *quorum.Peer
 	body       []byte
-	about      []stepOnKey
+	about      []entry
 	isVital    bool // no other replica can answer in its place
 	isAnswered bool
 }
 
-// askAndWait is ask for a run on a goroutine.
-func (r *run) askAndWait(steps []stepOnKey) (err error) {
-	r.ask(steps, func(ok bool) {
-		if !ok {
-			err = errNeedsClaims
-		}
-	})
-	return err
-}
-
-// ask has a quorum confirm each key that is not confirmed yet, and runs steps at the soft primaries of their keys.
-// If the run may block, ask returns after then.
-func (r *run) ask(steps []stepOnKey, then func(ok bool)) {
-	d := &round{r: r, then: then}
-	if !r.mayBlock {
-		d.begin(steps)
-		return
-	}
-	outcome := make(chan bool, 1)
-	d.then = func(ok bool) { outcome <- ok }
-	d.begin(steps)
-	r.c.node.Options.EndTurn()
-	then(<-outcome)
-}
-
-func (d *round) begin(steps []stepOnKey) {
-	r, ok := d.r, d.plan(steps)
+func (d *round) begin(steps []awayStep) {
+	invariant.Check(d.id == 0, "reread: a run has two rounds at a time")
+	d.steps, d.questions, d.sent, d.isHedged = steps, d.questions[:0], 0, false
+	r, ok := d.r, d.plan()
 	if !ok || len(d.questions) == 0 {
-		d.end(ok)
+		r.roundEnded(ok)
 		return
 	}
 	size, wait := 0, leastHedge
@@ -86,7 +73,7 @@ func (d *round) begin(steps []stepOnKey) {
 	if d.id, ok = r.c.node.Waiters.Add(d, size); !ok {
 		d.id = 0
 		d.mu.Unlock()
-		d.end(false)
+		r.roundEnded(false)
 		return
 	}
 	d.unlock(!r.c.node.Timers.Set(d.id, inflight.WakeHedge, wait+d.workTime()) || !d.send())
@@ -98,24 +85,24 @@ func (d *round) workTime() time.Duration {
 }
 
 // plan makes the questions, and reads the local copies. It returns false if the round cannot succeed.
-func (d *round) plan(steps []stepOnKey) bool {
+func (d *round) plan() bool {
 	r := d.r
 	reader := r.c.readerFor(r.query)
 	defer reader.release()
 	for i := r.confirmed; i < len(r.keys); i++ {
 		r.keys[i].asked = r.keys[i].agree
 	}
-	for _, s := range steps {
-		primary := d.primaryOf(&r.keys[s.key])
-		if primary < 0 || primary == int(r.v.Local[d.partitionOf(&r.keys[s.key])]) {
+	for i := range d.steps {
+		s := &d.steps[i]
+		if s.pos = d.firstToAsk(&r.keys[s.key]); s.pos < 0 || s.pos == int(r.v.Local[d.partitionOf(&r.keys[s.key])]) {
 			return false
 		}
-		d.add(s, primary).isVital = true
+		d.add(entry{s.key, s}, s.pos).isVital = d.needsPrimary()
 	}
 	for i := r.confirmed; i < len(r.keys); i++ {
 		k := &r.keys[i]
 		if here := reader.position(k.Token); here >= 0 && k.agree>>uint(here)&1 == 0 {
-			if version, err := reader.load(k.Key); err != nil || !k.takes(here, version) {
+			if version, err := reader.load(k.Key, false); err != nil || !k.takes(here, version) {
 				return false
 			}
 			k.asked |= k.agree
@@ -129,8 +116,17 @@ func (d *round) plan(steps []stepOnKey) bool {
 
 func (d *round) partitionOf(k *key) ring.Partition { return d.r.v.Ring.PartitionOf(k.Token) }
 
-// primaryOf returns the position of a key's soft primary, or -1 unless that is a replica.
-func (d *round) primaryOf(k *key) int {
+// needsPrimary reports whether only the soft primary of a key knows of all transactions that are partly stored.
+func (d *round) needsPrimary() bool { return !d.r.inOneBatch && d.r.level != linearizable }
+
+// firstToAsk returns the position of the replica that knows most about a key, or -1. For keys of one batch any
+// replica of the quorum will do, and for others it is the soft primary.
+func (d *round) firstToAsk(k *key) int {
+	if d.r.inOneBatch {
+		t, prompt := d.tallyOf(k)
+		from := t.Groups[0].Members &^ t.Bad
+		return quorum.First(from, prompt&from)
+	}
 	r, p := d.r, d.partitionOf(k)
 	usable, prompt, unknown := r.v.SurveyAt(p, r.levels.W)
 	primary, _ := r.c.node.SoftPrimary(r.v, p, r.levels, usable, prompt&usable, unknown, 0)
@@ -152,38 +148,44 @@ func (d *round) tallyOf(k *key) (t quorum.Tally, prompt uint64) {
 	return t, prompt
 }
 
-// addQuorum asks the soft primary about a key, and as many others as the level needs.
+// addQuorum asks as many replicas about a key as the level needs.
 func (d *round) addQuorum(i int) bool {
 	k := &d.r.keys[i]
 	t, prompt := d.tallyOf(k)
-	primary := d.primaryOf(k)
-	if primary < 0 || t.Hopeless() || t.Bad>>uint(primary)&1 != 0 {
+	if t.Hopeless() {
 		return false
 	}
-	if k.asked>>uint(primary)&1 == 0 {
-		q := d.add(stepOnKey{key: i}, primary)
-		q.isVital = q.isVital || d.r.level != linearizable
+	if !d.r.inOneBatch {
+		primary := d.firstToAsk(k)
+		if primary < 0 || t.Bad>>uint(primary)&1 != 0 {
+			return false
+		}
+		if k.asked>>uint(primary)&1 == 0 {
+			d.add(entry{key: i}, primary).isVital = d.needsPrimary()
+		}
 	}
 	for _, from := t.Missing(k.asked); from != 0; _, from = t.Missing(k.asked) {
-		d.add(stepOnKey{key: i}, quorum.First(from, prompt&from))
+		d.add(entry{key: i}, quorum.First(from, prompt&from))
 	}
 	return true
 }
 
 // add adds an entry to the unsent question for the replica at a position.
-func (d *round) add(s stepOnKey, pos int) *question {
+func (d *round) add(s entry, pos int) *question {
 	r, k := d.r, &d.r.keys[s.key]
 	to := r.v.PeerAt(d.partitionOf(k), pos)
 	at := slices.IndexFunc(d.questions[d.sent:], func(q *question) bool { return q.to == to })
 	if at < 0 {
-		keys := len(r.keys) - r.confirmed
-		q := &question{to: to, body: append(make([]byte, 0, 16+16*keys), byte(r.level)), about: make([]stepOnKey, 0, keys)}
-		q.body = binary.AppendUvarint(q.body, uint64(r.now))
-		at, d.questions = len(d.questions)-d.sent, append(d.questions, q)
+		at = len(d.questions) - d.sent
+		q := inflight.AppendReused(&d.questions)
+		*q = question{to: to, body: binary.AppendUvarint(append(q.body[:0], byte(r.level)), uint64(r.now)), about: q.about[:0]}
+		if r.asksForOneMoment() {
+			q.body[0] |= oneMoment
+		}
 	}
 	var step []byte
 	if s.step != nil {
-		step = message.AppendStep(nil, s.step)
+		step = message.AppendStep(nil, s.step.Step)
 	}
 	q := d.questions[d.sent+at]
 	q.body, q.about, k.asked = message.AppendEntry(q.body, 0, k.Key, step), append(q.about, s), k.asked|1<<uint(pos)
@@ -194,8 +196,8 @@ func (d *round) add(s stepOnKey, pos int) *question {
 func (d *round) send() bool {
 	for ; d.sent < len(d.questions); d.sent++ {
 		q := d.questions[d.sent]
-		m := &wire.Message{Kind: wire.Branch, Method: Method, ID: d.id, Digest: uint64(d.sent), Body: q.body}
-		if d.r.c.node.Send(q.to.ID, d.r.v, m) != nil && q.isVital {
+		d.msg = wire.Message{Kind: wire.Branch, Method: Method, ID: d.id, Digest: uint64(d.sent), Body: q.body}
+		if d.r.c.node.Send(q.to.ID, d.r.v, &d.msg) != nil && q.isVital {
 			return false
 		}
 	}
@@ -205,6 +207,9 @@ func (d *round) send() bool {
 // hedge asks all other replicas about the keys that lack answers. It returns false if the round cannot succeed. The
 // caller holds mu.
 func (d *round) hedge() bool {
+	if !d.isHedged && !d.needsPrimary() {
+		d.hedgeSteps()
+	}
 	d.isHedged = true
 	for i := d.r.confirmed; i < len(d.r.keys); i++ {
 		k := &d.r.keys[i]
@@ -214,10 +219,23 @@ func (d *round) hedge() bool {
 		}
 		_, from := t.Missing(k.agree)
 		for set := from &^ k.asked; set != 0; set &= set - 1 {
-			d.add(stepOnKey{key: i}, bits.TrailingZeros64(set))
+			d.add(entry{key: i}, bits.TrailingZeros64(set))
 		}
 	}
 	return d.send()
+}
+
+// hedgeSteps sends the steps without a result to all replicas of the quorum. The caller holds mu.
+func (d *round) hedgeSteps() {
+	for i := range d.steps {
+		s := &d.steps[i]
+		k := &d.r.keys[s.key]
+		t, _ := d.tallyOf(k)
+		others := t.Groups[0].Members &^ t.Bad &^ (1 << uint(s.pos))
+		for set := others; set != 0 && !s.hasResult; set &= set - 1 {
+			d.add(entry{s.key, s}, bits.TrailingZeros64(set))
+		}
+	}
 }
 
 // isMet reports whether enough replicas have answered. The caller holds mu.
@@ -230,12 +248,12 @@ func (d *round) isMet() bool {
 			return false
 		}
 	}
-	return true
+	return !slices.ContainsFunc(d.steps, func(s awayStep) bool { return !s.hasResult })
 }
 
-// lock locks the round if it still waits.
-func (d *round) lock() bool {
-	if d.mu.Lock(); d.id == 0 {
+// lock locks the round if it still waits under an id.
+func (d *round) lock(id uint64) bool {
+	if d.mu.Lock(); d.id != id {
 		d.mu.Unlock()
 		return false
 	}
@@ -250,18 +268,13 @@ func (d *round) unlock(failed bool) {
 		d.id = 0
 	}
 	if d.mu.Unlock(); isOver {
-		d.end(!failed)
+		d.r.roundEnded(!failed)
 	}
 }
 
-func (d *round) end(ok bool) {
-	d.r.confirmed = len(d.r.keys)
-	d.then(ok)
-}
-
 // Receive implements inflight.Waiter.
-func (d *round) Receive(_ uint64, from ring.NodeID, m *wire.Message) {
-	if d.lock() {
+func (d *round) Receive(id uint64, from ring.NodeID, m *wire.Message) {
+	if d.lock(id) {
 		d.unlock(m.Status != wire.OK || m.Epoch != d.r.v.Epoch || !d.take(from, codec.NewReader(m.Body)))
 	}
 }
@@ -282,17 +295,20 @@ func (d *round) take(from ring.NodeID, body codec.Reader) bool {
 		if !k.takes(d.r.v.ReplicaPosition(d.partitionOf(k), from), body.LittleUint64()) {
 			return false
 		}
-		if s.step != nil {
-			s.step.SetFinding(body.Uvarint())
-			s.step.Out = append(s.step.Out, body.Bytes()...)
+		if s.step == nil {
+			continue
+		}
+		if finding, out := body.Uvarint(), body.Bytes(); !s.step.hasResult {
+			s.step.SetFinding(finding)
+			s.step.Out, s.step.hasResult = append(s.step.Out, out...), true
 		}
 	}
 	return !body.Failed()
 }
 
 // Lost implements inflight.Waiter.
-func (d *round) Lost(_ uint64, node ring.NodeID) {
-	if !d.lock() {
+func (d *round) Lost(id uint64, node ring.NodeID) {
+	if !d.lock(id) {
 		return
 	}
 	isLost := func(q *question) bool { return q.to.ID == node && !q.isAnswered }
@@ -302,10 +318,11 @@ func (d *round) Lost(_ uint64, node ring.NodeID) {
 
 // Wake implements inflight.Waiter. Besides its deadline, a new ring and Close end the round.
 func (d *round) Wake(id uint64, why inflight.Reason) {
-	if !d.lock() {
+	if !d.lock(id) {
 		return
 	}
 	const busy = 4 // how much slower a loaded replica may be
 	patience := quorum.SilentAfter + busy*d.workTime() + d.r.v.RoundTripAt(d.r.levels.W)
-	d.unlock(why != inflight.WakeHedge || !d.hedge() || !d.r.c.node.Timers.Set(id, inflight.WakeDeadline, patience))
+	goesOn := why == inflight.WakeHedge && (d.r.c.reads.IsOverloaded() || d.hedge())
+	d.unlock(!goesOn || !d.r.c.node.Timers.Set(id, inflight.WakeDeadline, patience))
 }

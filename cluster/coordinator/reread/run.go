@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/hold"
@@ -14,17 +15,9 @@ import (
 	"kvstore/storage/vary"
 )
 
-const (
-	// maxInlineKeys bounds the work on an event loop to about a millisecond. maxInlineCalls spares a script that
-	// reads one key after another a long run in vain.
-	maxInlineKeys, maxInlineCalls = 1024, 32
-	// absentWithin bounds the two rounds if a key has no record. After a longer time it may have been written and
-	// deleted, and have lost its tombstone: the least repair.tombstone_age is a second, and clocks differ by half of that.
-	absentWithin = 500 * time.Millisecond
-	// staleAfter is the age from which answers do not count for the first round any more. It is also when a script is
-	// first checked, since versions that do not belong together may have led it into an endless loop.
-	staleAfter = absentWithin / 4
-)
+// maxInlineKeys bounds the work on an event loop to about a millisecond. maxInlineCalls spares a script that
+// reads one key after another a long run in vain.
+const maxInlineKeys, maxInlineCalls = 1024, 32
 
 // program is what a run runs.
 type program struct {
@@ -32,6 +25,7 @@ type program struct {
 	args     [][]byte
 	levels   op.Levels // W is that of the reads
 	isOpen   bool      // see op.Programs.Keys
+	readOnly bool      // likewise
 }
 
 // run is one run of a program. It implements op.Tx.
@@ -40,6 +34,12 @@ type run struct {
 	program
 	mayBlock bool
 	runState
+	round   round
+	outcome chan bool // of a round, if the run may block
+
+	req      *op.Request // nil if the caller waits
+	mem      []byte      // of its key and arguments
+	keptArgs [][]byte
 }
 
 type runState struct {
@@ -51,6 +51,11 @@ type runState struct {
 	err     error
 	aborted bool
 
+	knowsOneMoment bool // all members do
+	keptLocks      bool // see copyReader.keepsLocks
+	roundsLeft     int  // on an event loop
+	atOneMoment    int  // a quorum has had the versions of so many keys at one moment
+
 	keys      []key
 	index     map[ring.Token]int // of keys, if there are many
 	names     []byte
@@ -61,8 +66,7 @@ type runState struct {
 
 // key is a key that the program has read.
 type key struct {
-	replica.Key
-	version uint64
+	keyVersion
 	isKnown bool   // a replica has told the version
 	agree   uint64 // the positions that have confirmed it in this round
 	asked   uint64
@@ -70,6 +74,7 @@ type key struct {
 
 // takes notes the version that the replica at a position holds, and reports whether all so far agree.
 func (k *key) takes(pos int, version uint64) bool {
+	invariant.Check(pos >= 0, "reread: a node without a replica confirms a key")
 	if !k.isKnown {
 		k.version, k.isKnown = version, true
 	}
@@ -80,59 +85,15 @@ func (k *key) takes(pos int, version uint64) bool {
 // runOnce runs the program, and appends its reply. err says whether that may count.
 func (r *run) runOnce(out []byte) []byte {
 	node, now := r.c.node, time.Now()
-	r.runState = runState{began: now, since: now, checkAt: staleAfter, holds: node.Options.Replica.Holds().Mark()}
-	r.query = query{v: node.View(), now: node.Millis(now), mayBlock: r.mayBlock}
+	r.runState = runState{began: now, since: now, checkAt: staleAfter, holds: node.Options.Replica.Holds().Mark(), keys: r.keys[:0], names: r.names[:0]}
+	r.query = query{v: node.View(), now: node.Millis(now), mayBlock: r.mayBlock, inOneBatch: r.readOnly}
+	r.isAnyCopy, r.knowsOneMoment = r.levels.W == op.One || r.levels.W == op.LocalOne, node.AllSpeak(oneMomentProtocol)
 	if n := r.v.Ring.EffectiveN(); r.levels.W.IsMajority(n) {
 		if r.level = atMajority; r.levels.Mode == op.Strict {
 			r.level = linearizable
 		}
 	}
 	return r.programs.Run(r, r.levels, r.args, out)
-}
-
-// runAndWait runs the program on a goroutine, and reports whether its reply counts.
-func (r *run) runAndWait(out []byte) (_ []byte, ok bool) {
-	r.mayBlock = true
-	if out = r.runOnce(out); r.err == nil {
-		r.confirm(func(isConfirmed bool) { ok = isConfirmed })
-	}
-	return out, ok
-}
-
-// confirm follows the program. then takes whether its reply counts.
-func (r *run) confirm(then func(ok bool)) {
-	if r.aborted {
-		then(true)
-		return
-	}
-	if time.Since(r.since) > staleAfter && len(r.keys) > 1 {
-		r.forgetAnswers()
-		r.since = time.Now()
-	}
-	r.ask(nil, func(ok bool) {
-		if !ok || len(r.keys) < 2 {
-			then(ok && r.isUndisturbed())
-			return
-		}
-		r.forgetAnswers()
-		r.ask(nil, func(ok bool) { then(ok && r.isUndisturbed()) })
-	})
-}
-
-func (r *run) forgetAnswers() {
-	for i := range r.keys {
-		r.keys[i].agree = 0
-	}
-	r.confirmed = 0
-}
-
-// isUndisturbed reports whether equal versions prove that nothing has changed. A flush reaches one node after another.
-func (r *run) isUndisturbed() bool {
-	isLate := len(r.keys) > 1 && time.Since(r.since) > absentWithin
-	if isLate && slices.ContainsFunc(r.keys, func(k key) bool { return k.version == 0 }) {
-		return false
-	}
-	return !r.c.node.Options.Replica.Holds().HasHeldSince(r.holds, r.dbs)
 }
 
 // Do implements op.Tx.
@@ -159,7 +120,7 @@ func (r *run) Do(steps []op.Step) error {
 func (r *run) read(steps []op.Step) (err error) {
 	reader := r.c.readerFor(r.query)
 	defer reader.release()
-	var away []stepOnKey
+	var away []awayStep
 	r.keys = slices.Grow(r.keys, len(steps))
 	for i := range steps {
 		s := &steps[i]
@@ -168,9 +129,11 @@ func (r *run) read(steps []op.Step) (err error) {
 			return errNeedsClaims
 		}
 		k := &r.keys[at]
+		r.inOneBatch = r.inOneBatch && r.sharesBatch(r.keys[0].Token, k.Token)
+		reader.inOneBatch = r.inOneBatch
 		pos := reader.position(k.Token)
 		if pos < 0 {
-			away = append(away, stepOnKey{s, at})
+			away = append(away, awayStep{Step: s, key: at})
 			continue
 		}
 		version, err := reader.run(k.Key, s)
@@ -181,12 +144,15 @@ func (r *run) read(steps []op.Step) (err error) {
 			return errNeedsClaims
 		}
 	}
-	switch {
+	switch r.keptLocks = r.calls == 1 && reader.keepsLocks; {
 	case len(away) == 0:
 	case !r.mayBlock:
 		return errWouldWait
 	default:
-		err = r.askAndWait(away)
+		hasAllKeys := r.calls == 1 && len(away) == len(steps)
+		if err = r.askAndWait(away); hasAllKeys && r.asksForOneMoment() {
+			r.atOneMoment = len(r.keys)
+		}
 	}
 	return err
 }
@@ -206,7 +172,7 @@ func (r *run) indexOf(s *op.Step) (at int, ok bool) {
 		r.names = make([]byte, 0, max(len(s.Key), min(2*cap(r.names)+256, inflight.MaxKept)))
 	}
 	r.names, r.dbs = append(r.names, s.Key...), r.dbs|hold.Database(s.DB)
-	r.keys = append(r.keys, key{Key: replica.Key{Token: token, DB: s.DB, Name: r.names[len(r.names)-len(s.Key):]}})
+	r.keys = append(r.keys, key{keyVersion: keyVersion{Key: replica.Key{Token: token, DB: s.DB, Name: r.names[len(r.names)-len(s.Key):]}}})
 	if len(r.keys) > vary.ListedKeys.Or(inflight.FewKeys) {
 		if r.index == nil {
 			r.index = make(map[ring.Token]int, cap(r.keys))

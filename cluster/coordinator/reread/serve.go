@@ -2,12 +2,13 @@ package reread
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/internal/codec"
-	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/storage/vary"
@@ -15,10 +16,19 @@ import (
 
 // A question is a wire.Branch whose digest is its number in the round. The bodies are
 //
-//	question  level (1) ‖ time of the run ‖ entries; see package message
+//	question  level and oneMoment (1) ‖ time of the run ‖ entries; see package message
 //	answer    number ‖ for each entry: version (8), and the result if the entry has a step
 //
 // The object of an entry is a step, or empty. Any status but OK says that the replica cannot confirm some key.
+
+// oneMoment is a bit beside the level of a question, from oneMomentProtocol on. It says that query.inOneBatch holds,
+// and asks for versions that the replica had at one moment.
+const oneMoment, oneMomentProtocol = 0x80, 13
+
+type keyVersion struct {
+	replica.Key
+	version uint64
+}
 
 // Accept answers the question of another node.
 func (c *Coordinator) Accept(v *quorum.View, from ring.NodeID, m *wire.Message) {
@@ -35,51 +45,77 @@ func (c *Coordinator) Accept(v *quorum.View, from ring.NodeID, m *wire.Message) 
 // answer sends the answer. It returns false if that has to wait and mayBlock is false.
 func (c *Coordinator) answer(v *quorum.View, from ring.NodeID, m *wire.Message, mayBlock bool) bool {
 	body := codec.NewReader(m.Body)
-	reader := c.readerFor(query{v: v, level: level(body.Byte()), now: int64(body.Uvarint()), mayBlock: mayBlock})
+	head := body.Byte()
+	reader := c.readerFor(query{v: v, level: level(head &^ oneMoment), inOneBatch: head&oneMoment != 0, now: int64(body.Uvarint()), mayBlock: mayBlock})
 	defer reader.release()
-	answer := &wire.Message{Kind: wire.WriteReply, ID: m.ID}
-	out, err := reader.serve(binary.AppendUvarint(make([]byte, 0, len(m.Body)), m.Digest), &body)
-	switch {
-	case err == errWouldWait && !mayBlock:
-		return false
-	case err != nil:
-		answer.Status = wire.Failed
-	default:
-		answer.Body = out
+	out, err := reader.serve(binary.AppendUvarint(reader.answer.Body[:0], m.Digest), &body)
+	if err == nil && reader.inOneBatch {
+		err = reader.checkUnchanged()
 	}
-	_ = c.node.Send(from, v, answer) // the other node notices a lost connection
+	if err == errWouldWait && !mayBlock {
+		return false
+	}
+	reader.reply(from, m, out, err)
 	return true
 }
 
+// reply answers a question with a body, or refuses it.
+func (r *copyReader) reply(to ring.NodeID, question *wire.Message, body []byte, err error) {
+	if r.answer = (wire.Message{Kind: wire.WriteReply, ID: question.ID, Body: body}); err != nil {
+		r.answer.Status, r.answer.Body = wire.Failed, body[:0]
+	}
+	r.group.Unlock()
+	_ = r.c.node.Send(to, r.v, &r.answer) // the other node notices a lost connection
+}
+
 // serve appends the answers to some entries.
-func (r *copyReader) serve(out []byte, entries *codec.Reader) ([]byte, error) {
-	for keys, replied := 0, 0; entries.More(); keys++ {
-		_, key, encoded := message.ReadEntry(entries)
-		if !r.mayBlock && keys == vary.RereadKeys.Or(maxInlineKeys) {
-			return nil, errWouldWait
+func (r *copyReader) serve(out []byte, entries *codec.Reader) (_ []byte, err error) {
+	for entries.More() && err == nil {
+		_, key, step := message.ReadEntry(entries)
+		switch {
+		case !r.mayBlock && len(r.versions) == vary.RereadKeys.Or(maxInlineKeys):
+			err = errWouldWait
+		case len(step) > 0:
+			out, err = r.serveStep(out, key, codec.NewReader(step))
+		default:
+			var version uint64
+			version, err = r.load(key, false)
+			out = r.tell(out, key, version)
 		}
-		if len(encoded) == 0 {
-			version, err := r.load(key)
-			if err != nil {
-				return nil, err
-			}
-			out = binary.LittleEndian.AppendUint64(out, version)
-			continue
-		}
-		list := codec.NewReader(encoded)
-		step := message.ReadStep(&list, r.c.node.Options.Ops)
-		if list.Failed() || step.Op.Write || replied > op.Large {
-			return nil, errNeedsClaims
-		}
-		version, err := r.run(key, step)
-		if err != nil {
-			return nil, err
-		}
-		out = message.AppendNumber(binary.LittleEndian.AppendUint64(out, version), step.Finding())
-		out, replied = message.AppendString(out, step.Out), replied+len(step.Out)
 	}
 	if entries.Failed() {
-		return nil, wire.ErrMalformed
+		return out, wire.ErrMalformed
 	}
-	return out, nil
+	return out, err
+}
+
+// serveStep appends the answer to an entry with a step.
+func (r *copyReader) serveStep(out []byte, key replica.Key, encoded codec.Reader) ([]byte, error) {
+	step := message.ReadStep(&encoded, r.c.node.Options.Ops)
+	if encoded.Failed() || step.Op.Write || r.replied > maxReply {
+		return out, errNeedsClaims
+	}
+	version, err := r.run(key, step)
+	r.replied += len(step.Out)
+	return message.AppendString(message.AppendNumber(r.tell(out, key, version), step.Finding()), step.Out), err
+}
+
+// tell appends a version to an answer, and notes it for checkUnchanged.
+func (r *copyReader) tell(out []byte, key replica.Key, version uint64) []byte {
+	r.versions = append(r.versions, keyVersion{key, version})
+	return binary.LittleEndian.AppendUint64(out, version)
+}
+
+// checkUnchanged fails unless the copy had all noted versions at one moment.
+func (r *copyReader) checkUnchanged() error {
+	if r.keepsLocks {
+		return nil
+	}
+	r.loaded = 0
+	for _, k := range r.versions {
+		if version, err := r.load(k.Key, false); err != nil || version != k.version {
+			return cmp.Or(err, errNeedsClaims)
+		}
+	}
+	return nil
 }

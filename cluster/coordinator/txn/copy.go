@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/judge"
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
@@ -81,7 +82,8 @@ func (k *workingCopy) wrote() bool { return k.dot.Time != 0 }
 // branch probes first, the answer for a strict key depends on its record, and is final only once that is loaded.
 func (k *workingCopy) admit(s *op.Step) (reads bool, err error) {
 	p, b := k.p, k.p.b
-	if b.trust == trustAnyCopy && b.v.Local[p.partition] >= 0 && b.c.node.Owner.Lacks(p.partition) == 0 {
+	isAnyCopy := b.trust == trustAnyCopy && b.v.Local[p.partition] >= 0
+	if isAnyCopy && judge.Judge(judge.BeforeLoad(b.c.node, b.v, k.key.Token), judge.SomeValue) == judge.Answers {
 		return false, nil
 	}
 	depends := !k.read && !k.replaced && s.Op.DependsOnValue(s.Args)

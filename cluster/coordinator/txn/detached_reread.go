@@ -14,7 +14,7 @@ func (d *detached) reread(readOnly bool) bool {
 		return false
 	}
 	began := time.Now()
-	reply, ok := d.c.rereads.Run(d.programs, j.Cmd.Args, j.To.Levels, j.Reply()[:0])
+	reply, ok := d.c.rereads.Run(d.programs, j.Cmd.Args, j.To.Levels, readOnly, j.Reply()[:0])
 	if j.SetReply(reply); ok {
 		d.dropRest()
 		d.after = nil // of a void run

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/coordinator/judge"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/reads"
 	"kvstore/cluster/op"
@@ -155,7 +156,11 @@ func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message) (a
 		now = c.node.Millis(time.Now())
 	}
 	isAgreed := r.object.Digest() == q.ID || len(v.Ring.Members) == 1
-	if !isAgreed || op.Mode(q.Mode) == op.Strict && c.node.MayHaveExpired(r.object, now) {
+	promise := judge.Committed // the read that has agreed on the record has judged all but its expiry
+	if op.Mode(q.Mode) == op.Strict {
+		promise = judge.Linearizable
+	}
+	if !isAgreed || judge.Judge(judge.AtTime(c.node, r.object, now), promise) != judge.Answers {
 		if q.Flags&queryIfAgreed != 0 {
 			return a, reads.ErrHeadsDiffer
 		}

@@ -7,3 +7,10 @@
 //		panic("a grant is released twice")
 //	}
 package invariant
+
+// Check panics with a text unless a rule holds. A release still evaluates a condition that has calls with effects.
+func Check(holds bool, text string) {
+	if Enabled && !holds {
+		panic(text)
+	}
+}

@@ -1,0 +1,120 @@
+package reread
+
+import (
+	"slices"
+	"time"
+
+	"kvstore/cluster/internal/invariant"
+	"kvstore/cluster/ring"
+)
+
+const (
+	// absentWithin bounds the two rounds if a key has no record. After a longer time it may have been written and
+	// deleted, and have lost its tombstone: the least repair.tombstone_age is a second, and clocks differ by half of that.
+	absentWithin = 500 * time.Millisecond
+	// staleAfter is the age from which answers do not count for the first round any more. It is also when a script is
+	// first checked, since versions that do not belong together may have led it into an endless loop.
+	staleAfter = absentWithin / 4
+)
+
+// runAndWait runs the program on a goroutine, and reports whether its reply counts.
+func (r *run) runAndWait(out []byte) (_ []byte, ok bool) {
+	r.mayBlock = true
+	if out = r.runOnce(out); r.err != nil {
+		return out, false
+	}
+	for range r.planRounds() {
+		if r.askAndWait(nil) != nil {
+			return out, false
+		}
+		r.forgetAnswers()
+	}
+	return out, r.isUndisturbed()
+}
+
+// beginConfirming follows a program that has run on an event loop. It ends with finish.
+func (r *run) beginConfirming() {
+	r.roundsLeft = r.planRounds()
+	r.nextRound()
+}
+
+func (r *run) nextRound() {
+	if r.roundsLeft == 0 {
+		r.finish(r.isUndisturbed())
+		return
+	}
+	r.roundsLeft--
+	r.round.begin(nil)
+}
+
+// roundEnded takes the outcome of a round.
+func (r *run) roundEnded(ok bool) {
+	switch r.confirmed = len(r.keys); {
+	case r.mayBlock:
+		r.outcome <- ok
+	case ok:
+		r.forgetAnswers()
+		r.nextRound()
+	default:
+		r.finish(false)
+	}
+}
+
+// askAndWait has a quorum confirm each key that is not confirmed yet, and runs steps at replicas of their keys.
+func (r *run) askAndWait(steps []awayStep) error {
+	invariant.Check(r.mayBlock, "reread: an event loop waits for a round")
+	r.round.begin(steps)
+	if r.c.node.Options.EndTurn(); !<-r.outcome {
+		return errNeedsClaims
+	}
+	return nil
+}
+
+// planRounds follows the program. It returns how many rounds its reply needs, and drops the answers that do not count
+// for the first of them.
+func (r *run) planRounds() int {
+	invariant.Check(r.err == nil, "reread: a void run is confirmed")
+	switch {
+	case r.aborted, r.atOneMoment == len(r.keys):
+		return 0
+	case len(r.keys) == 1:
+		return 1
+	case time.Since(r.since) > staleAfter:
+		r.forgetAnswers()
+		r.since = time.Now()
+	case r.asksForOneMoment():
+		if !r.keptLocks {
+			r.forgetAnswers() // so that this node reads twice
+		}
+		return 1
+	}
+	return 2
+}
+
+// asksForOneMoment reports whether the questions have the bit oneMoment.
+func (r *run) asksForOneMoment() bool { return r.inOneBatch && r.knowsOneMoment }
+
+// sharesBatch reports whether a replica stores the writes of a transaction to two keys in one batch. While the
+// partitions double, a node with the old ring may get the halves one by one, unless they pass a journal.
+func (r *run) sharesBatch(a, b ring.Token) bool {
+	return a.Slot() == b.Slot() || r.level == linearizable && r.v.Ring.PartitionOf(a) == r.v.Ring.PartitionOf(b)
+}
+
+func (r *run) forgetAnswers() {
+	for i := range r.keys {
+		r.keys[i].agree = 0
+	}
+	r.confirmed = 0
+}
+
+// isUndisturbed reports whether equal versions prove that nothing has changed. A flush reaches one node after another.
+func (r *run) isUndisturbed() bool {
+	if r.aborted {
+		return true
+	}
+	isLate := len(r.keys) > 1 && time.Since(r.since) > absentWithin
+	if isLate && slices.ContainsFunc(r.keys, func(k key) bool { return k.version == 0 }) {
+		return false
+	}
+	return !r.c.node.Options.Replica.Holds().HasHeldSince(r.holds, r.dbs)
+}
