@@ -116,9 +116,9 @@ func (c *Copy) Oversized() bool {
 	return len(c.held) > keptPages || max(cap(c.log), cap(c.arena), cap(c.buf), cap(c.key), pages, queues) > maxKept
 }
 
-// IsFilling reports whether a few more edits may make the copy Oversized.
+// IsFilling reports whether the copy has enough edits for one batch.
 func (c *Copy) IsFilling() bool {
-	return len(c.held) > keptPages*3/4 || max(len(c.log), len(c.arena)) > maxKept/2
+	return len(c.held) > batchPages || max(len(c.log), len(c.arena)) > maxKept/2
 }
 
 // failure carries an error from abort to Try.

@@ -30,8 +30,10 @@ const (
 	smallPage = 640
 	// sparsePage is the size below which a page may join a neighbour.
 	sparsePage = 256
-	// keptPages bounds the pages that a copy keeps for a walk, and for its next use.
-	keptPages = 128
+	// keptPages bounds the pages that a copy keeps for an edit, and for its next use. walkedPages is the bound for a walk.
+	keptPages, walkedPages = 1024, 128
+	// batchPages is the number of pages from which a batch takes no further write, so that it stays brief.
+	batchPages = 96
 )
 
 // Pages reads the stored pages of one key.
@@ -296,8 +298,13 @@ func (g *pager) reset() {
 	g.tree, g.stored, g.last, g.dirty = 0, 0, 0, g.dirty[:0]
 }
 
+// isFull reports whether further pages come from outside the pool.
+func (g *pager) isFull() bool {
+	return g.used >= keptPages || g.used >= walkedPages && len(g.dirty) == 0
+}
+
 func (g *pager) allocate() *page {
-	if g.used == keptPages {
+	if g.isFull() {
 		return new(page)
 	}
 	if g.used == len(g.pool) {
@@ -328,7 +335,7 @@ func (g *pager) touch(p *page) {
 
 func (g *pager) free(p *page) {
 	g.touch(p)
-	if p.items, p.finger = p.items[:0], 0; g.used == keptPages {
+	if p.items, p.finger = p.items[:0], 0; g.isFull() {
 		p.items = nil // a long removal must not hold all that it has removed
 	}
 }
@@ -362,7 +369,7 @@ func (g *pager) child(parent *page, r reference) *page {
 	if end <= 0 || b[end] != p.level || binary.BigEndian.Uint64(b[end+1:]) != p.digest {
 		abort(ErrPage)
 	}
-	if p.items = b[:end]; g.used < keptPages || p.level > 1 {
+	if p.items = b[:end]; !g.isFull() || p.level > 1 {
 		g.held[p.number] = p
 	} else {
 		g.recent[p.level] = p

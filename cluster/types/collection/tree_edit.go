@@ -140,7 +140,7 @@ func (g *pager) split(p *page, e edge) (low []byte, right *page) {
 		low = separator(p.itemAt(starts[i-1]).key, low)
 	}
 	p.splice(starts[i], len(p.items), nil)
-	if isWasteful := cap(p.items) > len(p.items)*5/4; isWasteful && g.used == keptPages { // a long edit holds all its pages
+	if isWasteful := cap(p.items) > len(p.items)*5/4; isWasteful && g.isFull() { // a long edit holds all its pages
 		p.items = append(make([]byte, 0, len(p.items)+trailerSize), p.items...)
 	}
 	p.exchange(right.weight, weight{})
