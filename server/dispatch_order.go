@@ -26,6 +26,7 @@ func (s *session) awaitsOrder(cmd *command.Command) bool {
 	case cmd.Messaging == command.Subscribes && s.pipeline.beginsWithSubscription():
 		return false
 	}
+	s.hasAwaitedOrder = s.hasAwaitedOrder || s.pipeline.pending > 0
 	return s.flow.awaitIdle(s.pipeline.pending)
 }
 
@@ -54,7 +55,8 @@ func (s *session) sizeOf(cmd *command.Command) int {
 // mayBeginSeries reports whether other commands could join the current one, and would gain by that.
 func (s *session) mayBeginSeries(cmd *command.Command, levels op.Levels) bool {
 	hasRoom := !vary.Series.IsSkipped() && s.parser.rest > 0 && s.sizeOf(cmd) <= vary.SeriesBytes.Or(maxSeriesBytes)/2
-	return hasRoom && levels == s.client.Levels && s.server.hub.HasPeers()
+	gains := s.hasAwaitedOrder || s.server.hub.HasPeers() // a single node answers most commands at once
+	return hasRoom && levels == s.client.Levels && gains
 }
 
 // beginsOrderedSeries reports whether the current command begins a series of all kinds of commands.

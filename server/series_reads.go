@@ -19,9 +19,34 @@ type seriesReads struct {
 	charged  atomic.Int64 // the time since series.accounted that reads have as their run times
 }
 
+// readBackoff sends the reading programs of a connection straight to the leader while its reads keep meeting writes.
+// A client of popular keys would mostly lose two round trips before it gets there.
+type readBackoff struct {
+	length uint8 // in programs; it grows with each failure, and shrinks with each success
+	left   uint8
+}
+
+const maxReadBackoff = 32
+
+func (b *readBackoff) failed() {
+	b.length = min(max(4*b.length, 1), maxReadBackoff)
+	b.left = b.length
+}
+
+func (b *readBackoff) succeeded() { b.length /= 2 }
+
+// takes reports whether the next program goes to the leader.
+func (b *readBackoff) takes() bool {
+	if b.left == 0 {
+		return false
+	}
+	b.left--
+	return true
+}
+
 // mayReadSideBySide reports whether the members of the attempt are such reads, and this node has all keys.
 func (g *series) mayReadSideBySide() bool {
-	if slices.ContainsFunc(g.attempted(), func(m member) bool { return m.call == nil || m.call.Op.Write }) {
+	if g.session.readBackoff.left > 0 || slices.ContainsFunc(g.attempted(), func(m member) bool { return m.call == nil || m.call.Op.Write }) {
 		return false
 	}
 	r := g.session.server.env.Cluster.Ring()
@@ -72,6 +97,7 @@ func (g *series) takeReads() {
 		c.Owner, c.Sight = c, nil
 	}
 	if sure == g.span || g.session.flow.isClosed() {
+		g.session.readBackoff.succeeded()
 		g.continueAfter(sure)
 		return
 	}
@@ -82,6 +108,7 @@ func (g *series) takeReads() {
 	if g.reads.sights[sure].WasCold && !g.reads.isSecond {
 		g.runReads(true)
 	} else {
+		g.session.readBackoff.failed()
 		g.runProgram()
 	}
 }

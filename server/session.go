@@ -31,9 +31,13 @@ type session struct {
 	router    router
 	deferrals deferrals
 	series    *series // that gathers; nil outside of pump
-	pipeline  pipeline
-	output    output
-	pushes    pushes
+
+	hasAwaitedOrder bool // a command has waited for an earlier one since the last series
+	readBackoff     readBackoff
+
+	pipeline pipeline
+	output   output
+	pushes   pushes
 
 	// Whether the next command may start.
 	flow     flow
