@@ -6,12 +6,15 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 )
+
+const diskTime = 5 * time.Millisecond
 
 // memStore is a replica.Store in a map.
 type memStore struct {
@@ -20,22 +23,27 @@ type memStore struct {
 	writeErr error             // guarded by mu: returned by Set and Apply
 	// refusesGrowth makes WriteError and Apply answer as a full disk with a reserve does.
 	refusesGrowth bool
-	batches       int           // guarded by mu: calls of Apply
-	noHints       bool          // guarded by mu: there is no room for hints
-	uncached      bool          // guarded by mu: TryGet would need the disk
-	nextTryErr    error         // guarded by mu: returned by one TryGet
-	gate          chan struct{} // guarded by mu: if not nil, Get waits until it is closed
+	batches       int             // guarded by mu: calls of Apply
+	noHints       bool            // guarded by mu: there is no room for hints
+	uncached      bool            // guarded by mu: TryGet would need the disk
+	cold          map[string]bool // guarded by mu: the same for these keys, until a Get of diskTime
+	nextTryErr    error           // guarded by mu: returned by one TryGet
+	gate          chan struct{}   // guarded by mu: if not nil, Get waits until it is closed
 }
 
 func (m *memStore) Get(dst, key []byte) ([]byte, bool, error) {
 	m.mu.Lock()
-	gate := m.gate
+	gate, isCold := m.gate, m.cold[string(key)]
 	m.mu.Unlock()
+	if isCold {
+		time.Sleep(diskTime)
+	}
 	if gate != nil {
 		<-gate
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	delete(m.cold, string(key))
 	v, ok := m.records[string(key)]
 	return append(dst, v...), ok, nil
 }
@@ -47,7 +55,7 @@ func (m *memStore) TryGet(dst, key []byte) ([]byte, bool, bool, error) {
 		m.nextTryErr = nil
 		return dst, false, true, err
 	}
-	if m.uncached {
+	if m.uncached || m.cold[string(key)] {
 		return dst, false, false, nil
 	}
 	v, ok := m.records[string(key)]

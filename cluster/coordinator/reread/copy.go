@@ -73,6 +73,8 @@ type copyReader struct {
 	replied int // bytes of results
 	// keepsLocks says that the reader still has the locks of all keys that it has read. So it has read them at one moment.
 	keepsLocks bool
+	metDisk    bool
+	warmed     int // keys that are read ahead
 
 	versions []keyVersion // that an answer has told
 	answer   wire.Message
@@ -81,6 +83,7 @@ type copyReader struct {
 func (c *Coordinator) readerFor(q query) *copyReader {
 	r := c.readers.Get().(*copyReader)
 	r.query, r.loaded, r.replied, r.keepsLocks = q, 0, 0, !q.mayBlock
+	r.metDisk, r.warmed = false, 0
 	return r
 }
 
@@ -116,6 +119,7 @@ func (r *copyReader) load(k replica.Key, whole bool) (version uint64, err error)
 	}
 	if !ready && r.mayBlock {
 		invariant.Check(!r.keepsLocks, "reread: the disk is read under locks")
+		r.metDisk = true
 		ready, err = r.group.Load(&r.s, k, true)
 	}
 	r.s.MayBlock = r.mayBlock

@@ -123,6 +123,9 @@ func (r *run) read(steps []op.Step) (err error) {
 	var away []awayStep
 	r.keys = slices.Grow(r.keys, len(steps))
 	for i := range steps {
+		if reader.isWarmingDue() {
+			reader.warmSteps(steps[i:])
+		}
 		s := &steps[i]
 		at, ok := r.indexOf(s)
 		if !ok || s.Op.Write {

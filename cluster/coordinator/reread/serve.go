@@ -71,6 +71,9 @@ func (r *copyReader) reply(to ring.NodeID, question *wire.Message, body []byte, 
 // serve appends the answers to some entries.
 func (r *copyReader) serve(out []byte, entries *codec.Reader) (_ []byte, err error) {
 	for entries.More() && err == nil {
+		if r.isWarmingDue() {
+			r.warmEntries(*entries)
+		}
 		_, key, step := message.ReadEntry(entries)
 		switch {
 		case !r.mayBlock && len(r.versions) == vary.RereadKeys.Or(maxInlineKeys):

@@ -69,6 +69,7 @@ type branchUse struct {
 	isShared    bool                  // other clients wait for its steps, so these must be brief; see errLeaves
 	isHalfMoved bool                  // the destination of the run's move is committed, and the commit of its source has failed
 	metHeldKey  bool                  // a write or a claim holds a key that the branch would lock
+	cold        []replica.Wanted      // the keys of a step under locks that needs the disk, and of those behind it
 	large       bool                  // set by end; see isSmall
 	longestKey  int                   // of those that were written
 	source      ring.Token            // of CommitLast, or noSource
@@ -126,7 +127,7 @@ func (b *branch) end() {
 func (b *branch) isSmall() bool {
 	keys, bytes := 4*inflight.FewKeys, inflight.MaxKept
 	if b.runs == groupOfTxns { // the next run is as large, and follows at once
-		keys, bytes = 4*keys, 4*bytes
+		keys, bytes = maxGroupedKeys, 8*bytes
 	}
 	return len(b.keys) <= keys && b.loaded+b.written <= bytes && !slices.ContainsFunc(b.keys, func(k *workingCopy) bool {
 		return k.s.Oversized() || cap(k.values[0])+cap(k.values[1]) > inflight.MaxKept
@@ -161,6 +162,9 @@ func (b *branch) runLocked(steps []op.Step) error {
 		case b.loaded+b.written+b.replied > vary.LoopBytes.Or(4*op.Large):
 			return b.txn.Detach()
 		case err == errUnprepared:
+			if k.isCold {
+				b.noteCold(steps, i)
+			}
 			return errDetach
 		case err != nil:
 			return err

@@ -39,6 +39,7 @@ type workingCopy struct {
 type copyUse struct {
 	p        *partitionWrite
 	loaded   bool
+	isCold   bool          // the last load has needed the disk
 	base     uint64        // the digest of the base; 0 for none
 	stamp    uint64        // of the base; see replica.Group.Stamp
 	horizon  hlc.Timestamp // of the database, before the base was read
@@ -143,7 +144,7 @@ func (k *workingCopy) isAgreed() bool { return k.probed && k.agreed == k.base }
 func (k *workingCopy) load(s *replica.Scratch, whole bool) error {
 	b := k.p.b
 	ready, err := b.group.LoadFor(s, k.key, b.claim != nil, whole)
-	switch {
+	switch k.isCold = !ready; {
 	case !ready, message.IsDamage(err) && !k.probed && !k.loaded:
 		return errUnprepared
 	case err != nil:

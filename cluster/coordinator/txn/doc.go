@@ -8,10 +8,11 @@
 // planStart (start.go) chooses one of three ways:
 //
 //	atOnce    The program runs under the locks of its keys. If it would have to wait, the run is dropped.
-//	inGroup   A short transaction on several keys then waits with all others of its first key. They run as
-//	          one program, and share their messages and their outcome (group_commit.go).
+//	inGroup   A short transaction on several keys then waits with all others of its keys. They run as
+//	          one program, and share their messages and their outcome (group_*.go).
 //	byItself  Any other transaction gets a goroutine of its own. So does one that leaves its group.
 //
+// Before the first two, it reads its records from the disk, all at the same time (warm.go).
 // The queue of a hot key also runs its writes as one transaction, at once (write_batch.go).
 //
 // # Wait

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/writes"
+	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/storage/vary"
@@ -21,32 +22,30 @@ import (
 
 // groupCommits has the groups of a node.
 type groupCommits struct {
-	open   atomic.Int32
-	mu     sync.Mutex
-	byName map[groupName]*groupCommit // guarded by mu
+	open atomic.Int32
+	mu   sync.Mutex
+	ties map[tie]tieUse // guarded by mu
 
 	// unacked counts the transactions on several keys that have run at once and wait for replicas, by a hash of their first key.
 	unacked [4096]atomic.Int32
 }
 
-// groupName says which transactions wait together.
-type groupName struct {
-	slot   ring.Slot // of their first keys
-	routed bool      // else they stay at the node of their clients
-}
-
-// groupCommit is the transactions that wait for keys of a slot.
+// groupCommit is the transactions that wait for common keys. groupCommits.mu guards its fields.
 type groupCommit struct {
-	name    groupName
-	running *sharedProgram // guarded by groupCommits.mu: the run for which the next one waits
-	waiting []*groupedTxn  // guarded by groupCommits.mu
-	keys    []ring.Token   // guarded by groupCommits.mu: first keys of transactions; later transactions on them join at once
+	running   *sharedProgram // the run for which the next one waits
+	taken     int            // transactions, by that run
+	waiting   []*groupedTxn
+	successor *groupCommit // takes the new transactions; see unite
+	hasEnded  bool
 }
 
 const (
 	// maxGrouped bounds the transactions that run together, and maxWaiting those that wait in a group.
-	maxGrouped = 64
-	maxWaiting = 16 * maxGrouped
+	maxGrouped = 256
+	maxWaiting = 8 * maxGrouped
+	// A run takes no further transaction beyond maxGroupedKeys, or beyond maxGroupedBytes of arguments or effects. So
+	// its effects can still travel with its journal.
+	maxGroupedKeys, maxGroupedBytes = 1024, op.Large / 2
 	// minPause is the shortest pause between two runs that a timer can keep.
 	minPause = 250 * time.Microsecond
 	// distant is the round trip above which a run waits for the acknowledgements of the last only if its keys do.
@@ -63,44 +62,41 @@ func (s *groupCommits) unackedOf(t ring.Token) *atomic.Int32 {
 	return &s.unacked[uint64(t)%uint64(len(s.unacked))]
 }
 
-// isBusy reports whether transactions with a first key are in a group, or should be.
-func (s *groupCommits) isBusy(token ring.Token) bool {
-	if int(s.unackedOf(token).Load()) >= vary.BusyKey.Or(busyFrom) {
-		return true
-	}
-	if s.open.Load() == 0 {
-		return false
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	g := s.byName[groupName{token.Slot(), true}]
-	return g != nil && slices.Contains(g.keys, token)
+// hasManyUnacked reports whether transactions with a first key should be in a group.
+func (s *groupCommits) hasManyUnacked(token ring.Token) bool {
+	return int(s.unackedOf(token).Load()) >= vary.BusyKey.Or(busyFrom)
 }
 
-// joinGroup lets a transaction wait in the group of its slot. It returns false if it cannot.
+// wantsAny reports whether a group has a transaction that is tied to one of some keys.
+func (s *groupCommits) wantsAny(keys []ring.Token) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(keys, func(t ring.Token) bool { return s.groupOf(tieOfKey(t)) != nil })
+}
+
+// joinGroup lets a transaction wait in the group of its ties. It returns false if it cannot.
 func (t *txn) joinGroup() bool {
 	c, j, s := t.c, t.job, &t.c.groups
 	j.Keep()
-	name := groupName{t.token.Slot(), t.routed}
+	m := &groupedTxn{own: t, joined: time.Now()}
+	m.ties = slices.Grow(m.fewTies[:0], len(t.tiedKeys)+1)
+	for _, key := range t.tiedKeys {
+		m.ties = append(m.ties, tieOfKey(key))
+	}
+	m.ties = append(m.ties, tieOfSlot(t.token, t.routed))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	g := s.byName[name]
+	g := s.unite(m.ties)
 	if g == nil {
-		g = &groupCommit{name: name}
-		if !c.startGroup(g) {
+		if g = new(groupCommit); !c.startGroup(g) {
 			return false
 		}
-		s.byName[name] = g
 		s.open.Add(1)
 	}
-	if len(g.waiting) == maxWaiting {
+	if len(g.waiting) >= maxWaiting {
 		return false
 	}
-	if len(g.keys) < maxGrouped && !slices.Contains(g.keys, t.token) {
-		g.keys = append(g.keys, t.token)
-	}
-	m := &groupedTxn{own: t, joined: time.Now()}
-	if !j.HasLocalClient() {
+	if s.tie(m.ties, g); !j.HasLocalClient() {
 		m.signs = c.node.Progress.Keep(j.Sender(), j.To.Deadline)
 	}
 	t.dropRest()
@@ -113,6 +109,7 @@ func (c *Coordinator) runGroup(g *groupCommit) {
 	shared := c.pool.Get().(*txn)
 	for p := c.nextRun(g, nil); p != nil; p = c.nextRun(g, p) {
 		roundTrip := c.node.View().RoundTripAt(p.first.To.Levels.W)
+		p.passBlocked()
 		overdue := time.AfterFunc(writes.CommitLease+quorum.RoundTrips*roundTrip, p.giveWay)
 		p.commit(shared)
 		overdue.Stop()
@@ -143,21 +140,50 @@ func (c *Coordinator) nextRun(g *groupCommit, last *sharedProgram) *sharedProgra
 	s := &c.groups
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if last != nil {
+		s.untie(last.txns)
+	}
 	if g.running != last {
 		return nil
 	}
 	if len(g.waiting) == 0 {
-		g.running = nil
-		delete(s.byName, g.name)
+		g.running, g.hasEnded = nil, true
 		s.open.Add(-1)
 		return nil
 	}
-	p, n := &sharedProgram{c: c, group: g, first: g.waiting[0].own.job, began: time.Now()}, 1
-	for n < min(len(g.waiting), vary.Grouped.Or(maxGrouped)) && p.fits(g.waiting[n].own.job) {
-		n++
+	p, n := &sharedProgram{c: c, group: g, first: g.waiting[0].own.job, began: time.Now()}, 0
+	for keys, size := 0, 0; n < min(len(g.waiting), vary.Grouped.Or(maxGrouped)); n++ {
+		m := g.waiting[n]
+		if keys > maxGroupedKeys || size > maxGroupedBytes || !p.fits(m.own.job) {
+			break
+		}
+		keys, size = keys+len(m.ties), size+m.own.job.Size()
 	}
-	p.txns, g.waiting, g.running = g.waiting[:n:n], g.waiting[n:], p
+	p.txns, g.waiting, g.running, g.taken = g.waiting[:n:n], g.waiting[n:], p, n
 	return p
+}
+
+// passBlocked leaves those transactions to the next run whose keys another one holds, unless that leaves none. The
+// whole run would wait for that key. A transaction is passed only as long as a script may hold its keys.
+func (p *sharedProgram) passBlocked() {
+	if len(p.txns) == 1 {
+		return
+	}
+	var free, blocked []*groupedTxn
+	to := &p.first.To
+	isHeld := func(t ring.Token) bool { return p.c.writes.IsClaimed(t) || p.c.IsInJournal(to.View, to.Partition, t) }
+	patience := writes.ScriptLease + quorum.RoundTrips*to.View.RoundTrip()
+	for _, m := range p.txns {
+		if keys := m.own.tiedKeys; len(keys) > 1 && p.began.Sub(m.joined) < patience && slices.ContainsFunc(keys, isHeld) {
+			blocked = append(blocked, m)
+		} else {
+			free = append(free, m)
+		}
+	}
+	if len(free) > 0 && len(blocked) > 0 {
+		p.txns, p.first = append(free, blocked...), free[0].own.job
+		p.putBack(len(free))
+	}
 }
 
 // giveWay lets the next run begin beside this one, which may be waiting for a dead or distant node.

@@ -22,6 +22,8 @@ type groupedTxn struct {
 	*txn                        // the shared one; nil while the transaction waits
 	own           *txn          // answers the client
 	signs         *progress.Run // nil for a client of this node
+	ties          []tie
+	fewTies       [2]tie // memory for ties
 	joined        time.Time
 	began         time.Time // of its part of the run
 	writtenBefore int       // branch.writingSteps at that time
@@ -44,7 +46,8 @@ type sharedProgram struct {
 // time, in case they have to run by themselves.
 func (p *sharedProgram) commit(t *txn) {
 	j := p.first.ForGroup()
-	t.job, t.routed, t.programs, t.slow = j, p.group.name.routed, p, &detached{txn: t, boldness: guessFree}
+	t.warming = warming{}
+	t.job, t.routed, t.programs, t.slow = j, p.txns[0].own.routed, p, &detached{txn: t, boldness: guessFree}
 	if t.slow.mayGuess = len(p.txns) > 1 || p.txns[0].own.isOpen; !t.routed {
 		t.slow.boldness = guessHeld // the groups of other nodes want the same keys
 	}
@@ -73,7 +76,7 @@ func (p *sharedProgram) Keys(_ [][]byte, fn func(db uint8, key []byte)) (open, r
 }
 
 func (p *sharedProgram) fits(j *writes.Job) bool {
-	return j.To.View == p.first.To.View && isSameQuorum(j.To.Levels, p.first.To.Levels)
+	return j.To.View == p.first.To.View && j.To.Partition == p.first.To.Partition && isSameQuorum(j.To.Levels, p.first.To.Levels)
 }
 
 func isSameQuorum(a, b op.Levels) bool {
@@ -90,7 +93,7 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 	// One transaction must not change the mode of the others, or cost them their journal.
 	isAsAsked := isSameQuorum(j.To.Levels, p.first.To.Levels) && !d.direct
 	for i, m := range p.txns {
-		if m.began = time.Now(); i > 0 && b.exceedsShare(began) {
+		if m.began = time.Now(); i > 0 && (b.exceedsShare(began) || b.written > maxGroupedBytes) {
 			p.putBack(i)
 			break
 		}
@@ -147,7 +150,11 @@ func (p *sharedProgram) putBack(from int) {
 		}
 		return
 	}
-	p.txns, p.group.waiting = p.txns[:from], slices.Concat(p.txns[from:], p.group.waiting)
+	g := p.group
+	for g.successor != nil && !g.successor.hasEnded {
+		g = g.successor
+	}
+	p.txns, g.waiting = p.txns[:from], slices.Concat(p.txns[from:], g.waiting)
 }
 
 // isLate reports whether the transaction's client, or its node, may have given up.

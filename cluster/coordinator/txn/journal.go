@@ -48,13 +48,14 @@ type openJournal struct {
 	exists atomic.Bool
 
 	// journals.mu guards the rest.
-	book    journal.Book
-	closed  bool
-	parked  map[ring.Token][]uint64  // writes that wait for held keys
-	busy    map[journal.ID]time.Time // large entries that are being applied, and until when no other node may
-	links   []byte                   // of the entries that no write has had yet
-	next    []confirmation           // wait for the next write of the record
-	writing int                      // writes under way
+	book     journal.Book
+	closed   bool
+	parked   map[ring.Token][]uint64  // writes that wait for held keys
+	busy     map[journal.ID]time.Time // large entries that are being applied, and until when no other node may
+	links    []byte                   // of the entries that no write has had yet
+	next     []confirmation           // wait for the next write of the record
+	writing  int                      // writes under way
+	lastSize int                      // of the book, when the last one began
 }
 
 // journalLevels are the levels of all writes of a journal.

@@ -186,7 +186,7 @@ func (b *branch) confirmVote(then committer) {
 	b.expectAll(then)
 	for i, p := range b.partitions {
 		c := confirmation{then: p.voteConfirmed, within: b.timeout(), rider: b.rider.For(i, len(b.partitions))}
-		isBrief := len(p.entry.Effects) <= vary.EarlyEffects.Or(op.Large) && !b.isLong() // or replicas would hold the journal for long
+		isBrief := len(p.entry.Effects) <= vary.EarlyEffects.Or(op.Large) && !b.isLong() && !b.meetsSlowDisk() // or replicas would hold the journal for long
 		if len(b.run.Partitions) == 1 && p.to.Levels.W == op.Quorum && isBrief {
 			c.early, c.riding = p.entry.Effects, b.riding
 		}
@@ -261,8 +261,8 @@ func (b *branch) storeDecided(mayWait bool) error {
 		case err != nil:
 			return err
 		case b.group.Stamp(&b.stored, k.key) == k.stamp:
-		case b.stored.Object.Empty() && k.horizon == b.c.node.Options.Replica.Horizon(k.key.DB):
-			k.changed = true // a flushed or dead base was removed in the background
+		case b.stored.Object.Empty():
+			k.changed = true // a flush has followed the vote, or a dead base was removed in the background
 		default:
 			return message.ErrConflict
 		}

@@ -13,7 +13,7 @@ type startPlan uint8
 
 const (
 	atOnce   startPlan = iota // under their locks, on the caller's goroutine
-	inGroup                   // in the next run of the group of its first key
+	inGroup                   // in the next run of the group of its keys
 	byItself                  // under claims, on a goroutine of its own
 )
 
@@ -21,7 +21,7 @@ const (
 type entrant struct {
 	isLong      bool // it is large, or has asked for a goroutine
 	wasHeldUp   bool // it could not run at once
-	keyIsBusy   bool // others with its first key wait in a group, or should
+	keyIsBusy   bool // others with one of its keys wait in a group, or should
 	severalKeys bool
 	readsMany   bool // it has had many steps, and none has written
 	// mayShare says that it needs no more than a shared run gives, and would hold its keys for a round trip. Other
@@ -52,40 +52,63 @@ func (c *Coordinator) Transact(j *writes.Job, from writes.Arrival) {
 	c.node.Metrics.Transactions.Add(1)
 	t := c.pool.Get().(*txn)
 	t.job, t.routed, t.programs = j, from != writes.Keyless, c.writes.Programs()
-	t.entrant = entrant{isLong: j.Size() > op.Large || c.node.Options.Replica.Pressed(), keyIsBusy: t.routed && c.groups.isBusy(j.To.Key.Token)}
+	t.warming = warming{}
+	t.start(from)
+}
+
+// start carries out planStart. It is called again after a wait for the disk.
+func (t *txn) start(from writes.Arrival) {
+	c, j := t.c, t.job
+	t.entrant = entrant{isLong: j.Size() > op.Large || c.node.Options.Replica.Pressed(), keyIsBusy: t.routed && c.groups.hasManyUnacked(j.To.Key.Token)}
 	plan := t.planStart()
 	if plan == atOnce {
-		if !vary.AtOnce.IsSkipped() && t.runAtOnce(from) {
+		if !vary.AtOnce.IsSkipped() && (t.runAtOnce(from) || t.warm(t.local.cold)) {
 			return
 		}
 		t.wasHeldUp = true
 		plan = t.planStart()
 	}
-	if plan == byItself || vary.Group.IsSkipped() || !t.joinGroup() {
+	if plan == byItself || vary.Group.IsSkipped() || !t.warmOrJoin() {
 		t.detach()
 	}
 }
 
 // planStart looks at the keys only if they can change the plan.
 func (t *txn) planStart() startPlan {
-	if t.mayWaitInGroup() && t.fitsGroup() {
-		j, keys, isSpread := t.job, 0, false
-		t.local.v, t.token = j.To.View, j.To.Key.Token
-		var readOnly bool
-		t.isOpen, readOnly = t.programs.Keys(j.Cmd.Args, func(db uint8, key []byte) {
-			token := ring.TokenOf(db, key)
-			if keys++; keys == 1 && !t.routed {
-				t.token = token
-			}
-			node, _ := t.primaryOf(j.To.View.Ring.PartitionOf(token))
-			t.severalKeys, isSpread = t.severalKeys || token != t.token, isSpread || node != j.To.View.Self
-		})
-		t.mayShare = t.isOpen || isSpread || t.c.node.MakesStrict(j.To.View, j.To.Partition, j.To.Levels)
-		if t.isOpen && readOnly && !t.keyIsBusy { // it needs no claims; see detached.reread
-			t.mayShare = false
-		}
+	mayMeetGroup := t.routed && !t.isLong && t.c.groups.open.Load() > 0
+	if (t.mayWaitInGroup() || mayMeetGroup) && t.fitsGroup() {
+		t.surveyKeys()
 	}
 	return planStart(t.entrant)
+}
+
+// surveyKeys completes the entrant. All keys tie a strict transaction of one partition. Any other one is tied only by
+// its first key, or one slow partition would hold up the clients of all.
+func (t *txn) surveyKeys() {
+	j, v, hasOthers, isSpread := t.job, t.job.To.View, false, false
+	t.local.v, t.token, t.tiedKeys = v, j.To.Key.Token, t.tiedKeys[:0]
+	var readOnly bool
+	t.isOpen, readOnly = t.programs.Keys(j.Cmd.Args, func(db uint8, key []byte) { t.tiedKeys = append(t.tiedKeys, ring.TokenOf(db, key)) })
+	if !t.routed && len(t.tiedKeys) > 0 {
+		t.token = t.tiedKeys[0]
+	}
+	for _, token := range t.tiedKeys {
+		partition := v.Ring.PartitionOf(token)
+		node, _ := t.primaryOf(partition)
+		t.severalKeys, hasOthers, isSpread = t.severalKeys || token != t.token, hasOthers || !t.isHome(partition), isSpread || node != v.Self
+	}
+	isStrict := t.c.node.MakesStrict(v, j.To.Partition, j.To.Levels)
+	switch {
+	case !t.routed:
+		t.tiedKeys = t.tiedKeys[:0]
+	case hasOthers || !isStrict:
+		t.tiedKeys = append(t.tiedKeys[:0], t.token)
+	}
+	t.keyIsBusy = t.keyIsBusy || t.c.groups.wantsAny(t.tiedKeys)
+	t.mayShare = t.isOpen || isSpread || isStrict
+	if t.isOpen && readOnly && !t.keyIsBusy { // it needs no claims; see detached.reread
+		t.mayShare = false
+	}
 }
 
 // fitsGroup reports whether a shared run can give the request all that it asks for. A second attempt that hides the

@@ -2,6 +2,7 @@ package txn
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"sync/atomic"
@@ -30,7 +31,9 @@ type txn struct {
 	slow     *detached     // nil while the transaction runs on the goroutine that has submitted it
 	isOpen   bool          // see op.Programs.Keys; known in a group
 	token    ring.Token    // of its first key; likewise
+	tiedKeys []ring.Token  // that tie it to a group; likewise
 	entrant
+	warming
 
 	// Of the present run:
 	err         error // why it is void
@@ -47,7 +50,7 @@ type txn struct {
 
 // runLocked runs the program under the locks of its keys, and stores its effects.
 func (t *txn) runLocked(from writes.Arrival) {
-	t.reset(t.job.To.View, t.job.Cmd.Began, 0)
+	t.reset(t.job.To.View, cmp.Or(t.warmedAt, t.job.Cmd.Began), 0)
 	if from == writes.Dequeued {
 		t.local.runs = dequeuedTxn
 	}

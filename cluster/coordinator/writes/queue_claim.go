@@ -56,14 +56,24 @@ func (l *Claim) NoteEffect() { l.writes.Store(true) }
 
 // HasUnstoredEffects reports whether a transaction holds a key, and has effects at this node.
 func (c *Coordinator) HasUnstoredEffects(t ring.Token) bool {
+	l := c.claimOf(t)
+	return l != nil && l.writes.Load()
+}
+
+// IsClaimed reports whether a transaction holds a key.
+func (c *Coordinator) IsClaimed(t ring.Token) bool { return c.claimOf(t) != nil }
+
+func (c *Coordinator) claimOf(t ring.Token) *Claim {
 	if c.queues.open.Load() == 0 {
-		return false
+		return nil
 	}
 	st := c.queues.stripe(t)
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	k := st.keys[t]
-	return k != nil && k.holder != nil && k.holder.writes.Load()
+	if k := st.keys[t]; k != nil {
+		return k.holder
+	}
+	return nil
 }
 
 // Await claims distinct keys, and starts the lease when it has all of them. Claims join their queues

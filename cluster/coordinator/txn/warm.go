@@ -1,0 +1,93 @@
+package txn
+
+import (
+	"bytes"
+	"time"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/progress"
+	"kvstore/cluster/coordinator/writes"
+	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+)
+
+// A run under claims reads the disk key by key, and holds up all that wait for its keys or share its run. So a short
+// transaction first brings its records into memory, all at the same time and without a claim, and then starts again.
+
+// maxWarmings bounds those starts. A script may find new keys in each run, and memory may not keep a record.
+const maxWarmings = 2
+
+// warming is what a transaction has read ahead.
+type warming struct {
+	warmings int
+	warmedAt time.Time     // zero before the first
+	diskTime time.Duration // of the last
+}
+
+// noteCold sets cold to the keys of the steps from an index on.
+func (b *branch) noteCold(steps []op.Step, from int) {
+	for i := from; i < len(steps); i++ {
+		s := &steps[i]
+		replaces := s.Op.Write && s.Op.MayReplace(s.Args) && !s.Op.DependsOnValue(s.Args)
+		b.cold = append(b.cold, replica.Wanted{Key: b.ofSteps[i].key, Whole: !replaces})
+	}
+}
+
+// warmOrJoin is joinGroup, unless the transaction has to read the disk first.
+func (t *txn) warmOrJoin() bool {
+	mayWarm := len(t.tiedKeys) > 1 && t.warmings < maxWarmings
+	return mayWarm && t.warm(t.coldKeys()) || t.joinGroup()
+}
+
+// coldKeys returns the declared keys whose records are not in memory.
+func (t *txn) coldKeys() (cold []replica.Wanted) {
+	t.programs.Keys(t.job.Cmd.Args, func(db uint8, name []byte) {
+		if k := (replica.Key{Token: ring.TokenOf(db, name), DB: db, Name: name}); !t.c.node.Options.Replica.IsWarm(k) {
+			k.Name = bytes.Clone(name)
+			cold = append(cold, replica.Wanted{Key: k, Whole: true})
+		}
+	})
+	return cold
+}
+
+// warm reads keys on a goroutine, which then starts the transaction again. After false it has done nothing.
+func (t *txn) warm(cold []replica.Wanted) bool {
+	if len(cold) == 0 || t.warmings == maxWarmings || !t.routed {
+		return false
+	}
+	c := t.c
+	t.job.Keep()
+	t.warmings++
+	c.open.Add(1)
+	started := c.node.Tasks.Go(t.job.Size(), func() { t.warmAndStart(cold); c.open.Add(-1) })
+	if !started {
+		c.open.Add(-1)
+	}
+	return started
+}
+
+func (t *txn) warmAndStart(cold []replica.Wanted) {
+	node, j, began := t.c.node, t.job, time.Now()
+	var signs *progress.Run
+	if !j.HasLocalClient() {
+		signs = node.Progress.Keep(j.Sender(), j.To.Deadline)
+	}
+	isComplete := node.Options.Replica.Warm(cold)
+	signs.Stop()
+	t.warmedAt, t.diskTime = time.Now(), time.Since(began)
+	node.NoticePause(t.warmedAt)
+	switch j.Excuse(t.diskTime); {
+	case signs.IsGivenUp(), j.IsGivenUp(), j.MayHaveLostClient(t.diskTime):
+		t.finish(message.ErrExpired)
+	case !isComplete, node.View() != j.To.View:
+		t.detach()
+	default:
+		t.start(writes.Routed)
+	}
+}
+
+// meetsSlowDisk reports whether the replicas are likely to need more than a round trip to read the keys of the branch.
+func (b *branch) meetsSlowDisk() bool {
+	return b.txn != nil && b.txn.diskTime > max(b.v.RoundTrip(), distant)
+}
