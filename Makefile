@@ -197,9 +197,9 @@ bench-moving: ## time an import beside redis-cli --pipe, and the lag and the pau
 bench-once: ## run each Go benchmark of PACKAGES=./... once, to see that it works
 	$(TEST) -run '^$$' -bench . -benchtime 1x $(PACKAGES)
 
-profile: ## renew benchmarks/cpu.pgo, by which the compiler knows what is called most, from short runs of the benchmarks
+profile: ## renew benchmarks/cpu.pgo, by which the compiler knows what is called most, from short runs of the benchmarks; FLAGS=-program=FILE saves the build
 	tests/install
-	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; GOFLAGS=-trimpath go run ./benchmarks -short -rounds 1 -profile "$$dir"; \
+	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; GOFLAGS=-trimpath go run ./benchmarks -only pgo -profile "$$dir" $(FLAGS); \
 	go tool pprof -proto "$$dir"/*.cpu.pprof > "$$dir"/merged; mv "$$dir"/merged $(PROFILE)
 
 cover: ## write coverage.out and print the total

@@ -47,7 +47,7 @@ func (b *bench) bullMQ(ctx context.Context) error {
 		}
 		row := []string{fmt.Sprintf("producers and workers: %d each", clients)}
 		for _, r := range rates {
-			row = append(row, fmt.Sprintf("%s (%s–%s)", publish.Count(harness.Median(r)), publish.Count(slices.Min(r)), publish.Count(slices.Max(r))))
+			row = append(row, withRange(r, publish.Count))
 		}
 		table.Add(row...)
 	}

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -19,7 +20,8 @@ const valueSize = 64
 
 // stage is a list of workloads that run one after another on the same data.
 type stage struct {
-	filled    bool // every key exists before the first run
+	filled    bool                                                      // every key exists before the first run
+	load      func(ctx context.Context, address string, keys int) error // writes other data before it; may be nil
 	workloads []workload
 }
 
@@ -88,6 +90,15 @@ func (b *bench) stage(ctx context.Context, part, dir string, start topology, s s
 			if err := b.fill(ctx, t); err != nil {
 				return err
 			}
+		}
+	}
+	for i, t := range targets {
+		if isLoaded := i > 0 && t.address == targets[i-1].address; s.load == nil || isLoaded {
+			continue
+		}
+		b.say("%s: loading %s", part, t.name)
+		if err := errors.Join(s.load(ctx, t.address, b.keys), settle(ctx, t.servers)); err != nil {
+			return err
 		}
 	}
 	for _, w := range s.workloads {

@@ -25,8 +25,9 @@ type contender struct {
 func (b *bench) contenders(copies int) []contender {
 	peer := func(name string, start harness.Starter, waits bool) contender {
 		return contender{name, copies, func(ctx context.Context, dir string) (target, error) {
-			servers, address, err := harness.StartReplicated(ctx, start, dir, copies-1)
-			return target{name: name, address: address, servers: servers, waits: waits, close: func() { harness.Kill(servers) }}, err
+			t, err := b.startPeer(ctx, name, start, dir, copies)
+			t.waits = waits
+			return t, err
 		}}
 	}
 	own := func(name, mode string) contender {
@@ -80,15 +81,29 @@ func (b *bench) startEqualCopies(ctx context.Context, dir string) ([]target, err
 // startBesideProfile starts a Redis with two replicas, whose clients wait for neither, and three nodes with the profile
 // redis. The clients use the server that runs the writes.
 func (b *bench) startBesideProfile(ctx context.Context, dir string) ([]target, error) {
-	servers, address, err := harness.StartReplicated(ctx, harness.StartOneRedis, dir, 2)
+	redis, err := b.startPeer(ctx, "redis, two replicas", harness.StartOneRedis, dir, 3)
 	if err != nil {
 		return nil, err
 	}
-	targets := []target{{name: "redis, two replicas", address: address, servers: servers, close: func() { harness.Kill(servers) }}}
-	if targets, err = b.addNodes(ctx, targets, dir, "kvstore, profile redis", 3, "cluster.profile=redis"); err != nil {
+	return b.addProfile(ctx, []target{redis}, dir)
+}
+
+// startPeer starts a master of Redis or Kvrocks, and its replicas.
+func (b *bench) startPeer(ctx context.Context, name string, start harness.Starter, dir string, copies int) (target, error) {
+	r, err := harness.StartReplicated(ctx, start, dir, copies-1, b.delay)
+	if err != nil {
+		return target{}, err
+	}
+	return target{name: name, address: r.Address, servers: r.Servers, close: r.Close}, nil
+}
+
+// addProfile starts three further nodes with the profile redis. The clients use the leader.
+func (b *bench) addProfile(ctx context.Context, targets []target, dir string) ([]target, error) {
+	targets, err := b.addNodes(ctx, targets, dir, "kvstore, profile redis", 3, "cluster.profile=redis")
+	if err != nil {
 		return targets, err
 	}
-	profile := &targets[1]
+	profile := &targets[len(targets)-1]
 	leader, err := harness.Leader(profile.nodes)
 	profile.address = profile.nodes[leader].Client
 	return targets, err

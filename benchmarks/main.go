@@ -35,9 +35,15 @@ import (
 )
 
 // allParts are the values of -only.
-const allParts = "headline, types, one, three, copies, tail, strict, programs, jobs, bullmq, json, loops, tls, client, fsync, hot, pipeline, suite, steady, large, memory, overload, scale"
+const allParts = "headline, types, one, three, copies, application, tail, strict, programs, jobs, bullmq, json, loops, tls, client, fsync, hot, pipeline, suite, steady, large, memory, overload, scale, pgo"
 
-const usualRounds = 5
+// roundsOf returns the number of rounds for a value of -only.
+func roundsOf(part string) int {
+	if part == "application" {
+		return 3
+	}
+	return 5
+}
 
 // options are the flags, and the sizes that follow from them.
 type options struct {
@@ -45,6 +51,7 @@ type options struct {
 	short    bool
 	only     string
 	memory   bool
+	program  string // kvstore, built
 	against  string
 	publish  bool
 	match    *regexp.Regexp // of the workloads to measure
@@ -62,7 +69,6 @@ type options struct {
 type bench struct {
 	options
 	dir           string          // of the data
-	program       string          // kvstore, built
 	kvrocks       string          // its name and version; "" if it is not installed
 	machine       strings.Builder // its description
 	out, progress io.Writer
@@ -75,15 +81,16 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	o := options{keys: 1_000_000, routedKeys: 20, runTime: 1800 * time.Millisecond, match: regexp.MustCompile("")}
 	f := flag.NewFlagSet("benchmarks", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	f.IntVar(&o.rounds, "rounds", 0, "runs per `target` and workload (default 5, or 2 with -short)")
+	f.IntVar(&o.rounds, "rounds", 0, "runs per `target` and workload (default 5, 3 for some parts, or 2 with -short)")
 	f.BoolVar(&o.short, "short", false, "shorter runs on fewer keys, for a quick look; the figures are too noisy to quote")
 	f.StringVar(&o.only, "only", "", "measure one `part`: "+allParts)
 	f.Func("match", "measure only the workloads that match `regexp`, such as 'POP.* -P 16'", func(text string) (err error) {
 		o.match, err = regexp.Compile(text)
 		return err
 	})
-	f.DurationVar(&o.delay, "delay", 0, "`time` that a message takes between two kvstore nodes (default 10ms with -only hot)")
+	f.DurationVar(&o.delay, "delay", 0, "`time` that a message takes between two nodes, or a master and its replica (default 10ms for hot, 500us for application)")
 	f.BoolVar(&o.memory, "memory", false, "also load 10 million keys, and show resident memory and the start after kill -9")
+	f.StringVar(&o.program, "program", "", "measure the executable `file` instead of building the working tree")
 	f.StringVar(&o.against, "against", "", "compare with another build of kvstore, the executable `file`, instead of Redis")
 	f.BoolVar(&o.publish, "publish", false, "write the results into the pages; the parts are "+strings.Join(publishedParts, ", ")+", or with -only one of them or scale")
 	f.StringVar(&o.csv, "csv", "", "write every run to `file`")
@@ -102,7 +109,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		o.delay = 10 * time.Millisecond
 	}
 	if o.rounds == 0 {
-		o.rounds = usualRounds
+		o.rounds = roundsOf(o.only)
 		if o.short {
 			o.rounds = 2
 		}
@@ -116,6 +123,8 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		return o, fmt.Errorf("-rounds = %d: allowed are 1 and more", o.rounds)
 	case o.only != "" && !slices.Contains(strings.Split(allParts, ", "), o.only):
 		return o, fmt.Errorf("-only = %q: allowed are %s", o.only, allParts)
+	case o.only == "pgo" && o.profiles == "":
+		return o, errors.New("-only pgo needs -profile")
 	case o.publish && !o.isPublishable():
 		return o, fmt.Errorf("-publish goes with -only %s or scale, but not with other parts, -against, -delay, -match or -short", strings.Join(publishedParts, ", "))
 	case o.against != "" && (o.memory || o.only != "" && o.only != "one" && o.only != "three"):
@@ -173,7 +182,10 @@ func (b *bench) all(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if b.program, err = harness.Build(ctx, b.dir); err == nil && b.publish {
+	if b.program == "" {
+		b.program, err = harness.Build(ctx, b.dir)
+	}
+	if err == nil && b.publish {
 		err = harness.AwaitIdle(ctx, b.progress)
 	}
 	if err != nil {
@@ -192,6 +204,10 @@ func (b *bench) all(ctx context.Context) (err error) {
 			err = b.partOf(ctx, "types", b.startSizes, typeStages())
 		case part == "copies":
 			err = b.partOf(ctx, "three copies", b.startCopies, copyStages())
+		case part == "application":
+			err = b.application(ctx)
+		case part == "pgo":
+			err = b.profileForCompiler(ctx)
 		case part == "tail":
 			err = b.tail(ctx)
 		case part == "scale":

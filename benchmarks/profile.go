@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -18,6 +19,47 @@ import (
 
 // profileTime is the length of a CPU profile.
 const profileTime = 3 * time.Second
+
+// compilerWorkloads are those for which the compiler optimizes. A read follows the write that makes its data.
+var compilerWorkloads = []workload{
+	{"application", 16}, {"application", 1}, {"jobs", 1}, {"SET", 1}, {"SET", 16}, {"GET", 1}, {"GET", 16}, {"LPUSH", 16}, {"HSET", 16},
+	{"ZADD", 16}, {"XADD", 16}, {"rate limiter", 16}, {"MULTI 10 SETs", 1}, {"queue", 1}, {"JSON.SET", 16}, {"PUBLISH to 10", 1},
+}
+
+// profileForCompiler saves the profiles of which cpu.pgo is made: of one node, and of three with each cluster profile.
+func (b *bench) profileForCompiler(ctx context.Context) error {
+	b.keys = applicationKeys
+	targets, err := b.addNodes(ctx, nil, b.dir, "one node", 1)
+	if err == nil {
+		targets, err = b.addNodes(ctx, targets, b.dir, "three nodes", 3)
+	}
+	if err == nil {
+		targets, err = b.addProfile(ctx, targets, b.dir)
+	}
+	for _, t := range targets {
+		if err == nil {
+			err = b.profileWorkloads(ctx, t)
+		}
+		t.close()
+	}
+	return err
+}
+
+func (b *bench) profileWorkloads(ctx context.Context, t target) error {
+	if err := loadApplication(ctx, t.address, b.keys); err != nil {
+		return err
+	}
+	for _, w := range slices.DeleteFunc(slices.Clone(compilerWorkloads), b.leavesOut) {
+		trial, err := redisBenchmark(ctx, t, w, 2000*min(w.pipeline, 4), b.keys)
+		if err != nil {
+			return err
+		}
+		if err := b.profile(ctx, "pgo", t, w, trial[opsPerSecond]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // profile makes one more run, which does not count, and saves profiles of the kvstore nodes. rate
 // is the throughput to expect.

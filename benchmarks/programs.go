@@ -36,6 +36,8 @@ type program struct {
 	packets int
 	// writes says that each round trip ends with awaitReplica at a target that asks for it.
 	writes bool
+	// mix replaces request if the operations differ. It returns a function that draws a command.
+	mix func(keys int) func() []string
 }
 
 const (
@@ -53,6 +55,7 @@ var (
 		"lock, unlock": {script: unlockScript, replies: 2,
 			request: request("SET", "lock:"+keyDigits, "token", "NX", "PX", "30000") + evalsha(unlockScript, "lock:"+keyDigits, "token")},
 		"rate limiter":   {script: limiterScript, replies: 1, request: evalsha(limiterScript, "rate:"+keyDigits, "60000")},
+		"application":    {replies: 1, writes: true, mix: applicationMix},
 		"MULTI 10 SETs":  multi(10),
 		"write":          {replies: 1, writes: true, keys: 100_000, request: request("SET", "key:"+keyDigits, payload)},
 		"read":           {replies: 1, keys: 100_000, request: request("GET", "key:"+keyDigits)},
@@ -166,6 +169,9 @@ func (c connection) readReplies(replies int) error {
 
 // filler returns a function that appends the operations of one round trip.
 func (p program) filler(pipeline, keys int) func([]byte) []byte {
+	if p.mix != nil {
+		return mixedFiller(pipeline, p.mix(keys))
+	}
 	parts := strings.Split(p.request, keyDigits)
 	noiseAt, noiseSize := strings.Index(p.request, "~~"), strings.Count(p.request, "~")
 	var number []byte

@@ -20,22 +20,23 @@ const (
 )
 
 var (
-	headlineBlock = publish.Block{Page: publish.Readme, Name: "throughput"}
-	stringsBlock  = publish.Block{Page: resultsPage, Name: "strings"}
-	typesBlock    = publish.Block{Page: resultsPage, Name: "types"}
-	clusterBlock  = publish.Block{Page: resultsPage, Name: "three"}
-	copiesBlock   = publish.Block{Page: resultsPage, Name: "copies"}
-	tailBlock     = publish.Block{Page: resultsPage, Name: "tail"}
-	memoryBlock   = publish.Block{Page: resultsPage, Name: "memory"}
-	jobsBlock     = publish.Block{Page: "docs/use/queues.md", Name: "jobs"}
-	bullMQBlock   = publish.Block{Page: publish.Readme, Name: "bullmq"}
-	jsonBlock     = publish.Block{Page: "docs/reference/json.md", Name: "json"}
-	scaleBlock    = publish.Block{Page: publish.ScalePage, Name: "nodes"}
-	allBlocks     = []publish.Block{headlineBlock, stringsBlock, typesBlock, clusterBlock, copiesBlock, tailBlock, memoryBlock, jobsBlock, bullMQBlock, jsonBlock, scaleBlock}
+	headlineBlock    = publish.Block{Page: publish.Readme, Name: "throughput"}
+	stringsBlock     = publish.Block{Page: resultsPage, Name: "strings"}
+	typesBlock       = publish.Block{Page: resultsPage, Name: "types"}
+	clusterBlock     = publish.Block{Page: resultsPage, Name: "three"}
+	copiesBlock      = publish.Block{Page: resultsPage, Name: "copies"}
+	applicationBlock = publish.Block{Page: resultsPage, Name: "application"}
+	tailBlock        = publish.Block{Page: resultsPage, Name: "tail"}
+	memoryBlock      = publish.Block{Page: resultsPage, Name: "memory"}
+	jobsBlock        = publish.Block{Page: "docs/use/queues.md", Name: "jobs"}
+	bullMQBlock      = publish.Block{Page: publish.Readme, Name: "bullmq"}
+	jsonBlock        = publish.Block{Page: "docs/reference/json.md", Name: "json"}
+	scaleBlock       = publish.Block{Page: publish.ScalePage, Name: "nodes"}
+	allBlocks        = []publish.Block{headlineBlock, stringsBlock, typesBlock, clusterBlock, copiesBlock, applicationBlock, tailBlock, memoryBlock, jobsBlock, bullMQBlock, jsonBlock, scaleBlock}
 )
 
 // publishedParts are the parts that -publish measures without -only.
-var publishedParts = []string{"headline", "types", "three", "copies", "tail", "memory", "jobs", "bullmq", "json"}
+var publishedParts = []string{"headline", "types", "three", "copies", "application", "tail", "memory", "jobs", "bullmq", "json"}
 
 // typeStages has a write to each kind of collection, a stream and a script.
 func typeStages() (list []stage) {
@@ -48,7 +49,7 @@ func typeStages() (list []stage) {
 // checkPublishable returns an error if the run could not write its blocks.
 func (b *bench) checkPublishable() error {
 	hasKvrocks := func(part string) bool {
-		return slices.Contains([]string{"headline", "types", "copies", "tail", "json"}, part)
+		return slices.Contains([]string{"headline", "types", "copies", "application", "tail", "json"}, part)
 	}
 	if b.kvrocks == "" && slices.ContainsFunc(b.parts(), hasKvrocks) {
 		return errors.New("-publish needs the program kvrocks in the path")
@@ -59,7 +60,7 @@ func (b *bench) checkPublishable() error {
 // published describes the run of one part.
 func (b *bench) published(part string) publish.Run {
 	command := "go run ./benchmarks -publish -only " + part
-	if b.rounds != usualRounds {
+	if b.rounds != roundsOf(part) {
 		command += fmt.Sprint(" -rounds ", b.rounds)
 	}
 	return publish.Run{Command: command, Machine: b.machine.String()}
@@ -82,6 +83,8 @@ func (b *bench) writePages(part string, comparisons []*comparison, output string
 	case "copies":
 		rates, costs := resultTables(comparisons)
 		return run.Write(copiesBlock, rates+"\n"+costs)
+	case "application":
+		return run.Write(applicationBlock, applicationTable(comparisons[0]).Markdown())
 	case "jobs":
 		rates, _ := resultTables(comparisons)
 		return run.Write(jobsBlock, rates)

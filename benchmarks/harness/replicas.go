@@ -5,9 +5,12 @@ package harness
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"path/filepath"
+	"time"
 
+	"kvstore/server/relay"
 	"kvstore/tests/lab"
 )
 
@@ -23,34 +26,58 @@ func StartOneRedis(ctx context.Context, dir string, args ...string) (*lab.Server
 	return r.Servers[0], r.Addresses[0], nil
 }
 
-// StartReplicated starts a master and some replicas of Redis or Kvrocks, and returns when all of them follow. The
-// master is the first server, and has the address.
-func StartReplicated(ctx context.Context, start Starter, dir string, replicas int) (servers []*lab.Server, address string, err error) {
-	defer func() {
+// Replicated is a master of Redis or Kvrocks with its replicas.
+type Replicated struct {
+	Servers []*lab.Server // the master is the first
+	Address string        // of the master
+
+	relay *relay.Relay // between the replicas and the master; nil without a delay
+}
+
+// StartReplicated starts a master and some replicas, and returns when all of them follow. Their links have a delay in
+// each direction.
+func StartReplicated(ctx context.Context, start Starter, dir string, replicas int, delay time.Duration) (*Replicated, error) {
+	master, address, err := start(ctx, filepath.Join(dir, "master"))
+	if err != nil {
+		return nil, err
+	}
+	r := &Replicated{Servers: []*lab.Server{master}, Address: address}
+	if delay > 0 {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
-			Kill(servers)
+			r.Close()
+			return nil, err
 		}
-	}()
-	for i := range 1 + replicas {
-		s, own, err := start(ctx, filepath.Join(dir, fmt.Sprint("copy ", i+1)))
-		if err != nil {
-			return servers, "", err
-		}
-		if servers = append(servers, s); i == 0 {
-			address = own
-			continue
-		}
-		host, port, _ := net.SplitHostPort(address)
-		if _, err := Ask(own, "slaveof", host, port); err != nil {
-			return servers, "", err
-		}
-		err = s.Await(ctx, "it follows its master", func() bool {
-			reply, err := Ask(own, "info", "replication")
-			return err == nil && Field([]byte(reply.Text), "master_link_status") == "up"
-		})
-		if err != nil {
-			return servers, "", err
+		r.relay, address = relay.Start(l, r.Address, func(io.Reader) time.Duration { return delay }), l.Addr().String()
+	}
+	for i := range replicas {
+		if err := r.addReplica(ctx, start, filepath.Join(dir, fmt.Sprint("replica ", i+1)), address); err != nil {
+			r.Close()
+			return nil, err
 		}
 	}
-	return servers, address, nil
+	return r, nil
+}
+
+func (r *Replicated) addReplica(ctx context.Context, start Starter, dir, master string) error {
+	s, address, err := start(ctx, dir)
+	if err != nil {
+		return err
+	}
+	r.Servers = append(r.Servers, s)
+	host, port, _ := net.SplitHostPort(master)
+	if _, err := Ask(address, "slaveof", host, port); err != nil {
+		return err
+	}
+	return s.Await(ctx, "it follows its master", func() bool {
+		reply, err := Ask(address, "info", "replication")
+		return err == nil && Field([]byte(reply.Text), "master_link_status") == "up"
+	})
+}
+
+// Close kills the servers.
+func (r *Replicated) Close() {
+	if Kill(r.Servers); r.relay != nil {
+		r.relay.Close()
+	}
 }
