@@ -35,7 +35,7 @@ import (
 )
 
 // allParts are the values of -only.
-const allParts = "headline, types, one, three, copies, application, tail, strict, programs, jobs, bullmq, json, loops, tls, client, fsync, hot, pipeline, suite, steady, large, memory, overload, scale, pgo"
+const allParts = "headline, types, one, three, copies, application, tail, strict, programs, jobs, bullmq, json, loops, tls, client, fsync, hot, pipeline, suite, steady, large, memory, overload, scale, ways, pgo"
 
 // roundsOf returns the number of rounds for a value of -only.
 func roundsOf(part string) int {
@@ -81,7 +81,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	o := options{keys: 1_000_000, routedKeys: 20, runTime: 1800 * time.Millisecond, match: regexp.MustCompile("")}
 	f := flag.NewFlagSet("benchmarks", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	f.IntVar(&o.rounds, "rounds", 0, "runs per `target` and workload (default 5, 3 for some parts, or 2 with -short)")
+	f.IntVar(&o.rounds, "rounds", 0, "runs per `target` and workload (default 5, 3 with -only application, or 2 with -short)")
 	f.BoolVar(&o.short, "short", false, "shorter runs on fewer keys, for a quick look; the figures are too noisy to quote")
 	f.StringVar(&o.only, "only", "", "measure one `part`: "+allParts)
 	f.Func("match", "measure only the workloads that match `regexp`, such as 'POP.* -P 16'", func(text string) (err error) {
@@ -92,7 +92,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	f.BoolVar(&o.memory, "memory", false, "also load 10 million keys, and show resident memory and the start after kill -9")
 	f.StringVar(&o.program, "program", "", "measure the executable `file` instead of building the working tree")
 	f.StringVar(&o.against, "against", "", "compare with another build of kvstore, the executable `file`, instead of Redis")
-	f.BoolVar(&o.publish, "publish", false, "write the results into the pages; the parts are "+strings.Join(publishedParts, ", ")+", or with -only one of them or scale")
+	f.BoolVar(&o.publish, "publish", false, "write the results into the pages; the parts are "+strings.Join(publishedParts, ", ")+", or with -only one of them, scale or ways")
 	f.StringVar(&o.csv, "csv", "", "write every run to `file`")
 	f.StringVar(&o.profiles, "profile", "", "write profiles of the kvstore nodes, one run of each workload, to `directory`")
 	f.StringVar(&o.dir, "dir", "", "put the data into a temporary directory under `directory`")
@@ -126,7 +126,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	case o.only == "pgo" && o.profiles == "":
 		return o, errors.New("-only pgo needs -profile")
 	case o.publish && !o.isPublishable():
-		return o, fmt.Errorf("-publish goes with -only %s or scale, but not with other parts, -against, -delay, -match or -short", strings.Join(publishedParts, ", "))
+		return o, fmt.Errorf("-publish goes with -only %s, scale or ways, but not with other parts, -against, -delay, -match or -short", strings.Join(publishedParts, ", "))
 	case o.against != "" && (o.memory || o.only != "" && o.only != "one" && o.only != "three"):
 		return o, errors.New("-against compares the parts one and three only")
 	}
@@ -135,7 +135,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 
 // isPublishable reports whether the options measure what the pages describe.
 func (o options) isPublishable() bool {
-	whole := (o.only == "" || o.only == "scale" || slices.Contains(publishedParts, o.only)) && o.match.String() == ""
+	whole := slices.Contains(append([]string{"", "scale", "ways"}, publishedParts...), o.only) && o.match.String() == ""
 	usual := o.against == "" && o.delay == 0
 	return whole && usual && !o.short
 }
@@ -182,7 +182,11 @@ func (b *bench) all(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if b.program == "" {
+	switch {
+	case b.program != "":
+	case b.only == "ways":
+		b.program, err = harness.BuildWith(ctx, b.dir, "-tags=vary")
+	default:
 		b.program, err = harness.Build(ctx, b.dir)
 	}
 	if err == nil && b.publish {
@@ -206,6 +210,8 @@ func (b *bench) all(ctx context.Context) (err error) {
 			err = b.partOf(ctx, "three copies", b.startCopies, copyStages())
 		case part == "application":
 			err = b.application(ctx)
+		case part == "ways":
+			err = b.ways(ctx)
 		case part == "pgo":
 			err = b.profileForCompiler(ctx)
 		case part == "tail":

@@ -32,7 +32,8 @@ var (
 	bullMQBlock      = publish.Block{Page: publish.Readme, Name: "bullmq"}
 	jsonBlock        = publish.Block{Page: "docs/reference/json.md", Name: "json"}
 	scaleBlock       = publish.Block{Page: publish.ScalePage, Name: "nodes"}
-	allBlocks        = []publish.Block{headlineBlock, stringsBlock, typesBlock, clusterBlock, copiesBlock, applicationBlock, tailBlock, memoryBlock, jobsBlock, bullMQBlock, jsonBlock, scaleBlock}
+	waysBlock        = publish.Block{Page: resultsPage, Name: "ways"}
+	allBlocks        = []publish.Block{headlineBlock, stringsBlock, typesBlock, clusterBlock, copiesBlock, applicationBlock, tailBlock, memoryBlock, jobsBlock, bullMQBlock, jsonBlock, scaleBlock, waysBlock}
 )
 
 // publishedParts are the parts that -publish measures without -only.
@@ -67,7 +68,7 @@ func (b *bench) published(part string) publish.Run {
 }
 
 // writePages replaces the blocks of a part, which has made comparisons and printed output. The parts
-// scale, tail and bullmq write their own.
+// scale, ways, tail and bullmq write their own.
 func (b *bench) writePages(part string, comparisons []*comparison, output string) error {
 	run := b.published(part)
 	switch part {

@@ -6,6 +6,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/server/command"
+	"kvstore/storage/vary"
 )
 
 // call is a request to the cluster. Two parties hold it: the dispatcher until Submit returns, and
@@ -97,7 +98,7 @@ func (s *session) runOp(cmd *command.Command, args [][]byte, levels op.Levels) b
 	if !behind {
 		parked, behind = c.submit()
 	}
-	if behind && !s.deferrals.add(c) {
+	if behind && (vary.Defer.IsSkipped() || !s.deferrals.add(c)) {
 		s.server.pools.freeCall(c)
 		s.client.Asking = asking
 		return false

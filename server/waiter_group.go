@@ -82,6 +82,7 @@ func (w *waiter) shares() bool { return w.CanShare(w.delivery.sloppy) && !w.alon
 
 // take takes from the present key, alone or in a group.
 func (w *waiter) take() bool {
+	w.alone = w.alone || vary.PopTogether.IsSkipped()
 	if w.state, w.early = waiterTaking, nil; w.shares() {
 		w.kind = popKind{w.cmd, w.request.DB, string(w.Keys[w.key]), w.Target(), w.request.Levels}
 		if w.session.server.popGroups.gather(w) {

@@ -55,8 +55,13 @@ func Build(ctx context.Context, dir string) (program string, err error) {
 		return "", fmt.Errorf("find the source of kvstore: %w", err)
 	}
 	profile := filepath.Join(strings.TrimSpace(string(root)), "benchmarks", "cpu.pgo")
+	return BuildWith(ctx, dir, "-pgo="+profile)
+}
+
+// BuildWith is Build with a flag of go build in place of the profile.
+func BuildWith(ctx context.Context, dir, option string) (program string, err error) {
 	program = filepath.Join(dir, "kvstore")
-	if out, err := exec.CommandContext(ctx, "go", "build", "-pgo="+profile, "-o", program, "kvstore").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(ctx, "go", "build", option, "-o", program, "kvstore").CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build kvstore: %w: %s", err, out)
 	}
 	return program, nil

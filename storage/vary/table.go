@@ -86,23 +86,39 @@ type FastPath uint8
 
 // The fast paths.
 const (
-	Series     FastPath = iota // the commands of a pipeline share a run
-	SideBySide                 // the reads of a series need no program
-	WriteAlone                 // the short way of a SET at the only node
-	ReadBySync                 // one message confirms the reads of a turn
-	Reread                     // a program that only reads takes no claims
-	AtOnce                     // a transaction runs under the locks of its keys
-	Group                      // transactions share a run
-	Guess                      // a script guesses the replies of other nodes
+	Series      FastPath = iota // the commands of a pipeline share a run
+	SideBySide                  // the reads of a series need no program
+	WriteAlone                  // the short way of a SET at the only node
+	ReadBySync                  // one message confirms the reads of a turn
+	Reread                      // a program that only reads takes no claims
+	AtOnce                      // a transaction runs under the locks of its keys
+	Group                       // transactions share a run
+	Guess                       // a script guesses the replies of other nodes
+	ReadHere                    // a read for which the local copy suffices keeps no state
+	Batch                       // the writes of a hot key run together
+	Ride                        // a reply travels with the write to the replica that has the client
+	Defer                       // a pipeline goes on while a command waits for an earlier one on its key
+	PopTogether                 // blocked clients share a transaction
 )
 
+// FastPaths is their number.
+const FastPaths = FastPath(len(fastPaths))
+
+// String returns the name that EnvOff takes.
+func (p FastPath) String() string { return fastPaths[p] }
+
 var fastPaths = [...]string{
-	Series:     "Series",
-	SideBySide: "SideBySide",
-	WriteAlone: "WriteAlone",
-	ReadBySync: "ReadBySync",
-	Reread:     "Reread",
-	AtOnce:     "AtOnce",
-	Group:      "Group",
-	Guess:      "Guess",
+	Series:      "Series",
+	SideBySide:  "SideBySide",
+	WriteAlone:  "WriteAlone",
+	ReadBySync:  "ReadBySync",
+	Reread:      "Reread",
+	AtOnce:      "AtOnce",
+	Group:       "Group",
+	Guess:       "Guess",
+	ReadHere:    "ReadHere",
+	Batch:       "Batch",
+	Ride:        "Ride",
+	Defer:       "Defer",
+	PopTogether: "PopTogether",
 }

@@ -2,7 +2,8 @@
 //
 // Sizes and counts choose how a command runs, but never what it replies. In the build with the tag invariants, a seed
 // gives each such Threshold a tiny or its real value, and has some FastPaths skipped half of the time. In a release
-// the compiler leaves only the real constants.
+// the compiler leaves only the real constants. The tag vary gives the choices without the checks of invariants, whose
+// cost would distort a measurement.
 //
 // A limit that users can notice has no place here, and neither has one on which nodes have to agree.
 //

@@ -161,7 +161,7 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 	key := replica.Key{Token: token, DB: r.DB, Name: r.Key}
 	if here := v.Local[partition]; here >= 0 {
 		alone := t.MetBy(1 << uint(here))
-		if alone && c.readHere(v, partition, r, key) {
+		if alone && !vary.ReadHere.IsSkipped() && c.readHere(v, partition, r, key) {
 			return
 		}
 		if r.Glance != op.NoGlance && c.mayGlance(v.LeadOf(partition, levels.W), r.Glance) && c.readHere(v, partition, r, key) {

@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/owner"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
+	"kvstore/storage/vary"
 )
 
 // assign decides which fallbacks take the write in place of replicas that are down, and for which
@@ -171,6 +172,9 @@ func (r *Replication) ChooseBy(t *quorum.Tally, usable, unknown uint64) {
 // SufficesWith reports whether this node and the one at a position are a quorum of the chosen nodes. If that one
 // has forwarded the write, it needs no further answer.
 func (r *Replication) SufficesWith(pos int) bool {
+	if vary.Ride.IsSkipped() {
+		return false
+	}
 	areReplicas := pos >= 0 && r.local >= 0
 	return areReplicas && r.tally.MetBy(1<<uint(pos)|1<<uint(r.local)) && r.passedOver() == 0
 }

@@ -17,6 +17,7 @@ import (
 	"kvstore/cluster/rpc/wire"
 	"kvstore/storage/pieces"
 	"kvstore/storage/prefetch"
+	"kvstore/storage/vary"
 )
 
 // Job is a command that has reached the node where it runs: what it asks for, its place in the order of its key,
@@ -78,7 +79,7 @@ func (j *Job) begin(hasArrived bool) {
 		return
 	}
 	j.c.node.NoticePause(j.Cmd.Began)
-	j.single = j.Cmd.Op == lineage.Inquire || j.Cmd.Attempt.Rerun.Hides()
+	j.single = j.Cmd.Op == lineage.Inquire || j.Cmd.Attempt.Rerun.Hides() || vary.Batch.IsSkipped()
 	switch {
 	case hasArrived && j.c.joinBatch(j):
 	case j.write == nil:
