@@ -19,7 +19,7 @@ SIDE_BY_SIDE := -timeout 30m -p $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 # The profile makes a build take much longer, so it has a name that go does not find by itself.
 PROFILE := benchmarks/cpu.pgo
 
-.PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-helm test-kubernetes manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos differ soak test-large fuzz lint costs bench bench-results bench-scale bench-big bench-datacenters bench-moving bench-once profile cover check help
+.PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-helm test-kubernetes manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos differ soak test-large fuzz lint costs bench bench-results bench-scale bench-big bench-datacenters bench-moving bench-once profile cover cover-ways check help
 
 build: ## build ./kvstore, optimised by a profile
 	go build -pgo=$(PROFILE) -o kvstore .
@@ -205,6 +205,16 @@ profile: ## renew benchmarks/cpu.pgo, by which the compiler knows what is called
 cover: ## write coverage.out and print the total
 	$(TEST) -coverpkg=./... -coverprofile=coverage.out ./...
 	go tool cover -func=coverage.out | tail -1
+
+# A program writes its counts only if its main package is covered too.
+WAYS := kvstore/server,kvstore/cluster/coordinator/...
+cover-ways: ## list the functions of server and coordinator that neither differ, FOR=10m, nor the simulator reaches; needs micromamba
+	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; failed=0; \
+	go build -tags invariants -coverpkg=kvstore,$(WAYS) -o "$$dir/kvstore" .; \
+	GOCOVERDIR=$$dir $(MAKE) differ PROGRAM="$$dir/kvstore" FOR=$(or $(FOR),10m) ALL=1 || failed=1; \
+	$(TEST) -timeout 0 -coverpkg=$(WAYS) ./tests/sim -args -test.gocoverdir="$$dir" || failed=1; \
+	go tool covdata textfmt -i "$$dir" -pkg $(WAYS) -o coverage.out; \
+	go tool cover -func=coverage.out | awk '$$3 == "0.0%" || $$1 == "total:"'; exit $$failed
 
 check: lint test-all race sim replay ## everything that must hold before a change is merged
 

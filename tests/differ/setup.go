@@ -95,6 +95,7 @@ var tour = []life{
 	{setup{redisProfile, 1, checked, 0}, []visit{{restarted, 0}}},
 	{setup{redisProfile, 5, checked, 0}, []visit{{idle, 0}, {down, 0}}},
 	{setup{dynamo, 3, checked, 0}, []visit{{idle, 0}}},
+	{setup{dynamo, 1, checked, 0}, []visit{{idle, 0}}},
 	{setup{redisProfile, 3, checked, 0}, []visit{{busy, 0}, {full, 0}, {paused, 0}, {filling, 0}}},
 }
 
@@ -102,6 +103,7 @@ var tour = []life{
 var shapes = []setup{
 	{profile: redisProfile, size: 3}, {profile: redisProfile, size: 5}, {profile: redisProfile, size: 1}, {profile: redisProfile, size: 3},
 	{profile: dynamo, size: 4}, {profile: redisProfile, size: 3}, {profile: strictDynamo, size: 4},
+	{profile: dynamo, size: 1}, {profile: redisProfile, size: 3},
 }
 
 // lifeOf returns the life of a run's cluster with a number.
