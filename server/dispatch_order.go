@@ -67,7 +67,7 @@ func (s *session) beginsOrderedSeries(cmd *command.Command, args [][]byte, level
 	n, configured := s.server.transactor.Replication()
 	levels = levels.Or(configured)
 	isLinearizable := levels.R.IsMajority(n) && levels.W.IsMajority(n)
-	return isLinearizable && s.fitsOrder(cmd, args) && s.server.env.Cluster.AllSpeak(command.SeriesProtocol)
+	return isLinearizable && s.fitsOrder(cmd, args)
 }
 
 // beginsScripts reports whether the current command, which has to run alone, begins a series of scripts.

@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/hold"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -20,8 +21,6 @@ import (
 )
 
 const (
-	// holdProtocol is the first protocol version with holds.
-	holdProtocol = 12
 	// connectWithin is how long a flush waits for members that have just joined or started. It is also long enough
 	// for all connections with a dead machine to end.
 	connectWithin = 3 * time.Second
@@ -40,7 +39,7 @@ const (
 func (k *Keyspace) Flush(ctx context.Context, db int) error {
 	dbs := [2]byte{byte(db), byte(db)}
 	if db < 0 {
-		dbs = [2]byte{0, k.lastDatabase()}
+		dbs = [2]byte{0, replica.Databases - 1}
 	}
 	connecting, cancel := context.WithTimeout(ctx, connectWithin)
 	defer cancel()
@@ -99,7 +98,7 @@ func (f *flush) findMembers(ctx context.Context) error {
 		switch {
 		case len(missing) == 0:
 			return nil
-		case len(missing) == 1 && f.canHold() && hasOtherReplicas(f.ring, missing[0]):
+		case len(missing) == 1 && hasOtherReplicas(f.ring, missing[0]):
 			f.absent = missing[0]
 			return nil
 		case ctx.Err() != nil || !slices.ContainsFunc(missing, func(id ring.NodeID) bool { return !o.Dead(id) }):
@@ -125,13 +124,6 @@ func (f *flush) findDetours(ctx context.Context, missing []ring.NodeID) (left []
 	return left
 }
 
-// canHold reports whether all present members know holds.
-func (f *flush) canHold() bool {
-	return !slices.ContainsFunc(f.present, func(id ring.NodeID) bool {
-		return id != f.k.o.Self && f.detours[id] == 0 && f.k.o.Calls.Speaks(id) < holdProtocol
-	})
-}
-
 // hasOtherReplicas reports whether a member needs another replica for each of its quorums.
 func hasOtherReplicas(r *ring.Ring, id ring.NodeID) bool {
 	for p := range ring.Partition(r.Q) {
@@ -149,9 +141,6 @@ func hasOtherReplicas(r *ring.Ring, id ring.NodeID) bool {
 // and the answer is a timestamp (8).
 func (f *flush) hold(ctx context.Context) (latest hlc.Timestamp, err error) {
 	o := &f.k.o
-	if !f.canHold() {
-		return 0, nil
-	}
 	within := holdWithin + quorum.RoundTrips*o.Requests.View().RoundTrip()
 	if err := f.probeSuspects(ctx, within); err != nil {
 		return 0, err

@@ -51,7 +51,6 @@ import (
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/budget"
-	"kvstore/storage/key"
 )
 
 // Options configure a Keyspace. All fields are required.
@@ -101,14 +100,6 @@ func refusal(err error) error {
 		return fmt.Errorf("%w: %w", op.ErrNoQuorum, err)
 	}
 	return err
-}
-
-// lastDatabase returns the byte of the last database that all members know.
-func (k *Keyspace) lastDatabase() uint8 {
-	if p := k.o.Requests.Options.Protocols; p != nil && p.Allows(op.DatabasesProtocol) != nil {
-		return key.FirstDatabases - 1
-	}
-	return replica.Databases - 1
 }
 
 // Keyspace is all keys of the cluster, as one node serves them.

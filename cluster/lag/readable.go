@@ -9,9 +9,6 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// ReadableProtocol is the first protocol version whose nodes have Readable.Serve.
-const ReadableProtocol = 12
-
 // askNearbyWithin bounds a question to a member of the same data centre.
 const askNearbyWithin = time.Second
 

@@ -8,9 +8,6 @@ import (
 	"kvstore/cluster/vclock/hlc"
 )
 
-// DatabasesProtocol is the first protocol whose nodes know more than 16 databases.
-const DatabasesProtocol = 12
-
 // Completer takes back a completed request. Complete is called exactly once, on any goroutine. It
 // may be called before Submit returns.
 type Completer interface {

@@ -18,9 +18,6 @@ type Series struct {
 // seriesWord takes the place of the command in the program. No command has this name.
 var seriesWord = []byte("script series")
 
-// SeriesProtocol is the first protocol whose nodes run other calls than those of scripts in a series.
-const SeriesProtocol = 12
-
 // Add appends a copy of a call.
 func (s *Series) Add(args [][]byte) {
 	s.calls = s.calls.add(0, args...)
