@@ -19,23 +19,22 @@ type seriesReads struct {
 	charged  atomic.Int64 // the time since series.accounted that reads have as their run times
 }
 
-// readBackoff sends the reading programs of a connection straight to the leader while its reads keep meeting writes.
-// A client of popular keys would mostly lose two round trips before it gets there.
+// readBackoff has the reads of a connection run as programs at once while they keep meeting writes.
+// A client of popular keys would mostly lose a round trip or two first.
 type readBackoff struct {
-	length uint8 // in programs; it grows with each failure, and shrinks with each success
+	length uint8 // in programs, after the next failure; it grows with each failure, and shrinks with each success
 	left   uint8
 }
 
 const maxReadBackoff = 32
 
 func (b *readBackoff) failed() {
-	b.length = min(max(4*b.length, 1), maxReadBackoff)
-	b.left = b.length
+	b.left, b.length = b.length, min(4*max(b.length, 1), maxReadBackoff)
 }
 
 func (b *readBackoff) succeeded() { b.length /= 2 }
 
-// takes reports whether the next program goes to the leader.
+// takes reports whether the next reads run as a program.
 func (b *readBackoff) takes() bool {
 	if b.left == 0 {
 		return false
@@ -46,7 +45,7 @@ func (b *readBackoff) takes() bool {
 
 // mayReadSideBySide reports whether the members of the attempt are such reads, and this node has all keys.
 func (g *series) mayReadSideBySide() bool {
-	if g.session.readBackoff.left > 0 || slices.ContainsFunc(g.attempted(), func(m member) bool { return m.call == nil || m.call.Op.Write }) {
+	if slices.ContainsFunc(g.attempted(), func(m member) bool { return m.call == nil || m.call.Op.Write }) {
 		return false
 	}
 	r := g.session.server.env.Cluster.Ring()

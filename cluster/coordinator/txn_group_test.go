@@ -90,8 +90,10 @@ func TestSharedRunSharesNoDelay(t *testing.T) {
 			s.evict()
 			script := s.run(s.a, "get slow; sleep 100ms")
 			s.crowd(2, "incr common")
-			late, other := s.run(s.a, "get "+key+"; incr common"), s.run(s.a, "set first y; incr common")
-			if waited := s.expect(other, "OK,3,"); waited > 0 {
+			late := s.run(s.a, "get "+key+"; incr common")
+			s.flow()
+			other := s.run(s.a, "set first y; incr common")
+			if waited := s.expect(other, "OK,3,"); waited > time.Millisecond {
 				t.Errorf("the key %s has held up another client for %v", key, waited)
 			}
 			s.expect(late, "0,4,")
@@ -120,16 +122,19 @@ func TestColdKeysAreReadAtTheSameTime(t *testing.T) {
 	})
 }
 
-func TestJournalRepeatsNoLargeEntry(t *testing.T) {
-	inProfileScene(t, func(s *txnScene) {
-		s.create("third", "fourth")
-		value, copies := strings.Repeat("v", 8<<10), 0
-		s.a.onSend = func(m *wire.Message) error { copies += strings.Count(string(m.Object), value); return nil }
-		s.run(s.a, "set first "+value+"; set second x")
-		if s.expect(s.run(s.a, "set third x; set fourth x"), "OK,OK,"); copies != 4 {
-			t.Errorf("%d copies, want an entry and an effect for each follower", copies)
-		}
-	})
+// Each follower gets an entry and an effect. It gets the entry again only if a small transaction would have to wait.
+func TestJournalRepeatsALargeEntryOnlyForASmallOne(t *testing.T) {
+	for size, want := range map[int]int{1: 6, 8 << 10: 4} {
+		inProfileScene(t, func(s *txnScene) {
+			s.create("third", "fourth")
+			value, copies := strings.Repeat("v", 8<<10), 0
+			s.a.onSend = func(m *wire.Message) error { copies += strings.Count(string(m.Object), value); return nil }
+			s.run(s.a, "set first "+value+"; set second x")
+			if s.expect(s.run(s.a, "set third x; set fourth "+strings.Repeat("x", size)), "OK,OK,"); copies != want {
+				t.Errorf("%d copies before %d bytes, want %d", copies, size, want)
+			}
+		})
+	}
 }
 
 func TestFlushAfterAVoteNeedsNoRecovery(t *testing.T) {

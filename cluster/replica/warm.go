@@ -15,33 +15,23 @@ type Wanted struct {
 	Whole bool
 }
 
-// IsWarm reports whether a key can be loaded without the disk.
-func (r *Replica) IsWarm(k Key) bool {
-	s, ready, _ := r.TryRead(k)
-	r.Release(s)
-	return ready
+// IsWarm reports whether memory has all that it keeps of a key. Of a long string or document that is the outline.
+func (r *Replica) IsWarm(k Wanted) bool {
+	s := r.borrow()
+	defer r.giveBack(s)
+	ready, _ := r.loadFor(s, k.Key, false, k.Whole)
+	return ready || r.TryOutline(s, k.Key)
 }
 
-// Warm brings records into memory, several at a time, and waits for that. The caller holds no lock. It leaves out
-// long strings and documents, which memory does not keep, and reports whether none was wanted whole. It changes keys.
-func (r *Replica) Warm(keys []Wanted) (isComplete bool) {
-	s := r.borrow()
-	keys = slices.DeleteFunc(keys, func(k Wanted) bool {
-		ready, _ := r.loadFor(s, k.Key, false, k.Whole)
-		return ready
-	})
-	r.giveBack(s)
+// Warm brings records into memory, several at a time, and waits for that. It changes keys. The caller holds no lock.
+func (r *Replica) Warm(keys []Wanted) {
+	keys = slices.DeleteFunc(keys, r.IsWarm)
 	var next atomic.Int64
-	var hasLong atomic.Bool
 	work := func() {
 		s := r.borrow()
 		defer r.giveBack(s)
 		for i := next.Add(1); i <= int64(len(keys)); i = next.Add(1) {
-			if k := keys[i-1]; k.Whole && r.HasOutline(k.Key) {
-				hasLong.Store(true)
-			} else {
-				_, _ = r.loadFor(s, k.Key, true, k.Whole) // a lasting error comes again
-			}
+			_, _ = r.loadFor(s, keys[i-1].Key, true, keys[i-1].Whole) // a lasting error comes again
 		}
 	}
 	var others sync.WaitGroup
@@ -54,5 +44,4 @@ func (r *Replica) Warm(keys []Wanted) (isComplete bool) {
 	}
 	work()
 	others.Wait()
-	return !hasLong.Load()
 }

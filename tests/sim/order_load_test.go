@@ -24,34 +24,35 @@ func TestSingleNodeFormsASeriesAfterAWait(t *testing.T) {
 	})
 }
 
-// Once its reads have met writes twice, a connection goes straight to the leader for a while.
-func TestReadersOfABusyKeyGoToTheLeader(t *testing.T) {
+// A reader of a key that is written all the time does not first try the ways that fail on it.
+func TestReadersOfABusyKeyTakeOneRoundTrip(t *testing.T) {
 	inSeriesScene(t, func(*Config) {}, func(s manyKeys) {
-		s.expect("set busy 0 -> OK", "set quiet x -> OK")
+		s.expect("set busy 1000000 -> OK", "set quiet x -> OK")
 		s.runFor(time.Minute)
-		c := &crowd{s: s.scene}
-		reads := func(n int) int {
-			before := c.transactions()
-			for range n {
-				s.expect("strlen busy -> 1", "get quiet -> x")
+		isOver := false
+		defer func() { isOver = true }()
+		for i := range s.machines {
+			writer := s.listen(i)
+			var write func(redcon.RESP)
+			write = func(redcon.RESP) {
+				if !isOver {
+					writer.waiting = append(writer.waiting, write)
+					writer.later(func() { writer.socket.receive([]byte("incr busy\r\n")) })
+				}
 			}
-			return int(c.transactions() - before)
+			write(redcon.RESP{})
+			s.runFor(manyKeysRoundTrip / 3)
 		}
-		for range 40 { // the node learns when to hedge
-			s.runFor(time.Second)
-			reads(1)
-		}
-		writer := s.listen(0)
-		s.l = s.listen(0)
-		for _, want := range []int{1, 4} {
-			writer.waiting = append(writer.waiting, func(redcon.RESP) {})
-			writer.later(func() { writer.socket.receive([]byte("incr busy\r\n")) })
-			if s.runFor(manyKeysRoundTrip / 4); reads(want) != want {
-				t.Errorf("want %d transactions", want)
+		const reads = 40
+		for i := range s.machines {
+			for _, rows := range [][]string{{"get busy -> 1", "get quiet -> x"}, {"mget quiet busy -> x 1"}} {
+				trips := 0
+				s.l = s.listen(i)
+				for range reads {
+					trips += s.expect(rows...)
+				}
+				s.atMost(rows[0], trips, reads*3/2)
 			}
-		}
-		if n := reads(4); n != 0 {
-			t.Errorf("%d transactions without a write", n)
 		}
 	})
 }

@@ -27,6 +27,7 @@ type Coordinator struct {
 	writes  *writes.Coordinator
 	readers sync.Pool // *copyReader
 	runs    sync.Pool // *run
+	busy    busyKeys
 }
 
 // New returns the coordinator of a node's rereads.
@@ -52,7 +53,7 @@ func (c *Coordinator) Submit(v *quorum.View, req *op.Request) bool {
 		return false
 	}
 	r := c.newRun(p)
-	if req.Out = r.runOnce(req.Out[:0]); r.err == errNeedsClaims {
+	if req.Out = r.runOnce(req.Out[:0]); r.err == errNeedsClaims || r.meetsBusyKey() {
 		r.release()
 		return false
 	}

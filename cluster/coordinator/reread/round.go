@@ -274,9 +274,14 @@ func (d *round) unlock(failed bool) {
 
 // Receive implements inflight.Waiter.
 func (d *round) Receive(id uint64, from ring.NodeID, m *wire.Message) {
-	if d.lock(id) {
-		d.unlock(m.Status != wire.OK || m.Epoch != d.r.v.Epoch || !d.take(from, codec.NewReader(m.Body)))
+	if !d.lock(id) {
+		return
 	}
+	agrees := m.Status == wire.OK && m.Epoch == d.r.v.Epoch && d.take(from, codec.NewReader(m.Body))
+	if !agrees {
+		d.r.noteBusy()
+	}
+	d.unlock(!agrees)
 }
 
 // take takes an answer, and reports whether it agrees with all others. The caller holds mu.

@@ -109,7 +109,10 @@ func (c *Coordinator) runGroup(g *groupCommit) {
 	shared := c.pool.Get().(*txn)
 	for p := c.nextRun(g, nil); p != nil; p = c.nextRun(g, p) {
 		roundTrip := c.node.View().RoundTripAt(p.first.To.Levels.W)
-		p.passBlocked()
+		if p.passBlocked(); len(p.txns) == 0 {
+			time.Sleep(lookAtScripts)
+			continue
+		}
 		overdue := time.AfterFunc(writes.CommitLease+quorum.RoundTrips*roundTrip, p.giveWay)
 		p.commit(shared)
 		overdue.Stop()
@@ -161,29 +164,6 @@ func (c *Coordinator) nextRun(g *groupCommit, last *sharedProgram) *sharedProgra
 	}
 	p.txns, g.waiting, g.running, g.taken = g.waiting[:n:n], g.waiting[n:], p, n
 	return p
-}
-
-// passBlocked leaves those transactions to the next run whose keys another one holds, unless that leaves none. The
-// whole run would wait for that key. A transaction is passed only as long as a script may hold its keys.
-func (p *sharedProgram) passBlocked() {
-	if len(p.txns) == 1 {
-		return
-	}
-	var free, blocked []*groupedTxn
-	to := &p.first.To
-	isHeld := func(t ring.Token) bool { return p.c.writes.IsClaimed(t) || p.c.IsInJournal(to.View, to.Partition, t) }
-	patience := writes.ScriptLease + quorum.RoundTrips*to.View.RoundTrip()
-	for _, m := range p.txns {
-		if keys := m.own.tiedKeys; len(keys) > 1 && p.began.Sub(m.joined) < patience && slices.ContainsFunc(keys, isHeld) {
-			blocked = append(blocked, m)
-		} else {
-			free = append(free, m)
-		}
-	}
-	if len(free) > 0 && len(blocked) > 0 {
-		p.txns, p.first = append(free, blocked...), free[0].own.job
-		p.putBack(len(free))
-	}
 }
 
 // giveWay lets the next run begin beside this one, which may be waiting for a dead or distant node.

@@ -30,6 +30,7 @@ type groupedTxn struct {
 	isSpread      bool      // it is a script, and has had steps at other nodes
 	discarded     bool
 	leaves        bool
+	passing
 }
 
 // sharedProgram runs transactions one after the other. It implements Programs.

@@ -98,10 +98,10 @@ func (t *txn) surveyKeys() {
 		t.severalKeys, hasOthers, isSpread = t.severalKeys || token != t.token, hasOthers || !t.isHome(partition), isSpread || node != v.Self
 	}
 	isStrict := t.c.node.MakesStrict(v, j.To.Partition, j.To.Levels)
-	switch {
+	switch t.tiesAll = t.routed && isStrict && !hasOthers; {
 	case !t.routed:
 		t.tiedKeys = t.tiedKeys[:0]
-	case hasOthers || !isStrict:
+	case !t.tiesAll:
 		t.tiedKeys = append(t.tiedKeys[:0], t.token)
 	}
 	t.keyIsBusy = t.keyIsBusy || t.c.groups.wantsAny(t.tiedKeys)

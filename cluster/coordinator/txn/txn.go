@@ -32,6 +32,7 @@ type txn struct {
 	isOpen   bool          // see op.Programs.Keys; known in a group
 	token    ring.Token    // of its first key; likewise
 	tiedKeys []ring.Token  // that tie it to a group; likewise
+	tiesAll  bool          // these are all that it declares
 	entrant
 	warming
 

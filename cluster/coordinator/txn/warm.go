@@ -2,6 +2,7 @@ package txn
 
 import (
 	"bytes"
+	"slices"
 	"time"
 
 	"kvstore/cluster/coordinator/message"
@@ -32,20 +33,22 @@ func (b *branch) noteCold(steps []op.Step, from int) {
 		replaces := s.Op.Write && s.Op.MayReplace(s.Args) && !s.Op.DependsOnValue(s.Args)
 		b.cold = append(b.cold, replica.Wanted{Key: b.ofSteps[i].key, Whole: !replaces})
 	}
+	b.cold = slices.DeleteFunc(b.cold, b.c.node.Options.Replica.IsWarm)
 }
 
 // warmOrJoin is joinGroup, unless the transaction has to read the disk first.
 func (t *txn) warmOrJoin() bool {
-	mayWarm := len(t.tiedKeys) > 1 && t.warmings < maxWarmings
+	mayWarm := t.tiesAll && t.warmings < maxWarmings
 	return mayWarm && t.warm(t.coldKeys()) || t.joinGroup()
 }
 
 // coldKeys returns the declared keys whose records are not in memory.
 func (t *txn) coldKeys() (cold []replica.Wanted) {
 	t.programs.Keys(t.job.Cmd.Args, func(db uint8, name []byte) {
-		if k := (replica.Key{Token: ring.TokenOf(db, name), DB: db, Name: name}); !t.c.node.Options.Replica.IsWarm(k) {
+		k := replica.Wanted{Key: replica.Key{Token: ring.TokenOf(db, name), DB: db, Name: name}, Whole: true}
+		if !t.c.node.Options.Replica.IsWarm(k) {
 			k.Name = bytes.Clone(name)
-			cold = append(cold, replica.Wanted{Key: k, Whole: true})
+			cold = append(cold, k)
 		}
 	})
 	return cold
@@ -73,14 +76,16 @@ func (t *txn) warmAndStart(cold []replica.Wanted) {
 	if !j.HasLocalClient() {
 		signs = node.Progress.Keep(j.Sender(), j.To.Deadline)
 	}
-	isComplete := node.Options.Replica.Warm(cold)
+	node.Options.Replica.Warm(cold)
 	signs.Stop()
 	t.warmedAt, t.diskTime = time.Now(), time.Since(began)
 	node.NoticePause(t.warmedAt)
 	switch j.Excuse(t.diskTime); {
-	case signs.IsGivenUp(), j.IsGivenUp(), j.MayHaveLostClient(t.diskTime):
+	case signs.IsGivenUp(), j.IsGivenUp():
+		t.finish(op.ErrContended)
+	case j.MayHaveLostClient(t.diskTime):
 		t.finish(message.ErrExpired)
-	case !isComplete, node.View() != j.To.View:
+	case node.View() != j.To.View:
 		t.detach()
 	default:
 		t.start(writes.Routed)

@@ -35,6 +35,8 @@ type Claim struct {
 	granted chan struct{} // gets a token when the last missing key is granted, or from evict
 	writes  atomic.Bool   // see NoteEffect
 
+	isOfScript atomic.Bool // see NoteScript
+
 	mu      sync.Mutex
 	held    map[ring.Token]struct{} // guarded by mu; nil once the claim has ended
 	missing int                     // guarded by mu: keys in whose queues it waits
@@ -60,8 +62,16 @@ func (c *Coordinator) HasUnstoredEffects(t ring.Token) bool {
 	return l != nil && l.writes.Load()
 }
 
-// IsClaimed reports whether a transaction holds a key.
-func (c *Coordinator) IsClaimed(t ring.Token) bool { return c.claimOf(t) != nil }
+// NoteScript says that the claim's transaction may compute for long.
+func (l *Claim) NoteScript() { l.isOfScript.Store(true) }
+
+// ClaimOfScript returns the claim by which such a transaction holds a key, or nil.
+func (c *Coordinator) ClaimOfScript(t ring.Token) *Claim {
+	if l := c.claimOf(t); l != nil && l.isOfScript.Load() {
+		return l
+	}
+	return nil
+}
 
 func (c *Coordinator) claimOf(t ring.Token) *Claim {
 	if c.queues.open.Load() == 0 {
