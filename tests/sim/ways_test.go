@@ -108,3 +108,12 @@ func TestTransactionsReportMissesOnce(t *testing.T) {
 		}
 	})
 }
+
+// Commands that use no key run between the programs of an EXEC: on the event loop, or on a worker if they may wait.
+func TestExecWithCommandsOfTheServer(t *testing.T) {
+	wayScene(t, nil, func(s *scene) {
+		l := s.listen(0)
+		l.expectLast(0, "multi;incr a;client setname x;incr a;client getname;exec", "*4 :1 +OK :2 $1 x")
+		l.expectLast(0, "multi;incr b;keys b;incr b;exec", "*3 :1 *1 $1 b :2")
+	})
+}
