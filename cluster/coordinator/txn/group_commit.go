@@ -43,9 +43,8 @@ const (
 	// maxGrouped bounds the transactions that run together, and maxWaiting those that wait in a group.
 	maxGrouped = 256
 	maxWaiting = 8 * maxGrouped
-	// A run takes no further transaction beyond maxGroupedKeys, or beyond maxGroupedBytes of arguments or effects. So
-	// its effects can still travel with its journal.
-	maxGroupedKeys, maxGroupedBytes = 1024, op.Large / 2
+	// maxGroupedKeys is the number of keys beyond which a run takes no further transaction.
+	maxGroupedKeys = 1024
 	// minPause is the shortest pause between two runs that a timer can keep.
 	minPause = 250 * time.Microsecond
 	// distant is the round trip above which a run waits for the acknowledgements of the last only if its keys do.
@@ -155,15 +154,23 @@ func (c *Coordinator) nextRun(g *groupCommit, last *sharedProgram) *sharedProgra
 		return nil
 	}
 	p, n := &sharedProgram{c: c, group: g, first: g.waiting[0].own.job, began: time.Now()}, 0
+	p.maxBytes = maxGroupedBytes(p.first.To.View.RoundTripAt(p.first.To.Levels.W))
 	for keys, size := 0, 0; n < min(len(g.waiting), vary.Grouped.Or(maxGrouped)); n++ {
 		m := g.waiting[n]
-		if keys > maxGroupedKeys || size > maxGroupedBytes || !p.fits(m.own.job) {
+		if keys > maxGroupedKeys || size > p.maxBytes || !p.fits(m.own.job) {
 			break
 		}
 		keys, size = keys+len(m.ties), size+m.own.job.Size()
 	}
 	p.txns, g.waiting, g.running, g.taken = g.waiting[:n:n], g.waiting[n:], p, n
 	return p
+}
+
+// maxGroupedBytes returns the bytes of arguments or effects beyond which a run takes no further transaction. Between
+// near nodes, its entry and its effects then fit into one message that is not large. Between distant ones a further
+// run costs more than a large message.
+func maxGroupedBytes(roundTrip time.Duration) int {
+	return min(op.Large*3/8*int(max(roundTrip/distant, 1)), maxEntries/2)
 }
 
 // giveWay lets the next run begin beside this one, which may be waiting for a dead or distant node.

@@ -41,6 +41,8 @@ type sharedProgram struct {
 	txns  []*groupedTxn
 	began time.Time
 	lost  time.Duration // to a failure
+
+	maxBytes int // see maxGroupedBytes
 }
 
 // commit runs the program like a detached transaction, and has its transactions answered. They keep half of their
@@ -94,7 +96,7 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 	// One transaction must not change the mode of the others, or cost them their journal.
 	isAsAsked := isSameQuorum(j.To.Levels, p.first.To.Levels) && !d.direct
 	for i, m := range p.txns {
-		if m.began = time.Now(); i > 0 && (b.exceedsShare(began) || b.written > maxGroupedBytes) {
+		if m.began = time.Now(); i > 0 && (b.exceedsShare(began) || b.written > p.maxBytes) {
 			p.putBack(i)
 			break
 		}
