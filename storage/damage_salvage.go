@@ -292,32 +292,3 @@ func (d *DB) reportDamage(table uint64, cause *CorruptError, marks []manifest.Ma
 		d.options.OnDamage(damage)
 	}
 }
-
-// dropDamagedTable removes a table that cannot be opened from the tree. It is called
-// before the tree is published. The manifest that Open writes then includes the change. For a value table it
-// returns the empty one that takes its place.
-func (d *DB) dropDamagedTable(tree [][]*table, m manifest.Table, damage *CorruptError) (empty *table, err error) {
-	if err := d.quarantineTable(m.Number); err != nil {
-		return nil, err
-	}
-	state, keys := d.tree.state, Range{m.Smallest, successor(m.Largest)}
-	marks := []manifest.Mark{d.newMark(keys.Lo, keys.Hi, m.MaxSeq)}
-	if m.Level == valueLevel {
-		if empty, err = d.emptyValueTable(m); err != nil {
-			return nil, err
-		}
-		if marks, err = d.markValues(tree, valueLoss{m, rangeList{keys}, empty}); err != nil {
-			d.dropTables([]*table{empty})
-			return nil, err
-		}
-		state.Tables[empty.Number] = empty.Table
-	}
-	delete(state.Tables, m.Number)
-	for _, mark := range marks {
-		state.Marks[mark.ID] = mark
-	}
-	d.salvager.noticed.Add(1)
-	d.logger.Error().Err(damage).Msg("cannot open a table; continuing without it")
-	d.reportDamage(m.Number, damage, marks)
-	return empty, nil
-}

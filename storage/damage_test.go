@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/storage/sstable"
 	"kvstore/storage/vfs"
 )
 
@@ -138,18 +140,32 @@ func TestDamageAtRest(t *testing.T) {
 	for at := len(data) - 200; at < len(data); at += 7 {
 		cases[fmt.Sprintf("bit at %d", at)] = func(t *testing.T, c *vfs.Mem) { flip(t, c, newer, at) }
 	}
+	records := data[:indexOffset(t, disk, newer, len(data))]
 	for name, damage := range cases {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := disk.Clone()
 				damage(t, c)
-				continueAfterDamage(t, c, now)
+				left, err := vfs.ReadFile(c, newer)
+				must(t, err)
+				continueAfterDamage(t, c, now, !bytes.HasPrefix(left, records))
 			})
 		})
 	}
 }
 
-func continueAfterDamage(t *testing.T, disk *vfs.Mem, content map[string]string) {
+// indexOffset returns where the data blocks of a table with one partition end.
+func indexOffset(t *testing.T, disk vfs.FS, name string, size int) (end int) {
+	f, err := disk.Open(name)
+	must(t, err)
+	r, err := sstable.Open(f, int64(size), sstable.ReaderOptions{})
+	must(t, err)
+	defer r.Close()
+	must(t, r.Blocks(func(b *sstable.BlockInfo) error { end = int(b.Offset) + b.Stored; return nil }))
+	return end
+}
+
+func continueAfterDamage(t *testing.T, disk *vfs.Mem, content map[string]string, losesRecords bool) {
 	var told []Damage
 	o := tinyDamageOptions(disk)
 	o.OnDamage = func(d Damage) { told = append(told, d) }
@@ -160,11 +176,11 @@ func continueAfterDamage(t *testing.T, disk *vfs.Mem, content map[string]string)
 	must(t, ignoreDamage(scanAll(t, db, now)))
 	time.Sleep(3 * salvageRetry) // for the salvager
 	damaged := readAll(t, db, now)
-	if before > 0 && damaged == 0 || before == 0 && len(told) == 0 || len(told) != 1 {
+	if (damaged > 0) != losesRecords || len(told) != 1 {
 		t.Errorf("%d keys were damaged, then %d; OnDamage got %v", before, damaged, told)
 	}
-	if err := scanAll(t, db, now); err == nil {
-		t.Error("an iterator skips lost records")
+	if err := scanAll(t, db, now); (err != nil) != losesRecords {
+		t.Errorf("an iterator ends with %v", err)
 	}
 	// Writes continue and can be read.
 	mustSet(t, db, "key00150", "newest")
@@ -179,7 +195,7 @@ func continueAfterDamage(t *testing.T, disk *vfs.Mem, content map[string]string)
 		t.Fatal(err)
 	}
 	lost := db.Lost()
-	if len(lost) == 0 || db.Metrics().LostRanges != len(lost) {
+	if (len(lost) > 0) != losesRecords || db.Metrics().LostRanges != len(lost) {
 		t.Errorf("lost %v, metrics %d", lost, db.Metrics().LostRanges)
 	}
 	readAll(t, db, now)

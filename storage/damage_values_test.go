@@ -58,15 +58,17 @@ func unreadableKeys(t *testing.T, db *DB, now map[string]string) (n int) {
 
 func TestLostValuesCostOnlyTheirKeys(t *testing.T) {
 	flipped := func(disk *vfs.Mem, name string, at int64) error { return disk.Flip(name, at, 0) }
+	emptied := func(disk *vfs.Mem, name string, _ int64) error { return vfs.WriteFile(disk, name, nil) }
 	for name, c := range map[string]struct {
 		damage    func(disk *vfs.Mem, name string, at int64) error
 		beforeEnd int64
 		lost      int
 	}{
 		"a bit of a value":       {flipped, 3 * longSize, 1},
-		"a bit of the footer":    {flipped, 20, valuesPerTable},
+		"a bit of the footer":    {flipped, 20, 0},
 		"a sector of a value":    {(*vfs.Mem).Spoil, 3 * longSize, 1},
-		"a sector of the footer": {(*vfs.Mem).Spoil, 20, valuesPerTable},
+		"a sector of the footer": {(*vfs.Mem).Spoil, 20, 0},
+		"all of the file":        {emptied, 0, valuesPerTable},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -82,6 +84,9 @@ func TestLostValuesCostOnlyTheirKeys(t *testing.T) {
 				}
 				if n := len(headsOf(t, db, IterOptions{}, 0)); n != len(now) {
 					t.Errorf("%d of %d keys have heads", n, len(now))
+				}
+				if c.lost == 0 {
+					return
 				}
 				mustSet(t, db, string(lost[0].Key), now[string(lost[0].Key)])
 				must(t, db.ClearReplaced(db.LostValues(nil, []byte{0xff})))
@@ -185,4 +190,35 @@ func TestReadErrorOfAnotherReaderIsDamage(t *testing.T) {
 			t.Errorf("after %v, %d ranges are lost", err, len(db.Lost()))
 		}
 	})
+}
+
+// On a full disk the keys are unreadable, but not absent, until the tables can be rewritten.
+func TestDamagedFootersCostNoKey(t *testing.T) {
+	for _, isFull := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			disk, now, _ := interleaved(t)
+			files, err := listFiles(disk, "/db")
+			must(t, err)
+			for _, n := range files.tables {
+				info, err := disk.Stat("/db/" + tableName(n))
+				must(t, errors.Join(err, disk.Flip("/db/"+tableName(n), info.Size-20, 0)))
+			}
+			fullUntil := time.Now().Add(time.Minute)
+			db := openWith(t, &vfs.Faulty{FS: disk, Inject: func(op vfs.Op, name string) error {
+				writesTable := op == vfs.OpWrite && strings.HasSuffix(name, ".sst")
+				if isFull && writesTable && time.Now().Before(fullUntil) {
+					return syscall.ENOSPC
+				}
+				return nil
+			}}, nil)
+			defer db.Close()
+			if isFull {
+				unreadableKeys(t, db, now)
+				time.Sleep(2 * time.Minute)
+			}
+			if n := unreadableKeys(t, db, now); n > 0 || len(db.Lost()) > 0 {
+				t.Errorf("%d keys are unreadable, and %d ranges lost", n, len(db.Lost()))
+			}
+		})
+	}
 }

@@ -195,6 +195,7 @@ func Open(dir string, o Options) (*DB, error) {
 	}
 	d.reclaimer.firstTable, d.reclaimer.firstSeq = d.nextFile.Load(), d.seq
 	d.startFull()
+	d.salvageAll() // before the first read; the salvager repeats what fails
 	d.start()
 	return d, nil
 }

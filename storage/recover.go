@@ -87,16 +87,18 @@ func (d *DB) openTables() error {
 	if unreadable > 0 && d.awaitDevice() {
 		damaged, unreadable, err = d.openEach(&byLevel, slices.Sorted(maps.Keys(damaged)))
 	}
-	if err := cmp.Or(err, d.checkDisk(unreadable), checkLevels(byLevel)); err != nil {
+	if err := cmp.Or(err, d.checkDisk(unreadable)); err != nil {
 		return err
 	}
 	for _, n := range slices.Sorted(maps.Keys(damaged)) {
-		empty, err := d.dropDamagedTable(byLevel[:levels], d.tree.state.Tables[n], damaged[n])
+		t, err := d.openDamagedTable(d.tree.state.Tables[n], damaged[n])
 		if err != nil {
 			return err
-		} else if empty != nil {
-			byLevel[valueLevel] = append(byLevel[valueLevel], empty)
 		}
+		byLevel[t.Level] = append(byLevel[t.Level], t)
+	}
+	if err := checkLevels(byLevel); err != nil {
+		return err
 	}
 	v := newVersion(byLevel, d.tree.state.Flushed)
 	v.lost = newLostSet(d.tree.state.Edit().Marks)
@@ -104,6 +106,9 @@ func (d *DB) openTables() error {
 	d.active = d.newMemoryTable(d.sums.newLayer())
 	d.publish(d.active, nil, v, newRangeSet(d.tree.state.Edit().Ranges))
 	d.releaseVersion(v)
+	for _, damage := range damaged {
+		d.noticeDamage(damage)
+	}
 	return nil
 }
 

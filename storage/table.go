@@ -45,16 +45,36 @@ func (d *DB) openTable(m manifest.Table) (*table, error) {
 	}
 	var r *sstable.Reader
 	if err == nil {
-		r, err = sstable.Open(f, size, sstable.ReaderOptions{Cache: d.cache, Decoder: &d.decoder, FileNum: m.Number, Name: name, Hot: m.Level <= 1 || m.Referenced > 0})
+		r, err = sstable.Open(f, size, d.readerOptions(m))
 	}
 	if err != nil {
 		f.Close()
 		return nil, err
 	}
+	return newTable(m, r), nil
+}
+
+// openDamagedTable opens a table on which openTable has failed with damage. It serves only until it is salvaged.
+func (d *DB) openDamagedTable(m manifest.Table, damage *CorruptError) (*table, error) {
+	o := d.readerOptions(m)
+	f, _, err := d.files.Open(o.Name)
+	if err != nil {
+		return nil, err
+	}
+	info := sstable.Info{Size: m.Size, Smallest: m.Smallest, Largest: m.Largest, MinSeq: m.MinSeq, MaxSeq: m.MaxSeq, Entries: m.Entries}
+	return newTable(m, sstable.OpenDamaged(f, info, damage, o)), nil
+}
+
+func (d *DB) readerOptions(m manifest.Table) sstable.ReaderOptions {
+	name := d.name(tableName(m.Number))
+	return sstable.ReaderOptions{Cache: d.cache, Decoder: &d.decoder, FileNum: m.Number, Name: name, Hot: m.Level <= 1 || m.Referenced > 0}
+}
+
+func newTable(m manifest.Table, r *sstable.Reader) *table {
 	t := &table{Table: m, reader: r}
 	t.refs.Store(1)
 	t.live.Store(m.Values.Live)
-	return t, nil
+	return t
 }
 
 // level0BloomBits gives a tenth of the usual false positives, because a read asks all tables of level 0.

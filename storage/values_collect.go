@@ -9,7 +9,6 @@ import (
 
 	"kvstore/storage/compaction"
 	"kvstore/storage/entry"
-	"kvstore/storage/manifest"
 	"kvstore/storage/sstable"
 	"kvstore/storage/values"
 	"kvstore/storage/vfs"
@@ -175,19 +174,6 @@ func (c *change) inherit() {
 		t.Values = values.Inherit(from, t.Values.Bytes, len(c.edit.Marks) > 0)
 		t.live.Store(t.Values.Live)
 	}
-}
-
-// emptyValueTable returns an empty value table for the origins of one that cannot be opened.
-func (d *DB) emptyValueTable(lost manifest.Table) (*table, error) {
-	b := builder{db: d, level: valueLevel}
-	tables, err := b.end(b.begin())
-	if err != nil {
-		return nil, err
-	}
-	t := tables[0]
-	t.Values = values.Inherit([]values.Extent{lost.Values}, 0, true)
-	t.live.Store(t.Values.Live)
-	return t, nil
 }
 
 // referenced iterates over those records of a value table to which the tree refers. Only First and Next may be used

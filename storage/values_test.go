@@ -267,11 +267,13 @@ func TestDamagedValueTable(t *testing.T) {
 	apart := db.state.Load().version.values[0]
 	name := db.name(tableName(apart.Number))
 	must(t, db.Close())
-	for what, at := range map[string]int64{"a value": apart.Size / 2, "the footer": apart.Size - 20} {
+	for what, offsets := range map[string][]int64{"a value": {apart.Size / 2}, "a value and the footer": {0, apart.Size - 20}} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				damaged := disk.Clone()
-				flip(t, damaged, name, int(at))
+				for _, at := range offsets {
+					flip(t, damaged, name, int(at))
+				}
 				continueWithoutValues(t, damaged, now)
 			})
 		})

@@ -88,7 +88,8 @@
 // # Damage
 //
 // A read of a damaged table returns either the correct result or a *corrupt.Error with file and
-// offset. It never reports an existing key as absent.
+// offset. It never reports an existing key as absent. A Salvage needs neither the footer nor an index:
+// it finds the ends of data blocks by their checksums.
 //
 // # Concurrency
 //

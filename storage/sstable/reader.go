@@ -51,6 +51,7 @@ type Reader struct {
 	bounds  bounds // the key bounds of parts
 
 	headBytes int64
+	openError *corrupt.Error // set by OpenDamaged
 }
 
 // Open reads the footer and the top index of a table of size bytes. On success the reader owns the
@@ -304,11 +305,13 @@ func (r *Reader) readAt(buf []byte, offset uint64) error {
 		return nil
 	case err == nil || errors.Is(err, io.EOF):
 		return r.damage(offset, "the file ends too early")
-	case vfs.IsUnreadable(err) || errors.Is(err, fs.ErrNotExist):
+	case isUnreadable(err):
 		return corrupt.Unreadable(r.options.Name, int64(offset), err)
 	}
 	return fmt.Errorf("read table %s at offset %d: %w", r.options.Name, offset, err)
 }
+
+func isUnreadable(err error) bool { return vfs.IsUnreadable(err) || errors.Is(err, fs.ErrNotExist) }
 
 func (r *Reader) damage(offset uint64, reason string) error {
 	return &corrupt.Error{File: r.options.Name, Offset: int64(offset), Reason: reason}

@@ -22,15 +22,15 @@ type Lost struct {
 type Salvage struct {
 	Iter
 	Lost []Lost
-	// Known, if set, is called for a damaged partition. It returns data blocks of the table in the order of the file,
-	// and those are read without their index. Lost still lists the partition, which may have had other blocks.
+	// Known, if set, is called where both a partition and one of its data blocks are damaged. It returns data blocks
+	// of the table in the order of the file. Lost still lists their keys, because there may have been other blocks.
 	Known func() ([]values.Block, error)
 }
 
 // NewSalvage returns an iterator over the readable records of the table.
 func (r *Reader) NewSalvage() *Salvage {
 	s := &Salvage{Iter: Iter{r: r, inTop: -1}}
-	s.scan = &scan{r: r}
+	s.scan = &scan{r: r, noReadAhead: r.openError != nil} // such a file may end early
 	return s
 }
 
@@ -51,7 +51,7 @@ func (s *Salvage) Next() bool {
 // firstReadable moves to the first readable record at or after a data block of a partition.
 func (s *Salvage) firstReadable(top, part int) bool {
 	for ; top < s.r.top.n; top, part = top+1, 0 {
-		if !s.skipDamage(s.loadPartition(top), top, -1) && !s.indexKnown(top) {
+		if !s.skipDamage(s.loadPartition(top), top, -1) && !s.rebuildIndex(top) {
 			if s.err != nil {
 				return false
 			}
@@ -69,31 +69,46 @@ func (s *Salvage) firstReadable(top, part int) bool {
 	return false
 }
 
-// indexKnown puts an index of the Known blocks in the place of a damaged partition, and reports whether it has any.
-func (s *Salvage) indexKnown(top int) (ok bool) {
-	if s.err != nil || s.Known == nil {
+// rebuildIndex replaces a damaged partition by an index of the data blocks that can be found without it, and reports
+// whether there are any. It narrows or removes the last element of Lost, which is that partition.
+func (s *Salvage) rebuildIndex(top int) (ok bool) {
+	if s.err != nil {
 		return false
 	}
-	known, err := s.Known()
+	w, err := s.r.walkPartition(top)
 	if err != nil {
 		return s.fail(err)
 	}
-	start, at := uint64(0), s.r.parts[top].at
-	if top > 0 {
-		start = s.r.parts[top-1].at.offset
-	}
-	separator, _ := s.r.keysOf(top, -1, nil) // any key of the partition serves, since Lost has them all
-	var index blockBuilder
-	for _, b := range known {
-		if start <= b.Offset && b.Offset < at.offset {
-			index.add(separator, 0, entry.KindSet, appendHandle(nil, handle{b.Offset, b.Length}))
+	if last := len(s.Lost) - 1; w.isComplete() {
+		s.Lost = s.Lost[:last]
+	} else {
+		if w.entries > 0 {
+			s.Lost[last].Lo = w.last.key // its older versions may follow
+		}
+		if err := s.addKnown(w, s.Lost[last].Lo); err != nil {
+			return s.fail(err)
 		}
 	}
-	if len(index.rows) > 0 {
-		s.part.index, ok = parseBlock(index.finish(nil))
-		s.inTop, s.partAt = top, at
+	if len(w.index.rows) > 0 {
+		s.part.index, ok = parseBlock(w.index.finish(nil))
+		s.inTop, s.partAt = top, s.r.parts[top].at
 	}
 	return ok
+}
+
+// addKnown adds the Known blocks that a walk has not reached to its index. One separator serves for all, because Lost
+// has all their keys.
+func (s *Salvage) addKnown(w *walk, separator []byte) error {
+	if s.Known == nil {
+		return nil
+	}
+	known, err := s.Known()
+	for _, b := range known {
+		if w.at <= b.Offset && b.Offset < w.end {
+			w.index.add(separator, 0, entry.KindSet, appendHandle(nil, handle{b.Offset, b.Length}))
+		}
+	}
+	return err
 }
 
 // setReadableRow moves to a row of the current block. If the row cannot be read or is out of order,

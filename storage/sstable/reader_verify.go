@@ -90,6 +90,9 @@ func (r *Reader) Verify() error { return r.VerifyAt(nil) }
 // VerifyAt is Verify at the caller's pace. If pace is not nil, it is called after each data block
 // with the number of bytes verified since the last call. An error of pace ends the verification.
 func (r *Reader) VerifyAt(pace func(bytes int) error) error {
+	if r.openError != nil {
+		return r.openError
+	}
 	f, err := r.readFooter()
 	if err != nil {
 		return err

@@ -43,7 +43,7 @@ func (m *machine) flipBit(f Fault, draw uint64) bool {
 		return false
 	}
 	at := int64(draw >> 8 % uint64(info.Size))
-	if f == RotValues && draw>>63 == 0 {
+	if isTable := filepath.Ext(name) == ".sst"; isTable && draw>>62 == 0 {
 		const tail = 200 // has the footer and the indexes
 		at = info.Size - 1 - at%tail
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/storage/vfs"
 )
 
 // Each replica loses another value table at once. The keys of each table lie all over each partition.
@@ -26,8 +27,7 @@ func TestLostValuesAreFetchedWithoutAFill(t *testing.T) {
 			for i, m := range s.machines {
 				m.kill()
 				name := filepath.Join(directory, m.valueTables()[2*i])
-				info, _ := m.disk.Stat(name)
-				if m.lostData = true; m.disk.Flip(name, info.Size-20, 0) != nil {
+				if m.lostData = true; vfs.WriteFile(m.disk, name, nil) != nil {
 					t.Errorf("%s is not damaged", name)
 				}
 				s.loop.after(time.Second, m.start)
