@@ -30,6 +30,10 @@ func (k *Keyspace) readRange(ctx context.Context, r *ring.Ring, q Query, lo, hi 
 		return s, disputed, err
 	}
 	first, disputed, err := read()
+	if _, end := r.TokenRange(p); err == errTooFewFilled && hi <= end && k.mayTakeOutrun(levels.R) { // scanRange narrows a longer range
+		request.takesOutrun = true
+		first, disputed, err = read()
+	}
 	if err != nil || len(disputed) == 0 {
 		return first, err
 	}
@@ -37,6 +41,11 @@ func (k *Keyspace) readRange(ctx context.Context, r *ring.Ring, q Query, lo, hi 
 	request.limit = max(limit, lookPage) // dead keys count now
 	second, _, err := read()
 	return first.correctedBy(second, request.lo, request.hi), err
+}
+
+// mayTakeOutrun reports whether a scan that lacks whole copies may set scanRequest.takesOutrun.
+func (k *Keyspace) mayTakeOutrun(l op.Level) bool {
+	return l.IsNearby() && k.o.Requests.EvictsAnyKey() && k.o.Requests.AllSpeak(outrunProtocol)
 }
 
 // mergeLists returns the living keys of a range that ends at hi, as far as all lists reach. disputed is those of

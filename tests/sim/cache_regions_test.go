@@ -111,6 +111,16 @@ func (s *cacheScene) serveDuringFills(wasKilled bool) {
 			if got := s.must("%s", get).String(); isDeleted && isKnown && got != "" {
 				s.t.Errorf("%s in %s: %q", get, centre(side), got)
 			}
+			s.must("randomkey")
+			if got := s.must("get lock").String(); got != "kept" {
+				s.t.Errorf("the strict key in %s: %q", centre(side), got)
+			}
+		}
+		s.must("scan 0")
+		for name, want := range map[string]int{"fields": 1, "[abn]": 3, "count": 0} {
+			if got := s.must("keys %s%d", name, side); got.Count != want {
+				s.t.Errorf("keys %s%d: %q", name, side, got.Raw)
+			}
 		}
 	}
 	filling := int64(0)

@@ -11,20 +11,26 @@ import (
 
 // Cache describes a cache whose data centres may abandon each other. No method blocks.
 type Cache interface {
-	// MayEvict reports whether a key may be evicted at any time, unless its record is strict.
-	MayEvict(name []byte) bool
+	// EvictsAnyKey reports whether all keys but strict ones may be evicted at any time.
+	EvictsAnyKey() bool
 	// IsOutrun reports whether the local copy is being filled because others have collected tombstones without it.
 	IsOutrun(p ring.Partition) bool
 }
 
-// MayEvict is that of Cache.
-func (n *Node) MayEvict(name []byte) bool {
-	return n.Options.Cache != nil && n.Options.Cache.MayEvict(name)
+// EvictsAnyKey is that of Cache.
+func (n *Node) EvictsAnyKey() bool { return n.Options.Cache != nil && n.Options.Cache.EvictsAnyKey() }
+
+// MayEvict reports whether a key may be evicted at any time, unless its record is strict.
+func (n *Node) MayEvict(name []byte) bool { return n.EvictsAnyKey() && !n.HasStrictPrefix(name) }
+
+// IsCopyOutrun reports whether the local copy of a cache is outrun, and has no other lack.
+func (n *Node) IsCopyOutrun(p ring.Partition) bool {
+	return n.Owner.Lacks(p) == owner.LacksPast && n.EvictsAnyKey() && n.Options.Cache.IsOutrun(p)
 }
 
-// IsOutrun reports whether the local copy of an evictable key is outrun, and has no other lack.
+// IsOutrun is IsCopyOutrun for a key that may be evicted.
 func (n *Node) IsOutrun(p ring.Partition, name []byte) bool {
-	return n.Owner.Lacks(p) == owner.LacksPast && n.MayEvict(name) && n.Options.Cache.IsOutrun(p)
+	return n.IsCopyOutrun(p) && !n.HasStrictPrefix(name)
 }
 
 // Collected returns the time up to which any replica of a token is known to have collected tombstones.

@@ -32,7 +32,7 @@ func (o *readOp) screenOutrun() (next readState, isDecided bool) {
 		return o.end(err), true
 	}
 	if o.merged.Term != 0 {
-		return o.end(op.ErrNoQuorum), true
+		return o.askWholeCopies(), true
 	}
 	horizon := o.c.node.Collected(o.v, o.key.Token)
 	isOld := o.merged.HasValueUpTo(horizon)
@@ -54,4 +54,14 @@ func (o *readOp) screenOutrun() (next readState, isDecided bool) {
 	}
 	o.enc, o.blocking, o.unequal = o.merged.Append(o.enc[:0]), true, nil
 	return o.repairAll(o.tally.OK), true
+}
+
+// askWholeCopies begins a client's read of a strict key again, with as many replicas of any data centre. Such a key
+// cannot be evicted here, and the data centres that went on have all its writes. The caller holds mu.
+func (o *readOp) askWholeCopies() readState {
+	if o.next != nil {
+		return o.end(op.ErrNoQuorum)
+	}
+	o.takesOutrun, o.levels.R, o.levels.Mode = false, op.Level(o.fresh.Groups[0].Need), op.Strict
+	return o.restart()
 }
