@@ -53,7 +53,8 @@ func (n *Node) surveyMembers(ctx context.Context, r *ring.Ring, dc string) (back
 	incomplete := n.sparedDisks(r, dc)
 	var asking sync.WaitGroup
 	for i, m := range r.Members {
-		if isWanted := (dc == "" || m.DC == dc) && !incomplete[m.ID]; isWanted && m.State != ring.Removed && n.isConnected(m.ID) {
+		isWanted, isPresent := dc == "" || m.DC == dc, m.State != ring.Removed && n.isConnected(m.ID)
+		if isWanted && isPresent && !incomplete[m.ID] {
 			asking.Go(func() { _, refusals[i] = reader.ask(ctx, m.ID, stagedRequest{Step: "flush"}) })
 		}
 	}

@@ -45,7 +45,8 @@ func (a *applier) atSource(fn func(c *client.Conn) error) (err error) {
 		a.origin.Close()
 		a.origin = nil
 	}
-	if isLost := err != nil && passes(err) && !isReply(err); isLost && a.Scan && a.process == "" {
+	isLost, hidesRestarts := err != nil && passes(err) && !isReply(err), a.Scan && a.process == ""
+	if isLost && hidesRestarts {
 		return fatal{fmt.Errorf("%w; the source has no run_id, so it may have restarted. %s", err, afterRestart)}
 	}
 	return err

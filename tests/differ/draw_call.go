@@ -120,6 +120,7 @@ func (c *call) add(a command.Arg) {
 
 func (c *call) word(a command.Arg) string {
 	form := cmp.Or(forms[c.cmd.FullName()+" "+a.Name], forms[string(c.cmd.Group)+" "+a.Name], forms[a.Name])
+	isValue := form == forms["value"] || a.Name == "element"
 	switch {
 	case a.Type == command.ArgKey:
 		form = "key"
@@ -131,7 +132,7 @@ func (c *call) word(a command.Arg) string {
 		return "100000"
 	case form == "score" && c.kind == "lex":
 		return "0"
-	case c.largest > 0 && (form == forms["value"] || a.Name == "element") && c.oneIn(6):
+	case c.largest > 0 && isValue && c.oneIn(6):
 		return lettersWord + strconv.Itoa(c.upTo(10, c.largest)*bytesPerElement+c.Random.IntN(bytesPerElement))
 	case form != "":
 	case strings.HasSuffix(a.Name, "seconds"):
