@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -45,7 +47,7 @@ func (a *adder) handle() {
 
 // serve adds a node. A member passes the request on to the first voter that it reaches, so that
 // nodes are added one after the other. A member that gets the request from another member adds the
-// node itself.
+// node itself, and so does one whose first voter cannot store a ring.
 func (a *adder) serve(ctx context.Context, from ring.NodeID, method call.Method, auto bool, body []byte) ([]byte, error) {
 	var meta gossip.Meta
 	if err := meta.Decode(body); err != nil {
@@ -70,13 +72,22 @@ func (a *adder) serve(ctx context.Context, from ring.NodeID, method call.Method,
 		if text, refused := call.Refusal(err); refused {
 			return nil, refusal(text)
 		}
-		return out, err
+		if !call.IsAnswer(err) || !strings.Contains(err.Error(), errCannotStore.Error()) {
+			return out, err
+		}
 	}
 	if _, err := a.calls.AskAt(ctx, m.Name, m.RPC, call.Ring, nil); err != nil && !call.IsAnswer(err) {
 		return nil, fmt.Errorf("node %s cannot be reached at %s, which is its cluster.rpc: %w", m.Name, m.RPC, err)
 	}
-	return a.add(ctx, m, auto)
+	out, err := a.add(ctx, m, auto)
+	if _, isOfDisk := errors.AsType[*fs.PathError](err); isOfDisk {
+		err = fmt.Errorf("%w: %w", errCannotStore, err)
+	}
+	return out, err
 }
+
+// errCannotStore is the answer of a member whose disk fails a join. Other nodes match its text.
+var errCannotStore = errors.New("the node cannot store the ring")
 
 // errNotMember is the answer to a node that wants to join a node without a ring.
 var errNotMember = errors.New("the node is in no ring itself")

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"kvstore/cluster/internal/work"
@@ -79,4 +80,11 @@ func (n *Node) introduce(id ring.NodeID, connection uint64) {
 			}
 		}
 	})
+}
+
+// awaitsIntroduction reports whether this node has connections, none of which is introduced. After a start that takes
+// seconds if another member is silent.
+func (n *Node) awaitsIntroduction(r *ring.Ring) bool {
+	isConnected := slices.ContainsFunc(r.Members, func(m ring.Member) bool { return n.rpc.Connected(m.ID) })
+	return isConnected && !slices.ContainsFunc(r.Members, func(m ring.Member) bool { return n.reach.Usable(m.ID) })
 }

@@ -61,7 +61,7 @@ var waits = []struct {
 }{
 	{"count", false, sends("dbsize")},
 	{"scan", false, sends("keys *", "randomkey")},
-	{"lead", false, sends("incr a", "incr b", "incr c", "incr d", "multi", "incr a", "incr e", "exec")},
+	{"lead", false, writesSome},
 	{"level all", true, sends("quorum call all all set everywhere v")},
 	{"message", false, (*cacheScene).passMessage},
 	{"blocked client", false, sends("blpop nothing 0.01")},
@@ -90,10 +90,33 @@ var waits = []struct {
 	}},
 	{"checkpoints", true, invokes(func(ctx context.Context, n *cluster.Node) error { _, err := n.DropFlushed(ctx); return err })},
 	{"full cache", false, (*cacheScene).churn},
+	{"finalize", true, invokes(func(ctx context.Context, n *cluster.Node) error { _, err := n.Finalize(ctx); return err })},
 	{"ring", false, invokes(func(ctx context.Context, n *cluster.Node) error {
 		_, err := n.Change(ctx, ring.Renew)
 		return err
 	})},
+	{"doubling", true, invokes(func(ctx context.Context, n *cluster.Node) error { _, err := n.Double(ctx, n.Ring().Q); return err })},
+	{"writes after a doubling", false, writesSome},
+	{"writes during a move", false, (*cacheScene).writeDuringMove},
+}
+
+var writesSome = sends("incr a", "incr b", "incr c", "incr d", "multi", "incr a", "incr e", "exec")
+
+// writeDuringMove lets the last machine join. Its moves may stand still, but must not hold up clients.
+func (s *cacheScene) writeDuringMove() error {
+	m := s.machines[len(s.machines)-1]
+	s.c.AwaitCommit = false
+	m.join()
+	if !s.await(time.Minute, "the join", func() bool { return s.machines[0].up().Ring().Member(m.nodeID) != nil }) {
+		return errors.New("no move has begun")
+	}
+	for range 20 {
+		if err := writesSome(s); err != nil {
+			return err
+		}
+		s.runFor(300 * time.Millisecond)
+	}
+	return nil
 }
 
 // sends returns a wait for the replies to some commands.
@@ -179,6 +202,7 @@ func TestWaitsBesideATroubledNode(t *testing.T) {
 				runCacheScene(t, func(c *Config) {
 					layout.change(c)
 					c.Seed, c.Members, c.Earlier, c.Preferred, c.Timeout, c.HintBytes = *fromSeed, c.Machines, nil, nil, 0, 0
+					c.Machines++ // for the move
 				}, func(s *cacheScene) {
 					m := s.machines[layout.troubled]
 					s.browse(2)
@@ -194,7 +218,7 @@ func TestWaitsBesideATroubledNode(t *testing.T) {
 					}
 					for _, w := range waits {
 						if w.name == "ring" && m.slowSyncs.Load() != nil {
-							continue // a voter syncs under a mutex, and simulated time stands while a goroutine waits for one
+							break // the rest changes the ring: a voter syncs under a mutex, and simulated time stands while a goroutine waits for one
 						}
 						began := time.Now()
 						err := w.run(s)

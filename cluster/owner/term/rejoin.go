@@ -32,9 +32,13 @@ func (k *Keeper) recallAll(r *ring.Ring) (idle bool) {
 
 // recall finds out what this node, or the one before it at its position, may have promised.
 func (k *Keeper) recall(r *ring.Ring, ps []ring.Partition) {
-	ps = slices.DeleteFunc(slices.Clone(ps), func(p ring.Partition) bool {
+	k.takePromises(r, slices.DeleteFunc(slices.Clone(ps), func(p ring.Partition) bool {
 		return k.table.At(p).Role() >= Accepts || !r.Holds(p, k.self)
-	})
+	}))
+}
+
+// takePromises is recall for replicas without a vote, whatever they have recalled before.
+func (k *Keeper) takePromises(r *ring.Ring, ps []ring.Partition) {
 	// The records of a predecessor come with the transfer.
 	inherits := func(p *poll) bool {
 		a := p.answers[p.predecessor()]
@@ -57,7 +61,11 @@ func (k *Keeper) recall(r *ring.Ring, ps []ring.Partition) {
 // predecessor's, and every node tells the others its own. If that fails, an entrant abstains for longer.
 func (k *Keeper) HandOver(p ring.Partition) {
 	r := k.host.Ring()
-	k.recall(r, []ring.Partition{p})
+	if l := listOf(r, p); l.switched && l.paired == k.self && k.table.At(p).Role() == Accepts {
+		k.takePromises(r, []ring.Partition{p}) // it has asked before its predecessor knew the ring, and so lacks the vote
+	} else {
+		k.recall(r, []ring.Partition{p})
+	}
 	if promised := k.table.At(p).Promised(); promised != 0 {
 		k.ask(r, []*poll{newPoll(r, question{Partition: p, Term: promised})}, never)
 	}

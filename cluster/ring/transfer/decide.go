@@ -40,9 +40,10 @@ type view struct {
 	ring *ring.Ring
 	self ring.NodeID
 	// unreachable returns for how long a node has been unreachable, or 0 if it is reachable.
-	unreachable func(ring.NodeID) time.Duration
-	patience    time.Duration
-	window      int // limit for this node's transfers beyond Waiting
+	unreachable        func(ring.NodeID) time.Duration
+	patience           time.Duration
+	window             int  // limit for this node's transfers beyond Waiting
+	awaitsIntroduction bool // see Options.AwaitsIntroduction
 	// ready reports whether this node has finished the work of a transfer's step.
 	ready func(task) bool
 	// nothingForeign reports whether this node has no data that the ring does not give it.
@@ -79,7 +80,7 @@ func decide(s *view) (d decision) {
 		}
 	}
 	// A batch is worth a change of the ring when there is room for half a window.
-	if room := s.window - underWay; 2*room >= s.window && !s.ring.Paused {
+	if room := s.window - underWay; 2*room >= s.window && !s.ring.Paused && !s.awaitsIntroduction {
 		for _, t := range s.ring.Queue(s.self) {
 			if room > 0 && s.possible(t) {
 				d.steps.Begin = append(d.steps.Begin, t.Partition)

@@ -79,6 +79,9 @@ type Options struct {
 	Jitter func(time.Duration) time.Duration
 	Jobs   *jobs.Board // may be nil
 	Logger zerolog.Logger
+	// AwaitsIntroduction, if set, reports that this node has connections, but requests use none of them yet. It begins no
+	// transfer then, because writes would lack its acknowledgement.
+	AwaitsIntroduction func(*ring.Ring) bool
 }
 
 const (
@@ -196,7 +199,8 @@ func (d *Driver) run() {
 func (d *Driver) check(r *ring.Ring) bool {
 	s := view{
 		ring: r, self: d.o.Self, unreachable: d.watchMembers(r), patience: d.o.Patience, ready: d.ready,
-		nothingForeign: func() bool { return d.o.Copies.Clean(r) },
+		awaitsIntroduction: d.o.AwaitsIntroduction != nil && d.o.AwaitsIntroduction(r),
+		nothingForeign:     func() bool { return d.o.Copies.Clean(r) },
 	}
 	d.mu.Lock()
 	s.window = d.window
