@@ -3,6 +3,7 @@ package member
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"kvstore/cluster/gossip"
@@ -19,6 +20,8 @@ type addresses struct {
 	// old ones. Guarded by mu.
 	returned  map[ring.NodeID]bool
 	departing []rpc.Peer // guarded by mu; see Member.seeOff
+
+	isolated atomic.Bool // see Member.Isolate
 }
 
 func newAddresses() *addresses {
@@ -65,8 +68,12 @@ func (a *addresses) note(r *ring.Ring, m gossip.Meta) bool {
 	return true
 }
 
-// peers returns the members of a ring that are not removed, and where to connect to them.
+// peers returns the members of a ring that are not removed, and where to connect to them. It returns
+// nil while the node is isolated.
 func (a *addresses) peers(r *ring.Ring, self ring.NodeID) []rpc.Peer {
+	if a.isolated.Load() {
+		return nil
+	}
 	peers := make([]rpc.Peer, 0, len(r.Members))
 	for i := range r.Members {
 		if r.Members[i].State == ring.Removed {
@@ -104,7 +111,28 @@ func (m *Member) seeOff(before, r *ring.Ring) {
 			a.mu.Lock()
 			a.departing = slices.DeleteFunc(a.departing, func(other rpc.Peer) bool { return other == p })
 			a.mu.Unlock()
-			_ = m.ring.Hold(func() error { m.rpc.SetPeers(a.peers(m.ring.Load(), m.self)); return nil })
+			m.updatePeers()
 		})
 	}
+}
+
+func (m *Member) updatePeers() {
+	_ = m.ring.Hold(func() error { m.rpc.SetPeers(m.addresses.peers(m.ring.Load(), m.self)); return nil })
+}
+
+// Isolate closes the connections to all members for some time, unless they are closed already. Gossip goes on. The
+// node has a ring.
+func (m *Member) Isolate(d time.Duration) {
+	if m.addresses.isolated.Swap(true) {
+		return
+	}
+	m.work.TryGo(func() {
+		m.updatePeers()
+		select {
+		case <-m.work.Done():
+		case <-time.After(d):
+			m.addresses.isolated.Store(false)
+			m.updatePeers()
+		}
+	})
 }

@@ -65,5 +65,7 @@ func (m *Member) followAddress(other gossip.Meta) {
 		return
 	}
 	m.log.Info().Str("node", other.Name).Str("rpc", other.RPC).Str("client", other.Client).Msg("a member has other addresses than it joined with")
-	m.rpc.SetPeers(m.addresses.peers(r, m.self))
+	if peers := m.addresses.peers(r, m.self); peers != nil { // an empty set could overtake the end of Isolate
+		m.rpc.SetPeers(peers)
+	}
 }

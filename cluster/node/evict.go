@@ -2,8 +2,11 @@ package node
 
 import (
 	"maps"
+	"time"
 
 	"kvstore/cluster/keyspace/evict"
+	"kvstore/cluster/merkle"
+	"kvstore/cluster/node/sideline"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
@@ -28,8 +31,29 @@ func (n *Node) openEvictor() {
 			}
 			return count
 		},
-		Refuses: n.refusesWrites, Behind: n.reach.SaysBehind, Calls: n.calls, Work: n.work, Logger: n.log,
+		Appeal: n.openSideline(), Refuses: n.refusesWrites, Behind: n.reach.SaysBehind, Calls: n.calls, Work: n.work, Logger: n.log,
 	})
+}
+
+// sidelinedFor is the time that the others have to collect tombstones, once they may abandon this node.
+const sidelinedFor = 30 * time.Second
+
+// openSideline returns evict.Options.Appeal.
+func (n *Node) openSideline() (appeal func()) {
+	referee := sideline.New(sideline.Options{
+		Self: n.id.Node, Ring: n.ring.Load, Calls: n.calls, Refuses: n.refusesWrites, Lacks: func() bool { return n.Lacking() > 0 },
+		Disconnect: func() {
+			d := merkle.LastWriteWithin(len(n.ring.Load().Members)) + sidelinedFor
+			n.log.Warn().Stringer("for", d).Msg("the disk or a link of this node keeps the cache from freeing room; disconnecting from all members")
+			n.member.Isolate(d)
+		},
+	})
+	return func() {
+		keepsMajority := n.ring.Load().EffectiveN() >= 3
+		if keepsMajority && (backlog{n}).MayAbandon(1) && n.state.AllSpeak(sideline.Protocol) {
+			referee.Appeal(n.work.Context())
+		}
+	}
 }
 
 // reclaim implements evict.Options.Reclaim. The engine leaves obsolete values in the active memtable, and in

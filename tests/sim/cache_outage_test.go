@@ -207,3 +207,38 @@ func TestCacheBesideANodeThatCannotShrink(t *testing.T) {
 		}
 	})
 }
+
+// A node with a full disk or a cut link stops no write, although the backlog for it would pass the hard bound twice.
+func TestCacheAbandonsAConnectedNode(t *testing.T) {
+	for _, trouble := range troubles {
+		if trouble.name != "full" && trouble.name != "deaf to one" {
+			continue
+		}
+		for i := range *outageSeeds {
+			seed := *fromSeed + i
+			t.Run(fmt.Sprint(trouble.name, "/", seed), func(t *testing.T) {
+				runCacheScene(t, func(c *Config) {
+					c.Seed, c.Machines, c.Earlier, c.Timeout, c.HintBytes = seed, 3, nil, 0, 0
+					c.Cache.MinSpare, c.Cache.Strict, c.Mode = 5*cacheBytes, true, []op.Mode{op.Strict, op.Sloppy}[seed%2]
+				}, func(s *cacheScene) {
+					m, name := s.machines[2], strings.Repeat("k", 500)
+					s.client = s.listen(1)
+					s.must("set deleted old")
+					trouble.begin(s, m)
+					s.client.do("set noticed 1")
+					s.runFor(2 * noticedWithin)
+					s.must("del deleted")
+					s.want["get deleted"] = ""
+					for i := 0; i < 450 && !t.Failed(); i++ {
+						s.must("set %d%s v", i, name)
+						s.runFor(200 * time.Millisecond)
+					}
+					s.heal()
+					m.disk.SetCapacity(1 << 40)
+					s.awaitFilled(m)
+					s.checkKeys(m.index, "quorum call all all")
+				})
+			})
+		}
+	}
+}

@@ -2,8 +2,11 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"time"
 
 	"kvstore/cluster/ring"
@@ -111,6 +114,11 @@ func (t *Transport) SetPeers(peers []rpc.Peer) {
 	for _, p := range peers {
 		if p.ID != t.id {
 			t.peers[p.ID] = true
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(t.sending)) {
+		if s := t.sending[id]; !t.peers[id] && !s.over {
+			n.end(s, errors.New("no longer a peer"), 5*time.Millisecond)
 		}
 	}
 	n.reconnect(t, 20*time.Millisecond)

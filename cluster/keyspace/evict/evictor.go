@@ -37,6 +37,8 @@ type Options struct {
 	EndTurn     func()
 	Comparisons Comparisons
 	Hints       func() (count int64)
+	// Appeal is called repeatedly while shedding does not keep the backlog from growing towards its bound.
+	Appeal func()
 	// Behind reports whether a member says that its copies are out of date.
 	Behind func(ring.NodeID) bool
 	// Refuses reports whether the disk refuses writes. It may still take deletes.

@@ -32,6 +32,8 @@ type Limit struct {
 	Policy Policy
 	// Strict lets this node choose strict keys too, except those of a strict prefix. Reports do not have it.
 	Strict bool
+	// MinSpare replaces minSpare unless it is 0. Simulations set it, and reports do not have it.
+	MinSpare int64
 }
 
 // Room says what happens to a write that adds data. Its values travel between nodes.

@@ -1,6 +1,7 @@
 package evict
 
 import (
+	"cmp"
 	"time"
 
 	"kvstore/cluster/ring"
@@ -35,8 +36,15 @@ func (s size) needsShedding(l Limit) bool {
 
 // overflows reports whether the backlog has used up the spare room.
 func (s size) overflows(l Limit) bool {
-	return l.Bytes > 0 && s.total()-l.Bytes >= max(l.Bytes/spareShare, minSpare)
+	return l.Bytes > 0 && s.total()-l.Bytes >= l.spare()
 }
+
+// nearsOverflow reports whether the backlog has used up half of the spare room.
+func (s size) nearsOverflow(l Limit) bool {
+	return s.needsShedding(l) && min(s.total()-l.Bytes, s.backlog) >= l.spare()/2
+}
+
+func (l Limit) spare() int64 { return max(l.Bytes/spareShare, cmp.Or(l.MinSpare, minSpare)) }
 
 // size measures this node.
 func (e *Evictor) size() size {
@@ -59,6 +67,9 @@ func (e *Evictor) size() size {
 func (e *Evictor) shed() {
 	for e.await(e.burdened) {
 		e.o.Comparisons.Shed(e.o.Work.Context())
+		if e.size().nearsOverflow(e.own().Limit) {
+			e.o.Appeal()
+		}
 		e.pause(shedEvery)
 	}
 }

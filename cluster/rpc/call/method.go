@@ -128,4 +128,6 @@ const (
 	Clients Method = 190
 	// Settings is Users for the settings that all nodes share. Since protocol 13.
 	Settings Method = 191
+	// Sideline finds and disconnects the member that blocks a full cache; see package sideline. Since protocol 13.
+	Sideline Method = 210
 )
