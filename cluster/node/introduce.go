@@ -3,11 +3,11 @@ package node
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/merkle"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 )
@@ -82,9 +82,18 @@ func (n *Node) introduce(id ring.NodeID, connection uint64) {
 	})
 }
 
-// awaitsIntroduction reports whether this node has connections, none of which is introduced. After a start that takes
-// seconds if another member is silent.
+// awaitsIntroduction reports whether none of this node's connections is introduced, or a member may still turn out
+// to be up. After a start that takes seconds if another member is silent.
 func (n *Node) awaitsIntroduction(r *ring.Ring) bool {
-	isConnected := slices.ContainsFunc(r.Members, func(m ring.Member) bool { return n.rpc.Connected(m.ID) })
-	return isConnected && !slices.ContainsFunc(r.Members, func(m ring.Member) bool { return n.reach.Usable(m.ID) })
+	isConnected, isIntroduced := false, false
+	for _, m := range r.Members {
+		if m.ID == n.id.Node || m.State == ring.Removed {
+			continue
+		}
+		if n.state.ReachOf(m.ID) == quorum.Unknown {
+			return true
+		}
+		isConnected, isIntroduced = isConnected || n.rpc.Connected(m.ID), isIntroduced || n.reach.Usable(m.ID)
+	}
+	return isConnected && !isIntroduced
 }

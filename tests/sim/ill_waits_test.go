@@ -114,7 +114,7 @@ func (s *cacheScene) writeDuringMove() error {
 		if err := writesSome(s); err != nil {
 			return err
 		}
-		s.runFor(300 * time.Millisecond)
+		s.runFor(450 * time.Millisecond)
 	}
 	return nil
 }

@@ -79,8 +79,8 @@ type Options struct {
 	Jitter func(time.Duration) time.Duration
 	Jobs   *jobs.Board // may be nil
 	Logger zerolog.Logger
-	// AwaitsIntroduction, if set, reports that this node has connections, but requests use none of them yet. It begins no
-	// transfer then, because writes would lack its acknowledgement.
+	// AwaitsIntroduction, if set, reports that this node is still finding out which members it can use. It begins no
+	// transfer then, because it could neither acknowledge nor lead writes.
 	AwaitsIntroduction func(*ring.Ring) bool
 }
 
