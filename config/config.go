@@ -29,6 +29,7 @@ type Config struct {
 		ListenPlain    string
 		Databases      int
 		Appear         string
+		Scope          string
 		Unixsocket     string
 		UnixsocketMode fs.FileMode
 		IPVersion      string

@@ -122,6 +122,8 @@ func (s *session) start(cmd *command.Command, args [][]byte, levels op.Levels) b
 		return s.runWait(cmd, args, levels)
 	case cmd.Op != nil:
 		return s.runOp(cmd, args, levels)
+	case cmd.Spread != nil && s.awaitsPeers(cmd, args):
+		return false
 	case cmd.Messaging != 0:
 		return s.runMessaging(cmd, args, levels)
 	case cmd.Local != nil:
@@ -207,7 +209,7 @@ func (s *session) runLocal(cmd *command.Command, args [][]byte, levels op.Levels
 	if c.Err != nil {
 		dst.b = command.AppendError(dst.b[:from], s.server.refusal(c.Err))
 	}
-	c.Args, c.Out = nil, nil
+	c.Args, c.Out, c.Answers = nil, nil, nil
 	took := time.Since(began)
 	s.counters.complete(cmd, dst.b[from:], took)
 	s.slowLog.add(cmd, args, took)

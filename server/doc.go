@@ -92,6 +92,8 @@
 //   - Blocking commands (waiter.go): a state machine on the session's loop, which reads lengths, waits in the
 //     hub's queues, and takes by a transaction. Other commands on the key let it go first (waiter_yield.go).
 //     Elements that do not reach the client return to their key (waiter_delivery.go).
+//   - Commands on clients (dispatch_peers.go): one that concerns other nodes waits for their answers, and then
+//     runs like any Local command.
 //   - Redirects: with server.routing = "redirect", server/cli/redirect.go answers MOVED for keys of other
 //     nodes.
 package server

@@ -73,7 +73,7 @@ func (s *session) postpones(cmd *command.Command, args [][]byte) (waits bool) {
 		executesWrites := s.client.InMulti && s.client.Multi.Writes && cmd.Has(command.Executes)
 		waits = s.server.env.MayWrite(cmd, args) || cmd.Has(command.WritesInRedis) || executesWrites
 	case pausedAll:
-		waits = !cmd.Has(command.Unpauses)
+		waits = !cmd.Has(command.Unpauses) && !s.hasInquired()
 	}
 	s.flow.setPostponed(waits, &s.server.blocked)
 	return waits

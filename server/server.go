@@ -53,6 +53,9 @@ type Options struct {
 	// Waits, Broker and Redirects.
 	Env *command.Env
 
+	// LastID precedes the ID of the first client. The nodes of a cluster need RandomIDs.
+	LastID uint64
+
 	// RefuseAddr returns why a client at an address is refused, or "" to accept it. nil accepts
 	// all.
 	RefuseAddr func(from net.Addr) string
@@ -111,6 +114,7 @@ type Server struct {
 	programs     *command.Programs         // of the transactor
 	pauseCounter pauseCounter              // the cluster, or nil
 	peerWatcher  peerWatcher               // the cluster, or nil
+	clientRelay  clientRelay               // the cluster, or nil
 	isSingle     func(local net.Addr) bool // whether an address is one of SingleAddr
 	seed         maphash.Seed              // for hashes of keys
 
@@ -192,6 +196,10 @@ func New(o Options) (*Server, error) {
 	s.isSingle = listen.Matcher(o.SingleAddr + "," + o.PlainAddr)
 	s.pools.init()
 	s.limits.init(&o)
+	s.lastID.Store(o.LastID)
+	if s.clientRelay, _ = s.cluster.(clientRelay); s.clientRelay != nil {
+		s.clientRelay.ServeClients(s.env.ServePeer)
+	}
 	return s, nil
 }
 

@@ -46,6 +46,7 @@ type session struct {
 	presence presence
 	patience patience
 	outage   outage
+	inquiry  *inquiry // or nil
 	messages sentMessages
 	memory   memoryShare
 	window   windowShare

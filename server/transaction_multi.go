@@ -118,16 +118,33 @@ func (t *transaction) continueExec() (done bool) {
 				return false
 			}
 			t.out = append(t.out, overloadedReply...)
-		case !s.flow.isClosed() && !s.presence.isGone():
-			c, began := s.ctx, time.Now()
-			c.Args, c.Levels, c.Out, c.Err, c.InExec = args, s.client.Levels, nil, nil, true
-			cmd.Local(&c)
-			t.out = append(t.out, replyOf(&c)...)
-			t.accountOuter(cmd, args, t.out[len(out):], began)
-			if cmd.Messaging != 0 {
-				s.server.hub.Sync(func() { s.conn.Post((*announceWork)(t)) })
-				return false
-			}
+		case s.flow.isClosed() || s.presence.isGone():
+		case cmd.Spread != nil && t.awaitsPeers(cmd, args), !t.runLocal(cmd, args, nil):
+			return false
 		}
 	}
+}
+
+// awaitsPeers reports whether an outer command has to wait for other nodes. EXEC then goes on with their answers.
+func (t *transaction) awaitsPeers(cmd *command.Command, args [][]byte) bool {
+	var q *inquiry
+	q = t.session.inquire(cmd, args, func() {
+		if t.session.flow.isClosed() || t.runLocal(cmd, args, q.answers) {
+			t.endIf(t.continueExec())
+		}
+	})
+	return q != nil
+}
+
+// runLocal runs an outer command that is Local, and reports whether EXEC may go on at once.
+func (t *transaction) runLocal(cmd *command.Command, args [][]byte, answers []command.Answer) bool {
+	s, from, began := t.session, len(t.out), time.Now()
+	c := s.ctx
+	c.Args, c.Levels, c.Out, c.Err, c.InExec, c.Answers = args, s.client.Levels, nil, nil, true, answers
+	cmd.Local(&c)
+	t.out = append(t.out, replyOf(&c)...)
+	if t.accountOuter(cmd, args, t.out[from:], began); cmd.Messaging != 0 {
+		s.server.hub.Sync(func() { s.conn.Post((*announceWork)(t)) })
+	}
+	return cmd.Messaging == 0
 }

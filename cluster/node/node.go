@@ -35,6 +35,7 @@ import (
 	"kvstore/cluster/node/votes"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/datadir"
+	"kvstore/cluster/ring"
 	"kvstore/cluster/ring/transfer"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock/hlc"
@@ -76,6 +77,7 @@ type Node struct {
 	skew   clockSkew
 
 	scripts scriptRelay
+	clients atomic.Pointer[func(ring.NodeID, []byte) ([]byte, error)] // see ServeClients
 
 	// The ring.
 	ring      *member.View

@@ -43,6 +43,7 @@ type Hub struct {
 	awaited [4096]atomic.Int32
 	queues  atomic.Int32 // the sum of awaited
 
+	redirects atomic.Pointer[Listeners]
 	meeting   meeting
 	delivered numbers
 	delays    chan struct{} // holds a token after a message was delayed

@@ -21,6 +21,9 @@ const (
 	noticeRestart  notice = 11 // outside of the stream: the receiver's stream has to begin anew
 	noticeDeposit  notice = 12 // its number ‖ its data, or nothing to withdraw it
 	noticeNumbered notice = 13 // the number of an Envelope (8) ‖ the body of a noticeMessage
+
+	noticeRedirected notice = 14 // the receiver's client ‖ an invalidation for it
+	noticeNoListener notice = 15 // the sender's client that a noticeRedirected has not found
 )
 
 func appendField(dst, b []byte) []byte {

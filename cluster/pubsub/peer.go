@@ -68,7 +68,7 @@ func (h *Hub) PeerDown(id ring.NodeID) {
 	p.escrow.lost = time.Now()
 	p.out.close()
 	h.learn(p, nil, true)
-	h.resetCache()
+	h.reportMissed(p)
 }
 
 // askAgain repeats the request for a node's stream, and reports whether it has. A node that has nothing to
@@ -141,7 +141,7 @@ func (h *Hub) process(p *peer, what notice, body []byte) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if h.learn(p, body, what == noticeSnapshot); what == noticeSnapshot {
-			h.resetCache()
+			h.reportMissed(p)
 			p.known = true
 			h.meet(p)
 		}
@@ -164,6 +164,10 @@ func (h *Hub) process(p *peer, what notice, body []byte) {
 	case noticeRead:
 		if client := r.Uvarint(); !r.Failed() {
 			h.Read(h.o.Self, client, r.Rest())
+		}
+	case noticeRedirected, noticeNoListener:
+		if client := r.Uvarint(); !r.Failed() {
+			h.processRedirect(p, what, client, r.Rest())
 		}
 	case noticeStored:
 		h.mu.RLock()

@@ -93,7 +93,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 		Table: table, Cluster: n.cluster, Config: live, Stats: command.NewStats(table), Shutdown: n.requestShutdown, SyncLog: n.cluster.SyncLog,
 		Scripts: newScripts(live, n.cluster, log.Logger), Rates: &command.KeyRates{Node: n.cluster}, Cache: n.cluster.Cache(),
 		Databases: c.Server.Databases, Single: c.Server.Appear == "single", CutOff: n.cluster.CutOff, MissingVotes: n.cluster.MissingVotes,
-		HasRing: func() bool { return n.cluster.Ring() != nil }, IsLeaving: n.leaving.Load,
+		HasRing: func() bool { return n.cluster.Ring() != nil }, IsLeaving: n.leaving.Load, ClusterScope: c.Server.Scope == "cluster",
 		Users: protect.users, Passwords: creds.Passwords, Info: info(c, file), Spool: spool.NewDir(vfs.OS{}, c.Storage.Dir),
 		Repair:   func() [][2]string { return repairLines(n.cluster) },
 		Transfer: func() [][2]string { return transferLines(n.cluster) },
@@ -202,7 +202,7 @@ func (n *node) serve(c *config.Config, secure *tls.Config, env *command.Env, pro
 		Addr: c.Server.Listen, SingleAddr: c.Server.ListenSingle, PlainAddr: c.Server.ListenPlain, Unix: c.Server.Unixsocket, UnixMode: c.Server.UnixsocketMode,
 		TLS: secure, EventLoops: n.loops, Env: env, Limits: resp.Limits{Bulk: int(c.Server.MaxValue)},
 		MaxClients: c.Server.Maxclients, OutputLimit: int(c.Server.OutputLimit), IdleTimeout: c.Server.Timeout, Logger: n.log.Logger,
-		RefuseAddr: refuse,
+		RefuseAddr: refuse, LastID: server.RandomIDs(),
 	}
 	if c.Server.Routing == "redirect" {
 		o.Redirect = redirect(n.cluster)

@@ -68,8 +68,9 @@ func blocking(form popForm, kind op.Type, c *Command) *Command {
 func unblockCommand() *Command {
 	return &Command{
 		Name: "unblock", Arity: -3, Flags: clientCommandFlags | Admin, Since: "5.0.0", Complexity: "O(1)",
-		Summary: "Ends the wait of a connection of this node for a list, sorted set or stream.",
+		Summary: "Ends the wait of a connection of any node for a list, sorted set or stream.",
 		Args:    []Arg{integerArg("client-id"), oneOf("unblock-type", tokenArg("timeout", "TIMEOUT"), tokenArg("error", "ERROR")).optional()},
 		Local:   runClientUnblock,
+		Spread:  &Spread{Names: unblockedIDs, OnlyNamed: true, Serve: serveBy(runClientUnblock)},
 	}
 }

@@ -181,6 +181,6 @@ func runClientUnblock(c *Ctx) {
 	case !ok:
 		c.Error(resp.ErrTextNotInteger)
 	default:
-		c.Bool(c.Env.Clients.Unblock(uint64(id), withError))
+		c.Bool(c.Env.Clients.Unblock(uint64(id), withError) || len(c.Answers) > 0)
 	}
 }

@@ -25,7 +25,7 @@ func ownClientCommands() []*Command {
 	return []*Command{
 		{
 			Name: "id", Arity: 2, Flags: flags, Since: "5.0.0", Complexity: "O(1)",
-			Summary: "Returns the ID of the connection.",
+			Summary: "Returns the ID of the connection, which is unique in the cluster.",
 			Local:   func(c *Ctx) { c.Int(int64(c.Session.ID)) },
 		},
 		{

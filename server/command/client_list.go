@@ -23,23 +23,25 @@ func allClientsCommands() []*Command {
 			Complexity: "O(N) where N is the number of client connections",
 			History: []Change{{"2.8.12", "Added the field `id`."}, {"5.0.0", "Added `TYPE`."},
 				{"6.2.0", "Added `ID` and the field `laddr`."}, {"7.2.0", "Added the fields `lib-name` and `lib-ver`."}},
-			Summary: "Lists the connections of this node.",
+			Summary: "Lists the connections within `server.scope`, or those with some IDs at any node.",
 			Args:    []Arg{clientType.since("5.0.0").optional(), integerArg("client-id").after("ID").since("6.2.0").optional().multiple()},
 			Local:   runClientList,
+			Spread:  &Spread{Names: listedIDs, Serve: serveClientList},
 		},
 		{
 			Name: "kill", Arity: -3, Flags: flags, Since: "2.4.0",
 			Complexity: "O(N) where N is the number of client connections",
 			History: []Change{{"2.8.12", "Added filters."}, {"3.2.0", "Added the type `master`."},
 				{"6.2.0", "Added `LADDR`."}},
-			Summary: "Closes connections of this node.",
+			Summary: "Closes connections within `server.scope`, or the one with an ID at any node.",
 			Args: []Arg{oneOf("filter", stringArg("old-format"), block("new-format",
 				integerArg("client-id").after("ID").optional(), clientType.optional(),
 				stringArg("username").after("USER").optional(), stringArg("addr").after("ADDR").optional(),
 				stringArg("laddr").after("LADDR").since("6.2.0").optional(),
 				oneOf("skipme", tokenArg("yes", "YES"), tokenArg("no", "NO")).after("SKIPME").optional(),
 				integerArg("maxage").after("MAXAGE").optional()).multiple())},
-			Local: runClientKill,
+			Local:  runClientKill,
+			Spread: &Spread{Names: killedIDs, Serve: serveBy(runClientKill)},
 		},
 	}
 }
@@ -51,15 +53,17 @@ func pauseCommands() []*Command {
 		{
 			Name: "pause", Arity: -3, Flags: flags, Since: "2.9.50", Complexity: "O(1)",
 			History: []Change{{"6.2.0", "Added `WRITE` and `ALL`."}},
-			Summary: "Suspends the clients of this node for some milliseconds: their writes, or all commands.",
+			Summary: "Suspends the clients within `server.scope` for some milliseconds: their writes, or all commands.",
 			Args: []Arg{integerArg("timeout"), oneOf("mode", tokenArg("write", "WRITE"), tokenArg("all", "ALL")).
 				since("6.2.0").optional()},
-			Local: runClientPause,
+			Local:  runClientPause,
+			Spread: &Spread{Serve: serveBy(runClientPause)},
 		},
 		{
 			Name: "unpause", Traits: Unpauses, Arity: 2, Flags: flags, Since: "6.2.0", Complexity: "O(N) where N is the number of client connections",
 			Summary: "Resumes the clients after CLIENT PAUSE.",
-			Local:   func(c *Ctx) { c.Env.Clients.Unpause(); c.OK() },
+			Local:   runClientUnpause,
+			Spread:  &Spread{Serve: serveBy(runClientUnpause)},
 		},
 	}
 }
@@ -88,6 +92,11 @@ func runClientPause(c *Ctx) {
 		c.Env.Clients.Pause(time.Duration(millis)*time.Millisecond, all)
 		c.OK()
 	}
+}
+
+func runClientUnpause(c *Ctx) {
+	c.Env.Clients.Unpause()
+	c.OK()
 }
 
 // maxPause is ten years, in milliseconds.
@@ -141,27 +150,44 @@ func runClientInfo(c *Ctx) {
 
 func runClientList(c *Ctx) {
 	var f clientFilter
+	if !f.parseList(c) {
+		return
+	}
+	lists := []string{string(f.list(c))}
+	for _, a := range c.Answers {
+		lists = append(lists, string(a.Body))
+	}
+	slices.Sort(lists) // by ID, because each node has a range of them, and all have the same length
+	c.Out = resp.AppendVerbatim(c.Out, c.Session.Proto, "txt", strings.Join(lists, ""))
+}
+
+// parseList is parseKill for CLIENT LIST.
+func (f *clientFilter) parseList(c *Ctx) bool {
 	switch args := c.Args[2:]; {
 	case len(args) == 0:
 	case equalFold(args[0], "type") && len(args) == 2:
 		if !f.parseType(args[1]) {
 			c.unknownClientType(args[1])
-			return
+			return false
 		}
 	case equalFold(args[0], "id") && len(args) > 1:
 		for _, a := range args[1:] {
 			id, ok := resp.ParseInt64(a)
 			if !ok {
 				c.Error("ERR Invalid client ID")
-				return
+				return false
 			}
 			f.ids = append(f.ids, uint64(id))
 		}
 	default:
 		c.Error(resp.ErrTextSyntax)
-		return
+		return false
 	}
-	var text []byte
+	return true
+}
+
+// list returns the lines of the selected clients of this node.
+func (f *clientFilter) list(c *Ctx) (text []byte) {
 	now := time.Now()
 	for _, client := range c.Env.Clients.List() {
 		if client.ID == c.Session.ID {
@@ -171,7 +197,7 @@ func runClientList(c *Ctx) {
 			text = appendClient(text, &client, now)
 		}
 	}
-	c.Out = resp.AppendVerbatim(c.Out, c.Session.Proto, "txt", string(text))
+	return text
 }
 
 // appendClient appends a line of CLIENT LIST. Fields without a meaning here have the value of an
@@ -260,7 +286,7 @@ func runClientKill(c *Ctx) {
 		return
 	}
 	now := time.Now()
-	killed := int64(0)
+	killed := c.countElsewhere()
 	for _, client := range c.Env.Clients.List() {
 		if f.takes(&client.Session, c.Session.ID, now) && c.Env.Clients.Kill(client.ID) {
 			killed++

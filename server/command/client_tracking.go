@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvstore/cluster/pubsub"
 	"kvstore/cluster/ring"
 	"kvstore/resp"
 	"kvstore/server/push"
@@ -22,6 +23,7 @@ func trackingCommands() []*Command {
 				tokenArg("bcast", "BCAST").optional(), tokenArg("optin", "OPTIN").optional(),
 				tokenArg("optout", "OPTOUT").optional(), tokenArg("noloop", "NOLOOP").optional()},
 			Messaging: Announces, Local: runClientTracking,
+			Spread: &Spread{Names: listenerIDs, OnlyNamed: true, Serve: serveListener},
 		},
 		{
 			Name: "caching", Traits: Inert, Arity: 3, Flags: flags, Since: "6.0.0", Complexity: "O(1)",
@@ -68,7 +70,7 @@ type trackingOptions struct {
 const maxPrefixes = 1024
 
 // parse parses the options. It returns the error, or "".
-func (o *trackingOptions) parse(args [][]byte, broker *push.Broker) string {
+func (o *trackingOptions) parse(args [][]byte, exists func(client uint64) bool) string {
 	for i := 0; i < len(args); i++ {
 		switch word, more := args[i], i+1 < len(args); {
 		case equalFold(word, "redirect") && more:
@@ -79,7 +81,7 @@ func (o *trackingOptions) parse(args [][]byte, broker *push.Broker) string {
 				return "ERR A client can only redirect to a single other client"
 			case !ok:
 				return resp.ErrTextNotInteger
-			case !broker.Has(uint64(id)):
+			case !exists(uint64(id)):
 				return "ERR The client ID you want redirect to does not exist"
 			}
 			o.Redirect = uint64(id)
@@ -142,7 +144,7 @@ func overlap(prefix string, others []string, which string) string {
 
 func runClientTracking(c *Ctx) {
 	var o trackingOptions
-	switch text := o.parse(c.Args[3:], c.Env.Broker); {
+	switch text := o.parse(c.Args[3:], func(id uint64) bool { return len(c.Answers) > 0 || c.Env.Broker.Has(id) }); {
 	case text != "":
 		c.Error(text)
 	case equalFold(c.Args[2], "on"):
@@ -168,7 +170,11 @@ func (c *Ctx) startTracking(o *trackingOptions) {
 	o.Prefixes = append(o.Prefixes, present.Prefixes...)
 	slices.Sort(o.Prefixes)
 	o.Prefixes = slices.Compact(o.Prefixes)
-	c.Session.Push.Track(o.Tracking)
+	var route *pubsub.Route
+	if len(c.Answers) > 0 {
+		route = c.Env.Broker.Hub.RouteTo(c.Answers[0].From, o.Redirect)
+	}
+	c.Session.Push.Track(o.Tracking, route)
 	c.OK()
 }
 

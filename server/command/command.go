@@ -64,6 +64,8 @@ type Command struct {
 
 	// Messaging is set for Local commands that concern the subscribers of all nodes.
 	Messaging Messaging
+	// Spread is set for Local commands that may concern the clients of other nodes.
+	Spread *Spread
 
 	// ReturnsValue reports whether a call that may write also returns the old value of the key. The
 	// call then counts as a read too. nil means never.

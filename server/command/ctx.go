@@ -22,6 +22,7 @@ type Ctx struct {
 	More    op.Pages // a Wait command may set it to the rest of a long reply
 	Tx      *Tx      // nil outside of transactions
 	InExec  bool     // the reply of a Local command is part of that of EXEC, so it must not be empty
+	Answers []Answer // of other nodes; see Spread
 }
 
 // levels returns the consistency levels of this run.

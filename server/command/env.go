@@ -39,6 +39,8 @@ type Env struct {
 	Databases int
 	// Single reports that all clients see a standalone Redis.
 	Single bool
+	// ClusterScope reports that server.scope is cluster.
+	ClusterScope bool
 	// Redirects reports that the node replies MOVED for keys of other nodes; see Ctx.slots.
 	Redirects bool
 	// Memory returns what the memory budget is used for; may be nil.

@@ -30,6 +30,7 @@ func NewBroker(hub *pubsub.Hub) *Broker {
 	b := &Broker{Hub: hub, clients: make(map[uint64]*Client)}
 	b.table = table{maxKeys: DefaultMaxKeys, keys: make(map[string]readers), prefixes: make(map[string]trackers), trackers: make(trackers)}
 	b.limit.Store(DefaultLimit)
+	hub.SetListeners(b)
 	return b
 }
 

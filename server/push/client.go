@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"kvstore/cluster/pubsub"
+	"kvstore/cluster/ring"
 )
 
 // Client is the subscriptions, the tracking and the inbox of one connection.
@@ -14,6 +15,8 @@ type Client struct {
 	wake   func()
 	active atomic.Bool
 	held   int // the size of the subscriptions; belongs to the owner
+
+	listensTo []ring.NodeID // that redirect invalidations to the client; guarded by Broker.mu
 
 	// The owner changes these under mu, and reads them without it.
 	subscriptions [pubsub.Shard + 1]map[string]*subscription

@@ -3,7 +3,7 @@ package push
 import (
 	"sync/atomic"
 
-	"github.com/tidwall/redcon"
+	"kvstore/cluster/pubsub"
 )
 
 // Tracking is the options of CLIENT TRACKING.
@@ -20,12 +20,14 @@ func (t Tracking) Broadcast() bool { return len(t.Prefixes) > 0 }
 // tracker is a client's tracking from ON to OFF. It changes under Broker.mu and Client.mu.
 type tracker struct {
 	Tracking
-	client *Client     // nil after OFF
-	broken atomic.Bool // the client of Redirect is gone
+	client *Client       // nil after OFF
+	broken atomic.Bool   // the client of Redirect is gone
+	route  *pubsub.Route // to that client at another node, or nil; guarded by Broker.mu alone
 }
 
 // Track turns tracking on, or changes its options. The prefixes must include the present ones.
-func (c *Client) Track(options Tracking) {
+// route is nil unless the client of Redirect is at another node.
+func (c *Client) Track(options Tracking, route *pubsub.Route) {
 	b := c.broker
 	c.active.Store(true)
 	b.mu.Lock()
@@ -34,7 +36,7 @@ func (c *Client) Track(options Tracking) {
 		c.tracker = &tracker{client: c}
 	}
 	t := c.tracker
-	t.Tracking = options
+	t.Tracking, t.route = options, route
 	t.broken.Store(false)
 	c.mu.Unlock()
 	b.trackers[t] = struct{}{}
@@ -85,12 +87,7 @@ func (b *Broker) tell(t *tracker, it item, writer uint64) {
 	case t.client == nil, t.NoLoop && t.client.id == writer:
 	case t.Redirect == 0:
 		t.client.put(it)
-	case b.clients[t.Redirect] != nil:
-		it.redirected = true
-		b.clients[t.Redirect].active.Store(true)
-		b.clients[t.Redirect].put(it)
 	default:
-		t.broken.Store(true)
-		t.client.put(item{kind: itemBrokenRedirect, data: redcon.AppendUint(nil, t.Redirect)})
+		b.redirect(t, it)
 	}
 }
