@@ -185,3 +185,14 @@ func (c *Config) Text(key string) string {
 	}
 	return f.at(c).String()
 }
+
+// Shared returns the values of the settings that should be the same at all nodes, by key.
+func (c *Config) Shared() map[string]string {
+	values := map[string]string{}
+	for _, f := range Fields() {
+		if f.Shared {
+			values[f.Key] = f.at(c).String()
+		}
+	}
+	return values
+}

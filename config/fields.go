@@ -12,6 +12,7 @@ type Field struct {
 	Key     string // section.key
 	Default string
 	Runtime bool // CONFIG SET may change it
+	Shared  bool // it governs the data of all nodes, so with server.scope CONFIG SET changes it everywhere
 	Secret  bool // the value is masked
 	// Readable marks a secret that CONFIG GET shows anyway, as Redis does.
 	Readable bool
@@ -154,7 +155,7 @@ func Fields() []Field {
 		{Key: "server.subscriber_limit", Default: "32MiB", Runtime: true,
 			Doc: "Maximum size of the messages and invalidations that wait for one client. Above it the connection is closed.",
 			at:  func(c *Config) value { return size{&c.Server.SubscriberLimit, 1 * MiB, 1 * GiB} }},
-		{Key: "server.notify_keyspace_events", Default: "", Runtime: true,
+		{Key: "server.notify_keyspace_events", Default: "", Runtime: true, Shared: true,
 			Doc: "Keyspace events to publish, in the letters of Redis's notify-keyspace-events, such as Ex for expired keys. All nodes publish the events that any running node names.",
 			at:  func(c *Config) value { return eventLetters{&c.Server.NotifyKeyspaceEvents} }},
 		{Key: "server.tracking_max_keys", Default: "1000000", Runtime: true,
@@ -341,7 +342,7 @@ func Fields() []Field {
 			Doc: "Number of partitions that move to this node at the same time.",
 			at:  func(c *Config) value { return integer{p: &c.Transfer.Moves, min: 1, max: 128} }},
 
-		{Key: "script.time_limit", Default: "5s", Runtime: true,
+		{Key: "script.time_limit", Default: "5s", Runtime: true, Shared: true,
 			Doc: "A script that runs longer is stopped, and none of its writes are stored.",
 			at:  func(c *Config) value { return duration{&c.Script.TimeLimit, time.Millisecond, time.Hour} }},
 		{Key: "script.memory_limit", Default: "256MiB", Runtime: true,
@@ -400,10 +401,10 @@ func Fields() []Field {
 			Doc: "Use the AWS role of the instance, task or pod instead of keys. Only then does kvstore ask a metadata address.",
 			at:  func(c *Config) value { return boolean{&c.Backup.S3UseRole} }},
 
-		{Key: "cache.max_size", Default: "0B", Runtime: true,
+		{Key: "cache.max_size", Default: "0B", Runtime: true, Shared: true,
 			Doc: "Maximum size of the keys and values that this node holds on its disk, before compression: maxmemory of Redis. The disk must be twice as large. 0 means no limit.",
 			at:  func(c *Config) value { return size{&c.Cache.MaxSize, 0, 1024 * TiB} }},
-		{Key: "cache.policy", Default: "noeviction", Runtime: true,
+		{Key: "cache.policy", Default: "noeviction", Runtime: true, Shared: true,
 			Doc: "What happens near cache.max_size: maxmemory-policy of Redis. allkeys-lru deletes the keys that were used longest ago, and volatile-lru only those with a TTL. If nothing can be deleted, writes that add data get OOM.",
 			at: func(c *Config) value {
 				return choice{&c.Cache.Policy, []string{"noeviction", "allkeys-lru", "volatile-lru"}}

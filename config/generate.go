@@ -71,6 +71,9 @@ func Reference() string {
 			if f.Runtime {
 				doc += " *Live.*"
 			}
+			if f.Shared {
+				doc += " *[Shared](scope.md#settings).*"
+			}
 			fmt.Fprintf(&b, "| `%s` | `%s` | %s | %s |\n", f.Key, f.at(c).toml(), f.Allowed(), doc)
 		}
 	}

@@ -79,33 +79,9 @@ func (l *Live) Get(pattern string) [][2]string {
 // subscribers before it returns. A change is a pair of key and value. After an error, at is the
 // index of the rejected change.
 func (l *Live) Set(changes [][2]string) (at int, err error) {
-	keys := make([]string, len(changes))
-	for i, change := range changes {
-		keys[i] = strings.ToLower(change[0])
-		f, ok := lookup(keys[i])
-		if !ok {
-			return i, unknownKey(keys[i], "CONFIG SET")
-		}
-		if !f.Runtime {
-			return i, &Error{Key: keys[i], Value: f.mask(strconv.Quote(change[1])), Origin: "CONFIG SET",
-				Problem: "cannot be changed while the node runs; change it in the file and restart"}
-		}
-	}
 	l.setMu.Lock()
 	defer l.setMu.Unlock()
-	next := l.Config()
-	for i, change := range changes {
-		if err := next.apply(Setting{Key: keys[i], Value: change[1], Origin: "CONFIG SET"}); err != nil {
-			return i, err
-		}
-	}
-	if err := next.resolvePasswords(keys); err != nil {
-		return slices.Index(keys, err.Key), err
-	}
-	if mistakes := next.validate(); len(mistakes) > 0 {
-		return max(0, slices.Index(keys, mistakes[0].Key)), mistakes[0]
-	}
-	uses, at, err := l.prepare(next, keys)
+	next, uses, at, err := l.plan(changes)
 	if err != nil {
 		return at, err
 	}
@@ -116,11 +92,49 @@ func (l *Live) Set(changes [][2]string) (at int, err error) {
 		use()
 	}
 	for _, s := range l.subscribers {
-		if slices.Contains(keys, s.key) {
+		if slices.ContainsFunc(changes, func(change [2]string) bool { return strings.EqualFold(change[0], s.key) }) {
 			s.notify(next.clone())
 		}
 	}
 	return 0, nil
+}
+
+// Try returns the configuration or the error that Set would give. It changes nothing.
+func (l *Live) Try(changes [][2]string) (next *Config, at int, err error) {
+	l.setMu.Lock()
+	defer l.setMu.Unlock()
+	next, _, at, err = l.plan(changes)
+	return next, at, err
+}
+
+// plan checks changes, and loads the resources that they name. The caller holds setMu.
+func (l *Live) plan(changes [][2]string) (next *Config, uses []func(), at int, err error) {
+	keys := make([]string, len(changes))
+	for i, change := range changes {
+		keys[i] = strings.ToLower(change[0])
+		f, ok := lookup(keys[i])
+		if !ok {
+			return nil, nil, i, unknownKey(keys[i], "CONFIG SET")
+		}
+		if !f.Runtime {
+			return nil, nil, i, &Error{Key: keys[i], Value: f.mask(strconv.Quote(change[1])), Origin: "CONFIG SET",
+				Problem: "cannot be changed while the node runs; change it in the file and restart"}
+		}
+	}
+	next = l.Config()
+	for i, change := range changes {
+		if err := next.apply(Setting{Key: keys[i], Value: change[1], Origin: "CONFIG SET"}); err != nil {
+			return nil, nil, i, err
+		}
+	}
+	if err := next.resolvePasswords(keys); err != nil {
+		return nil, nil, slices.Index(keys, err.Key), err
+	}
+	if mistakes := next.validate(); len(mistakes) > 0 {
+		return nil, nil, max(0, slices.Index(keys, mistakes[0].Key)), mistakes[0]
+	}
+	uses, at, err = l.prepare(next, keys)
+	return next, uses, at, err
 }
 
 // Describe returns a line for each key with its value and origin. It masks secrets.

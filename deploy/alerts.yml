@@ -256,6 +256,16 @@ groups:
           description: "replication.mode differs between nodes; kvstore status names them"
           guide: docs/failures.md#nodes-have-different-modes
 
+      - alert: KvstoreSettingsDiffer
+        expr: count by (job, name) (count by (job, name, value) (kvstore_shared_setting)) > 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Nodes have different settings
+          description: "{{ $labels.name }} differs between nodes; kvstore status names them"
+          guide: docs/failures.md#nodes-have-different-settings
+
       - alert: KvstoreFewPartitions
         expr: max by (job) (kvstore_few_partitions) > 0
         for: 15m

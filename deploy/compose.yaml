@@ -14,6 +14,7 @@ x-node: &node
     KVSTORE_SERVER_REQUIREPASS: ${KVSTORE_PASSWORD:?choose a password for clients}
     KVSTORE_CLUSTER_SECRET: ${KVSTORE_SECRET:?create one with head -c 32 /dev/urandom | base64}
     KVSTORE_SERVER_LISTEN_SINGLE: 0.0.0.0:6380
+    KVSTORE_SERVER_SCOPE: ${KVSTORE_SCOPE:-cluster} # node keeps CLIENT and CONFIG SET to the node that gets them
     KVSTORE_CLUSTER_PROFILE: ${KVSTORE_PROFILE:-dynamo} # choose redis for a new cluster that replaces a Redis
     KVSTORE_REPLICATION_MODE: ${KVSTORE_MODE:-} # empty leaves it to the profile
     KVSTORE_CLUSTER_JOIN: n1:7946,n2:7946,n3:7946

@@ -28,12 +28,15 @@ func (n *Node) openFunctions() error {
 	return err
 }
 
-// exchangeRegistries gives this node and a member that has connected the same users, prefixes and functions.
+// exchangeRegistries gives this node and a member that has connected the same users, prefixes, settings and functions.
 func (n *Node) exchangeRegistries(id ring.NodeID) error {
 	if err := n.users.Exchange(id); err != nil {
 		return err
 	}
 	if err := n.exchangePrefixes(id); err != nil {
+		return err
+	}
+	if err := n.exchangeSettings(id); err != nil {
 		return err
 	}
 	return n.functions.Exchange(id)

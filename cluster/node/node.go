@@ -31,6 +31,7 @@ import (
 	"kvstore/cluster/node/prefix"
 	"kvstore/cluster/node/registry"
 	"kvstore/cluster/node/release"
+	"kvstore/cluster/node/settings"
 	"kvstore/cluster/node/spare"
 	"kvstore/cluster/node/votes"
 	"kvstore/cluster/replica"
@@ -87,6 +88,7 @@ type Node struct {
 	users     *registry.Registry
 	functions *registry.Registry
 	prefixes  *prefix.Set
+	settings  *settings.Store
 	restored  restoredMembers
 
 	// The data.

@@ -46,6 +46,7 @@ func (n *Node) connect() error {
 	n.work.Go(n.users.Run)
 	n.work.Go(n.functions.Run)
 	n.work.Go(n.prefixes.Run)
+	n.work.Go(n.settings.Run)
 	n.work.Go(n.handoff.Run)
 	n.work.Go(n.lag.Run)
 	n.work.Go(n.collections.sweep)

@@ -65,6 +65,8 @@ type Options struct {
 	AutoPartitions bool
 	// PreferPrimary makes one node the primary of all partitions that it holds; see ring.Ring.OnePrimary.
 	PreferPrimary bool
+	// Shared has the configured values of the settings that clients may change for all nodes; see Node.Settings.
+	Shared map[string]string
 	// Secrets returns the cluster's secrets, at least one. The node uses the first and accepts all
 	// of them. See SecretsChanged. nil means that there is no secret.
 	Secrets func() [][]byte

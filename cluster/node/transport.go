@@ -61,6 +61,7 @@ func (e events) PeerUp(id ring.NodeID) {
 	n.users.PeerUp(id)
 	n.functions.PeerUp(id)
 	n.prefixes.PeerUp(id)
+	n.settings.PeerUp(id)
 	n.introduce(id, n.reach.Connected(id))
 	n.greetScripts(id)
 	n.handoff.PeerUp(id)

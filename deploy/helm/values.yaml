@@ -18,7 +18,7 @@ tls:
   secret: ""
 
 # The sections of kvstore.toml. The templates add the addresses, the directory and the files of TLS.
-# They give a new release cluster.profile "redis". An upgrade keeps the profile that the release has.
+# They give a new release cluster.profile "redis" and server.scope "cluster". An upgrade keeps what the release has.
 config:
   server:
     drain_timeout: 100s

@@ -19,6 +19,7 @@ type NodeList struct {
 	Upgrade       string               `json:"upgrade,omitempty"`        // what an upgrade waits for; absent once it is final
 	FewPartitions string               `json:"few_partitions,omitempty"` // the advice to double the partitions, if a node has few
 	Profile       *Profile             `json:"profile,omitempty"`        // absent with the defaults of the profile dynamo
+	Overrides     map[string]string    `json:"overrides,omitempty"`      // the settings that CONFIG SET has changed for all nodes
 	Open          []string             `json:"open,omitempty"`           // what other machines may do unauthenticated
 	Filling       int                  `json:"filling,omitempty"`        // number of partitions that other nodes are filling
 	Refill        *FillProgress        `json:"refill,omitempty"`         // progress of filling; absent if there is none

@@ -41,6 +41,8 @@ type source struct {
 	backups func(*admin.NodeList)
 	// config returns the present settings.
 	config func() *config.Config
+	// overrides returns the settings that CONFIG SET has changed for all nodes.
+	overrides func() map[string]string
 	// centres adds the data centres.
 	centres func(*admin.NodeList)
 }
@@ -71,6 +73,9 @@ func (s *source) Nodes() admin.NodeList {
 	}
 	if s.config != nil {
 		list.Profile = profileOf(s.config(), s.node.Ring())
+	}
+	if s.overrides != nil {
+		list.Overrides = s.overrides()
 	}
 	list.FewPartitions = fewPartitions(s.node.Ring())
 	if s.unsettled != nil {

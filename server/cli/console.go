@@ -119,7 +119,7 @@ func (w watched) Sample() console.Sample {
 	}
 	s.Total.Transactions, s.Total.SpreadScripts, s.ToPrefer = m.Transactions.Load(), m.SpreadScripts.Load(), toPrefer(n.Ring())
 	_, levels := n.Replication()
-	s.Mode = levels.Mode.String()
+	s.Mode, s.Settings = levels.Mode.String(), w.live.Config().Shared()
 	s.Clients, _ = w.env.Clients.Count()
 	for _, wait := range w.env.Waits() {
 		s.Total.Waited = append(s.Total.Waited, console.Waited{For: wait.For, Total: wait.Total})

@@ -16,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster"
+	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/node/backup/repository"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
@@ -86,11 +87,13 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	}
 	files := newFileBudget(log.Logger)
 	options.Storage.MaxOpenTables = files.tables(0, 0)
+	options.Cache.Policy = evict.NoEviction // until followSettings
 	if n.cluster, err = cluster.Open(options); err != nil {
 		return nil, err
 	}
+	shared := followSettings(n.cluster, live, log.Logger)
 	env := &command.Env{
-		Table: table, Cluster: n.cluster, Config: live, Stats: command.NewStats(table), Shutdown: n.requestShutdown, SyncLog: n.cluster.SyncLog,
+		Table: table, Cluster: n.cluster, Config: live, Shared: shared, Stats: command.NewStats(table), Shutdown: n.requestShutdown, SyncLog: n.cluster.SyncLog,
 		Scripts: newScripts(live, n.cluster, log.Logger), Rates: &command.KeyRates{Node: n.cluster}, Cache: n.cluster.Cache(),
 		Databases: c.Server.Databases, Single: c.Server.Appear == "single", CutOff: n.cluster.CutOff, MissingVotes: n.cluster.MissingVotes,
 		HasRing: func() bool { return n.cluster.Ring() != nil }, IsLeaving: n.leaving.Load, ClusterScope: c.Server.Scope == "cluster",
@@ -154,9 +157,6 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 				log.Error().Err(err).Msg("cannot change the secrets of gossip; the old ones remain in use")
 			}
 		})
-	}
-	for _, key := range []string{"cache.max_size", "cache.policy", "cache.evict_strict"} {
-		live.Subscribe(key, func(c *config.Config) { n.cluster.Cache().SetLimit(cacheLimit(c)) })
 	}
 	configureBroker(live, env.Broker)
 	live.Subscribe("transfer.rate", func(c *config.Config) { n.cluster.SetTransferRate(int64(c.Transfer.Rate)) })
@@ -226,7 +226,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 		Source: &source{node: n.cluster, clusterName: c.Cluster.Name, join: n.cluster.MergeNodes, clock: n.cluster.ClockSkew, openings: n.openings, healthy: n.cluster.Healthy,
 			filling: func() *admin.FillProgress { return fillProgressOf(n.cluster) }, unsettled: n.cluster.Unsettled, upgrade: n.cluster.Upgrade,
 			moves: func() *admin.Moves { return movesOf(n.cluster) }, routable: n.routable, abstaining: n.cluster.Abstaining, missingVotes: n.cluster.MissingVotes, backups: backer{n.cluster}.describe,
-			config: live.Config, centres: func(list *admin.NodeList) { describeCentres(n.cluster, list) }},
+			config: live.Config, overrides: n.cluster.Settings().Overrides, centres: func(list *admin.NodeList) { describeCentres(n.cluster, list) }},
 		Guard:       protect.guard(c, n.cluster.Protected),
 		MayStop:     n.cluster.MayStop,
 		AnyMayStop:  n.cluster.AnyMayStop,
@@ -251,6 +251,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 			transferSampler(n.cluster),
 			backupSampler(n.cluster.BackedUp, n.cluster.AwaitsBackup, live),
 			scriptSampler(env.Scripts.Stats),
+			settingsSampler(live),
 			usersSampler(env.Users),
 			tlsSampler(protect.creds, n.server.FailedHandshakes),
 			logSampler(n.log.Lost),
@@ -284,7 +285,7 @@ func clusterOptions(c *config.Config, table *command.Table, creds *credentials, 
 			ReadTimeout: c.Replication.ReadTimeout, WriteTimeout: c.Replication.WriteTimeout},
 		Repair:      cluster.Repair{Period: c.Repair.Period, Delay: c.Repair.TombstoneAge, Rate: int64(c.Repair.Rate)},
 		Transfer:    cluster.Transfer{Rate: int64(c.Transfer.Rate), Moves: c.Transfer.Moves},
-		RemoveAfter: c.Cluster.RemoveAfter, Cache: cacheLimit(c),
+		RemoveAfter: c.Cluster.RemoveAfter, Cache: cacheLimit(c), Shared: c.Shared(),
 		AdoptTLS:  c.Cluster.TLSMode == "adopt",
 		HintBytes: int64(c.Hints.MaxBytes), HintAge: c.Hints.MaxAge,
 		KeepFlushed: c.Storage.KeepFlushed,

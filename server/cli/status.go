@@ -164,6 +164,7 @@ func writeStatus(out io.Writer, list admin.NodeList, now time.Time) error {
 	if list.Profile != nil {
 		fmt.Fprintln(out, profileText(list.Profile))
 	}
+	writeOverrides(out, list.Overrides)
 	if !list.Ready {
 		fmt.Fprintf(out, "%s is not ready: %s\n", self, list.Reason)
 	} else if list.MissingVotes != "" {

@@ -31,7 +31,7 @@ func configCommand() *Command {
 				Complexity: "O(N) where N is the number of settings given",
 				History:    []Change{{"7.0.0", "Accepts several settings."}},
 				Tips:       []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
-				Summary:    "Changes settings of this node at run time: all of them, or none after an error.",
+				Summary:    "Changes settings at run time: all of them, or none if one is invalid. `server.scope` says at which nodes.",
 				Args:       []Arg{block("data", stringArg("parameter"), stringArg("value")).multiple()},
 				Wait:       runConfigSet, // it may read files
 			},
@@ -114,15 +114,7 @@ func runConfigSet(ctx context.Context, c *Ctx) {
 		}
 		changes = append(changes, ch)
 	}
-	var pairs [][2]string
-	var names []string // the names that the client used
-	for _, ch := range changes {
-		if ch.key != "" {
-			pairs, names = append(pairs, [2]string{ch.key, ch.value}), append(names, ch.asked)
-		}
-	}
-	if at, err := c.Env.Config.Set(pairs); err != nil {
-		c.configRefused(names[at], err.Error())
+	if !c.applyChanges(ctx, slices.DeleteFunc(slices.Clone(changes), func(ch change) bool { return ch.key == "" })) {
 		return
 	}
 	for _, ch := range changes {
@@ -130,14 +122,37 @@ func runConfigSet(ctx context.Context, c *Ctx) {
 			ch.keep(c, ch.value)
 		}
 	}
-	if slices.ContainsFunc(changes, func(ch change) bool { return ch.key == "server.requirepass" }) {
-		if err := c.Env.Users.AdoptConfigured(ctx); err != nil {
-			c.Error("ERR the setting has changed, but the default user may still have the passwords of ACL SETUSER: " + err.Error())
-			return
-		}
-	}
 	c.awaitAnnounced(ctx) // other nodes publish the keyspace events that this one names
 	c.OK()
+}
+
+// applyChanges puts changes in force. After false it has replied.
+func (c *Ctx) applyChanges(ctx context.Context, changes []change) (ok bool) {
+	adoptsPassword := slices.ContainsFunc(changes, func(ch change) bool { return ch.key == passwordKey })
+	if c.sharesSettings() {
+		if changes, ok = c.share(ctx, changes); !ok {
+			return false
+		}
+		adoptsPassword = adoptsPassword && !replacesPassword(changes)
+	}
+	if at, err := c.Env.Config.Set(pairsOf(changes)); err != nil {
+		c.configRefused(changes[at].asked, err.Error())
+		return false
+	}
+	if adoptsPassword {
+		if err := c.Env.Users.AdoptConfigured(ctx); err != nil {
+			c.Error("ERR the setting has changed, but the default user may still have the passwords of ACL SETUSER: " + err.Error())
+			return false
+		}
+	}
+	return true
+}
+
+func pairsOf(changes []change) (pairs [][2]string) {
+	for _, ch := range changes {
+		pairs = append(pairs, [2]string{ch.key, ch.value})
+	}
+	return pairs
 }
 
 // planChange translates a setting to ours. If it cannot be changed, planChange replies with an

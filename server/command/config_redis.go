@@ -9,6 +9,7 @@ import (
 
 	"kvstore/resp"
 	"kvstore/resp/listen"
+	"kvstore/server/acl"
 )
 
 // redisOption is a setting of Redis that clients and tools use. It is a view of one of our
@@ -93,9 +94,13 @@ func (c *Ctx) ownSetting(key string) string {
 }
 
 // requirepass returns the password. Like Redis it shows the configured one, but it masks a password
-// that comes from a file.
+// that comes from a file, or from CONFIG SET at another node.
 func requirepass(c *Ctx) string {
-	if own := c.ownSetting("server.requirepass"); own != "" || len(c.Env.Passwords()) == 0 {
+	switch own := c.ownSetting(passwordKey); {
+	case c.coversCluster() && c.Env.Users.Open():
+		return ""
+	case c.coversCluster() && c.Env.Users.Login(acl.Default, own) == nil:
+	case own != "" || len(c.Env.Passwords()) == 0:
 		return own
 	}
 	return "********"

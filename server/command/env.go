@@ -17,6 +17,7 @@ type Env struct {
 	Table     *Table
 	Cluster   Cluster
 	Config    Config
+	Shared    SharedSettings // may be nil without ClusterScope
 	Clients   Clients
 	Waits     func() []Wait // may be nil
 	Broker    *push.Broker

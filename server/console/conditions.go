@@ -52,6 +52,7 @@ var (
 	jobFailing    = Condition{"JobFailing", Warning, "A background job keeps failing", "failures.md#a-background-job-keeps-failing"}
 	hintsDropped  = Condition{"HintsDropped", Warning, "Hints are dropped", "failures.md#hints-pile-up"}
 	modesDiffer   = Condition{"ModesDiffer", Warning, "Nodes have different modes", "failures.md#nodes-have-different-modes"}
+	settingsVary  = Condition{"SettingsDiffer", Warning, "Nodes have different settings", "failures.md#nodes-have-different-settings"}
 	fewPartitions = Condition{"FewPartitions", Warning, "A node has few partitions", "failures.md#a-node-has-few-partitions"}
 	rackCrowded   = Condition{"RackHoldsQuorum", Warning, "One rack holds a quorum", "failures.md#one-rack-holds-a-quorum"}
 	backupOld     = Condition{"BackupOld", Warning, "The last backup is old", "failures.md#the-last-backup-is-old"}
@@ -64,7 +65,7 @@ var (
 // Conditions returns all conditions, the most severe first.
 func Conditions() []Condition {
 	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, noSpareNode, fewReplicas, nodeIll, nodeSuspect, nodeSilent, linkCut,
-		dcBehind, timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, jobFailing, hintsDropped, modesDiffer, fewPartitions, rackCrowded, backupOld, expiring, hintsWaiting, clientsWait,
+		dcBehind, timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, jobFailing, hintsDropped, modesDiffer, settingsVary, fewPartitions, rackCrowded, backupOld, expiring, hintsWaiting, clientsWait,
 		scriptsWait}
 }
 

@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -230,6 +231,10 @@ func (m *Monitor) Overview(ctx context.Context, known uint64) Overview {
 			found = append(found, a.vitals.Findings...)
 			mode := a.vitals.Mode
 			found.addIf(mode != own.Mode, modesDiffer, "replication.mode is %s at %s, but %s at %s", mode, member.Name, own.Mode, o.Self)
+			for _, key := range slices.Sorted(maps.Keys(own.Settings)) {
+				value, known := a.vitals.Settings[key]
+				found.addIf(known && value != own.Settings[key], settingsVary, "%s is %q at %s, but %q at %s", key, value, member.Name, own.Settings[key], o.Self)
+			}
 			for _, id := range a.vitals.Dead {
 				found.addIf(isSettled && settled[id] != "", linkCut, "%s is dead for %s, but alive for %s", settled[id], member.Name, o.Self)
 			}

@@ -121,6 +121,8 @@ type Figures struct {
 	CacheLimit   int64            `json:"cache_limit,omitempty"` // cache.max_size
 	CacheBytes   int64            `json:"cache_bytes,omitempty"`
 	Evicted      int64            `json:"evicted,omitempty"` // keys since the start
+
+	Settings map[string]string `json:"settings,omitempty"` // those that should be the same at all nodes
 }
 
 // Vitals is the report of a node to other nodes. It travels as JSON, so releases may add fields.

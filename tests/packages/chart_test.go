@@ -85,6 +85,9 @@ func testChartValues(t *testing.T, network *lab.Net) {
 	hasProfile := func(values string, flags ...string) bool {
 		return strings.Contains(render(t, "shop", values, flags...)["ConfigMap/shop"].text("data"), "profile")
 	}
+	hasScope := func(values string, flags ...string) bool {
+		return strings.Contains(render(t, "shop", values, flags...)["ConfigMap/shop"].text("data"), "scope")
+	}
 	var alerts any
 	check(t, yaml.Unmarshal([]byte(read(t, "../../deploy/alerts.yml")), &alerts))
 	dashboard := all.manifest["ConfigMap/shop-dashboard"].at("data").value.(map[string]any)["kvstore.json"]
@@ -95,7 +98,8 @@ func testChartValues(t *testing.T, network *lab.Net) {
 		"the job has its user":             login[0].text("value") == "archivist" && login[1].text("valueFrom.secretKeyRef.name") == "archive",
 		"nodes expect the backups":         strings.Contains(pod.text("containers"), "BACKUP_SCHEDULED") && !strings.Contains(usual.text("spec"), "BACKUP_SCHEDULED"),
 		"0.4.0 gets no newer setting":      !strings.Contains(older.text("spec"), "STOP_WAIT"),
-		"a new release is one Redis":       c.Cluster.Profile == "redis",
+		"a new release is one Redis":       c.Cluster.Profile == "redis" && c.Server.Scope == "cluster",
+		"other releases keep their scope":  !hasScope("", "--is-upgrade") && !hasScope("image: kvstore:0.5.0") && !hasScope("config: {server: {scope: node}}"),
 		"other releases stay as they are":  !hasProfile("", "--is-upgrade") && !hasProfile("image: kvstore:0.4.0") && !hasProfile("config: {cluster: {profile: dynamo}}"),
 		"config is merged":                 c.Server.StopDelay.Seconds() == 20 && c.Cluster.RemoveAfter > 0 && c.Cluster.Name == "shop",
 		"config restarts the pods":         usual.text("metadata.annotations.checksum/config") != all.set().text("template.metadata.annotations.checksum/config"),

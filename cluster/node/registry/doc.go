@@ -1,6 +1,6 @@
 // Package registry keeps a small map from names to values on every node, and does not interpret them. One
-// registry has the users of a cluster, one its functions, and one its strict prefixes. Nodes read their own
-// copy, so a login needs no other node.
+// registry has the users of a cluster, one its functions, one its strict prefixes, and one its shared settings.
+// Nodes read their own copy, so a login needs no other node.
 //
 // # The life of a change
 //

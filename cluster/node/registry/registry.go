@@ -188,6 +188,13 @@ func (r *Registry) replace(next entries) {
 	}
 }
 
+// SaveAgain calls Options.Save although no entry has changed. Run repeats it after a failure.
+func (r *Registry) SaveAgain() {
+	r.storing <- struct{}{}
+	defer func() { <-r.storing }()
+	r.save()
+}
+
 func (r *Registry) save() {
 	err := r.o.Save(r.state.Load().encoded)
 	if err != nil && !r.failing {

@@ -12,6 +12,13 @@ cluster.profile, unless config has it: redis for a new release. An upgrade keeps
 {{- if and $isRedis (not (include "kvstore.isBefore050" .)) }}redis{{ end -}}
 {{- end }}
 
+{{/* server.scope by the same rule: cluster for a new release. An image before 0.6.0 would refuse the key. */}}
+{{- define "kvstore.scope" -}}
+{{- $live := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name | dig "data" "kvstore.toml" "" -}}
+{{- $isCluster := or .Release.IsInstall (contains "\nscope = \"cluster\"" $live) -}}
+{{- if and $isCluster (not (regexMatch `:v?0\.[0-5]\.[^/]*$` .Values.image)) }}cluster{{ end -}}
+{{- end }}
+
 {{/* kvstore.toml: the settings that the other templates rely on, overridden by config. */}}
 {{- define "kvstore.toml" -}}
 {{- $name := .Release.Name -}}
@@ -24,6 +31,9 @@ cluster.profile, unless config has it: redis for a new release. An upgrade keeps
 {{- $admin := dict "listen" "0.0.0.0:9121" -}}
 {{- with include "kvstore.profile" . -}}
   {{- $_ := set $cluster "profile" . -}}
+{{- end -}}
+{{- with include "kvstore.scope" . -}}
+  {{- $_ := set $server "scope" . -}}
 {{- end -}}
 {{- if not (include "kvstore.alone" .) -}}
   {{- /* Only these three pods can create the cluster. Further pods join it. */ -}}
@@ -45,6 +55,9 @@ cluster.profile, unless config has it: redis for a new release. An upgrade keeps
 {{- if eq (dig "cluster" "profile" "" $all) "dynamo" -}}
   {{- /* It is the default, and a pod of 0.4.0 would refuse the key. */ -}}
   {{- $_ := unset $all.cluster "profile" -}}
+{{- end -}}
+{{- if eq (dig "server" "scope" "" $all) "node" -}}
+  {{- $_ := unset $all.server "scope" -}}
 {{- end -}}
 {{- range $section, $settings := $all }}
 

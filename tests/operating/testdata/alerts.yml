@@ -244,12 +244,14 @@ tests:
           - {labels: '{alertname="KvstoreHintsWaiting", job="kvstore", severity="info"}', value: 1}
           - {labels: '{alertname="KvstoreHintsDropped", job="kvstore", severity="warning"}', value: 1}
 
-  - name: two nodes have different modes, and one has few partitions, waiting clients and spread scripts
+  - name: two nodes have different modes and settings, and one has few partitions, waiting clients and spread scripts
     interval: 1m
     input_series:
       - {series: 'up{job="kvstore", instance="n1"}', values: 1+0x30}
       - {series: 'kvstore_mode{job="kvstore", instance="n1", mode="strict"}', values: 1+0x30}
       - {series: 'kvstore_mode{job="kvstore", instance="n2", mode="sloppy"}', values: 1+0x30}
+      - {series: 'kvstore_shared_setting{job="kvstore", instance="n1", name="cache.policy", value="noeviction"}', values: 1+0x30}
+      - {series: 'kvstore_shared_setting{job="kvstore", instance="n2", name="cache.policy", value="allkeys-lru"}', values: 1+0x30}
       - {series: 'kvstore_few_partitions{job="kvstore", instance="n1"}', values: 1+0x30}
       - {series: 'kvstore_few_partitions{job="kvstore", instance="n2"}', values: 0+0x30}
       - {series: 'kvstore_client_wait_seconds_total{job="kvstore", instance="n1", for="admission"}', values: 0+60x30}
@@ -263,6 +265,7 @@ tests:
         eval_time: 25m
         exp_samples:
           - {labels: '{alertname="KvstoreModesDiffer", job="kvstore", severity="warning"}', value: 1}
+          - {labels: '{alertname="KvstoreSettingsDiffer", job="kvstore", severity="warning"}', value: 1}
           - {labels: '{alertname="KvstoreFewPartitions", job="kvstore", severity="warning"}', value: 1}
           - {labels: '{alertname="KvstoreClientsWait", job="kvstore", severity="info"}', value: 1}
           - {labels: '{alertname="KvstoreScriptsWait", job="kvstore", severity="info"}', value: 1}

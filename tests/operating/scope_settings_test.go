@@ -1,0 +1,83 @@
+package operating
+
+import (
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"kvstore/tests/process"
+)
+
+func expectSetting(t *testing.T, nodes []*process.Node, name, want string) {
+	t.Helper()
+	for _, n := range nodes {
+		process.Dial(t, n.Client).Expect("CONFIG GET "+name, "["+name+" "+want+"]")
+	}
+}
+
+func awaitStatusLine(t *testing.T, n *process.Node, want string) {
+	t.Helper()
+	var out []byte
+	process.Await(t, func() bool {
+		out, _ = exec.Command(process.Binary(), "status", "--admin.listen="+n.Admin).CombinedOutput()
+		return strings.Contains(string(out), want)
+	}, func() string { return "want " + want + " in " + string(out) })
+}
+
+func TestConfigSetCoversTheCluster(t *testing.T) {
+	t.Parallel()
+	const policy, events = "maxmemory-policy", "notify-keyspace-events"
+	settings := append([]string{"cache.policy=allkeys-lru", "server.notify_keyspace_events=KA"}, oneServer...)
+	nodes := process.Cluster(t, 3, settings...)
+	restart := func(n *process.Node, changed ...string) {
+		n.Kill()
+		n.Settings = slices.Concat(n.Settings, changed)
+		n.Start()
+		process.AwaitAll(t, nodes)
+	}
+	c := process.Dial(t, nodes[0].Client)
+	c.ExpectPrefix("CONFIG SET maxmemory-policy noeviction maxclients none", "-ERR CONFIG SET failed")
+	c.Expect("CONFIG SET cache.policy volatile-lru", "OK")
+	expectSetting(t, nodes[1:], policy, "allkeys-lru")
+	awaitStatusLine(t, nodes[1], `cache.policy is "volatile-lru" at n1, but "allkeys-lru" at n2`)
+
+	nodes[2].Kill()
+	c.Do("CONFIG", "SET", policy, "noeviction", events, "")
+	expectSetting(t, nodes[:2], policy, "noeviction")
+	nodes[1].Kill()
+	c.ExpectPrefix("CONFIG SET maxmemory-policy volatile-lru", "-NOQUORUM")
+	nodes[0].Kill()
+	nodes[0].Launch() // it is not ready alone
+	nodes[2].Start()
+	nodes[1].Start()
+	nodes = append(nodes, process.New(t, "n4", append(settings, "cluster.join="+nodes[0].Gossip)...).Start())
+	process.AwaitAll(t, nodes)
+	expectSetting(t, nodes, policy, "noeviction")
+	awaitStatusLine(t, nodes[2], `overrides the configuration of all nodes: cache.policy = "noeviction"`)
+
+	restart(nodes[1], "cache.policy=noeviction")
+	expectSetting(t, nodes, policy, "noeviction")
+	restart(nodes[1], "cache.policy=allkeys-lru")
+	expectSetting(t, nodes, policy, "allkeys-lru")
+	expectSetting(t, nodes, events, "")
+}
+
+func TestRequirepassCoversTheCluster(t *testing.T) {
+	t.Parallel()
+	nodes := process.Cluster(t, 3, oneServer...)
+	first, second := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
+	second.Do("PING")
+	nodes[2].Kill()
+	first.Expect("CONFIG SET requirepass old", "OK")
+	second.Expect("CONFIG SET requirepass new", "OK")
+	first.Expect("CONFIG GET requirepass", "[requirepass ********]")
+	nodes[2].Start()
+	for _, n := range nodes {
+		c := process.Dial(t, n.Client)
+		awaitReply(t, c, "AUTH old", "-WRONGPASS")
+		c.Expect("AUTH new", "OK")
+	}
+	first.Do("CONFIG", "SET", "requirepass", "")
+	expectSetting(t, nodes[:2], "requirepass", "")
+}
