@@ -118,7 +118,7 @@ func (l *Live) plan(changes [][2]string) (next *Config, uses []func(), at int, e
 		}
 		if !f.Runtime {
 			return nil, nil, i, &Error{Key: keys[i], Value: f.mask(strconv.Quote(change[1])), Origin: "CONFIG SET",
-				Problem: "cannot be changed while the node runs; change it in the file and restart"}
+				Problem: ErrNeedsRestart.Error()}
 		}
 	}
 	next = l.Config()

@@ -232,11 +232,17 @@ func (t *translator) addUsers(directives []Directive) {
 // otherEvictionOrders end the names of policies. kvstore evicts among the same keys, but by their last use.
 var otherEvictionOrders = []string{"lfu", "lrm", "random", "ttl"}
 
-func (t *translator) checkLimits() {
-	policy := strings.ToLower(t.value("maxmemory-policy", "noeviction"))
+// EvictionPolicy returns the cache.policy for a maxmemory-policy. It does not check the name.
+func EvictionPolicy(ofRedis string) string {
+	policy := strings.ToLower(ofRedis)
 	if keys, order, _ := strings.Cut(policy, "-"); slices.Contains(otherEvictionOrders, order) {
-		policy = keys + "-lru"
+		return keys + "-lru"
 	}
+	return policy
+}
+
+func (t *translator) checkLimits() {
+	policy := EvictionPolicy(t.value("maxmemory-policy", "noeviction"))
 	switch size, err := parseMemory(t.value("maxmemory", "0")); {
 	case err != nil:
 		t.refuse(t.last["maxmemory"], err.Error())

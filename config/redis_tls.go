@@ -12,6 +12,10 @@ func (t *translator) readTLS() {
 		t.refuse(t.last["tls-port"], "tls-cert-file is missing (server.tls_cert)")
 	}
 	t.readAuthClients()
+	t.readTLSProtocols()
+}
+
+func (t *translator) readTLSProtocols() {
 	if d, given := t.last["tls-protocols"]; given {
 		switch named := strings.Fields(strings.ToLower(t.value(d.Name, ""))); {
 		case len(named) == 0 || slices.Contains(named, "tlsv1.2"): // the default

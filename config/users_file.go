@@ -37,9 +37,8 @@ func (c *Config) FileUsers() (users []User, err error) {
 
 // rules returns the rules of a user of Redis or Valkey as kvstore takes them.
 func (r *Redis) rules(words []string) []string {
-	words = slices.DeleteFunc(slices.Clone(words), func(rule string) bool { return rule == "alldbs" }) // of Valkey
 	if r.allChannels && !slices.ContainsFunc(words, func(w string) bool { return strings.HasPrefix(w, "&") }) {
-		return slices.Insert(words, 0, "allchannels")
+		return append([]string{"allchannels"}, words...)
 	}
 	return words
 }

@@ -26,6 +26,15 @@ func (s *Server) Count() (connected, blocked int) {
 	return len(s.sessions), int(s.blocked.Load())
 }
 
+// LargestBuffers implements command.Clients.
+func (s *Server) LargestBuffers() (input, output int) {
+	for _, n := range s.allSessions() {
+		client := n.listing.get()
+		input, output = max(input, client.QueryBytes), max(output, client.OutputBytes)
+	}
+	return input, output
+}
+
 // killTime is how long a killed client has to read its last replies.
 const killTime = 5 * time.Second
 

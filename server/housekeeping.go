@@ -5,11 +5,12 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/server/command"
 	"kvstore/storage/budget"
 )
 
 const (
-	housekeepingInterval = 250 * time.Millisecond
+	housekeepingInterval = time.Second / command.Hz
 	// rateIntervals is the number of intervals over which the rate of commands is averaged.
 	// Together they take a second and a half, as in Redis.
 	rateIntervals = 6
@@ -25,6 +26,7 @@ func (s *Server) housekeep(ctx context.Context) {
 	every := time.NewTicker(housekeepingInterval)
 	defer every.Stop()
 	rate, relief := newRate(time.Now(), s.stats.Processed.Load()), clientEvictor{server: s}
+	input, output := newRate(time.Now(), s.stats.InputBytes.Load()), newRate(time.Now(), s.stats.OutputBytes.Load())
 	roll := rollCall{server: s}
 	for {
 		select {
@@ -32,6 +34,8 @@ func (s *Server) housekeep(ctx context.Context) {
 			return
 		case now := <-every.C:
 			s.stats.Rate.Store(rate.next(now, s.stats.Processed.Load()))
+			s.stats.InputRate.Store(input.next(now, s.stats.InputBytes.Load()))
+			s.stats.OutputRate.Store(output.next(now, s.stats.OutputBytes.Load()))
 			relief.check(now)
 			roll.check()
 			s.env.Broker.Tidy(now)
@@ -39,7 +43,7 @@ func (s *Server) housekeep(ctx context.Context) {
 	}
 }
 
-// rate computes the number of commands per second.
+// rate computes the growth of a counter per second.
 type rate struct {
 	last [rateIntervals]struct { // a ring buffer
 		at  time.Time
@@ -100,6 +104,7 @@ func (r *clientEvictor) closeStalled(now time.Time) {
 	for freed := int64(0); len(stalled) > 0 && freed < budget.Room()/4; stalled = stalled[1:] {
 		freed += int64(holders[stalled[0]].bytes)
 		r.server.slowReaders.Add(1)
+		r.server.stats.Evicted.Add(1)
 		stalled[0].conn.Abort()
 	}
 }
@@ -134,6 +139,7 @@ func (r *clientEvictor) check(now time.Time) {
 	}
 	if largest != nil {
 		r.server.slowReaders.Add(1)
+		r.server.stats.Evicted.Add(1)
 		largest.conn.Abort()
 	}
 }

@@ -12,6 +12,7 @@ const (
 	errNoPassword    refusal = "The password you are trying to remove from the user does not exist"
 	errHash          refusal = "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters"
 	errName          refusal = "Usernames can't contain spaces or null characters"
+	errDatabase      refusal = "The provided database ID is out of range"
 	errDeleteDefault refusal = "The 'default' user cannot be removed"
 	errAfterAllKeys  refusal = "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. " +
 		"Try 'resetkeys' to start with an empty list of patterns"

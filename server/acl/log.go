@@ -15,19 +15,22 @@ type Reason uint8
 const (
 	Allowed Reason = iota
 	DeniedAuth
+	DeniedDatabase
 	DeniedCommand
 	DeniedKey
 	DeniedChannel
 	Reasons // above all reasons
 )
 
-func (r Reason) String() string { return [Reasons]string{"", "auth", "command", "key", "channel"}[r] }
+func (r Reason) String() string {
+	return [Reasons]string{"", "auth", "database", "command", "key", "channel"}[r]
+}
 
 // Incident is what was denied to whom.
 type Incident struct {
 	Reason  Reason
 	Context string // toplevel, multi, lua or admin
-	Object  string // the command, key or channel
+	Object  string // the command, database, key or channel
 	User    string
 }
 

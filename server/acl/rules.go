@@ -51,7 +51,8 @@ func (c *Catalog) decode(name, stored string) *User {
 	for i := range u.Selectors {
 		s := &u.Selectors[i]
 		c.compile(s)
-		u.Unrestricted = u.Unrestricted || s.allKeys && s.allChannels && !slices.Contains(s.allowed, false)
+		reachesAll := s.allKeys && s.allChannels && !s.limitsDatabases
+		u.Unrestricted = u.Unrestricted || reachesAll && !slices.Contains(s.allowed, false)
 	}
 	if !u.Unrestricted {
 		u.Rights = name + separator + strings.Join(u.selectorRules(storedBoth), separator)

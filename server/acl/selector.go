@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -16,12 +17,14 @@ const (
 	Write
 )
 
-// Selector is a set of commands, with the keys and channels on which they may run.
+// Selector is a set of commands, with the databases, keys and channels on which they may run.
 type Selector struct {
 	commands             []string // rules in their order; the first is +@all or -@all
 	keys                 []keyPattern
 	channels             []string
 	allKeys, allChannels bool
+	databases            []int // in order; they count only with limitsDatabases
+	limitsDatabases      bool
 
 	// Catalog.compile derives these, by the index of a command.
 	allowed        []bool
@@ -69,6 +72,10 @@ func (s *Selector) apply(rule string, check func(rule string) error) error {
 		s.keys, s.allKeys = nil, lower != "resetkeys"
 	case lower == "allchannels", lower == "&*", lower == "resetchannels":
 		s.channels, s.allChannels = nil, lower != "resetchannels"
+	case lower == "alldbs", lower == "resetdbs":
+		s.databases, s.limitsDatabases = nil, lower == "resetdbs"
+	case strings.HasPrefix(lower, "db="):
+		return s.setDatabases(lower[len("db="):])
 	case lower == "allcommands", lower == "+@all":
 		s.commands = []string{"+@all"}
 	case lower == "nocommands", lower == "-@all":
@@ -157,7 +164,10 @@ func (s *Selector) rules(both string) []string {
 	if !s.allChannels {
 		rules = append(rules, "resetchannels")
 	}
-	return slices.Concat(rules, s.Channels(), s.commands)
+	if rules = append(rules, s.Channels()...); s.limitsDatabases { // earlier releases and Redis do not know alldbs
+		rules = append(rules, cmp.Or(s.Databases(), "resetdbs"))
+	}
+	return append(rules, s.commands...)
 }
 
 // spaces separate rules, so no name or pattern may contain one.

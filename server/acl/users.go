@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"kvstore/cluster/node/registry"
+	"kvstore/cluster/op"
 )
 
 // Store keeps the users of a cluster; see registry.Registry.
@@ -38,6 +39,8 @@ func (a *Account) User() *User { return a.user.Load() }
 type Users struct {
 	// Log records denied commands and logins.
 	Log Log
+	// AllSpeak reports whether the cluster may use a protocol. It is set before the first change; nil allows all.
+	AllSpeak func(protocol uint16) bool
 
 	catalog    *Catalog
 	store      Store
@@ -210,6 +213,9 @@ func (u *Users) Set(ctx context.Context, name string, rules []string) error {
 	}
 	return u.change(ctx, func(current func(string) string) (map[string]string, error) {
 		next, err := u.catalog.edit(name, current(name), rules, u.configuredHashes(name), reset)
+		if u.AllSpeak != nil && newDraft(name, next).LimitsDatabases() && !u.AllSpeak(DatabasesProtocol) {
+			return nil, op.ErrOldMember
+		}
 		return map[string]string{name: next}, err
 	})
 }

@@ -91,12 +91,14 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	if n.cluster, err = cluster.Open(options); err != nil {
 		return nil, err
 	}
+	protect.users.AllSpeak = n.cluster.AllSpeak
 	shared := followSettings(n.cluster, live, log.Logger)
 	env := &command.Env{
 		Table: table, Cluster: n.cluster, Config: live, Shared: shared, Stats: command.NewStats(table), Shutdown: n.requestShutdown, SyncLog: n.cluster.SyncLog,
 		Scripts: newScripts(live, n.cluster, log.Logger), Rates: &command.KeyRates{Node: n.cluster}, Cache: n.cluster.Cache(),
 		Databases: c.Server.Databases, Single: c.Server.Appear == "single", CutOff: n.cluster.CutOff, MissingVotes: n.cluster.MissingVotes,
-		HasRing: func() bool { return n.cluster.Ring() != nil }, IsLeaving: n.leaving.Load, ClusterScope: c.Server.Scope == "cluster",
+		WriteError: n.cluster.WriteError,
+		HasRing:    func() bool { return n.cluster.Ring() != nil }, IsLeaving: n.leaving.Load, ClusterScope: c.Server.Scope == "cluster",
 		Users: protect.users, Passwords: creds.Passwords, Info: info(c, file), Spool: spool.NewDir(vfs.OS{}, c.Storage.Dir),
 		Repair:   func() [][2]string { return repairLines(n.cluster) },
 		Transfer: func() [][2]string { return transferLines(n.cluster) },
@@ -335,8 +337,9 @@ func info(c *config.Config, file string) command.Info {
 	_, port, _ := net.SplitHostPort(listen.Split(cmp.Or(c.Server.Listen, ":0"))[0]) // config has checked it
 	number, _ := strconv.Atoi(port)
 	executable, _ := os.Executable() // INFO shows an empty field if it is unknown
+	_, memory := memoryLimits(os.DirFS("/"))
 	run := make([]byte, 20)
 	_, _ = rand.Read(run) // never fails, according to its documentation
 	return command.Info{Version: Version, RunID: hex.EncodeToString(run), Started: time.Now(), Port: number,
-		Executable: executable, ConfigFile: file, Dir: c.Storage.Dir}
+		Executable: executable, ConfigFile: file, Dir: c.Storage.Dir, SystemMemory: int64(memory.Bytes), IsSupervised: os.Getenv("NOTIFY_SOCKET") != ""}
 }

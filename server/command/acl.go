@@ -137,6 +137,10 @@ func runACLGetUser(c *Ctx) {
 		c.Null()
 		return
 	}
+	kinds := 3               // of rights
+	if u.LimitsDatabases() { // clients of Redis know no such field
+		kinds++
+	}
 	rights := func(s acl.Selector) {
 		c.BulkString("commands")
 		c.BulkString(strings.Join(s.Commands(), " "))
@@ -144,8 +148,12 @@ func runACLGetUser(c *Ctx) {
 		c.BulkString(strings.Join(s.Keys(), " "))
 		c.BulkString("channels")
 		c.BulkString(strings.Join(s.Channels(), " "))
+		if u.LimitsDatabases() {
+			c.BulkString("databases")
+			c.BulkString(s.Databases())
+		}
 	}
-	c.Map(6)
+	c.Map(3 + kinds)
 	c.BulkString("flags")
 	c.Set(len(u.Flags()))
 	for _, flag := range u.Flags() {
@@ -157,7 +165,7 @@ func runACLGetUser(c *Ctx) {
 	c.BulkString("selectors")
 	c.Array(len(u.Selectors) - 1)
 	for _, s := range u.Selectors[1:] {
-		c.Map(3)
+		c.Map(kinds)
 		rights(s)
 	}
 }
@@ -257,7 +265,7 @@ func runACLDryRun(c *Ctx) {
 	case !cmd.CheckArity(len(call)):
 		c.Out = AppendArityError(c.Out, cmd)
 	default:
-		if d := c.Env.Table.check(u, cmd, call); d.reason != acl.Allowed {
+		if d := c.Env.Table.check(u, c.Session.DB, cmd, call); d.reason != acl.Allowed {
 			c.BulkString(d.explain(u))
 		} else {
 			c.OK()

@@ -24,20 +24,20 @@ func (t *Table) Catalog() *acl.Catalog {
 type denial struct {
 	reason acl.Reason
 	cmd    *Command
-	name   []byte // of the key or channel
+	name   []byte // of the key or channel, or of a database that the call names
 	passed int    // keys or channels before it
 	option string // BY or GET, if name is a pattern of SORT
 }
 
-// check checks a call. If no selector allows it, the denial is that of the selector that came closest.
-func (t *Table) check(u *acl.User, cmd *Command, args [][]byte) (closest denial) {
+// check checks a call in a database. If no selector allows it, the denial is that of the selector that came closest.
+func (t *Table) check(u *acl.User, db uint8, cmd *Command, args [][]byte) (closest denial) {
 	if u.Unrestricted || cmd.Flags&NoAuth != 0 {
 		return denial{}
 	}
 	for i := range u.Selectors {
-		d := checkSelector(&u.Selectors[i], cmd, args)
+		d := checkSelector(&u.Selectors[i], db, cmd, args)
 		if d.reason == acl.Allowed {
-			return t.checkWrapped(u, cmd, args)
+			return t.checkWrapped(u, db, cmd, args)
 		}
 		if d.reason > closest.reason || d.reason == closest.reason && d.passed > closest.passed {
 			closest = d
@@ -48,16 +48,19 @@ func (t *Table) check(u *acl.User, cmd *Command, args [][]byte) (closest denial)
 
 // checkWrapped checks the command inside QUORUM CALL or STRICT. If that is invalid or another wrapper,
 // the wrapper refuses it.
-func (t *Table) checkWrapped(u *acl.User, cmd *Command, args [][]byte) denial {
+func (t *Table) checkWrapped(u *acl.User, db uint8, cmd *Command, args [][]byte) denial {
 	if cmd.Rewrite != nil && cmd.CheckArity(len(args)) {
 		if inner, _ := t.Resolve(nil, wrapped(args)); inner != nil && inner.Rewrite == nil {
-			return t.check(u, inner, wrapped(args))
+			return t.check(u, db, inner, wrapped(args))
 		}
 	}
 	return denial{}
 }
 
-func checkSelector(s *acl.Selector, cmd *Command, args [][]byte) denial {
+func checkSelector(s *acl.Selector, db uint8, cmd *Command, args [][]byte) denial {
+	if d := checkDatabases(s, db, cmd, args); d.reason != acl.Allowed {
+		return d
+	}
 	if !s.AllowsCommand(cmd.index, args) {
 		return denial{reason: acl.DeniedCommand, cmd: cmd}
 	}
@@ -127,9 +130,9 @@ func (c *Command) keyPattern(args [][]byte) (option string, pattern []byte) {
 	return "", nil
 }
 
-// object returns the name of the command, key or channel.
+// object returns the name of the command, database, key or channel.
 func (d denial) object() string {
-	if d.reason == acl.DeniedCommand {
+	if d.reason == acl.DeniedCommand || d.reason == acl.DeniedDatabase && d.name == nil {
 		return d.cmd.fullName
 	}
 	return string(d.name[:min(len(d.name), acl.MaxLogText)])
@@ -137,6 +140,9 @@ func (d denial) object() string {
 
 // explain describes the denial to an administrator.
 func (d denial) explain(u *acl.User) string {
+	if d.reason == acl.DeniedDatabase {
+		return "User " + u.Name + " has no permissions to access database " + d.object()
+	}
 	verb := "access"
 	if d.reason == acl.DeniedCommand {
 		verb = "run"
@@ -149,6 +155,8 @@ func (d denial) errorText(prefix string, u *acl.User) string {
 	switch {
 	case d.option != "":
 		return "ERR " + d.option + " option of SORT denied due to insufficient ACL permissions."
+	case d.reason == acl.DeniedDatabase:
+		return prefix + "No permissions to access database"
 	case d.reason == acl.DeniedCommand:
 		return prefix + printable([]byte(d.explain(u)))
 	}

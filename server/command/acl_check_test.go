@@ -44,7 +44,7 @@ func TestRightsOfCalls(t *testing.T) {
 		if cmd == nil {
 			t.Fatalf("%s: %s", call, refusal)
 		}
-		if got := table.check(user, cmd, args).reason; got != want {
+		if got := table.check(user, 0, cmd, args).reason; got != want {
 			t.Errorf("%s: reason %d, want %d", call, got, want)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/pubsub"
+	"kvstore/resp"
 	"kvstore/server/acl"
 )
 
@@ -13,16 +14,23 @@ import (
 // have changed since, and a transaction runs whole or not at all.
 func (e *Env) Permit(s *Session, cmd *Command, args [][]byte) (refusal string) {
 	u := s.Account.User()
-	d := e.Table.check(u, cmd, args)
+	db := s.DB
+	if s.InMulti {
+		db = s.Multi.db
+	}
+	d := e.Table.check(u, db, cmd, args)
 	if cmd == e.Table.exec && s.InMulti {
-		s.Multi.EachCommand(func(queued *Command, _ uint8, args [][]byte) {
+		s.Multi.EachCommand(func(queued *Command, db uint8, args [][]byte) {
 			if d.reason == acl.Allowed {
-				d = e.Table.check(u, queued, args)
+				d = e.Table.check(u, db, queued, args)
 			}
 		})
 	}
 	if d.reason == acl.Allowed {
 		return ""
+	}
+	if e.isBeyondDatabases(d) {
+		return resp.ErrTextDBIndex
 	}
 	s.LastCommand = cmd
 	e.logDenial(s, acl.Incident{Reason: d.reason, Context: s.aclContext(), Object: d.object(), User: u.Name})
@@ -37,7 +45,7 @@ func (t *Tx) check(cmd *Command, args [][]byte) denial {
 	if t.user == nil {
 		t.user = t.env.Users.WithRights(string(t.User))
 	}
-	return t.env.Table.check(t.user, cmd, args)
+	return t.env.Table.check(t.user, t.session.DB, cmd, args)
 }
 
 // permit is Env.Permit for a call of a script.
@@ -63,7 +71,7 @@ func (s *Session) Revoked() bool {
 
 // Allows reports whether a user may run a command without keys, given as "info" or "config|set".
 func (t *Table) Allows(u *acl.User, name string) bool {
-	return t.check(u, t.find([]byte(name)), nil).reason == acl.Allowed
+	return t.check(u, 0, t.find([]byte(name)), nil).reason == acl.Allowed
 }
 
 // LogAdminDenial adds a request to the admin port to ACL LOG.

@@ -109,14 +109,14 @@ func clusterSlotCommands() []*Command {
 			Local:      func(c *Ctx) { c.Int(int64(ring.SlotOf(c.Args[2]))) },
 		},
 		{
-			Name: "countkeysinslot", Arity: 3, Flags: flags, Since: "3.0.0",
+			Name: "countkeysinslot", Traits: ListsKeys, Arity: 3, Flags: flags, Since: "3.0.0",
 			Complexity: "O(N) where N is the number of keys in the slot",
 			Summary:    "Returns the number of keys in a slot.",
 			Args:       []Arg{integerArg("slot")},
 			Wait:       runCountKeysInSlot,
 		},
 		{
-			Name: "getkeysinslot", Arity: 4, Flags: flags, Since: "3.0.0",
+			Name: "getkeysinslot", Traits: ListsKeys, Arity: 4, Flags: flags, Since: "3.0.0",
 			Complexity: "O(N) where N is the number of keys asked for",
 			Tips:       []string{"nondeterministic_output"},
 			Summary:    "Returns some keys of a slot in the connection's database.",

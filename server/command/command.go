@@ -35,6 +35,9 @@ type Command struct {
 	KeyNote                 string    // a remark for COMMAND INFO
 	KeySpecs                []KeySpec // set by NewTable, unless the keys differ in their use
 
+	// Databases returns the arguments of a call that are numbers of databases. nil means none.
+	Databases func(args [][]byte) [][]byte
+
 	Args []Arg
 	Sub  []*Command
 

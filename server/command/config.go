@@ -3,10 +3,12 @@ package command
 import (
 	"bytes"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
 
+	"kvstore/config"
 	"kvstore/resp"
 )
 
@@ -101,18 +103,22 @@ func runConfigSet(ctx context.Context, c *Ctx) {
 		return
 	}
 	var changes []change
+	named := map[string]bool{}
 	for i := 2; i < len(c.Args); i += 2 {
-		ch, ok := c.planChange(strings.ToLower(string(c.Args[i])), string(c.Args[i+1]))
-		if !ok {
+		name := strings.ToLower(string(c.Args[i]))
+		planned, err := c.planChanges(name, string(c.Args[i+1]))
+		switch {
+		case errors.Is(err, config.ErrNoDirective):
+			c.errorAbout("ERR Unknown option or number of arguments for CONFIG SET - '", []byte(name), "'")
+			return
+		case err != nil:
+			c.configRefused(name, err.Error())
+			return
+		case named[name]:
+			c.configRefused(name, "duplicate parameter")
 			return
 		}
-		for _, other := range changes {
-			if other.asked == ch.asked {
-				c.configRefused(ch.asked, "duplicate parameter")
-				return
-			}
-		}
-		changes = append(changes, ch)
+		changes, named[name] = append(changes, planned...), true
 	}
 	if !c.applyChanges(ctx, slices.DeleteFunc(slices.Clone(changes), func(ch change) bool { return ch.key == "" })) {
 		return
@@ -155,29 +161,32 @@ func pairsOf(changes []change) (pairs [][2]string) {
 	return pairs
 }
 
-// planChange translates a setting to ours. If it cannot be changed, planChange replies with an
-// error. A change without a key has no effect.
-func (c *Ctx) planChange(name, value string) (_ change, ok bool) {
-	ch := change{asked: name, key: name, value: value}
-	if s := redisSetting(name); s != nil {
-		why := ""
-		switch ch.key, ch.keep = s.key, s.keep; {
-		case s.from != nil:
-			ch.value, why = s.from(value)
-		case s.key == "" && value != s.get(c):
-			why = "can't set immutable config, it is always '" + s.get(c) + "'"
-		}
+// planChanges translates a setting to ours. A name that no option or setting takes means what it does in a redis.conf.
+func (c *Ctx) planChanges(name, value string) (changes []change, err error) {
+	s := redisSetting(name)
+	switch _, isOwn := c.setting(name); {
+	case isOwn:
+		return []change{{asked: name, key: name, value: value}}, nil
+	case s == nil:
+	case s.from != nil:
+		ours, why := s.from(value)
 		if why != "" {
-			c.configRefused(name, why)
+			return nil, errors.New(why)
 		}
-		if why != "" || ch.key == "" {
-			return ch, why == ""
-		}
+		return []change{{name, s.key, ours, s.keep}}, nil
+	case s.key != "":
+		return []change{{asked: name, key: s.key, value: value}}, nil
+	case value == s.get(c):
+		return nil, nil
 	}
-	if _, ok = c.setting(ch.key); !ok {
-		c.errorAbout("ERR Unknown option or number of arguments for CONFIG SET - '", []byte(name), "'")
+	pairs, err := c.Env.Config.Translate(name, value)
+	if isFixed := errors.Is(err, config.ErrNeedsRestart) || errors.Is(err, config.ErrNoDirective); isFixed && s != nil {
+		return nil, errors.New("can't set immutable config, it is always '" + s.get(c) + "'")
 	}
-	return ch, ok
+	for _, pair := range pairs {
+		changes = append(changes, change{asked: name, key: pair[0], value: pair[1]})
+	}
+	return changes, err
 }
 
 // setting returns the value of one of kvstore's settings.

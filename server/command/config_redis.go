@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"kvstore/config"
 	"kvstore/resp"
 	"kvstore/resp/listen"
 	"kvstore/server/acl"
@@ -41,7 +42,7 @@ func redisSettings() []redisOption {
 		constant("daemonize", "no"),
 		{name: "maxmemory", key: "cache.max_size", get: func(c *Ctx) string { return bytesOf(c.ownSetting("cache.max_size")) }, from: fromMemory},
 		{name: "maxmemory-policy", key: "cache.policy", get: func(c *Ctx) string { return c.ownSetting("cache.policy") },
-			from: func(value string) (ours, why string) { return strings.ToLower(value), "" }},
+			from: func(value string) (ours, why string) { return config.EvictionPolicy(value), "" }},
 		constant("proto-inline-max-size", "65536"),
 		constant("replica-read-only", "no"),
 		constant("tcp-keepalive", "300"),
@@ -62,6 +63,11 @@ func redisSettings() []redisOption {
 		{name: "lua-time-limit", key: "script.time_limit", get: scriptTimeLimit, from: fromMillis},
 		{name: "busy-reply-threshold", key: "script.time_limit", get: scriptTimeLimit, from: fromMillis},
 		{name: "appendfsync", get: func(c *Ctx) string { return fsyncName(c.ownSetting("storage.fsync")) }},
+		{name: "loglevel", get: func(c *Ctx) string {
+			return map[string]string{"debug": "debug", "info": "notice", "warn": "warning", "error": "nothing"}[c.ownSetting("log.level")]
+		}},
+		{name: "logfile", get: func(c *Ctx) string { return c.ownSetting("log.file") }},
+		constant("hz", strconv.Itoa(Hz)),
 		{name: "bind", get: func(c *Ctx) string { return hostsOf(c.ownSetting("server.listen")) }},
 		{name: "dir", get: func(c *Ctx) string { return c.Env.Info.Dir }},
 		{name: "port", get: (*Ctx).port},

@@ -54,6 +54,8 @@ type Env struct {
 	// block. nil means no lines.
 	Storage func() [][2]string
 
+	// WriteError returns why the disk takes no writes. It may be nil.
+	WriteError func() error
 	// HasRing reports whether the node has joined a cluster. nil means that it has.
 	HasRing func() bool
 	// IsLeaving reports whether the node is about to stop, and wants no new clients. It may be nil.
@@ -77,6 +79,9 @@ type Info struct {
 	Executable string
 	ConfigFile string
 	Dir        string // the data directory
+	// SystemMemory is the memory of the machine, or the limit of the container.
+	SystemMemory int64
+	IsSupervised bool // by systemd
 }
 
 // Config is the running configuration, as seen by CONFIG GET and CONFIG SET.
@@ -86,6 +91,8 @@ type Config interface {
 	// Set changes settings of the running node: all of them, or none after an error. The error is
 	// meant for the client, and at is the index of the rejected change.
 	Set(changes [][2]string) (at int, err error)
+	// Translate returns the changes that a directive of redis.conf means; see config.Live.Translate.
+	Translate(name, value string) (changes [][2]string, err error)
 }
 
 // Cluster is what commands need from the node. Package cluster's Node implements it.

@@ -11,6 +11,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/config"
 	"kvstore/resp"
 	"kvstore/server/acl"
 )
@@ -97,6 +98,10 @@ func (f *fakeConfig) Get(pattern string) [][2]string {
 		}
 	}
 	return out
+}
+
+func (*fakeConfig) Translate(name, value string) ([][2]string, error) {
+	return config.NewLive(config.Default()).Translate(name, value)
 }
 
 func (f *fakeConfig) Set(changes [][2]string) (at int, err error) {
@@ -213,5 +218,6 @@ func both(t *testing.T, resp2, resp3 string) {
 
 func (*fakeCluster) EndTurn() bool { return true }
 
+func (*fakeClients) LargestBuffers() (int, int)  { return 0, 0 }
 func (*fakeClients) Unblock(uint64, bool) bool   { return false }
 func (*fakeClients) Take(c *Ctx, pop func(*Ctx)) { pop(c) }

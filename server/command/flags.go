@@ -49,6 +49,8 @@ const (
 	ChannelPatterns                    // its arguments are patterns to which it subscribes
 	WritesInRedis                      // it only reads here, but CLIENT PAUSE WRITE holds it as Redis does
 	Flushes                            // FLUSHDB and FLUSHALL
+	AllDatabases                       // it needs the right to all databases
+	ListsKeys                          // it tells of the keys of the selected database, although none of its categories says so
 	Inert                              // it does the same before and after the commands under way, and changes nothing that they need
 )
 

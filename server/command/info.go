@@ -88,6 +88,20 @@ func (w *infoWriter) flag(name string, yes bool) {
 	}
 }
 
+// either writes one of two words.
+func (w *infoWriter) either(name string, isFirst bool, first, second string) {
+	if isFirst {
+		w.line(name, first)
+	} else {
+		w.line(name, second)
+	}
+}
+
+// ratio writes a quotient with two decimals, and a unit.
+func (w *infoWriter) ratio(name string, n, of int64, unit string) {
+	w.line(name, fmt.Sprintf("%.2f%s", float64(n)/float64(max(of, 1)), unit))
+}
+
 // size writes a size twice: in bytes and in human-readable form.
 func (w *infoWriter) size(name string, bytes int64) {
 	w.number(name, bytes)
@@ -100,6 +114,7 @@ func runInfo(ctx context.Context, c *Ctx) {
 		if s.included(c.Args[1:]) {
 			w.title(s.name)
 			s.write(ctx, c, &w)
+			w.constants(s.name)
 		}
 	}
 	c.Out = resp.AppendVerbatim(c.Out, c.Session.Proto, "txt", string(w.text))
@@ -134,11 +149,16 @@ func infoServer(_ context.Context, c *Ctx, w *infoWriter) {
 	w.number("arch_bits", strconv.IntSize)
 	w.line("go_version", runtime.Version())
 	w.number("process_id", int64(os.Getpid()))
+	w.either("process_supervised", info.IsSupervised, "systemd", "no")
+	w.either("multiplexing_api", runtime.GOOS == "linux", "epoll", "kqueue")
 	w.line("run_id", info.RunID)
 	w.line("tcp_port", c.port())
 	w.number("server_time_usec", now.UnixMicro())
 	w.number("uptime_in_seconds", uptime)
 	w.number("uptime_in_days", uptime/(24*60*60))
+	w.number("hz", Hz)
+	w.number("configured_hz", Hz)
+	w.number("lru_clock", now.Unix()%(1<<24))
 	w.line("executable", info.Executable)
 	w.line("config_file", info.ConfigFile)
 	self := c.Env.Cluster.Self()
@@ -152,6 +172,9 @@ func infoClients(_ context.Context, c *Ctx, w *infoWriter) {
 	w.number("connected_clients", int64(connected))
 	w.number("cluster_connections", int64(connectedPeers(c.Env.Cluster)))
 	w.line("maxclients", c.ownSetting("server.maxclients"))
+	input, output := c.Env.Clients.LargestBuffers()
+	w.number("client_recent_max_input_buffer", int64(input))
+	w.number("client_recent_max_output_buffer", int64(output))
 	w.number("blocked_clients", int64(blocked))
 	w.number("tracking_clients", int64(c.Env.Broker.TableStats().Clients))
 	if c.Env.Waits != nil {
@@ -186,6 +209,7 @@ func infoPersistence(_ context.Context, c *Ctx, w *infoWriter) {
 	w.number("aof_rewrite_in_progress", 0)
 	w.number("aof_rewrite_scheduled", 0)
 	w.line("aof_last_bgrewrite_status", "ok")
+	w.either("aof_last_write_status", c.Env.WriteError == nil || c.Env.WriteError() == nil, "ok", "err")
 }
 
 func infoStats(_ context.Context, c *Ctx, w *infoWriter) {
@@ -195,8 +219,11 @@ func infoStats(_ context.Context, c *Ctx, w *infoWriter) {
 	w.number("instantaneous_ops_per_sec", s.Rate.Load())
 	w.number("total_net_input_bytes", s.InputBytes.Load())
 	w.number("total_net_output_bytes", s.OutputBytes.Load())
+	w.ratio("instantaneous_input_kbps", s.InputRate.Load(), 1024, "")
+	w.ratio("instantaneous_output_kbps", s.OutputRate.Load(), 1024, "")
 	w.number("rejected_connections", s.Rejected.Load())
 	w.number("expired_keys", c.Env.Cluster.Expired()-s.ExpiredAtReset.Load())
+	w.number("evicted_clients", s.Evicted.Load())
 	w.number("evicted_keys", c.Env.cacheStats().Evicted)
 	infoScriptStats(c.Env.Scripts.Stats(), w)
 	w.number("keyspace_hits", s.Hits.Load())
@@ -208,6 +235,7 @@ func infoStats(_ context.Context, c *Ctx, w *infoWriter) {
 	w.number("acl_access_denied_cmd", denied.Total(acl.DeniedCommand))
 	w.number("acl_access_denied_key", denied.Total(acl.DeniedKey))
 	w.number("acl_access_denied_channel", denied.Total(acl.DeniedChannel))
+	w.number("acl_access_denied_db", denied.Total(acl.DeniedDatabase))
 }
 
 // infoReplication reports a master without replicas, because no node follows another. The section

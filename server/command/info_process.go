@@ -13,16 +13,13 @@ import (
 )
 
 func infoMemory(_ context.Context, c *Ctx, w *infoWriter) {
-	usage := resources()
-	used := usedMemory()
-	peak := max(peakMemory(usage), used) // the runtime may not have touched all that it has
-	w.size("used_memory", used)
-	w.size("used_memory_rss", ResidentMemory())
-	w.size("used_memory_peak", peak)
-	w.line("used_memory_peak_perc", fmt.Sprintf("%.2f%%", 100*float64(used)/float64(max(peak, 1))))
-	w.number("used_memory_heap", memoryClass("/memory/classes/heap/objects:bytes"))
-	infoScriptMemory(c.Env.Scripts.Stats(), w)
-	if uses := c.Env.memoryUses(); uses.Budget > 0 {
+	uses, cache := c.Env.memoryUses(), c.Env.cacheStats()
+	infoUsedMemory(c, uses, w)
+	w.size("total_system_memory", c.Env.Info.SystemMemory)
+	w.number("mem_clients_normal", uses.sum("input", "transactions", "replies", "subscribers"))
+	w.number("mem_cluster_links", uses.sum("peers"))
+	infoScriptMemory(c.Env.Scripts, w)
+	if uses.Budget > 0 {
 		w.size("memory_budget", uses.Budget)
 		w.size("memory_room", uses.Room)
 		w.flag("memory_short", uses.IsShort)
@@ -30,12 +27,32 @@ func infoMemory(_ context.Context, c *Ctx, w *infoWriter) {
 			w.number("memory_"+p.Name, p.Bytes)
 		}
 	}
-	cache := c.Env.cacheStats()
 	w.size("maxmemory", cache.Limit)
 	w.line("maxmemory_policy", c.ownSetting("cache.policy"))
 	w.size("cache_size", cache.Bytes)
 	w.line("mem_allocator", "go")
 	w.number("goroutines", int64(runtime.NumGoroutine()))
+}
+
+// infoUsedMemory writes used_memory and the fields that relate to it. The keys and values in memory are outside of the
+// Go runtime. Programs divide used_memory by maxmemory, so where the nodes act as one server it is what that limit bounds.
+func infoUsedMemory(c *Ctx, uses MemoryUses, w *infoWriter) {
+	ofRuntime, ofData, resident := usedMemory(), uses.sum("block_cache", "memtables"), ResidentMemory()
+	used, dataset, overhead := ofRuntime, ofData, ofRuntime
+	if cache := c.Env.cacheStats(); cache.Limit > 0 && c.coversCluster() {
+		used, dataset, overhead = cache.Bytes, cache.Bytes, 0
+	}
+	peak := max(peakMemory(resources()), used) // the runtime may not have touched all that it has
+	w.size("used_memory", used)
+	w.size("used_memory_rss", resident)
+	w.size("used_memory_peak", peak)
+	w.ratio("used_memory_peak_perc", 100*used, peak, "%")
+	w.number("used_memory_overhead", overhead)
+	w.number("used_memory_dataset", dataset)
+	w.ratio("used_memory_dataset_perc", 100*dataset, dataset+overhead, "%")
+	w.number("used_memory_heap", memoryClass("/memory/classes/heap/objects:bytes"))
+	w.ratio("mem_fragmentation_ratio", resident, ofRuntime+ofData, "")
+	w.number("mem_fragmentation_bytes", resident-ofRuntime-ofData)
 }
 
 // usedMemory returns the memory that the Go runtime has taken from the operating system.

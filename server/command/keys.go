@@ -148,7 +148,7 @@ func moveCommands() []*Command {
 			Wait:     m.renameNX, Isolated: true, WaitOps: m.ops(),
 		},
 		{
-			Name: "copy", Arity: -3, Flags: Write | DenyOOM, Since: "6.2.0", Complexity: "O(N) where N is the length of the value",
+			Name: "copy", Databases: copyDatabases, Arity: -3, Flags: Write | DenyOOM, Since: "6.2.0", Complexity: "O(N) where N is the length of the value",
 			Summary:  "Copies the value and expiration time of a key to another key, in this or another database.",
 			FirstKey: 1, LastKey: 2, Step: 1,
 			KeySpecs: []KeySpec{{First: 1, Step: 1, Use: KeyRO | KeyAccess}, {First: 2, Step: 1, Use: KeyOW | KeyUpdate}},
@@ -157,7 +157,7 @@ func moveCommands() []*Command {
 			Wait: m.copy, Isolated: true, WaitOps: m.ops(),
 		},
 		oneKey(keyUpdated|KeyAccess, &Command{
-			Name: "move", Arity: 3, Flags: Write | Fast, Since: "1.0.0", Complexity: "O(N) in the size of the value",
+			Name: "move", Databases: argumentsFrom(2), Arity: 3, Flags: Write | Fast, Since: "1.0.0", Complexity: "O(N) in the size of the value",
 			Summary: "Puts a key into another database, unless it exists there.",
 			Args:    []Arg{keyArg("key"), integerArg("db")},
 			Wait:    m.changeDB, Isolated: true, WaitOps: m.ops(),

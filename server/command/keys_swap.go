@@ -14,7 +14,7 @@ import (
 // A name has the same slot in both databases, so a failed commit swaps each name whole or not at all.
 func (m *mover) swapCommand() *Command {
 	return &Command{
-		Name: "swapdb", Arity: 3, Flags: Write | Fast, Since: "4.0.0", Categories: CatKeyspace | CatDangerous,
+		Name: "swapdb", Databases: argumentsFrom(1), Arity: 3, Flags: Write | Fast, Since: "4.0.0", Categories: CatKeyspace | CatDangerous,
 		Complexity: "O(N) in the size of both databases",
 		Summary:    "Exchanges the keys of two small databases by copying them in one transaction.",
 		Args:       []Arg{integerArg("index1"), integerArg("index2")},

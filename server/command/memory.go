@@ -34,6 +34,16 @@ func (e *Env) memoryUses() MemoryUses {
 	return e.Memory()
 }
 
+// sum returns the bytes of some parts.
+func (m MemoryUses) sum(names ...string) (bytes int64) {
+	for _, p := range m.Parts {
+		if slices.Contains(names, p.Name) {
+			bytes += p.Bytes
+		}
+	}
+	return bytes
+}
+
 // String lists the parts, the largest first.
 func (m MemoryUses) String() string {
 	var words []string

@@ -124,10 +124,19 @@ func (c *Ctx) replyKilled(killed bool) {
 }
 
 // infoScriptMemory writes the lines about scripts in INFO memory.
-func infoScriptMemory(s lua.Stats, w *infoWriter) {
+func infoScriptMemory(e *lua.Engine, w *infoWriter) {
+	s, libraries, functions, code := e.Stats(), e.Libraries(), 0, 0
+	for _, l := range libraries {
+		functions, code = functions+len(l.Functions), code+len(l.Code)
+	}
 	w.size("used_memory_lua", s.Memory)
 	w.size("used_memory_scripts", s.CacheBytes)
 	w.number("number_of_cached_scripts", s.Cached)
+	w.number("used_memory_scripts_eval", s.CacheBytes)
+	w.size("used_memory_vm_total", s.Memory)
+	w.number("number_of_functions", int64(functions))
+	w.number("number_of_libraries", int64(len(libraries)))
+	w.number("used_memory_functions", int64(code))
 }
 
 // infoScriptStats writes the lines about scripts in INFO stats.

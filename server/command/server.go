@@ -54,7 +54,7 @@ func serverCommands() []*Command {
 			Wait:       func(ctx context.Context, c *Ctx) { c.flush(ctx, int(c.Session.DB)) },
 		},
 		{
-			Name: "flushall", Traits: Flushes, Arity: -1, Flags: Write, Since: "1.0.0", Categories: CatKeyspace | CatDangerous, Tips: flushTips,
+			Name: "flushall", Traits: Flushes | AllDatabases, Arity: -1, Flags: Write, Since: "1.0.0", Categories: CatKeyspace | CatDangerous, Tips: flushTips,
 			Complexity: "O(N) where N is the number of partitions",
 			Summary:    "Deletes all keys of all databases, on all nodes.",
 			Args:       flush,

@@ -87,6 +87,8 @@ type Clients interface {
 	Kill(id uint64) bool
 	// Count returns the number of clients, and how many of them are Blocked.
 	Count() (connected, blocked int)
+	// LargestBuffers returns the most input and the most output that any client has waiting, in bytes.
+	LargestBuffers() (input, output int)
 	// Unblock ends the wait of a blocking command, and reports whether the client was waiting.
 	Unblock(id uint64, withError bool) bool
 	// Take is one run of the transaction of a blocking command. pop removes the elements and replies.

@@ -7,11 +7,15 @@ import (
 	"kvstore/cluster/op"
 )
 
+// Hz is how often in a second the server runs its periodic tasks.
+const Hz = 4
+
 // Stats holds the counters of a node's front end. Any goroutine may update them.
 type Stats struct {
 	Commands    []CommandStats // by Command.Index
 	Connections atomic.Int64   // accepted connections
 	Rejected    atomic.Int64   // connections refused because of the limit
+	Evicted     atomic.Int64   // connections closed to save memory
 	Processed   atomic.Int64   // commands run
 	Errors      atomic.Int64   // error replies
 	InputBytes  atomic.Int64
@@ -19,6 +23,8 @@ type Stats struct {
 	Hits        atomic.Int64 // lookups of existing keys
 	Misses      atomic.Int64 // lookups of missing keys
 	Rate        atomic.Int64 // commands per second
+	InputRate   atomic.Int64 // bytes per second
+	OutputRate  atomic.Int64
 	Saved       atomic.Int64 // the Unix second of the last SAVE
 	// ExpiredAtReset is the number of expired keys at the last reset of the counters.
 	ExpiredAtReset atomic.Int64
@@ -92,7 +98,7 @@ func (s *Stats) Reset() {
 			c.latencies[j].Store(0)
 		}
 	}
-	for _, n := range []*atomic.Int64{&s.Connections, &s.Rejected, &s.Processed, &s.Errors, &s.InputBytes, &s.OutputBytes, &s.Hits, &s.Misses} {
+	for _, n := range []*atomic.Int64{&s.Connections, &s.Rejected, &s.Evicted, &s.Processed, &s.Errors, &s.InputBytes, &s.OutputBytes, &s.Hits, &s.Misses} {
 		n.Store(0)
 	}
 	for i := range s.byCode {

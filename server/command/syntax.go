@@ -119,7 +119,10 @@ func isAboutMissingKey(reply []byte) bool {
 // usualLimits is a configuration with the settings that commands on keys read.
 type usualLimits struct{}
 
-func (usualLimits) Get(string) [][2]string       { return [][2]string{{"server.max_value", "512MiB"}} }
+func (usualLimits) Get(string) [][2]string { return [][2]string{{"server.max_value", "512MiB"}} }
+
+func (usualLimits) Translate(string, string) ([][2]string, error) { return nil, errors.ErrUnsupported }
+
 func (usualLimits) Set([][2]string) (int, error) { return 0, errors.ErrUnsupported }
 
 // noKeys is a transaction in which each step finds its key absent.

@@ -1,9 +1,7 @@
 package operating
 
 import (
-	"os/exec"
 	"slices"
-	"strings"
 	"testing"
 
 	"kvstore/tests/process"
@@ -14,15 +12,6 @@ func expectSetting(t *testing.T, nodes []*process.Node, name, want string) {
 	for _, n := range nodes {
 		process.Dial(t, n.Client).Expect("CONFIG GET "+name, "["+name+" "+want+"]")
 	}
-}
-
-func awaitStatusLine(t *testing.T, n *process.Node, want string) {
-	t.Helper()
-	var out []byte
-	process.Await(t, func() bool {
-		out, _ = exec.Command(process.Binary(), "status", "--admin.listen="+n.Admin).CombinedOutput()
-		return strings.Contains(string(out), want)
-	}, func() string { return "want " + want + " in " + string(out) })
 }
 
 func TestConfigSetCoversTheCluster(t *testing.T) {
@@ -40,7 +29,7 @@ func TestConfigSetCoversTheCluster(t *testing.T) {
 	c.ExpectPrefix("CONFIG SET maxmemory-policy noeviction maxclients none", "-ERR CONFIG SET failed")
 	c.Expect("CONFIG SET cache.policy volatile-lru", "OK")
 	expectSetting(t, nodes[1:], policy, "allkeys-lru")
-	awaitStatusLine(t, nodes[1], `cache.policy is "volatile-lru" at n1, but "allkeys-lru" at n2`)
+	awaitStatus(t, nodes[1], `cache.policy is "volatile-lru" at n1, but "allkeys-lru" at n2`)
 
 	nodes[2].Kill()
 	c.Do("CONFIG", "SET", policy, "noeviction", events, "")
@@ -54,7 +43,7 @@ func TestConfigSetCoversTheCluster(t *testing.T) {
 	nodes = append(nodes, process.New(t, "n4", append(settings, "cluster.join="+nodes[0].Gossip)...).Start())
 	process.AwaitAll(t, nodes)
 	expectSetting(t, nodes, policy, "noeviction")
-	awaitStatusLine(t, nodes[2], `overrides the configuration of all nodes: cache.policy = "noeviction"`)
+	awaitStatus(t, nodes[2], `overrides the configuration of all nodes: cache.policy = "noeviction"`)
 
 	restart(nodes[1], "cache.policy=noeviction")
 	expectSetting(t, nodes, policy, "noeviction")
