@@ -41,12 +41,13 @@ func (w watched) View(table bool) console.View {
 	var backups admin.NodeList
 	backer{w.node}.describe(&backups)
 	v.Backups = backupLines(backups, time.Now())
-	states := map[string]int{}
+	v.Profile, v.HasOneLeader = w.live.Config().Cluster.Profile, r.Q == 1 || r.PrimaryOrder() != nil
+	states, leaders := map[string]int{}, w.node.Leaders()
 	for _, m := range r.Members {
 		state := w.node.State(m.ID)
 		states[state]++
 		v.Members = append(v.Members, console.Member{ID: m.ID.String(), Name: m.Name, Address: m.Client, DC: m.DC, Rack: m.Rack,
-			Self: m.ID == self.ID, State: state, Role: m.State.String()})
+			Self: m.ID == self.ID, State: state, Role: m.State.String(), Leads: leaders[m.ID]})
 	}
 	for _, f := range w.node.Illnesses() {
 		if i, isMember := r.Index(f.Node); isMember {
@@ -124,6 +125,7 @@ func (w watched) Sample() console.Sample {
 	for _, wait := range w.env.Waits() {
 		s.Total.Waited = append(s.Total.Waited, console.Waited{For: wait.For, Total: wait.Total})
 	}
+	s.Total.Latency = w.env.Stats.Latency.Counts()
 	s.Total.DiskDelays = uint64(n.Storage().Delays)
 	s.Unsettled, s.Expiring = n.Unsettled(), w.creds.expiring(time.Now())
 	s.Lacking, s.WaitsToStop = n.Lacking(), w.stopObstacle()

@@ -21,6 +21,7 @@ const (
 	GuideFilling  = "failures.md#a-disk-is-lost"
 	guideAdding   = "nodes.md#adding-a-node"
 	guideRemoving = "nodes.md#removing-a-node"
+	guideLeader   = "transactions.md#preferred-primaries"
 	guideReturn   = "repair.md#when-a-node-dies"
 )
 
@@ -68,6 +69,18 @@ func (j *journal) compareViews(before, now *View) {
 		j.add(Info, GuideMoving, "Transfers were paused")
 	case before.Paused && !now.Paused:
 		j.add(Info, GuideMoving, "Transfers were resumed")
+	}
+}
+
+// compareLeaders records a change of the leader. former is "" for the first view that has one.
+func (j *journal) compareLeaders(former string, now *View) {
+	hasFailed := slices.ContainsFunc(now.Members, func(m Member) bool { return m.Name == former && (m.State != alive || m.Illness != "") })
+	switch {
+	case former == "" || former == now.Leader:
+	case hasFailed:
+		j.add(Warning, nodeDead.Guide, "Failover: %s took the lead from %s", now.Leader, former)
+	default:
+		j.add(Info, guideLeader, "%s took the lead from %s", now.Leader, former)
 	}
 }
 

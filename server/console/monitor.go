@@ -59,6 +59,7 @@ type Counters struct {
 	Transactions, SpreadScripts                                         uint64   // all, and the scripts with keys of other primaries
 	Waited                                                              []Waited // always in the same order
 	DiskDelays                                                          uint64   // writes that have waited for flushes or compactions
+	Latency                                                             []int64  // see Figures.Latency
 }
 
 // Waited is how long clients have waited for one thing.
@@ -86,6 +87,8 @@ type Monitor struct {
 	aliveFrom     map[string]time.Time // by ID; only members that are alive
 	history       []reading            // oldest first
 	reads, writes float64              // per second
+	latency       []int64              // see Figures.Latency
+	leader        string               // the last one that a view has had
 	wholeAt       time.Time            // when the node last lacked no copy
 	findings      findings
 	recorded      findings // those of which own tells
@@ -128,6 +131,10 @@ func (m *Monitor) look(table bool) View {
 	defer m.mu.Unlock()
 	v := m.source.View(table)
 	m.seen.compareViews(&m.view, &v)
+	if v.Leader = v.findLeader(); v.Leader != "" {
+		m.seen.compareLeaders(m.leader, &v)
+		m.leader = v.Leader
+	}
 	aliveFrom := make(map[string]time.Time, len(v.Members))
 	for _, member := range v.Members {
 		if member.State != alive {
@@ -152,6 +159,10 @@ func (m *Monitor) sample() {
 	name, recent := m.view.Self, m.history[max(0, len(m.history)-rateSamples)]
 	seconds := max(now.Sub(recent.at), sampleEvery).Seconds()
 	m.reads, m.writes = float64(s.Total.Reads-recent.Reads)/seconds, float64(s.Total.Writes-recent.Writes)/seconds
+	m.latency = slices.Clone(s.Total.Latency)
+	for i, earlier := range recent.Latency {
+		m.latency[i] -= earlier
+	}
 	if s.Lacking == 0 {
 		m.wholeAt = now
 	} else if now.Sub(m.wholeAt) < lackingTime {
@@ -185,7 +196,7 @@ func (m *Monitor) vitals() *Vitals {
 	v.Work, v.Hot, v.Slow = m.source.Activity()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	v.Reads, v.Writes = m.reads, m.writes
+	v.Reads, v.Writes, v.Latency = m.reads, m.writes, m.latency
 	v.Findings, v.Events = m.findings, slices.Clone(m.own.events)
 	for _, member := range m.view.Members {
 		if member.State == dead {

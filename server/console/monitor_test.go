@@ -201,3 +201,18 @@ func TestLastingTroubleOfTheBackgroundShows(t *testing.T) {
 		t.Errorf("the findings are %v", f)
 	}
 }
+
+func TestFailoversAndLatency(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, m := watch(t, nil, "a", "b")
+		a, b := &f.view.Members[0], &f.view.Members[1]
+		f.change(func() { f.view.HasOneLeader, b.Leads, f.sample.Total.Latency = true, 1, []int64{5, 0} })
+		f.change(func() { b.State, b.Leads = dead, 0 })
+		f.change(func() { a.Leads, f.sample.Total.Latency = 1, []int64{6, 2} })
+		o := m.Overview(t.Context(), 0)
+		equal(t, []string{o.Leader, o.Events[0].Text}, "a", "Failover: a took the lead from b")
+		if got := o.Members[0].Figures.Latency; !slices.Equal(got, []int64{1, 2}) {
+			t.Errorf("the last second has the latencies %v", got)
+		}
+	})
+}

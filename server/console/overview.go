@@ -50,6 +50,12 @@ type View struct {
 	Overdue    int      `json:"overdue"`  // members that wait for their automatic removal
 	Members    []Member `json:"members"`
 	Moves      []Move   `json:"moves"`
+	// Profile is cluster.profile of the node.
+	Profile string `json:"profile,omitempty"`
+	// HasOneLeader says that the ring prefers one member as the primary of all its keys.
+	HasOneLeader bool `json:"-"`
+	// Leader is the name of the member that leads most partitions of such a ring. The Monitor sets it.
+	Leader string `json:"leader,omitempty"`
 	// DataCentres is absent if there is only one.
 	DataCentres []DataCentre `json:"datacenters,omitempty"`
 	// Backups has lines of text, such as "last backup: 3h ago".
@@ -62,6 +68,17 @@ type View struct {
 	CrowdedRack string `json:"-"`
 	// Table has the preference list of each partition, in the order of slots, as indexes of Members.
 	Table [][]int `json:"table,omitempty"`
+}
+
+// findLeader returns the value of Leader.
+func (v *View) findLeader() (name string) {
+	most := 0
+	for _, m := range v.Members {
+		if v.HasOneLeader && m.Leads > most {
+			name, most = m.Name, m.Leads
+		}
+	}
+	return name
 }
 
 // DataCentre is a data centre as one node sees it.
@@ -89,6 +106,7 @@ type Member struct {
 	State   string  `json:"state"` // alive, suspect or dead
 	Role    string  `json:"role"`  // active, joining, leaving or removed
 	Share   float64 `json:"share"` // fraction of the partitions that it replicates
+	Leads   int     `json:"leads"` // partitions whose writes go to it
 
 	// Only an Overview has the following fields.
 	Owed    int64    `json:"owed"`              // hints that other members store for it
@@ -123,6 +141,8 @@ type Figures struct {
 	Evicted      int64            `json:"evicted,omitempty"` // keys since the start
 
 	Settings map[string]string `json:"settings,omitempty"` // those that should be the same at all nodes
+	// Latency counts the commands of the last second by the time until their replies: element i has those of up to 2^i µs.
+	Latency []int64 `json:"latency,omitempty"`
 }
 
 // Vitals is the report of a node to other nodes. It travels as JSON, so releases may add fields.

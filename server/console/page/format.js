@@ -11,6 +11,20 @@ export const duration = (seconds) => (seconds < 1 ? `${(1000 * seconds).toFixed(
 export const sum = (list, of) => list.reduce((total, item) => total + (of(item) ?? 0), 0);
 export const requests = (figures) => (figures ? figures.reads_a_second + figures.writes_a_second : 0);
 
+// The time in seconds within which a part of the commands at some members had their replies; 0 without commands.
+export function latency(members, part) {
+  const counts = [];
+  members.forEach((m) => m.figures?.latency?.forEach((n, i) => (counts[i] = (counts[i] ?? 0) + n)));
+  let left = part * sum(counts, (n) => n);
+  for (const [i, n] of counts.entries()) {
+    if (n > 0 && left <= n) return (2 ** (i - 1) * (1 + left / n)) / 1e6;
+    left -= n;
+  }
+  return 0;
+}
+
+export const delay = (seconds) => (seconds === 0 ? '–' : seconds < 0.001 ? `${count(1e6 * seconds)} µs` : duration(seconds));
+
 // Orders names so that n2 comes before n10.
 export const byText = new Intl.Collator('en', { numeric: true }).compare;
 

@@ -35,7 +35,8 @@ function show(o) {
   render($('#cluster'), o.cluster);
   render($('#summary'), o.summary);
   $('#summary').className = o.problems[0]?.severity ?? 'good';
-  render($('#facts'), o.epoch > 0 && `${plural(o.partitions, 'partition')} · replicas: ${o.replicas} · ring epoch ${o.epoch} · `, (o.backups ?? []).map((line) => `${line} · `).join(''), `as seen by ${o.self}`);
+  render($('#facts'), o.profile && `profile ${o.profile} · `, o.leader && `leader ${o.leader} · `,
+    o.epoch > 0 && `${plural(o.partitions, 'partition')} · replicas: ${o.replicas} · ring epoch ${o.epoch} · `, (o.backups ?? []).map((line) => `${line} · `).join(''), `as seen by ${o.self}`);
   render($('#tiles'), tiles(o));
   render($('#problems'), problems(o));
   $('#centres-card').hidden = !o.datacenters;

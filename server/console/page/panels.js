@@ -1,7 +1,7 @@
 // The lists of the page. Each is a function of the overview.
 
 import { bar, html, table } from './dom.js';
-import { clock, count, duration, percent, plural, requests, size, sum } from './format.js';
+import { clock, count, delay, duration, latency, percent, plural, requests, size, sum } from './format.js';
 import { guideLink } from './guide.js';
 
 const note = (text) => html('li', { class: 'muted' }, text);
@@ -58,17 +58,19 @@ export function nodes(o, filter, selected) {
   const largest = Math.max(...o.members.map((m) => m.share));
   const cells = (m, f) => [
     [html('strong', { class: 'dotted' }, m.name), html('small', {}, m.address, f && ` · ${f.version}`)],
-    [html('span', { class: `badge ${m.state}` }, m.state), m.role !== 'active' && html('span', { class: 'badge info' }, m.role)],
+    [html('span', { class: `badge ${m.state}` }, m.state), m.role !== 'active' && html('span', { class: 'badge info' }, m.role),
+      m.name === o.leader && html('span', { class: 'badge info' }, 'leader')],
     [m.dc, html('small', {}, m.rack)],
     [percent(m.share), bar(m.share / largest)],
     f ? [count(requests(f)), bar(requests(f) / busiest)] : html('span', { class: 'muted' }, 'no answer'),
+    delay(latency([m], 0.99)),
     f ? count(f.clients) : '–',
     f?.memory ? memory(f) : '–',
     f ? [size(f.disk_stored), html('small', {}, `${size(f.disk_free)} free`),
       f.cache_limit > 0 && html('small', {}, `cache ${percent((f.cache_bytes ?? 0) / f.cache_limit)} full · ${count(f.evicted ?? 0)} evicted`)] : '–',
     m.owed ? html('span', { class: 'badge warning' }, count(m.owed)) : '0',
   ];
-  return table(['Node', 'State', 'Place', 'Share', 'Requests/s', 'Clients', 'Memory', 'Disk', 'Hints for it'], shown.map((m) => ({
+  return table(['Node', 'State', 'Place', 'Share', 'Requests/s', 'p99', 'Clients', 'Memory', 'Disk', 'Hints for it'], shown.map((m) => ({
     attributes: { class: m.state === 'alive' ? m.colour : m.state, 'data-member': m.id, 'aria-current': m.id === selected },
     cells: cells(m, m.figures),
   })));

@@ -12,6 +12,7 @@ const letterWidth = 7.5;
 const xy = (r, turn) => [r * Math.sin(2 * Math.PI * turn), -r * Math.cos(2 * Math.PI * turn)];
 const point = (r, turn) => xy(r, turn).map((v) => v.toFixed(2)).join(' ');
 const arc = (r, from, to) => `M${point(r, from)}A${r} ${r} 0 ${+(Math.abs(to - from) > 0.5)} ${+(to > from)} ${point(r, to)}`;
+const circle = (r) => `${arc(r, 0, 0.5)}A${r} ${r} 0 0 1 ${point(r, 0)}Z`; // one arc cannot end where it begins
 
 // Shortens a name to its end, where the names of nodes usually differ.
 function fit(name, letters) {
@@ -45,10 +46,11 @@ let bands = {}; // the paths of the last table, by member index
 function bandsOf({ table, members }) {
   if (bands.table === table) return bands;
   const width = (radius.bandsOut - radius.bandsIn) / Math.max(1, ...table.map((replicas) => replicas.length));
-  const gap = table.length <= 512 ? 0.12 : 0;
+  const gap = table.length > 1 && table.length <= 512 ? Math.min(0.12, 0.003 * table.length) : 0; // in partitions
   const paths = members.map(() => '');
   table.forEach((replicas, p) => replicas.forEach((member, position) => {
-    paths[member] += arc(radius.bandsOut - (position + 0.5) * width, (p + gap) / table.length, (p + 1 - gap) / table.length);
+    const r = radius.bandsOut - (position + 0.5) * width;
+    paths[member] += table.length === 1 ? circle(r) : arc(r, (p + gap) / table.length, (p + 1 - gap) / table.length);
   }));
   return (bands = { table, paths, width: 0.84 * width });
 }

@@ -1,7 +1,7 @@
 // The totals of the cluster, with their course over the last minute.
 
 import { html, svg } from './dom.js';
-import { count, percent, plural, size, sum } from './format.js';
+import { count, delay, latency, percent, plural, size, sum } from './format.js';
 
 const period = 60_000; // milliseconds
 let history = [];
@@ -15,6 +15,8 @@ export function remember(o) {
   history.push({
     at,
     requests: total(o, 'reads_a_second') + total(o, 'writes_a_second'),
+    p50: latency(o.members, 0.5),
+    p99: latency(o.members, 0.99),
     living: sum(o.members, (m) => (m.state === 'alive' ? m.share : 0)) / (sum(o.members, (m) => m.share) || 1),
     hints: sum(o.members, (m) => m.owed),
     stored: total(o, 'disk_stored'),
@@ -44,6 +46,8 @@ export function tiles(o) {
   if (lost) replicas = ['critical', `none in ${plural(lost, 'partition')}`];
   return [
     tile('requests', 'Requests a second', count, 'c0', `${count(total(o, 'reads_a_second'))} reads · ${count(total(o, 'writes_a_second'))} writes`),
+    tile('p50', 'Latency, p50', delay, 'c3', 'as clients see it'),
+    tile('p99', 'Latency, p99', delay, 'c4', html('a', { href: '#', 'data-guide': 'slow.md#when-it-is-slow' }, 'Find the cause')),
     tile('living', 'Replicas alive', percent, ...replicas),
     tile('hints', 'Hints', count, owed ? 'warning' : 'c1', owed ? `missed writes of ${plural(owed, 'node')}` : 'no missed write is waiting'),
     tile('stored', 'On disk', size, 'c2', `${size(total(o, 'disk_free'))} free`),
