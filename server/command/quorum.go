@@ -13,7 +13,9 @@ import (
 const ourVersion = "0.1.0"
 
 // kvstoreCommands returns the commands that Redis does not have.
-func kvstoreCommands() []*Command { return []*Command{quorumCommand(), vclockCommand()} }
+func kvstoreCommands() []*Command {
+	return []*Command{healthCommand(), quorumCommand(), vclockCommand()}
+}
 
 // quorumCommand returns QUORUM, which controls how many replicas must answer.
 func quorumCommand() *Command {

@@ -61,7 +61,7 @@ var waysToADatabase = [][2]string{
 	{"SELECT 1; EVAL return(redis.call('SELECT',2)) 0", "OK"},
 	{"SELECT 2; FLUSHDB", "OK"},
 
-	{"ACL DRYRUN shop GET k", "User shop has no permissions to access database get"},
+	{"ACL DRYRUN shop get k", "User shop has no permissions to access database get"},
 	{"ACL DRYRUN shop SWAPDB 1 4", "User shop has no permissions to access database 4"},
 	{"SELECT 3; ACL LOG 1", "reason database context toplevel object 3"},
 	{"ACL GETUSER shop", "channels &* databases db=1,2 selectors"},

@@ -14,8 +14,9 @@ import (
 	"kvstore/tests/process"
 )
 
-// startHAProxy runs the example of the manual in front of three nodes, and returns its address.
-func startHAProxy(t *testing.T, nodes []*process.Node) string {
+// startHAProxy runs the example of the manual in front of three nodes, and returns its address. options are added
+// to those of each server.
+func startHAProxy(t *testing.T, nodes []*process.Node, options ...string) string {
 	t.Helper()
 	_, example, _ := strings.Cut(projectFile(t, "docs/use/clients.md"), "```haproxy\n")
 	example, _, _ = strings.Cut(example, "```")
@@ -32,6 +33,7 @@ func startHAProxy(t *testing.T, nodes []*process.Node) string {
 	if _, err := fmt.Sscan(rest, &limit); err != nil || limit >= config.Default().Server.Maxclients {
 		t.Errorf("the example lets clients take the place of its checks: maxconn is %d, %v", limit, err)
 	}
+	example = strings.Replace(example, "default-server", "default-server "+strings.Join(options, " "), 1)
 	file := filepath.Join(t.TempDir(), "haproxy.cfg")
 	if err := os.WriteFile(file, []byte(example), 0o600); err != nil {
 		t.Fatal(err)
@@ -82,6 +84,7 @@ func TestHAProxySendsClientsToNodesWithARing(t *testing.T) {
 	var err error
 	process.Await(t, func() bool { c, err = process.TryDial(t, third.Client); return err == nil }, func() string { return err.Error() })
 	awaitReply(t, c, "PING", "-LOADING")
+	awaitReply(t, c, "HEALTH", "unavailable")
 	awaitReply(t, c, "ROLE", "-CLUSTERDOWN")
 	awaitReply(t, c, "INFO replication", "role:unavailable")
 
