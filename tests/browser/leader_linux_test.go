@@ -43,5 +43,7 @@ func TestConsoleOfOneRedis(t *testing.T) {
 	leader.Kill()
 	p.Await("#events", "Failover: ")
 	p.Await("#events", "took the lead from "+leader.Name)
-	inspect(t, p, "failover")
+	tabTo(t, p, "#total-p99 [data-guide]")
+	p.Press("Enter")
+	p.Await("#guide[open]", "go down this table")
 }

@@ -72,6 +72,8 @@ var waits = []struct {
 		}
 		return nil
 	})},
+	{"settings", false, invokes(func(ctx context.Context, n *cluster.Node) error { return changeEntry(ctx, n.Settings().Registry) })},
+	{"clients", false, sends("client kill id 123456789")},
 	{"reports", false, invokes(func(ctx context.Context, n *cluster.Node) error {
 		n.Reports(ctx, true)
 		n.Hot(ctx, 1)
