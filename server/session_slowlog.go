@@ -23,7 +23,8 @@ type slowInfo struct {
 	size   int       // length of the whole key
 	args   int       // number of arguments of the whole command
 	all    [][]byte  // a copy of these, or nil; see slowLog.keep
-	script []byte    // the first argument of a command that runs a script
+	script []byte    // see setScript
+	keys   []byte
 }
 
 // maxSlowCopy bounds the size of a command whose arguments are copied for the slow log.
@@ -32,6 +33,11 @@ const maxSlowCopy = 16 << 10
 func (b *slowInfo) set(now time.Time, key []byte, args int) {
 	b.since, b.size, b.args, b.all = now, len(key), args, nil
 	copy(b.key[:], key)
+}
+
+// setScript keeps the script of a call, and the number of its keys.
+func (b *slowInfo) setScript(args [][]byte) {
+	b.script, b.keys = append(b.script[:0], args[1]...), append(b.keys[:0], args[2]...)
 }
 
 // keep is slowInfo.set for a command of size bytes. It copies the arguments while every command is timed.
@@ -68,7 +74,9 @@ func (b *slowInfo) knownArgs(cmd *command.Command) [][]byte {
 	}
 	args := bytes.Split([]byte(cmd.FullName()), []byte("|"))
 	if cmd.RunsScript() {
-		args = append(args, b.script)
+		if args = append(args, b.script, b.keys); b.size == 0 {
+			return args
+		}
 	}
 	return append(args, b.key[:min(b.size, len(b.key))])
 }

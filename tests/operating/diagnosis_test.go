@@ -56,7 +56,7 @@ func checkSlowLog(t *testing.T, c *process.Conn, isOrdered bool) {
 	cases := [][]string{
 		{"lpos long", "MULTI", "GET a", search, "SET b 1", "EXEC"},
 		{sha, "EVAL " + script + " 1 long"},
-		{sha, "EVALSHA " + sha + " 1 long"},
+		{sha + " 1 long", "EVALSHA " + sha + " 1 long"},
 	}
 	if isOrdered {
 		cases = append(cases,

@@ -18,7 +18,7 @@ import (
 func testCompose(t *testing.T, network *lab.Net) {
 	text := os.Expand(read(t, "../../deploy/compose.yaml"), func(variable string) string {
 		name, _, _ := strings.Cut(variable, ":")
-		return map[string]string{"KVSTORE_PASSWORD": password, "KVSTORE_SECRET": secret, "KVSTORE_PROFILE": "redis"}[name]
+		return map[string]string{"KVSTORE_PASSWORD": password, "KVSTORE_SECRET": secret, "KVSTORE_PROFILE": "redis", "KVSTORE_SCOPE": "cluster"}[name]
 	})
 	var file struct {
 		Services map[string]struct {
