@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -36,6 +37,13 @@ func (l *Live) Translate(name, value string) (changes [][2]string, err error) {
 	return changes, nil
 }
 
+// hasMinReplicas reports whether replication.w is a number from min-replicas-to-write or from an origin. The value 0
+// of that directive takes it back.
+func (c *Config) hasMinReplicas(origin string) bool {
+	_, err := strconv.Atoi(string(c.Replication.W))
+	return err == nil && slices.Contains([]string{origin, c.redis.minReplicas}, c.Origin("replication.w"))
+}
+
 // settingsOf translates a directive that stands alone.
 func (c *Config) settingsOf(d Directive) ([]Setting, error) {
 	t := &translator{last: map[string]Directive{d.Name: d}}
@@ -46,7 +54,9 @@ func (c *Config) settingsOf(d Directive) ([]Setting, error) {
 	case "include", "user", "rename-command", "loadmodule", "sentinel":
 		return nil, ErrNoDirective
 	case "min-replicas-to-write", "min-slaves-to-write":
-		t.readMinReplicas()
+		if t.readMinReplicas(); len(t.File) == 0 && c.hasMinReplicas(d.Origin) {
+			t.set(d, "replication.w", string(Default().Replication.W))
+		}
 	case "tls-protocols":
 		t.set(d, "server.tls_min_version", "1.2")
 		t.readTLSProtocols()
