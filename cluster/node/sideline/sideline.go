@@ -14,6 +14,7 @@
 package sideline
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -106,6 +107,8 @@ type condition struct {
 	ID             ring.NodeID
 	Refuses, Lacks bool
 	Unreached      []ring.NodeID
+
+	isNeeded bool // see isNeededNearby; the reviewer sets it
 }
 
 func (f *Referee) condition(r *ring.Ring) condition {
@@ -138,6 +141,7 @@ func (f *Referee) review(ctx context.Context, r *ring.Ring) error {
 		} else if json.Unmarshal(answers[m.ID], &all[i]) != nil {
 			return errUnreached
 		}
+		all[i].isNeeded = isNeededNearby(r, m)
 	}
 	if id := culprit(all); f.confirm(id) {
 		_, _ = f.o.Calls.Ask(ctx, id, call.Sideline, []byte(askDisconnect)) // the answer may go with the connection
@@ -171,16 +175,40 @@ func (f *Referee) confirm(id ring.NodeID) bool {
 }
 
 // culprit returns a member in trouble without which all others are well, or 0. Of the two ends of a cut link it
-// returns the later one.
+// prefers one that its data centre can spare, and then the later one.
 func culprit(all []condition) ring.NodeID {
+	var needed ring.NodeID
 	for _, c := range slices.Backward(all) {
 		isInTrouble := c.Refuses || len(c.Unreached) > 0
 		objects := func(other condition) bool { return other.ID != c.ID && !other.isWellWithout(c.ID) }
-		if isInTrouble && !slices.ContainsFunc(all, objects) {
+		if !isInTrouble || slices.ContainsFunc(all, objects) {
+			continue
+		}
+		if !c.isNeeded {
 			return c.ID
 		}
+		needed = cmp.Or(needed, c.ID)
 	}
-	return 0
+	return needed
+}
+
+// isNeededNearby reports whether some partition lacks a majority in a member's data centre without that member.
+func isNeededNearby(r *ring.Ring, m ring.Member) bool {
+	for p := range ring.Partition(r.Q) {
+		if !r.Holds(p, m.ID) {
+			continue
+		}
+		nearby := 0
+		for _, id := range r.Replicas(p) {
+			if r.Member(id).DC == m.DC {
+				nearby++
+			}
+		}
+		if nearby < 3 {
+			return true
+		}
+	}
+	return false
 }
 
 func (c condition) isWellWithout(id ring.NodeID) bool {
