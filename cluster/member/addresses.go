@@ -1,6 +1,7 @@
 package member
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,7 +22,7 @@ type addresses struct {
 	returned  map[ring.NodeID]bool
 	departing []rpc.Peer // guarded by mu; see Member.seeOff
 
-	isolated atomic.Bool // see Member.Isolate
+	endIsolation atomic.Pointer[context.CancelFunc] // nil unless the node is isolated; see Member.Isolate
 }
 
 func newAddresses() *addresses {
@@ -71,7 +72,7 @@ func (a *addresses) note(r *ring.Ring, m gossip.Meta) bool {
 // peers returns the members of a ring that are not removed, and where to connect to them. It returns
 // nil while the node is isolated.
 func (a *addresses) peers(r *ring.Ring, self ring.NodeID) []rpc.Peer {
-	if a.isolated.Load() {
+	if a.endIsolation.Load() != nil {
 		return nil
 	}
 	peers := make([]rpc.Peer, 0, len(r.Members))
@@ -121,17 +122,17 @@ func (m *Member) updatePeers() {
 }
 
 // Isolate closes the connections to all members for some time, unless they are closed already. Gossip goes on. The
-// node has a ring.
+// time ends early if it finds a node dead, because quorums may then need this one. The node has a ring.
 func (m *Member) Isolate(d time.Duration) {
-	if m.addresses.isolated.Swap(true) {
-		return
-	}
 	m.work.TryGo(func() {
+		ctx, end := context.WithTimeout(m.work.Context(), d)
+		defer end()
+		if !m.addresses.endIsolation.CompareAndSwap(nil, &end) {
+			return
+		}
 		m.updatePeers()
-		select {
-		case <-m.work.Done():
-		case <-time.After(d):
-			m.addresses.isolated.Store(false)
+		if <-ctx.Done(); m.work.Err() == nil {
+			m.addresses.endIsolation.Store(nil)
 			m.updatePeers()
 		}
 	})

@@ -2,10 +2,22 @@ package member
 
 import (
 	"testing"
+	"time"
 
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
 )
+
+func TestIsolationEndsWhenAnotherMemberDies(t *testing.T) {
+	t.Parallel()
+	n := openAlone(t)
+	must(t, n.adopt(withAnother(t, n)))
+	hasPeers := func() bool { return n.addresses.peers(n.View.Load(), 0) != nil }
+	n.Isolate(time.Hour)
+	soon(t, "the isolation", func() bool { return !hasPeers() })
+	gossipEvents{n.Member}.Dead(n.ID.Node + 1)
+	soon(t, "its end", hasPeers)
+}
 
 func TestAMemberStartedAtAnotherAddressIsFollowed(t *testing.T) {
 	t.Parallel()

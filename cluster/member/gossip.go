@@ -42,6 +42,9 @@ func (m gossipEvents) Dead(id ring.NodeID) {
 	if m.addresses.setReturned(id, false) && m.rpc.Connected(id) {
 		return // it is dead only at its old addresses
 	}
+	if end := m.addresses.endIsolation.Load(); end != nil {
+		(*end)()
+	}
 	m.o.Reach.Observe(id, gossip.GossipDead)
 	m.o.Reach.Away(id, time.Now())
 	m.log.Warn().Str("node", m.ring.Name(id)).Msg("gossip takes the node for dead")
