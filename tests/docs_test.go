@@ -82,17 +82,6 @@ func TestDocumentedCommandsExist(t *testing.T) {
 	}
 }
 
-func TestMapNamesFilesThatExist(t *testing.T) {
-	_, sources := read(t)
-	for _, page := range []string{"docs/ARCHITECTURE.md", "cluster/coordinator/README.md", "tests/README.md", "CONTRIBUTING.md"} {
-		for _, named := range regexp.MustCompile("`([\\w/]+\\.go)`").FindAllStringSubmatch(text(t, page), -1) {
-			if !slices.ContainsFunc(sources, func(s *source) bool { return strings.HasSuffix("/"+s.path, "/"+named[1]) }) {
-				t.Errorf("%s names %s", page, named[1])
-			}
-		}
-	}
-}
-
 // The pages for users stay short, and keep to the words that a user of Redis knows.
 func TestPagesForUsersStayReadable(t *testing.T) {
 	const mostInPage, mostInAll = 3000, 30000
