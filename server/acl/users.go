@@ -262,6 +262,18 @@ func (u *Users) AdoptConfigured(ctx context.Context) error {
 	})
 }
 
+// DropAdopted takes a password that is no longer configured from the default user, if AdoptConfigured has stored it
+// beside those that still are.
+func (u *Users) DropAdopted(ctx context.Context, password string) error {
+	a, _ := u.Initial()
+	stored, configured, former := a.User().Passwords, u.configuredHashes(Default), hash(password)
+	isAdopted := slices.Contains(stored, former) && slices.ContainsFunc(configured, func(h string) bool { return slices.Contains(stored, h) })
+	if !isAdopted || slices.Contains(configured, former) {
+		return nil
+	}
+	return u.Set(ctx, Default, []string{"#" + former, "!" + former}) // another node may be removing it too
+}
+
 func (u *Users) change(ctx context.Context, edit registry.Edit) error {
 	if u.store == nil {
 		return errors.New("this server cannot store users")

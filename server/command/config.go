@@ -141,6 +141,7 @@ func (c *Ctx) applyChanges(ctx context.Context, changes []change) (ok bool) {
 		}
 		adoptsPassword = adoptsPassword && !replacesPassword(changes)
 	}
+	formerPasswords := c.Env.Passwords()
 	if at, err := c.Env.Config.Set(pairsOf(changes)); err != nil {
 		c.configRefused(changes[at].asked, err.Error())
 		return false
@@ -148,6 +149,12 @@ func (c *Ctx) applyChanges(ctx context.Context, changes []change) (ok bool) {
 	if adoptsPassword {
 		if err := c.Env.Users.AdoptConfigured(ctx); err != nil {
 			c.Error("ERR the setting has changed, but the default user may still have the passwords of ACL SETUSER: " + err.Error())
+			return false
+		}
+	}
+	for _, password := range formerPasswords {
+		if err := c.Env.Users.DropAdopted(ctx, password); err != nil {
+			c.Error("ERR the setting has changed, but the former password may be valid until ACL SETUSER removes it: " + err.Error())
 			return false
 		}
 	}

@@ -67,6 +67,15 @@ func TestRequirepassCoversTheCluster(t *testing.T) {
 		awaitReply(t, c, "AUTH old", "-WRONGPASS")
 		c.Expect("AUTH new", "OK")
 	}
+
+	first.Expect("CONFIG SET server.requirepass_second new server.requirepass next", "OK")
+	second.Expect("AUTH new", "OK")
+	first.Do("CONFIG", "SET", "server.requirepass_second", "")
+	first.ExpectPrefix("AUTH new", "-WRONGPASS")
+	third := process.Dial(t, nodes[2].Client)
+	awaitReply(t, third, "AUTH new", "-WRONGPASS")
+	third.Expect("AUTH next", "OK")
+
 	first.Do("CONFIG", "SET", "requirepass", "")
 	expectSetting(t, nodes[:2], "requirepass", "")
 }
