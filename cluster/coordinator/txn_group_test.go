@@ -149,3 +149,14 @@ func TestFlushAfterAVoteNeedsNoRecovery(t *testing.T) {
 		}
 	})
 }
+
+// A new leader stores the journal in its term before its first transaction. That is no record of a client.
+func TestTakeoverOfAJournalCountsAsNoCarry(t *testing.T) {
+	inProfileScene(t, func(s *txnScene) {
+		s.takeDown(s.a)
+		s.expect(s.run(s.b, "get missing; get absent"), ",,")
+		if n := s.b.node.Metrics.StrictCarries.Load(); n != 0 {
+			t.Errorf("%d carries", n)
+		}
+	})
+}
