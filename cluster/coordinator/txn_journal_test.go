@@ -85,3 +85,14 @@ func TestLargeTransactionOfAClientThatHasLeftDoesNotRunAfterItsWait(t *testing.T
 		})
 	}
 }
+
+// The time that a script computes is no wait for the lost node, so the script runs again at the next leader.
+func TestSlowScriptOutlivesALeader(t *testing.T) {
+	inStrictScene(t, func(s *txnScene) {
+		s.expect(s.run(s.a, "incr A1; incr B1"), "1,1,")
+		r := s.run(s.a, "incr A1; incr B1; sleep 3s")
+		s.flow()
+		s.takeDown(s.b)
+		s.expect(r, "2,2,")
+	})
+}

@@ -110,7 +110,9 @@ func (t *txn) client() ring.NodeID {
 func (t *txn) run() {
 	t.job.SetReply(t.programs.Run(t, t.job.To.Levels, t.job.Cmd.Args, t.job.Reply()[:0]))
 	if d := t.slow; d != nil && len(d.postponed) > 0 { // the signature depends on their effects
+		began := time.Now()
 		d.settleGuesses()
+		d.noteWait(began)
 	}
 	if t.local.runs != batchOfWrites {
 		t.signOrWaive()
@@ -214,6 +216,7 @@ func (t *txn) Do(steps []op.Step) error {
 	switch {
 	case t.err != nil || len(steps) == 0:
 	case t.slow != nil:
+		defer t.slow.noteWait(time.Now())
 		t.err = t.slow.do(steps)
 	case t.steps > vary.LoopSteps.Or(maxInlineSteps):
 		return t.Detach()
@@ -240,6 +243,7 @@ func (t *txn) Detach() error {
 		t.err, t.isLong = errDetach, true
 		t.readsMany = t.steps > vary.SharedReads.Or(maxSharedReads) && !t.local.wrote()
 	default:
+		defer t.slow.noteWait(time.Now())
 		t.err = t.slow.checkOldGuesses()
 	}
 	return t.err
