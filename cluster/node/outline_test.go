@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 	"time"
 
@@ -54,4 +55,28 @@ func TestSliceOfALongString(t *testing.T) {
 	write()
 	_, err = n.db.Set(stored, old)
 	readAfter(err)
+}
+
+// Memory has the outline of a long strict string, but not the wanted bytes.
+func TestSliceThatMemoryLacks(t *testing.T) {
+	t.Parallel()
+	value, from, outlines := noise(1<<20), 0, 0
+	set := &op.Op{Name: "set", Write: true, Run: func(c *op.Call) { c.Put(value, 0) }}
+	slice := &op.Op{Name: "slice", Outline: true, Run: func(c *op.Call) {
+		outlines += min(c.Object.Omitted, 1)
+		c.Out = append(c.Out, c.Slice(from, from+10)...)
+	}}
+	n := openAlone(t, func(o *Options) { o.Storage.CacheSize = 8 << 20 })
+	if err := errors.Join(n.Do(t.Context(), &op.Request{Op: set, Key: []byte("k"), Levels: op.Levels{Mode: op.Strict}}), n.db.Flush()); err != nil {
+		t.Fatal(err)
+	}
+	for ; from < len(value); from += 200_000 {
+		r := &op.Request{Op: slice, Key: []byte("k")}
+		if err := n.Do(t.Context(), r); err != nil || !bytes.Equal(r.Out, value[from:from+10]) {
+			t.Fatalf("at %d: %q, %v", from, r.Out, err)
+		}
+	}
+	if outlines == 0 {
+		t.Error("no read has tried the outline")
+	}
 }

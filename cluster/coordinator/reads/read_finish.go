@@ -31,8 +31,8 @@ func (o *readOp) run(object *vclock.Object, buf []byte) {
 	c.OpenWith(o, nil)
 	if err := c.Do(o.req.Op); o.scratch != nil {
 		o.ran(object, err)
-	} else if err != nil { // memory is short
-		o.aborted, o.agreed = true, object.Digest()
+	} else if err != nil { // memory is short, or lacks the bytes that an outline omits
+		o.abort(object)
 	}
 	o.req.Out, o.req.Found, o.req.Examined = c.Out, c.Exists, len(c.Value)
 	if c.Out = nil; o.req.Sight != nil {

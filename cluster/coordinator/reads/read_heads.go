@@ -45,10 +45,17 @@ func (o *readOp) Collection(object *vclock.Object) *collection.Copy {
 // Flushed implements op.Flusher.
 func (o *readOp) Flushed() hlc.Timestamp { return o.c.node.Options.Replica.Horizon(o.key.DB) }
 
+// abort leaves the read to a query. After an outline, which has no digest, it begins again with the whole record.
+func (o *readOp) abort(object *vclock.Object) {
+	if o.aborted = true; object.Omitted == 0 {
+		o.agreed = object.Digest()
+	}
+}
+
 // ran ends a run of the operation that has opened a collection.
 func (o *readOp) ran(object *vclock.Object, err error) {
-	if o.aborted = err != nil; o.aborted {
-		o.agreed = object.Digest()
+	if err != nil {
+		o.abort(object)
 	}
 	o.c.node.Options.Replica.Release(o.scratch)
 	o.scratch = nil
