@@ -108,8 +108,10 @@ type Options struct {
 	// Complete reports whether the given living members, without this node, are all nodes to search
 	// for. nil: one is enough.
 	Complete func(alive []ring.NodeID) bool
-	Events   Events
-	Logger   zerolog.Logger
+	// Missing returns the addresses of the nodes that Complete misses. Their seeds may have left. It may be nil.
+	Missing func(alive []ring.NodeID) []string
+	Events  Events
+	Logger  zerolog.Logger
 }
 
 // Member is the state of one node according to gossip.

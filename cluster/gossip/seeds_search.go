@@ -3,6 +3,7 @@ package gossip
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"sync"
@@ -40,9 +41,22 @@ func (m *Members) search() {
 		if !m.isAlone() {
 			m.refusal.Store(nil)
 		}
-		_, _ = m.askAll(m.delegate.deadAddrs()) // fails until they are back
+		_, _ = m.askAll(m.absentAddrs()) // fails until they are back
 		wait.Reset(every)
 	}
+}
+
+// absentAddrs returns the addresses of the dead members, and that of one missing node, which tells of the others.
+func (m *Members) absentAddrs() []string {
+	dead := m.delegate.deadAddrs()
+	if m.o.Missing == nil {
+		return dead
+	}
+	isAsked := func(addr string) bool { return slices.Contains(dead, addr) || slices.Contains(m.o.Seeds, addr) }
+	if missing := slices.DeleteFunc(m.o.Missing(m.alive()), isAsked); len(missing) > 0 {
+		return append(dead, missing[rand.IntN(len(missing))])
+	}
+	return dead
 }
 
 // askSeeds asks all seeds. If all of them wait for each other, it agrees on their key and asks again.

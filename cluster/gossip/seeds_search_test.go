@@ -149,3 +149,17 @@ func TestMoved(t *testing.T) {
 		}
 	})
 }
+
+// The only seed has left before it could tell two nodes of each other.
+func TestMissingNodeIsFoundWithoutASeed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := newNetwork(t)
+		first := startNode(t, network, 1, func(o *gossip.Options) { o.Seeds = []string{addrOf(3)} })
+		startNode(t, network, 2, func(o *gossip.Options) {
+			o.Seeds, o.Missing = []string{addrOf(3)}, func([]ring.NodeID) []string { return []string{addrOf(1)} }
+		})
+		if time.Sleep(20 * time.Second); first.of(2) != "alive" {
+			t.Error("the nodes do not know each other")
+		}
+	})
+}

@@ -63,7 +63,7 @@ func (m *Member) StartGossip() (err error) {
 	g := m.o.Gossip
 	g.Self, g.Label, g.Advertise, g.Seeds, g.Complete = m.meta(), m.o.Ring.ClusterName, m.o.Self.Gossip, seeds, m.ring.seesAll
 	g.Secret, g.Key, g.Barred, g.Refuse = m.o.Secrets()[0], m.o.Key, m.admission.bars, m.admission.refuseGossip
-	g.Events, g.Logger = gossipEvents{m}, m.log
+	g.Events, g.Logger, g.Missing = gossipEvents{m}, m.log, m.ring.unseen
 	m.gossip, err = gossip.Start(g)
 	return err
 }

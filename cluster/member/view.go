@@ -105,8 +105,17 @@ func (s *View) Name(id ring.NodeID) string {
 // seesAll implements gossip.Options.Complete: it reports whether all other members are among
 // the nodes that gossip knows to be alive. A node without a ring may lack any of them.
 func (s *View) seesAll(alive []ring.NodeID) bool {
-	r := s.Load()
-	return r != nil && !slices.ContainsFunc(r.Members, func(m ring.Member) bool {
-		return m.State != ring.Removed && m.ID != s.self && !slices.Contains(alive, m.ID)
-	})
+	return s.Load() != nil && len(s.unseen(alive)) == 0
+}
+
+// unseen implements gossip.Options.Missing.
+func (s *View) unseen(alive []ring.NodeID) (addrs []string) {
+	if r := s.Load(); r != nil {
+		for _, m := range r.Members {
+			if m.State != ring.Removed && m.ID != s.self && !slices.Contains(alive, m.ID) {
+				addrs = append(addrs, m.Gossip)
+			}
+		}
+	}
+	return addrs
 }
