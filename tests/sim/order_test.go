@@ -136,7 +136,11 @@ func (o *orderRun) verify() {
 		}
 		words := replyWords(o.commands[a.last])
 		for i, key := range a.reads {
-			o.noteRead(a, sum(words[i:i+1]), written[key])
+			number, err := strconv.Atoi(words[i])
+			if err != nil {
+				number = noWrite
+			}
+			o.noteRead(a, number, written[key])
 		}
 	}
 	if cycle := findCycle(o.requests); cycle != nil {
@@ -159,11 +163,14 @@ func (o *orderRun) noteRealTime(a *access) {
 	a.before = append(a.before, slices.DeleteFunc(last[:], func(earlier *access) bool { return earlier == nil })...)
 }
 
-// noteRead puts a read between the write of its number and the next acknowledged one. 0 is a missing key.
+// noWrite is the number of a missing key.
+const noWrite = -1
+
+// noteRead puts a read between the write of its number and the next acknowledged one.
 func (o *orderRun) noteRead(read *access, number int, writes []*access) {
 	at := slices.IndexFunc(writes, func(w *access) bool { return w.last == number })
 	switch {
-	case at < 0 && number == 0:
+	case number == noWrite:
 	case at < 0 || outcome(o.commands[number]) == Refused:
 		o.fail("order", "no write explains %v", o.commands[read.last])
 		return
