@@ -198,7 +198,7 @@ func CheckFresh(all, ops []*Op) error {
 		}
 	}
 	for _, read := range ops {
-		if read.Command != "get" || read.Outcome != Acknowledged || read.AtFormerReplica {
+		if read.Command != "get" || read.Outcome != Acknowledged {
 			continue
 		}
 		ended := int64(0) // end of the write whose value was read; 0 if nothing was read

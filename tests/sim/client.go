@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/ring"
 )
 
 // client runs operations in bursts, one burst after another.
@@ -107,29 +106,11 @@ func (c *client) readNow(key string, levels op.Levels) bool {
 // setpxTTL is the time to live of values written by SETPX.
 const setpxTTL = 20 * time.Second
 
-// missesMoveOf reports whether the machine has a key by its ring, and has lost it by one that is several epochs ahead.
-func (m *machine) missesMoveOf(key string) bool {
-	holds := func(r *ring.Ring) bool { return r.Holds(r.OfSlot(ring.SlotOf([]byte(key))), m.id()) }
-	own := m.ring()
-	return own != nil && holds(own) && slices.ContainsFunc(m.w.machines, func(other *machine) bool {
-		r := other.ring()
-		return r != nil && r.Epoch > own.Epoch+1 && !holds(r)
-	})
-}
-
-// ring returns the ring of a running machine, or nil.
-func (m *machine) ring() *ring.Ring {
-	if n := m.up(); n != nil {
-		return n.Ring()
-	}
-	return nil
-}
-
 // submit starts one operation.
 func (c *client) submit(m *machine, command, key string, levels op.Levels) *Op {
 	w := c.w
 	o := &Op{ID: len(w.history), Client: c.id, Machine: m.name(), Command: command, Key: key, Levels: levels, At: time.Since(w.began)}
-	w.history, o.AtFormerReplica = append(w.history, o), levels.R == op.One && m.missesMoveOf(key)
+	w.history = append(w.history, o)
 	args := []string{command, key}
 	value := func() string {
 		o.Value = fmt.Sprintf("v%d|%s", o.ID, strings.Repeat("x", c.rand.IntN(cmp.Or(w.c.LongestValue, 300))))

@@ -44,8 +44,6 @@ type Op struct {
 	Outcome      Outcome
 	Reply        Reply
 	Err          error
-	// AtFormerReplica says that the operation asks one replica, at a machine that does not know yet that its copy has moved.
-	AtFormerReplica bool
 }
 
 // Never is later than every other logical time.

@@ -28,8 +28,9 @@ type voter struct {
 }
 
 type promise struct {
-	term vclock.Term
-	at   time.Time
+	earlier vclock.Term // at the look before
+	term    vclock.Term
+	at      time.Time
 }
 
 // checkStrict checks a strict record on a disk. Its version must stand for one value everywhere, and a
@@ -66,10 +67,14 @@ func (w *World) checkPromises() {
 				delete(w.strict.promises, who)
 				continue
 			}
-			if before := w.strict.promises[who]; s.Promised() < before.term && !w.lostSince(m.index, before.at) {
+			before := w.strict.promises[who]
+			if before.at.Equal(m.killedAt) { // its turn may not have ended, so neither the log nor a peer has got it
+				before.term = before.earlier
+			}
+			if s.Promised() < before.term && !w.lostSince(m.index, before.at) {
 				w.fail("terms", "partition %d: the promise of %s has fallen from %d to %d", p, m.name(), before.term, s.Promised())
 			}
-			w.strict.promises[who] = promise{s.Promised(), time.Now()}
+			w.strict.promises[who] = promise{term: s.Promised(), earlier: min(before.term, s.Promised()), at: time.Now()}
 		}
 	}
 }

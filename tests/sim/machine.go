@@ -42,6 +42,7 @@ type machine struct {
 	leaving   bool       // its node has reported that it is not part of the cluster
 	lastRing  *ring.Ring // latest ring of the node
 	lostAt    time.Time
+	killedAt  time.Time
 	joining   bool // in the last ring that has the node
 	// removedAt is when the machine last left the cluster without handing over all its data.
 	removedAt time.Time
@@ -252,6 +253,7 @@ func (m *machine) kill() {
 		return
 	}
 	m.w.note("%s is killed", m.name())
+	m.killedAt = time.Now()
 	m.disk.Kill()
 	m.terminate(time.Millisecond)
 }

@@ -45,6 +45,12 @@ func (c *Config) mayUseRedis(always bool) {
 	}
 	c.Machines, c.Members = max(c.Machines, grownSize), min(c.Machines, c.N)
 	requireMajority(c)
+	for i := range c.Keys { // useDefaultProtocol has not known that the run would have fallbacks
+		k := &c.Keys[i]
+		if isChecked := k.Check == Linear || k.Check == Fresh; isChecked && k.Mode == Sloppily && len(c.Faults)+len(c.Once) > 0 {
+			k.Mode = Strictly
+		}
+	}
 	r := rand.New(rand.NewPCG(c.Seed, 15))
 	for range grownSize - c.Members {
 		c.Joins = append(c.Joins, c.drawMoment(r))
