@@ -47,7 +47,8 @@ func (c *Config) mayUseRedis(always bool) {
 	requireMajority(c)
 	for i := range c.Keys { // useDefaultProtocol has not known that the run would have fallbacks
 		k := &c.Keys[i]
-		if isChecked := k.Check == Linear || k.Check == Fresh; isChecked && k.Mode == Sloppily && len(c.Faults)+len(c.Once) > 0 {
+		isChecked := k.Check == Linear || k.Check == Fresh
+		if isChecked && k.Mode == Sloppily && len(c.Faults)+len(c.Once) > 0 {
 			k.Mode = Strictly
 		}
 	}

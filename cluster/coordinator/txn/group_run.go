@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/progress"
 	"kvstore/cluster/coordinator/writes"
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/storage/vary"
@@ -120,6 +121,8 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 // runIn runs the transaction as a part of a shared run. If it leaves with effects, the run is void.
 func (m *groupedTxn) runIn(t *txn) {
 	b, d, j := t.local, t.slow, m.own.job
+	invariant.Check(isSameQuorum(b.levels, j.To.Levels) && !d.direct, "txn: a shared run changes the mode or drops the journal of a transaction")
+	invariant.Check(!j.Cmd.Attempt.Rerun.Hides(), "txn: a retry that hides its first attempt shares a run")
 	written, away, after, redos := b.writingSteps, d.awaySteps, len(t.after), len(d.redos)
 	m.txn, m.discarded, m.writtenBefore, t.steps, t.job = t, false, written, 0, j
 	d.restartOrder()
