@@ -24,7 +24,7 @@ const (
 	lockAttempts, lockJitter = 4, 200 * time.Millisecond
 	// maxLapses lets a change wait for Patience.
 	maxLapses = int(Patience / holdFor)
-	// releaseWithin bounds the deletion of a lock, which otherwise becomes stale.
+	// releaseWithin bounds the last renewal of a lock, and its deletion. Otherwise it becomes stale.
 	releaseWithin = 5 * time.Second
 	// maxPurpose bounds the content of a lock.
 	maxPurpose = 200
@@ -46,12 +46,13 @@ var (
 // While the store is away the lock lapses, and its holder takes it again afterwards. Others may have held it in
 // between. So each change runs within one tenure, together with the reads that it relies on.
 type Lock struct {
-	r       *Repository
-	name    string
-	purpose string
-	ctx     context.Context
-	end     context.CancelCauseFunc
-	renewer sync.WaitGroup
+	r            *Repository
+	name         string
+	purpose      string
+	ctx          context.Context
+	end          context.CancelCauseFunc
+	renewer      sync.WaitGroup
+	stopRenewing context.CancelFunc
 
 	taking chan struct{} // holds a token while tenure is used, which can last as long as an outage
 	tenure *tenure
@@ -62,12 +63,14 @@ type Lock struct {
 func (r *Repository) Lock(ctx context.Context, holder, purpose string) (*Lock, error) {
 	l := &Lock{r: r, name: lockName(holder), purpose: purpose, taking: make(chan struct{}, 1)}
 	l.ctx, l.end = context.WithCancelCause(ctx)
+	renewing, stop := context.WithCancel(l.ctx)
+	l.stopRenewing = stop
 	var err error
 	if l.tenure, err = l.take(); err != nil {
 		l.Release()
 		return nil, err
 	}
-	l.renewer.Go(l.keep)
+	l.renewer.Go(func() { l.keep(renewing) })
 	return l, nil
 }
 
@@ -196,14 +199,14 @@ func (l *Lock) renew(t *tenure) error {
 	return t.prolong(began)
 }
 
-func (l *Lock) keep() {
+func (l *Lock) keep(renewing context.Context) {
 	for {
 		select {
 		case <-time.After(renewEvery):
 			if t, err := l.present(); err == nil {
 				_ = l.renew(t) // the tenure lapses if all attempts fail
 			}
-		case <-l.ctx.Done():
+		case <-renewing.Done():
 			return
 		}
 	}
@@ -220,10 +223,13 @@ func (l *Lock) Explain(err error) error {
 	return err
 }
 
-// Release ends the lock.
+// Release ends the lock. It lets a renewal finish first, because a cancelled one may reach the store after the deletion.
 func (l *Lock) Release() {
-	l.end(nil)
+	overdue := time.AfterFunc(releaseWithin, func() { l.end(nil) })
+	l.stopRenewing()
 	l.renewer.Wait()
+	overdue.Stop()
+	l.end(nil)
 	l.delete()
 }
 
