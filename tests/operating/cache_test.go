@@ -75,7 +75,8 @@ func TestFullCache(t *testing.T) {
 			c.Expect("DEL large", "1")
 			process.Await(t, func() bool { return c.Do("SET", "k", "1") == "OK" }, func() string { return "still OOM" })
 			c.ExpectPrefix("CONFIG SET maxmemory 1000000gb", "-ERR")
-			c.ExpectPrefix("CONFIG SET maxmemory-policy allkeys-lfu", "-ERR")
+			c.ExpectPrefix("CONFIG SET maxmemory-policy oldest", "-ERR")
+			c.Expect("CONFIG SET maxmemory-policy allkeys-lfu", "OK") // as in a redis.conf
 		})
 	}
 }
