@@ -17,7 +17,8 @@ const (
 
 // StartTiming precedes the run of the step on an object whose record has a size. EndTiming takes the result.
 func (s *Step) StartTiming(o *vclock.Object, size int) (began time.Time) {
-	if isLarge := len(o.Collection.Tree) > 0 || o.Omitted > 0 || size > QuickBytes; isLarge || len(s.Args) > quickArgs {
+	isLarge := len(o.Collection.Tree) > 0 || o.Omitted > 0 || size > QuickBytes
+	if isLarge || len(s.Args) > quickArgs {
 		return time.Now()
 	}
 	return began

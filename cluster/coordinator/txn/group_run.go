@@ -128,7 +128,8 @@ func (m *groupedTxn) runIn(t *txn) {
 	d.restartOrder()
 	j.SetReply(m.own.programs.Run(m, j.To.Levels, j.Cmd.Args, j.Reply()[:0]))
 	m.isSpread = m.own.isOpen && d.awaySteps != away
-	if hasEffects := b.writingSteps != written || t.mayPublishTwice(); hasEffects && !m.leaves && !m.discarded {
+	hasEffects := b.writingSteps != written || t.mayPublishTwice()
+	if hasEffects && !m.leaves && !m.discarded {
 		m.signOrLeave()
 	}
 	if m.leaves || m.discarded {
