@@ -99,11 +99,31 @@ const (
 	subscribes    = "psubscribe __keyspace@0__:*"
 )
 
-// No command holds a hot key for a round trip. The clock is simulated, so the counts depend on no machine. With
-// journals they depend on the order of goroutines: a strict transaction in one slot serves 18 to 31. Without groups
-// a transaction on two soft primaries serves less than one.
+// serves checks how many commands 50 clients complete in a round trip, on average over some of them.
+func (c *crowd) serves(t *testing.T, least, roundTrips int, lines ...string) {
+	c.start(50, lines...)
+	c.s.runFor(25 * crowdRoundTrip)
+	before := c.answered
+	c.s.runFor(time.Duration(roundTrips) * crowdRoundTrip)
+	got := float64(c.answered-before) / float64(roundTrips)
+	if t.Logf("%.1f commands in a round trip", got); got < float64(least) {
+		t.Errorf("want at least %d", least)
+	}
+	c.stop()
+}
+
+// The nodes take turns at the list. The order of goroutines decides whether a turn serves all clients of its node, or
+// only the first that is back. So the average needs about a hundred turns.
+func TestBlockingPopsShareTheirTurns(t *testing.T) {
+	inCrowdScene(t, "a blocking pop", func(t *testing.T, c *crowd) {
+		c.prepare(0, "rpush q"+strings.Repeat(" x", 4000), func(redcon.RESP) {})
+		c.serves(t, 5, 300, "brpop q 5")
+	})
+}
+
+// No command holds a hot key for a round trip. The clock is simulated, so the counts depend on no machine. Without
+// groups a transaction on two soft primaries serves less than one.
 func TestHotKeysServeManyCommandsInARoundTrip(t *testing.T) {
-	const clients, rounds = 50, 50
 	full := "rpush q" + strings.Repeat(" x", 4000)
 	for _, row := range []struct {
 		name, before string
@@ -116,7 +136,6 @@ func TestHotKeysServeManyCommandsInARoundTrip(t *testing.T) {
 		{"a transaction on a large list", full, []string{"multi\nrpush q x\nllen q\nexec"}, 20},
 		{"a move within a slot", full, []string{"lmove q {q}2 right left"}, 10},
 		{"a transaction in one slot", full, []string{"multi\nrpush q x\nincr {q}n\nexec"}, 10},
-		{"a blocking pop", full, []string{"brpop q 5"}, 5},
 		{"a move to another primary", full, []string{"lmove q OTHER right left"}, 7},
 		{"a blocking move", full, []string{"blmove q OTHER right left 5"}, 2},
 		{"a transaction in two slots of one primary", "ping", []string{"multi\nsadd q default\nlpush NEAR JOB\nexec"}, 10},
@@ -129,15 +148,7 @@ func TestHotKeysServeManyCommandsInARoundTrip(t *testing.T) {
 	} {
 		inCrowdScene(t, row.name, func(t *testing.T, c *crowd) {
 			c.prepare(0, row.before, func(redcon.RESP) {})
-			c.start(clients, row.lines...)
-			c.s.runFor(rounds * crowdRoundTrip / 2)
-			before := c.answered
-			c.s.runFor(rounds * crowdRoundTrip)
-			got := float64(c.answered-before) / rounds
-			if t.Logf("%.1f commands in a round trip", got); got < float64(row.least) {
-				t.Errorf("want at least %d", row.least)
-			}
-			c.stop()
+			c.serves(t, row.least, 50, row.lines...)
 		})
 	}
 }
