@@ -8,7 +8,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"time"
 
@@ -141,15 +140,10 @@ func (b *bench) startZones(ctx context.Context, dir string) ([]target, error) {
 func applicationTable(c *comparison) *harness.Table {
 	table := &harness.Table{Text: 1}
 	table.Add("three copies", "thousand commands/s (min–max)", "p99 of a pipeline, ms (min–max)", "CPU µs per command")
-	tenths := func(f float64) string { return harness.Decimals(f, 1) }
+	tenths := harness.Digits(1)
 	for i, runs := range c.runs {
-		table.Add(c.targets[i], withRange(column(runs, opsPerSecond), thousands), withRange(column(runs, p99), tenths),
+		table.Add(c.targets[i], harness.WithRange(column(runs, opsPerSecond), thousands), harness.WithRange(column(runs, p99), tenths),
 			tenths(harness.Median(column(runs, cpuPerOp))))
 	}
 	return table
-}
-
-// withRange formats the median of values, and their least and greatest.
-func withRange(values []float64, format func(float64) string) string {
-	return fmt.Sprintf("%s (%s–%s)", format(harness.Median(values)), format(slices.Min(values)), format(slices.Max(values)))
 }

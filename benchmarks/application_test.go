@@ -58,7 +58,7 @@ func TestPageSizesSpanTheirRange(t *testing.T) {
 func TestApplicationIsPublished(t *testing.T) {
 	publishtest.Enter(t, "..", applicationBlock)
 	runs := []measurement{{opsPerSecond: 30_000, p99: 5}, {opsPerSecond: 10_000, p99: 9}, {opsPerSecond: 20_000, p99: 4}}
-	if err := new(bench).writePages("application", []*comparison{{targets: []string{"a"}, runs: [][]measurement{runs}}}, ""); err != nil {
+	if err := new(bench).writePages("application", []*comparison{{targets: []string{"a"}, runs: [][]measurement{runs}}}); err != nil {
 		t.Fatal(err)
 	}
 	if got := publishtest.Text(t, applicationBlock); !strings.Contains(got, "| a | 20 (10–30) | 5.0 (4.0–9.0) |") {

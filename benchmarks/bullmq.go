@@ -47,7 +47,7 @@ func (b *bench) bullMQ(ctx context.Context) error {
 		}
 		row := []string{fmt.Sprintf("producers and workers: %d each", clients)}
 		for _, r := range rates {
-			row = append(row, withRange(r, publish.Count))
+			row = append(row, harness.WithRange(r, publish.Count))
 		}
 		table.Add(row...)
 	}

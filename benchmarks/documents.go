@@ -25,12 +25,10 @@ func onDocuments(command, prefix string, args ...string) program {
 }
 
 // documentStages compare the commands on a document with SET and GET of the same text.
-func documentStages(onlyPipelines bool) []stage {
+func documentStages() []stage {
 	var s stage
 	for _, name := range []string{"SET 1 KiB", "JSON.SET", "GET 1 KiB", "JSON.GET", "JSON.GET path", "JSON.NUMINCRBY"} {
-		if s.workloads = append(s.workloads, workload{name, 16}); !onlyPipelines {
-			s.workloads = append(s.workloads, workload{name, 1})
-		}
+		s.workloads = append(s.workloads, workload{name, 16}, workload{name, 1})
 	}
 	return []stage{s}
 }

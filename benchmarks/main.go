@@ -32,6 +32,7 @@ import (
 	"time"
 
 	"kvstore/benchmarks/harness"
+	"kvstore/benchmarks/publish"
 )
 
 // allParts are the values of -only.
@@ -129,6 +130,8 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		return o, fmt.Errorf("-publish goes with -only %s, scale or ways, but not with other parts, -against, -delay, -match or -short", strings.Join(publishedParts, ", "))
 	case o.against != "" && (o.memory || o.only != "" && o.only != "one" && o.only != "three"):
 		return o, errors.New("-against compares the parts one and three only")
+	case o.publish:
+		return o, publish.CheckRounds(o.rounds)
 	}
 	return o, nil
 }
@@ -196,10 +199,7 @@ func (b *bench) all(ctx context.Context) (err error) {
 		return err
 	}
 	harness.DescribeMachine(ctx, io.MultiWriter(b.out, &b.machine), b.dir, harness.RedisVersion(ctx)+", "+cmp.Or(b.kvrocks, "no Kvrocks"))
-	var output strings.Builder // of the present part
-	b.out = io.MultiWriter(b.out, &output)
 	for _, part := range b.parts() {
-		output.Reset()
 		earlier := len(b.comparisons)
 		switch {
 		case part == "headline":
@@ -227,7 +227,7 @@ func (b *bench) all(ctx context.Context) (err error) {
 		case part == "bullmq":
 			err = b.bullMQ(ctx)
 		case part == "json":
-			err = b.partOf(ctx, "json", b.startWithJSON, documentStages(b.publish))
+			err = b.partOf(ctx, "json", b.startWithJSON, documentStages())
 		case part == "loops", part == "tls", part == "client", part == "fsync":
 			err = b.setups(ctx, part)
 		case part == "hot":
@@ -256,7 +256,7 @@ func (b *bench) all(ctx context.Context) (err error) {
 			}
 		}
 		if err == nil && b.publish {
-			err = b.writePages(part, b.comparisons[earlier:], output.String())
+			err = b.writePages(part, b.comparisons[earlier:])
 		}
 		if err != nil {
 			return err

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 
 	"kvstore/benchmarks/harness"
 	"kvstore/benchmarks/publish"
@@ -20,24 +19,21 @@ const (
 )
 
 var (
-	headlineBlock    = publish.Block{Page: publish.Readme, Name: "throughput"}
 	stringsBlock     = publish.Block{Page: resultsPage, Name: "strings"}
 	typesBlock       = publish.Block{Page: resultsPage, Name: "types"}
 	clusterBlock     = publish.Block{Page: resultsPage, Name: "three"}
 	copiesBlock      = publish.Block{Page: resultsPage, Name: "copies"}
-	applicationBlock = publish.Block{Page: resultsPage, Name: "application"}
+	applicationBlock = publish.Block{Page: publish.Readme, Name: "application"}
 	tailBlock        = publish.Block{Page: resultsPage, Name: "tail"}
-	memoryBlock      = publish.Block{Page: resultsPage, Name: "memory"}
 	jobsBlock        = publish.Block{Page: "docs/use/queues.md", Name: "jobs"}
 	bullMQBlock      = publish.Block{Page: publish.Readme, Name: "bullmq"}
-	jsonBlock        = publish.Block{Page: "docs/reference/json.md", Name: "json"}
 	scaleBlock       = publish.Block{Page: publish.ScalePage, Name: "nodes"}
 	waysBlock        = publish.Block{Page: resultsPage, Name: "ways"}
-	allBlocks        = []publish.Block{headlineBlock, stringsBlock, typesBlock, clusterBlock, copiesBlock, applicationBlock, tailBlock, memoryBlock, jobsBlock, bullMQBlock, jsonBlock, scaleBlock, waysBlock}
+	allBlocks        = []publish.Block{stringsBlock, typesBlock, clusterBlock, copiesBlock, applicationBlock, tailBlock, jobsBlock, bullMQBlock, scaleBlock, waysBlock}
 )
 
 // publishedParts are the parts that -publish measures without -only.
-var publishedParts = []string{"headline", "types", "three", "copies", "application", "tail", "memory", "jobs", "bullmq", "json"}
+var publishedParts = []string{"headline", "types", "three", "copies", "application", "tail", "jobs", "bullmq"}
 
 // typeStages has a write to each kind of collection, a stream and a script.
 func typeStages() (list []stage) {
@@ -50,7 +46,7 @@ func typeStages() (list []stage) {
 // checkPublishable returns an error if the run could not write its blocks.
 func (b *bench) checkPublishable() error {
 	hasKvrocks := func(part string) bool {
-		return slices.Contains([]string{"headline", "types", "copies", "application", "tail", "json"}, part)
+		return slices.Contains([]string{"headline", "types", "copies", "application", "tail"}, part)
 	}
 	if b.kvrocks == "" && slices.ContainsFunc(b.parts(), hasKvrocks) {
 		return errors.New("-publish needs the program kvrocks in the path")
@@ -67,14 +63,14 @@ func (b *bench) published(part string) publish.Run {
 	return publish.Run{Command: command, Machine: b.machine.String()}
 }
 
-// writePages replaces the blocks of a part, which has made comparisons and printed output. The parts
+// writePages replaces the blocks of a part, which has made comparisons. The parts
 // scale, ways, tail and bullmq write their own.
-func (b *bench) writePages(part string, comparisons []*comparison, output string) error {
+func (b *bench) writePages(part string, comparisons []*comparison) error {
 	run := b.published(part)
 	switch part {
 	case "headline":
 		rates, costs := resultTables(comparisons)
-		return errors.Join(run.Write(headlineBlock, rates), run.Write(stringsBlock, costs))
+		return run.Write(stringsBlock, rates+"\n"+costs)
 	case "types":
 		rates, costs := resultTables(comparisons)
 		return errors.Join(run.Write(typesBlock, rates+"\n"+costs), os.WriteFile(chartFile, []byte(chart(comparisons)), 0o644))
@@ -89,11 +85,6 @@ func (b *bench) writePages(part string, comparisons []*comparison, output string
 	case "jobs":
 		rates, _ := resultTables(comparisons)
 		return run.Write(jobsBlock, rates)
-	case "json":
-		_, costs := resultTables(comparisons)
-		return run.Write(jsonBlock, costs)
-	case "memory":
-		return run.Write(memoryBlock, indented(output))
 	}
 	return nil
 }
@@ -140,13 +131,4 @@ func bold(text string, yes bool) string {
 		return "**" + text + "**"
 	}
 	return text
-}
-
-// indented returns text as a block of code in Markdown.
-func indented(text string) string {
-	var block strings.Builder
-	for line := range strings.SplitSeq(strings.Trim(text, "\n"), "\n") {
-		block.WriteString(strings.TrimRight("    "+line, " ") + "\n")
-	}
-	return block.String()
 }

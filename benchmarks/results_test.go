@@ -23,13 +23,11 @@ func TestEachPartWritesItsBlocks(t *testing.T) {
 	const costs = "| CPU µs per operation (p99 ms) | redis | kvrocks | one | three |\n|---|---:|---:|---:|---:|\n" +
 		"| A<B -P 16 | **8.0** (1.5) | **8.0** (1.5) | **8.0** (1.5) | **8.0** (1.5) |\n\n"
 	for part, written := range map[string]map[publish.Block]string{
-		"headline": {headlineBlock: rates, stringsBlock: costs},
+		"headline": {stringsBlock: rates + costs},
 		"types":    {typesBlock: rates + costs},
 		"three":    {clusterBlock: rates + costs},
 		"copies":   {copiesBlock: rates + costs},
 		"jobs":     {jobsBlock: rates},
-		"json":     {jsonBlock: costs},
-		"memory":   {memoryBlock: "keys\n\n"},
 	} {
 		t.Run(part, func(t *testing.T) {
 			publishtest.Enter(t, "..", allBlocks...)
@@ -42,7 +40,7 @@ func TestEachPartWritesItsBlocks(t *testing.T) {
 			}
 			b := &bench{options: options{rounds: 2}}
 			b.machine.WriteString("a machine\n")
-			if err := b.writePages(part, fourTargets(), "\nkeys\n"); err != nil {
+			if err := b.writePages(part, fourTargets()); err != nil {
 				t.Fatal(err)
 			}
 			for block, text := range want {

@@ -32,7 +32,7 @@ var tailWrites = []int{50, 5}
 // due, so a stall counts for all requests that it holds up. The servers run one after the other.
 func (b *bench) tail(ctx context.Context) error {
 	table := harness.Table{Text: 2}
-	table.Add("server", "copies", "writes", "p50 ms", "p99 ms", "p99.9 ms (min–max)", "withheld", "flushes, compactions")
+	table.Add("server", "copies", "writes", "p50 ms", "p99 ms (min–max)", "p99.9 ms (min–max)", "withheld", "flushes, compactions")
 	for _, c := range slices.Concat(b.contenders(1), b.contenders(3)) {
 		if !b.match.MatchString(c.name) {
 			continue
@@ -103,18 +103,17 @@ func longValue(n int) string {
 	return noiseText()[x%uint64(len(noiseText())-most):][:least+x>>40%(most-least)]
 }
 
-// percentiles returns p50, p99 and p99.9 of latencies in the order of their requests. The last one has the least and
-// the greatest of the rounds too.
+// percentiles returns p50, p99 and p99.9 of latencies in the order of their requests. Each is the median of the
+// rounds, and the last two have their range.
 func percentiles(took []time.Duration, rounds int) []string {
-	at := func(some []time.Duration, perMille int) float64 {
-		return harness.Milliseconds(slices.Sorted(slices.Values(some))[(len(some)-1)*perMille/1000])
+	at := func(perMille int) (ofRounds []float64) {
+		for round := range slices.Chunk(took, len(took)/rounds) {
+			ofRounds = append(ofRounds, harness.Milliseconds(slices.Sorted(slices.Values(round))[(len(round)-1)*perMille/1000]))
+		}
+		return ofRounds
 	}
-	var ofRounds []float64
-	for round := range slices.Chunk(took, len(took)/rounds) {
-		ofRounds = append(ofRounds, at(round, 999))
-	}
-	return []string{harness.Decimals(at(took, 500), 1), harness.Decimals(at(took, 990), 1),
-		fmt.Sprintf("%.1f (%.1f–%.1f)", at(took, 999), slices.Min(ofRounds), slices.Max(ofRounds))}
+	tenths := harness.Digits(1)
+	return []string{tenths(harness.Median(at(500))), harness.WithRange(at(990), tenths), harness.WithRange(at(999), tenths)}
 }
 
 // steadyRate is a load that does not slow down with its server.

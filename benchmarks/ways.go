@@ -73,7 +73,7 @@ func (b *bench) ways(ctx context.Context) error {
 			saves = "time"
 		}
 		table.Add(t.path.String(), fmt.Sprintf("%v -c %d", t.workload, t.clients), fmt.Sprintf("%s, %d", t.profile, t.nodes), saves,
-			withRange(ratios, func(f float64) string { return harness.Decimals(f, 2) }))
+			harness.WithRange(ratios, harness.Digits(2)))
 	}
 	fmt.Fprintln(b.out)
 	if err := table.Write(b.out); err != nil || !b.publish {

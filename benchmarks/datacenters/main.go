@@ -10,6 +10,8 @@
 //
 // # The table
 //
+// With -publish the program measures three new clusters, and the table has their medians and ranges.
+//
 // The p99 of writes is measured twice: without a rule on the link, and with a round trip of 100 ms and 1 % loss in
 // each direction. All further figures are those of that link.
 //
@@ -31,6 +33,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -60,13 +63,13 @@ type bench struct {
 	progress    io.Writer
 
 	*regions
-	table harness.Table
+	figures
 }
 
 func main() { harness.Main("datacenters", run) }
 
 func parse(args []string, stderr io.Writer) (*bench, error) {
-	b := &bench{progress: stderr, table: harness.Table{Text: 1}}
+	b := &bench{progress: stderr}
 	f := flag.NewFlagSet("datacenters", flag.ContinueOnError)
 	f.SetOutput(stderr)
 	f.DurationVar(&b.length, "for", defaultLength, "the `time` of each measurement with the link up")
@@ -110,32 +113,43 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		}
 		var machine strings.Builder
 		harness.DescribeMachine(ctx, io.MultiWriter(out, &machine), dir, "no other program")
-		if b.regions, err = startRegions(ctx, program, dir); err != nil {
-			return err
+		rounds := 1
+		if b.publish {
+			rounds = publish.Rounds
 		}
-		defer b.close()
-		b.table.Add("figure", "measured", "aim")
-		for _, measure := range []func(context.Context) error{b.measureWrites, b.measureCut, b.measureBytes} {
-			if err := measure(ctx); err != nil {
+		for round := range rounds {
+			if err := b.round(ctx, program, filepath.Join(dir, fmt.Sprint("round", round+1))); err != nil {
 				return err
 			}
 		}
-		if err := b.table.Write(out); err != nil || !b.publish {
+		if err := b.table().Write(out); err != nil || !b.publish {
 			return err
 		}
-		for i, row := range b.table.Rows {
-			b.table.Rows[i] = row[:2] // the aims are for developers
-		}
-		return publish.Run{Command: "make bench-datacenters FLAGS=-publish", Machine: machine.String()}.Write(block, b.table.Markdown())
+		return publish.Run{Command: "make bench-datacenters FLAGS=-publish", Machine: machine.String()}.Write(block, b.table().Markdown())
 	})
 }
 
-func (b *bench) add(figure, measured, aim string) {
-	b.table.Add(figure, measured, aim)
-	fmt.Fprintf(b.progress, "%s: %s\n", figure, measured)
+// round measures a new cluster.
+func (b *bench) round(ctx context.Context, program, dir string) (err error) {
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return err
+	}
+	if b.regions, err = startRegions(ctx, program, dir); err != nil {
+		return err
+	}
+	defer b.close()
+	for _, measure := range []func(context.Context) error{b.measureWrites, b.measureCut, b.measureBytes} {
+		if err := measure(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-func milliseconds(d time.Duration) string { return fmt.Sprintf("%.1f ms", harness.Milliseconds(d)) }
+func (b *bench) add(name string, value float64, digits int) {
+	b.record(name, value, digits)
+	fmt.Fprintf(b.progress, "%s: %s\n", name, harness.Decimals(value, digits))
+}
 
 func (b *bench) measureWrites(ctx context.Context) error {
 	var near, far written
@@ -154,12 +168,11 @@ func (b *bench) measureWrites(ctx context.Context) error {
 	if <-probed; err != nil {
 		return err
 	}
-	b.add("p99 of writes, without the delay", milliseconds(p99(near.took)), "")
-	b.add("p99 of writes", milliseconds(p99(far.took)), "")
-	b.add("their ratio", fmt.Sprintf("%.2f", float64(p99(far.took))/float64(p99(near.took))), "at most 2")
-	b.add("writes that failed", publish.Count(near.failed+far.failed), "0")
-	b.add("lag, median", milliseconds(quantile(lags, 0.5)), "")
-	b.add("lag, longest", milliseconds(quantile(lags, 1)), "below 1 s")
+	b.add("p99 of writes without the delay, ms", harness.Milliseconds(p99(near.took)), 1)
+	b.add("p99 of writes, ms", harness.Milliseconds(p99(far.took)), 1)
+	b.add("writes that failed", float64(near.failed+far.failed), 0)
+	b.add("median lag, ms", harness.Milliseconds(quantile(lags, 0.5)), 1)
+	b.add("longest lag, ms", harness.Milliseconds(quantile(lags, 1)), 1)
 	return ctx.Err()
 }
 
@@ -174,8 +187,8 @@ func (b *bench) measureCut(ctx context.Context) error {
 	took := time.Since(healed)
 	stop()
 	later := <-after
-	b.add(fmt.Sprintf("equal data after a cut of %.0f s", b.cut.Seconds()), fmt.Sprintf("%.1f s", took.Seconds()), "within 15 s")
-	b.add("writes that failed in and after the cut", publish.Count(apart.failed+later.failed), "0")
+	b.add(fmt.Sprintf("equal data after a cut of %.0f s, s", b.cut.Seconds()), took.Seconds(), 1)
+	b.add("writes that failed in and after the cut", float64(apart.failed+later.failed), 0)
 	return errors.Join(err, b.awaitKeys(ctx, later))
 }
 
@@ -197,7 +210,7 @@ func (b *bench) measureBytes(ctx context.Context) error {
 			return err
 		}
 		values := (len(w.keys[0]) + len(w.keys[1])) * large.size
-		b.add(c.figure, fmt.Sprintf("%.2f", float64(b.crossed()-before)/float64(values)), "at most 1.2")
+		b.add(c.figure, float64(b.crossed()-before)/float64(values), 2)
 	}
 	return nil
 }

@@ -47,8 +47,8 @@ func TestCompare(t *testing.T) {
 	if !strings.Contains(out.String(), "Medians of at most 1 rounds") {
 		t.Errorf("no summary in:\n%s", &out)
 	}
-	if row := regexp.MustCompile(`(?m)^\| fill-16 \| [0-9.]+ k? ?\| [0-9.]+ k? ?\|  \| 1\.30 \|`); !row.MatchString(out.String()) {
-		t.Errorf("no Markdown in:\n%s", &out)
+	if row := regexp.MustCompile(`(?m)^ *fill-16 +[0-9]+ +[0-9]+ +1\.30 `); !row.MatchString(out.String()) {
+		t.Errorf("no row of fill-16 in:\n%s", &out)
 	}
 }
 

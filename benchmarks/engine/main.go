@@ -31,8 +31,8 @@
 // longest stall is the time until the first read.
 //
 // A run over all keys that takes too long is cut short; its rate is that of the part it did. The
-// last table is for the README. Its ratios are the median, least and largest of the rounds. "(of
-// 3)" marks an engine that had three rounds only, because the time of the workload was running out.
+// summary has the median, least and largest ratio of the rounds. "(of 3)" marks an engine that had
+// three rounds only, because the time of the workload was running out.
 package main
 
 import (
@@ -171,7 +171,6 @@ func compare(ctx context.Context, args []string, stdout, stderr io.Writer) (err 
 	}
 	if len(b.runs) > 0 {
 		b.printSummary(list)
-		b.printMarkdown(stdout, list)
 		if o.csv != "" {
 			err = errors.Join(err, b.writeCSV())
 		}

@@ -131,24 +131,43 @@ func (b *bench) printSummary(list []stage) {
 	for _, engine := range b.options.engines {
 		fmt.Fprintf(t, "%s\t", engine)
 	}
-	fmt.Fprint(t, "ratio\taim\tCPU\twritten\tstored\tmemory\tour stall\tits stall\t\n")
+	fmt.Fprint(t, "ratio (min–max)\taim\tCPU\twritten\tstored\tmemory\tour stall\tits stall\t\n")
 	for _, s := range list {
 		for _, w := range s.workloads {
 			fmt.Fprintf(t, "%s\t", w)
 			for _, engine := range b.options.engines {
-				if runs := b.of(w, engine); len(runs) > 0 {
-					fmt.Fprintf(t, "%.0f\t", median(runs, rate))
-				} else {
-					fmt.Fprint(t, "-\t")
-				}
+				fmt.Fprintf(t, "%s\t", b.medianRate(w, engine))
 			}
-			for _, ratio := range []float64{b.toRival(w, rate), aim(w), b.cpuRatio(w), b.toRival(w, written), b.toRival(w, onDisk), b.toRival(w, memory)} {
+			fmt.Fprintf(t, "%s\t", b.spread(w))
+			for _, ratio := range []float64{aim(w), b.cpuRatio(w), b.toRival(w, written), b.toRival(w, onDisk), b.toRival(w, memory)} {
 				fmt.Fprintf(t, "%s\t", showRatio(ratio))
 			}
 			fmt.Fprintf(t, "%s\t%s\t %s\n", b.stall(w, engines.Ours), b.stall(w, rival), b.missed(w))
 		}
 	}
 	t.Flush()
+}
+
+// medianRate formats the rate of an engine, and marks one that had fewer rounds than kvstore.
+func (b *bench) medianRate(workload, engine string) string {
+	runs := b.of(workload, engine)
+	if len(runs) == 0 {
+		return "-"
+	}
+	shown := harness.Decimals(median(runs, rate), 0)
+	if len(runs) < len(b.of(workload, engines.Ours)) {
+		shown += fmt.Sprintf(" (of %d)", len(runs))
+	}
+	return shown
+}
+
+// spread formats the median ratio of our rate to the rival's, with the least and the largest.
+func (b *bench) spread(workload string) string {
+	all := b.ratios(workload, engines.Ours, rival, rate)
+	if len(all) == 0 {
+		return ""
+	}
+	return harness.WithRange(all, showRatio)
 }
 
 // stall shows the longest operation of a workload.

@@ -6,11 +6,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -67,11 +65,7 @@ func (b *bench) allIllnesses(ctx context.Context) error {
 	if out, err := exec.CommandContext(ctx, "go", "build", "-tags", "clockstep", "-o", b.program, "kvstore").CombinedOutput(); err != nil {
 		return fmt.Errorf("build kvstore: %w: %s", err, out)
 	}
-	if err := b.awaitIdle(ctx); err != nil {
-		return err
-	}
-	var machine strings.Builder
-	harness.DescribeMachine(ctx, io.MultiWriter(b.out, &machine), b.dir, "no other program")
+	harness.DescribeMachine(ctx, b.out, b.dir, "no other program")
 	table := harness.Table{Text: 2}
 	table.Add("one node has", "mode", "errors in 5 s", "errors later", "p99 later", "over p99 with a dead node", "acknowledged writes", "of those lost")
 	for i, ill := range illnesses {
@@ -85,10 +79,7 @@ func (b *bench) allIllnesses(ctx context.Context) error {
 				fmt.Sprintf("%.2f", s.ill.Seconds()/s.dead.Seconds()), publish.Count(s.acknowledged), publish.Count(s.lost))
 		}
 	}
-	if err := table.Write(b.out); err != nil || !b.publish {
-		return err
-	}
-	return publish.Run{Command: "go run ./benchmarks/failover -ill -publish", Machine: machine.String()}.Write(illnessBlock, table.Markdown())
+	return table.Write(b.out)
 }
 
 // oneIllness makes a node of a new cluster ill, and then kills it.

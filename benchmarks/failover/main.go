@@ -3,8 +3,8 @@
 // Command failover measures what clients notice when a node is lost, beside Redis Cluster on the
 // same machine.
 //
-//	go run ./benchmarks/failover [-faults kill,pause,blackhole,restart] [-systems NAMES] [-dir DIR] [-v] [-publish]
-//	go run ./benchmarks/failover -ill [-dir DIR] [-v] [-publish]
+//	go run ./benchmarks/failover [-faults kill,pause,blackhole,restart] [-systems NAMES] [-rounds N] [-dir DIR] [-v] [-publish]
+//	go run ./benchmarks/failover -ill [-dir DIR] [-v]
 //
 // Each server is a process on a host of its own (package lab), and the clients are on another host.
 // Four systems do the same work:
@@ -44,6 +44,9 @@
 // count whether they succeeded or not. A write is lost if it was acknowledged and is missing after
 // the fault.
 //
+// The program prints a row for each round. With -publish it measures three rounds, and the pages get
+// their medians and ranges. Acknowledged and lost writes are the sums there, so that no loss hides.
+//
 // # Illnesses
 //
 // With -ill, one of three nodes of kvstore falls ill, and the clients use only the other two. After 11 s the ill
@@ -51,13 +54,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -65,6 +68,7 @@ import (
 	"time"
 
 	"kvstore/benchmarks/harness"
+	"kvstore/benchmarks/publish"
 	"kvstore/tests/lab"
 )
 
@@ -81,6 +85,7 @@ var (
 // bench is one run of the program.
 type bench struct {
 	faults, systems       []string
+	rounds                int
 	dir, program          string
 	verbose, publish, ill bool
 	out, progress         io.Writer
@@ -94,6 +99,7 @@ func parse(args []string, stderr io.Writer) (*bench, error) {
 	f.SetOutput(stderr)
 	only := f.String("faults", strings.Join(allFaults, ","), "the `faults` to measure")
 	which := f.String("systems", strings.Join(allSystems, ","), "the `systems` to measure")
+	f.IntVar(&b.rounds, "rounds", 0, "how often each fault is measured (default 1, or 3 with -publish)")
 	f.BoolVar(&b.ill, "ill", false, "measure illnesses of a node instead; needs root")
 	f.BoolVar(&b.verbose, "v", false, "also print the requests that failed or took over 100 ms, by the time since the fault")
 	f.BoolVar(&b.publish, "publish", false, "write the results into "+killBlock.Page+" and "+faultsBlock.Page)
@@ -112,9 +118,14 @@ func parse(args []string, stderr io.Writer) (*bench, error) {
 			return nil, fmt.Errorf("-systems: %q is none of %s", name, strings.Join(allSystems, ", "))
 		}
 	}
+	if b.rounds < 0 {
+		return nil, fmt.Errorf("-rounds = %d: allowed are 1 and more", b.rounds)
+	}
 	if b.publish {
+		b.rounds = cmp.Or(b.rounds, publish.Rounds)
 		return b, b.checkPublishable()
 	}
+	b.rounds = max(b.rounds, 1)
 	return b, nil
 }
 
@@ -151,7 +162,7 @@ func (b *bench) all(ctx context.Context) (err error) {
 	harness.DescribeMachine(ctx, io.MultiWriter(b.out, &machine), b.dir, harness.RedisVersion(ctx))
 	table := harness.Table{Text: 2}
 	table.Add("fault", "system", "gap before", "gap in writes", "gap in reads", "over 100 ms", "errors", "acknowledged", "lost", "requests")
-	for _, fault := range b.faults {
+	for _, fault := range slices.Repeat(b.faults, b.rounds) {
 		for _, s := range systems {
 			if !slices.Contains(b.systems, s.name) {
 				continue
@@ -176,7 +187,7 @@ func (b *bench) all(ctx context.Context) (err error) {
 	if err := table.Write(b.out); err != nil || !b.publish {
 		return err
 	}
-	return writePages(machine.String(), outcomes)
+	return b.writePages(machine.String(), outcomes)
 }
 
 // one measures one fault in a new cluster.
@@ -188,7 +199,11 @@ func (b *bench) one(ctx context.Context, fault string, t systemType) (r result, 
 	defer network.Close()
 	starting, cancel := context.WithTimeout(ctx, lab.Patience)
 	defer cancel()
-	s, err := t.start(starting, network, b.program, filepath.Join(b.dir, fault+"-"+t.name))
+	dir, err := os.MkdirTemp(b.dir, fault+"-"+t.name+"-")
+	if err != nil {
+		return r, err
+	}
+	s, err := t.start(starting, network, b.program, dir)
 	if err != nil {
 		return r, err
 	}

@@ -14,9 +14,8 @@ import (
 
 // The README has the kill, and this program's page the other faults.
 var (
-	killBlock    = publish.Block{Page: publish.Readme, Name: "failover"}
-	faultsBlock  = publish.Block{Page: "benchmarks/failover/README.md", Name: "faults"}
-	illnessBlock = publish.Block{Page: faultsBlock.Page, Name: "illnesses"}
+	killBlock   = publish.Block{Page: publish.Readme, Name: "failover"}
+	faultsBlock = publish.Block{Page: "benchmarks/failover/README.md", Name: "faults"}
 )
 
 // titles are the names of faults and systems in the pages.
@@ -35,30 +34,42 @@ type outcome struct {
 // checkPublishable returns an error unless the run measures whole blocks.
 func (b *bench) checkPublishable() error {
 	wholeFaults := slices.Equal(b.faults, allFaults) || slices.Equal(b.faults, allFaults[:1])
-	if !wholeFaults || !slices.Equal(b.systems, allSystems) {
-		return errors.New("-publish goes with -faults kill, but not with other choices of faults or systems")
+	if b.ill || !wholeFaults || !slices.Equal(b.systems, allSystems) {
+		return errors.New("-publish goes with -faults kill, but not with -ill or other choices of faults or systems")
 	}
-	return publish.Check(killBlock, faultsBlock, illnessBlock)
+	return errors.Join(publish.CheckRounds(b.rounds), publish.Check(killBlock, faultsBlock))
 }
 
-// writePages replaces the blocks that have outcomes.
-func writePages(machine string, outcomes []outcome) error {
-	headings := []string{"longest gap in writes", "errors", "requests over 100 ms", "acknowledged writes", "of those lost"}
+// cells sums up the rounds of one fault in one system.
+func cells(outcomes []outcome, fault, system string) []string {
+	var gaps, failed, slow []float64
+	var acknowledged, lost int
+	for _, o := range outcomes {
+		if o.fault == fault && o.system == system {
+			gaps, failed, slow = append(gaps, o.writeGap.Seconds()), append(failed, float64(o.errors)), append(slow, float64(o.slow))
+			acknowledged, lost = acknowledged+o.acknowledged, lost+o.lost
+		}
+	}
+	return []string{titles[system], harness.WithRange(gaps, harness.Digits(2)), harness.WithRange(failed, publish.Count),
+		harness.WithRange(slow, publish.Count), publish.Count(acknowledged), publish.Count(lost)}
+}
+
+// writePages replaces the blocks of the faults that were measured.
+func (b *bench) writePages(machine string, outcomes []outcome) error {
+	headings := []string{"longest gap in writes, s (min–max)", "errors", "requests over 100 ms", "acknowledged writes, all rounds", "of those lost"}
 	kill, others := harness.Table{Text: 1}, harness.Table{Text: 2}
 	kill.Add(append([]string{"`kill -9` of one node"}, headings...)...)
 	others.Add(append([]string{"fault", "system"}, headings...)...)
-	for _, o := range outcomes {
-		row := []string{titles[o.system], fmt.Sprintf("%.2f s", o.writeGap.Seconds())}
-		for _, count := range []int{o.errors, o.slow, o.acknowledged, o.lost} {
-			row = append(row, publish.Count(count))
-		}
-		if o.fault == "kill" {
-			kill.Add(row...)
-		} else {
-			others.Add(append([]string{titles[o.fault]}, row...)...)
+	for _, fault := range b.faults {
+		for _, system := range b.systems {
+			if row := cells(outcomes, fault, system); fault == "kill" {
+				kill.Add(row...)
+			} else {
+				others.Add(append([]string{titles[fault]}, row...)...)
+			}
 		}
 	}
-	const command = "go run ./benchmarks/failover -publish"
+	command := fmt.Sprint("go run ./benchmarks/failover -publish -rounds ", b.rounds)
 	err := publish.Run{Command: command + " -faults kill", Machine: machine}.Write(killBlock, kill.Markdown())
 	if err != nil || len(others.Rows) == 1 {
 		return err

@@ -85,6 +85,14 @@ func Median(values []float64) float64 {
 	return sorted[middle]
 }
 
+// WithRange formats the median of values, and their least and greatest: 20 (10–30).
+func WithRange(values []float64, format func(float64) string) string {
+	return format(Median(values)) + " (" + format(slices.Min(values)) + "–" + format(slices.Max(values)) + ")"
+}
+
+// Digits returns a format with n digits after the point.
+func Digits(n int) func(float64) string { return func(f float64) string { return Decimals(f, n) } }
+
 // Decimals formats a number with n digits after the point.
 func Decimals(f float64, n int) string { return strconv.FormatFloat(f, 'f', n, 64) }
 

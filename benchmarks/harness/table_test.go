@@ -66,3 +66,15 @@ func TestFields(t *testing.T) {
 		t.Errorf("Redis %q", got)
 	}
 }
+
+func TestWithRange(t *testing.T) {
+	for want, values := range map[string][]float64{
+		"2.0 (1.0–9.0)": {9, 1, 2},
+		"2.5 (1.0–9.0)": {9, 1, 3, 2},
+		"7.0 (7.0–7.0)": {7},
+	} {
+		if got := WithRange(values, Digits(1)); got != want {
+			t.Errorf("%v: got %s, want %s", values, got, want)
+		}
+	}
+}

@@ -25,6 +25,17 @@ const (
 	ScalePage = "docs/internals/scale.md"
 )
 
+// Rounds is the least number of runs behind a published figure. A page has their median and their range.
+const Rounds = 3
+
+// CheckRounds returns an error if a number of runs is too small to publish.
+func CheckRounds(rounds int) error {
+	if rounds < Rounds {
+		return fmt.Errorf("-publish needs -rounds %d or more", Rounds)
+	}
+	return nil
+}
+
 const endMark = "<!-- end of measured -->\n"
 
 func (b Block) beginMark() string { return "<!-- measured: " + b.Name + " -->\n" }

@@ -3,7 +3,7 @@
 // Command rebalance measures the cost of adding a node to a serving cluster and of removing it
 // again, beside a Redis Cluster on the same machine.
 //
-//	go run ./benchmarks/rebalance [-keys 200000] [-rate 2000] [-quiet 8s] [-rounds 1] [-systems NAMES]
+//	go run ./benchmarks/rebalance [-keys 200000] [-rate 2000] [-quiet 8s] [-rounds 3] [-systems NAMES]
 //	                              [-returns] [-kvstore FILE,...] [-settings section.key=value,...] [-dir DIR] [-v]
 //
 // Servers are processes on free loopback ports with data in a temporary directory. The systems do
@@ -49,8 +49,9 @@
 // processor time of all servers during the change, less that of a quiet time of the same length,
 // for each key moved.
 //
-// Latencies are in milliseconds. "of quiet" divides the p99 by that of the quiet times before and
-// after. With several rounds the table has medians, and for errors, stale and lost the sums.
+// Latencies are in milliseconds. "quiet p99" is that of the quiet times before and after the change,
+// and "of quiet" divides the p99 by it. The table has the medians of the rounds, with the range for
+// that ratio. For errors, stale and lost it has the sums.
 package main
 
 import (
@@ -96,7 +97,7 @@ func parse(args []string, stderr io.Writer) (*bench, error) {
 	f.SetOutput(stderr)
 	f.IntVar(&b.keys, "keys", 200_000, "how many `keys` there are")
 	f.IntVar(&b.rate, "rate", 2000, "`requests` a second, of all clients together")
-	f.IntVar(&b.rounds, "rounds", 1, "how often every system is measured")
+	f.IntVar(&b.rounds, "rounds", 3, "how often every system is measured")
 	f.DurationVar(&b.quiet, "quiet", 8*time.Second, "how long a quiet `time` is")
 	f.BoolVar(&b.returns, "returns", false, "measure a node that comes back and has missed all keys, instead of one that joins and leaves")
 	systems := f.String("systems", "", "the `systems` to measure: kvstore, kvstore-routed, redis; kvstore,redis when empty, kvstore with -returns")

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -90,11 +91,25 @@ func TestJoinsAndLeaves(t *testing.T) {
 }
 
 func TestReturns(t *testing.T) {
-	rows, _ := measureFake(t, "-quiet", "100ms", "-returns")
+	rows, _ := measureFake(t, "-quiet", "100ms", "-returns", "-rounds", "1")
 	if len(rows) != 3 {
 		t.Fatalf("rows %q", rows)
 	}
 	if back := rows[2]; back[0] != "is" || back[3] != "1000" || back[len(back)-1] != "0" {
 		t.Errorf("rows %q", rows)
+	}
+}
+
+func TestRatioHasItsDivisorAndItsRange(t *testing.T) {
+	var rounds []result
+	for _, latency := range []float64{4, 18, 6} {
+		rounds = append(rounds, result{{"joins", [columns]float64{p99: latency, quietP99: 2, toQuiet: latency / 2, errorCount: 1}}})
+	}
+	table := newTable()
+	addRows(table, "a", rounds)
+	for heading, want := range map[string]string{"p99": "6.00", "quiet p99": "2.00", "of quiet (min–max)": "3.00 (2.00–9.00)", "errors": "3"} {
+		if got := table.Rows[1][slices.Index(table.Rows[0], heading)]; got != want {
+			t.Errorf("%s: got %s, want %s", heading, got, want)
+		}
 	}
 }

@@ -27,6 +27,7 @@ const (
 	p99
 	p999
 	longest
+	quietP99
 	toQuiet
 	errorCount
 	stale
@@ -62,10 +63,11 @@ func (m *meter) result(lostKeys int) (rows result) {
 		f := &r.figures
 		f[keysMoved], f[mbMoved], f[leastMB], f[movedToLeast] = float64(c.keys), bytes/1e6, least/1e6, bytes/least
 		f[keysPerSecond], f[cpuPerKey] = float64(c.keys)/took, max(0, float64(p.cpu)-idle)/1e3/float64(max(c.keys, 1))
-		f[toQuiet] = f[p99] / quantile(around, 0.99)
+		f[quietP99] = quantile(around, 0.99)
+		f[toQuiet] = f[p99] / f[quietP99]
 		rows = append(rows, r)
 		fmt.Fprintf(m.progress, "  %s: %.1f s, %d of at least %d parts of %d, %d keys, %.1f of %.1f MB; p99 %.2f ms, quiet %.2f ms\n",
-			p.name, took, c.parts, c.least, c.all, c.keys, f[mbMoved], f[leastMB], f[p99], first.figures[p99])
+			p.name, took, c.parts, c.least, c.all, c.keys, f[mbMoved], f[leastMB], f[p99], f[quietP99])
 	}
 	errors, staleReads := map[string]int{}, 0
 	for _, w := range m.clients.workers {
@@ -115,13 +117,13 @@ func (m *meter) bySecond(w window) string {
 func newTable() *harness.Table {
 	t := &harness.Table{Text: 2}
 	t.Add("system", "node", "s", "keys moved", "MB moved", "least MB", "moved/least", "keys/s", "CPU µs/key",
-		"p50", "p99", "p99.9", "max", "of quiet", "errors", "stale", "lost")
+		"p50", "p99", "p99.9", "max", "quiet p99", "of quiet (min–max)", "errors", "stale", "lost")
 	return t
 }
 
 // addRows adds the rows of a system, with each figure summed up over the rounds.
 func addRows(t *harness.Table, system string, rounds []result) {
-	decimals := [columns]int{seconds: 1, mbMoved: 1, leastMB: 1, movedToLeast: 2, cpuPerKey: 1, p50: 2, p99: 2, p999: 2, longest: 2, toQuiet: 2}
+	decimals := [columns]int{seconds: 1, mbMoved: 1, leastMB: 1, movedToLeast: 2, cpuPerKey: 1, p50: 2, p99: 2, p999: 2, longest: 2, quietP99: 2, toQuiet: 2}
 	for i, first := range rounds[0] {
 		cells := []string{system, first.node}
 		for column := range columns {
@@ -131,14 +133,16 @@ func addRows(t *harness.Table, system string, rounds []result) {
 				values = append(values, r[i].figures[column])
 				sum += r[i].figures[column]
 			}
-			figure := harness.Median(values)
-			if column >= errorCount {
-				figure = sum
-			}
-			if math.IsNaN(figure) {
+			format := harness.Digits(decimals[column])
+			switch {
+			case math.IsNaN(sum):
 				cells = append(cells, "")
-			} else {
-				cells = append(cells, harness.Decimals(figure, decimals[column]))
+			case column >= errorCount:
+				cells = append(cells, format(sum))
+			case column == toQuiet:
+				cells = append(cells, harness.WithRange(values, format))
+			default:
+				cells = append(cells, format(harness.Median(values)))
 			}
 		}
 		t.Add(cells...)

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -48,7 +47,7 @@ func pipe(b *testing.B, address string) time.Duration {
 	return time.Since(began)
 }
 
-// BenchmarkSpeed times imports and moves.
+// BenchmarkSpeed times imports, moves and cut-overs.
 func BenchmarkSpeed(b *testing.B) {
 	block := publish.Block{Page: "../../docs/reference/move-details.md", Name: "moving"}
 	if *publishes {
@@ -58,18 +57,18 @@ func BenchmarkSpeed(b *testing.B) {
 	}
 	var machine strings.Builder
 	harness.DescribeMachine(b.Context(), &machine, b.TempDir(), harness.RedisVersion(b.Context()))
-	var ratios, rates, lags []float64
-	for range 3 {
+	var ratios, rates, lags, pauses []float64
+	for range publish.Rounds {
 		ratios = append(ratios, timeImport(b))
 		rate, lag := timeMove(b)
-		rates, lags = append(rates, rate), append(lags, lag.Seconds())
+		rates, lags, pauses = append(rates, rate/1000), append(lags, lag.Seconds()), append(pauses, timePause(b).Seconds())
 	}
-	table := harness.Table{Text: 2}
-	table.Add("", "")
-	table.Add("import of a million small keys into one node",
-		fmt.Sprintf("%.1f to %.1f times as long as `redis-cli --pipe` into Redis, with the comparison", slices.Min(ratios), slices.Max(ratios)))
-	table.Add(fmt.Sprintf("move, while the source takes half of the writes that the node can (%.0f to %.0f thousand a second)", slices.Min(rates)/1000, slices.Max(rates)/1000),
-		fmt.Sprintf("%.1f to %.1f s behind after ten seconds", slices.Min(lags), slices.Max(lags)))
+	table := harness.Table{Text: 1}
+	table.Add("figure", "median (min–max)")
+	table.Add("`import` of a million small keys into one node, as a multiple of `redis-cli --pipe` into Redis", harness.WithRange(ratios, harness.Digits(1)))
+	table.Add("`move` at half of the writes that one node can take: thousand writes a second", harness.WithRange(rates, harness.Digits(0)))
+	table.Add("its lag after ten seconds, s", harness.WithRange(lags, harness.Digits(1)))
+	table.Add("pause of `finish` without `PSYNC`, with 100,000 keys and 1,000 writes a second, s", harness.WithRange(pauses, harness.Digits(2)))
 	if b.Log("\n", table.Markdown()); *publishes {
 		if err := (publish.Run{Command: "make bench-moving FLAGS=-publish", Machine: machine.String()}).Write(block, table.Markdown()); err != nil {
 			b.Fatal(err)
@@ -118,31 +117,31 @@ func timeMove(b *testing.B) (written float64, lag time.Duration) {
 	return float64(steps*each) / ended.Sub(began).Seconds(), time.Since(ended)
 }
 
-// BenchmarkPause times the cut-over without PSYNC, from the last acknowledged write to the end of finish. The source
-// has 100,000 keys, and takes 1,000 writes a second.
-func BenchmarkPause(b *testing.B) {
+// timePause times the cut-over to three nodes without PSYNC, from the last acknowledged write to the end of finish.
+// The source has 100,000 keys, and takes 1,000 writes a second.
+func timePause(b *testing.B) time.Duration {
 	const keys, perTick, tick = 100_000, 10, 10 * time.Millisecond
-	for _, profile := range []string{"redis", "dynamo"} {
-		b.Run(profile, func(b *testing.B) {
-			source, nodes, dir := startRedis(b, firstServer(), "", managed...), process.Cluster(b, 3, "cluster.profile="+profile), b.TempDir()
-			_, err := source.All(sets(0, keys))
-			var acknowledged time.Time
-			var writer sync.WaitGroup
-			began := time.Now()
-			writer.Go(func() {
-				for i := 0; err == nil; i++ {
-					acknowledged = time.Now()
-					time.Sleep(time.Until(began.Add(time.Duration(i) * tick)))
-					_, err = source.All(sets(speedKeys*(i+1)+i*perTick%keys, perTick))
-				}
-			})
-			kvstore(b, dir, "move", "--from", source.address, "--to", nodes[0].Client).await(b, "following", 1)
-			b.ReportMetric(time.Since(began).Seconds(), "s/pass")
-			kvstore(b, dir, "move", "finish").expect(b, 0, "compared 100000 keys")
-			ended := time.Now()
-			source.Kill()
-			writer.Wait()
-			b.ReportMetric(ended.Sub(acknowledged).Seconds(), "s/pause")
-		})
+	source, nodes, dir := startRedis(b, firstServer(), "", managed...), process.Cluster(b, 3, "cluster.profile=redis"), b.TempDir()
+	for _, node := range nodes {
+		defer node.Kill()
 	}
+	_, err := source.All(sets(0, keys))
+	var acknowledged time.Time
+	var writer sync.WaitGroup
+	began := time.Now()
+	writer.Go(func() {
+		for i := 0; err == nil; i++ {
+			acknowledged = time.Now()
+			time.Sleep(time.Until(began.Add(time.Duration(i) * tick)))
+			_, err = source.All(sets(speedKeys*(i+1)+i*perTick%keys, perTick))
+		}
+	})
+	moving := kvstore(b, dir, "move", "--from", source.address, "--to", nodes[0].Client)
+	defer moving.Kill()
+	moving.await(b, "following", 1)
+	kvstore(b, dir, "move", "finish").expect(b, 0, "compared 100000 keys")
+	ended := time.Now()
+	source.Kill()
+	writer.Wait()
+	return ended.Sub(acknowledged)
 }
