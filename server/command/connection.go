@@ -52,7 +52,7 @@ func connectionCommands() []*Command {
 		},
 		{
 			Name: "select", Traits: Selects, Databases: argumentsFrom(1), Arity: 2, Flags: Loading | Stale | Fast, Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Changes the connection's database, from 0 to 15.",
+			Summary: "Changes the connection's database, from 0 to one below `server.databases`.",
 			Args:    []Arg{integerArg("index")},
 			Local:   runSelect,
 		},

@@ -6,25 +6,35 @@ import (
 	"strings"
 )
 
-// Manual returns the content of docs/reference/commands.md: the commands of each group, and a table that
-// compares them with Redis 8.8.
+// section is a table of the manual.
+type section struct {
+	group Group
+	title string
+}
+
+// Manual returns the content of docs/reference/commands.md: the commands of each group, and those of Redis 8.8
+// that are missing.
 func (t *Table) Manual() string {
 	var b strings.Builder
 	b.WriteString(manualIntro)
+	var ofData []section
 	for _, kind := range valueTypes[1:] {
-		t.writeGroup(&b, kind.group, kind.title)
+		if kind.title != "" {
+			ofData = append(ofData, section{kind.group, kind.title})
+		}
 	}
-	for _, g := range []struct {
-		group Group
-		title string
-	}{
-		{GroupBitmap, "Bits"}, {GroupHyperLogLog, "HyperLogLogs"}, {GroupGeo, "Geospatial indexes"},
-		{GroupGeneric, "Keys"}, {GroupConnection, "Connection"}, {GroupServer, "Server"},
+	for _, s := range append(ofData, []section{
+		{GroupBitmap, "Bits"}, {GroupHyperLogLog, "HyperLogLogs"}, {GroupGeo, "Geospatial indexes"}, {GroupGeneric, "Keys"},
+	}...) {
+		writeComplexities(&b, t.writeSection(&b, s))
+	}
+	for _, s := range []section{
+		{GroupConnection, "Connection"}, {GroupServer, "Server"},
 		{GroupTransactions, "Transactions"}, {GroupScripting, "Scripts"},
 		{GroupPubSub, "Publish/subscribe"},
 		{GroupCluster, "Cluster"}, {GroupKvstore, "Consistency and versions"},
 	} {
-		t.writeGroup(&b, g.group, g.title)
+		t.writeSection(&b, s)
 	}
 	t.writeCompatibility(&b)
 	return b.String()
@@ -34,28 +44,27 @@ const manualIntro = `# Commands
 
 This page is generated from the command table of the server: ` + "`go test ./server/command -run TestDocs -update`" + `.
 
-Replies and errors are those of Redis 7.2, and for later commands and options those of Redis 8.8, except where a description says otherwise. *Write* marks commands that
-change keys. Commands on several keys work across slots on any node. [Transactions](../use/transactions.md#several-keys) says which of them are atomic.
-Commands on a whole database cover all nodes. With [redirects](../use/clients.md#counting-and-listing-keys) they cover only one node.
+Replies and errors are [those of Redis](compatibility.md#which-redis), except where a description says otherwise. *Write* marks commands that
+change keys. Each command with subcommands also has ` + "`HELP`" + `. [Transactions](../use/transactions.md#several-keys) says which commands on several keys are atomic,
+and [Data types](../use/types.md#limits) has the limits.
 
-A complexity counts the records that a command reads. A plain string is one record, which [each write to it reads whole](collections.md#bits-and-long-strings), and EXPIRE and PERSIST store again.
-So is a [JSON document](json.md).
-
-A key has at most 64 KiB, and a reply that can repeat an element 512 MiB. LINSERT between the two latest insertions works about
-2,000 times in a row. [Data types](../use/types.md#limits) has all limits.
+The commands on data have their complexities below each table, and ` + "`COMMAND DOCS`" + ` has those of the others. They count the records that a command reads. A plain string is one record, which
+[each write to it reads whole](collections.md#bits-and-long-strings). So is a [JSON document](json.md).
 `
 
-func (t *Table) writeGroup(b *strings.Builder, g Group, title string) {
-	var rows []*Command
+// isListed reports whether the manual has a row for a command.
+func (c *Command) isListed() bool {
+	return c.hasImplementation() && !strings.HasSuffix(c.fullName, "|help")
+}
+
+// writeSection writes the table of a group, and returns its commands.
+func (t *Table) writeSection(b *strings.Builder, s section) (rows []*Command) {
 	for _, c := range t.all {
-		if c.Group == g && c.hasImplementation() {
+		if c.Group == s.group && c.isListed() {
 			rows = append(rows, c)
 		}
 	}
-	if len(rows) == 0 {
-		return
-	}
-	fmt.Fprintf(b, "\n## %s\n\n| command | description | complexity |\n|---|---|---|\n", title)
+	fmt.Fprintf(b, "\n## %s\n\n| command | description |\n|---|---|\n", s.title)
 	for _, c := range rows {
 		call := strings.TrimSpace(c.title() + " " + Syntax(c.Args))
 		summary := c.Summary
@@ -63,10 +72,36 @@ func (t *Table) writeGroup(b *strings.Builder, g Group, title string) {
 			summary += " *Write.*"
 		}
 		if c.Deprecated != "" {
-			summary += " Deprecated since Redis " + c.Deprecated + ", replaced by " + c.ReplacedBy + "."
+			summary += " Deprecated in favour of " + c.ReplacedBy + "."
 		}
-		fmt.Fprintf(b, "| `%s` | %s | %s |\n", cell(call), cell(summary), cell(c.Complexity))
+		fmt.Fprintf(b, "| `%s` | %s |\n", cell(call), cell(summary))
 	}
+	return rows
+}
+
+// writeComplexities names each complexity once, with its commands. The most common one comes last, without them.
+func writeComplexities(b *strings.Builder, rows []*Command) {
+	var order []string
+	names := map[string][]string{}
+	for _, c := range rows {
+		complexity := c.Complexity
+		if names[complexity] == nil {
+			order = append(order, complexity)
+		}
+		names[complexity] = append(names[complexity], "`"+c.title()+"`")
+	}
+	usual := slices.MaxFunc(order, func(x, y string) int { return len(names[x]) - len(names[y]) })
+	if len(order) == 1 {
+		fmt.Fprintf(b, "\nAll are %s.\n", usual)
+		return
+	}
+	b.WriteString("\n| commands | complexity |\n|---|---|\n")
+	for _, complexity := range order {
+		if complexity != usual {
+			fmt.Fprintf(b, "| %s | %s |\n", strings.Join(names[complexity], " "), complexity)
+		}
+	}
+	fmt.Fprintf(b, "| all others | %s |\n", usual)
 }
 
 // cell escapes the vertical bars in a table cell.
@@ -78,33 +113,33 @@ func (t *Table) writeCompatibility(b *strings.Builder) {
 	names := map[string]bool{}
 	var rows strings.Builder
 	for _, g := range groups {
-		var have, lack []string
+		var lack []string
 		for _, name := range g.names {
 			names[name] = true
 			total++
-			shown := "`" + cell(upper(strings.ReplaceAll(name, "|", " "))) + "`"
 			if t.has(name) {
 				known++
-				have = append(have, shown)
 			} else {
-				lack = append(lack, shown)
+				lack = append(lack, "`"+cell(upper(strings.ReplaceAll(name, "|", " ")))+"`")
 			}
 		}
-		fmt.Fprintf(&rows, "| %s | %s | %s |\n", g.group, strings.Join(have, " "), strings.Join(lack, " "))
+		if len(lack) > 0 {
+			fmt.Fprintf(&rows, "| %s | %s |\n", g.group, strings.Join(lack, " "))
+		}
 	}
 	fmt.Fprintf(b, "\n## Compatibility with Redis 8.8\n\nkvstore has %d of the %d commands and subcommands of Redis 8.8. "+
 		"The others return `ERR unknown command` or `ERR unknown subcommand`.\n\n"+
 		"Of its modules kvstore has [JSON](json.md). Search, time series, Bloom filters and the other probabilistic types, and vector sets are missing.\n\n"+
-		"| group | supported | not supported |\n|---|---|---|\n%s", known, total, rows.String())
+		"| group | missing |\n|---|---|\n%s", known, total, rows.String())
 	var own []string
 	for _, c := range t.all {
-		if !names[c.fullName] && c.hasImplementation() {
+		if !names[c.fullName] && c.isListed() && c.Group != valueTypes[typeJSON].group {
 			own = append(own, "`"+c.title()+"`")
 		}
 	}
 	slices.Sort(own)
 	if len(own) > 0 {
-		fmt.Fprintf(b, "\nNot in Redis 8.8 without its modules: %s.\n", strings.Join(own, " "))
+		fmt.Fprintf(b, "\nRedis 8.8 lacks %s.\n", strings.Join(own, " "))
 	}
 }
 

@@ -29,7 +29,7 @@ func sortedSetCommands() []*Command {
 	})
 	return []*Command{
 		add,
-		f.op("zincrby key amount member", "1.2.0", fastGrows, keyUpdated|KeyAccess, zaddOptions{incr: true}.run, "Adds to a score. Concurrent increments by whole numbers all count."),
+		f.op("zincrby key amount member", "1.2.0", fastGrows, keyUpdated|KeyAccess, zaddOptions{incr: true}.run, "Adds to a score. Concurrent increments all count."),
 		f.naming(2, 1, f.op("zrem key member ...", "1.2.0", fastWrite, keyReduced, removeNames("zrem"), "Removes members, and returns how many existed.")),
 		f.op("zpopmin key [count]", "5.0.0", fastWrite, keyTaken, popMembers("zpopmin"), "Takes out the members with the lowest scores."),
 		f.op("zpopmax key [count]", "5.0.0", fastWrite, keyTaken, popMembers("zpopmax"), "Takes out the members with the highest scores."),
