@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -61,6 +62,31 @@ func TestSeparatedDataCentresBothWrite(t *testing.T) {
 		s.awaitHandoff()
 		if o := s.do(0, eachOne, "incr", "n"); o.Reply.Text != "5" {
 			t.Errorf("%v, want 5", o)
+		}
+	})
+}
+
+// Without primaries of its own, a data centre sends some writes to the other one, and needs both of its two replicas.
+// A primary that reaches only one of them must fail no more writes than a dead one.
+func TestCutLinkBetweenDataCentresFailsNoWrite(t *testing.T) {
+	runScene(t, func(c *Config) {
+		c.Machines, c.Centres, c.PerCentre, c.N, c.Partitions = 4, 2, 2, 4, 8
+		c.Mode, c.Unrecorded = op.Sloppy, true
+	}, func(s *scene) {
+		s.net.Block(0, 1)
+		s.net.Block(1, 0)
+		s.runFor(2 * noticedWithin)
+		for m := range 4 {
+			for k := range 24 {
+				key := fmt.Sprint("k", k)
+				s.request(m, nearby, "incr", key, "incr", key)
+			}
+		}
+		for k := range 24 {
+			key := fmt.Sprint("k", k)
+			if sum := s.request(2, op.Levels{R: op.All}, "get", key, "get", key); sum.String() != "4" {
+				t.Errorf("%s is %s after four increments", key, sum.Raw)
+			}
 		}
 	})
 }

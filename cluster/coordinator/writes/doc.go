@@ -23,7 +23,8 @@
 // it (forward_withdraw.go).
 //
 // A soft primary whose disk refuses writes has written nothing. A then sends the write to the next
-// replica, to each once, and in sloppy mode to fallbacks.
+// replica, to each once, and in sloppy mode to fallbacks. It does the same at a local level, if a soft primary in
+// another data centre cannot reach the replicas in that of A.
 //
 // At the soft primary a write is in one of these states:
 //

@@ -210,11 +210,12 @@ func (f *forwardOp) Receive(id uint64, _ ring.NodeID, m *wire.Message) {
 	if err == nil {
 		f.peer.NoteRing(m.Epoch)
 	}
-	if !message.IsDiskRefusal(err) {
+	if message.IsDiskRefusal(err) {
+		f.peer.NoteRefusal()
+	} else if !f.missesLocalReplicas(err) {
 		f.complete(m.Body, err)
 		return
 	}
-	f.peer.NoteRefusal()
 	f.way.now = time.Now()
 	if f.key == nil || f.way.deadline.Left(f.way.now) <= 0 || f.req.Track.Leave() {
 		f.complete(m.Body, err)
@@ -222,6 +223,17 @@ func (f *forwardOp) Receive(id uint64, _ ring.NodeID, m *wire.Message) {
 	}
 	f.c.reroute(f.req, f.key, f.args, f.way, err)
 	f.c.putForward(f)
+}
+
+// missesLocalReplicas reports whether a node of another data centre has refused the write, because it reaches too few
+// of the replicas in this one. Nothing was written, and this node reaches enough of them.
+func (f *forwardOp) missesLocalReplicas(err error) bool {
+	if err != op.ErrNoQuorum || !f.way.levels.W.IsNearby() {
+		return false
+	}
+	v, partition := f.way.v, f.way.partition
+	pos := v.ReplicaPosition(partition, f.to)
+	return pos >= 0 && v.Placements[partition].Local>>uint(pos)&1 == 0
 }
 
 // Lost implements inflight.Waiter.

@@ -60,7 +60,7 @@ type route struct {
 	now       time.Time
 	deadline  deadline.Deadline
 	attempt   lineage.Attempt
-	// refused are the members (see MemberAt) whose disks have refused the write. Nothing was written
+	// refused are the members (see MemberAt) that have refused the write. Nothing was written
 	// there, so the write may go to another member. It comes to each member once.
 	refused uint64
 	anew    bool // the write has waited, or was sent to another node before
