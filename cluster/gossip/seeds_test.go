@@ -143,6 +143,24 @@ func TestMemberlistReadsRefusal(t *testing.T) {
 	}
 }
 
+func TestEmptyStreamIsOfNoOtherCluster(t *testing.T) {
+	t.Parallel()
+	m := onLoopback(t, nil)
+	for sent, want := range map[string]string{"": "", "\x06": nameRefusal} {
+		conn, err := net.Dial("tcp", m.Self().Gossip)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		if _, err := io.WriteString(conn, sent); err != nil || conn.(*net.TCPConn).CloseWrite() != nil {
+			t.Fatal("the stream is broken:", err)
+		}
+		if answer, err := io.ReadAll(conn); err != nil || string(answer) != want {
+			t.Errorf("the answer to %q is %q, %v", sent, answer, err)
+		}
+	}
+}
+
 // Two streams to one seed record at the same time; the race detector would notice.
 func TestStreamsToOneSeedRecordTogether(t *testing.T) {
 	var r reply

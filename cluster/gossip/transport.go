@@ -127,7 +127,7 @@ func (t *transport) check(conn net.Conn) {
 		return
 	}
 	rest, label, err := memberlist.RemoveLabelHeaderFromStream(conn)
-	if err != nil {
+	if err != nil || label == "" && label != t.label && isEmpty(rest) {
 		_ = conn.Close()
 		return
 	}
@@ -161,6 +161,13 @@ func (t *transport) check(conn net.Conn) {
 		_, _ = io.CopyN(io.Discard, rest, drainLimit)
 	}
 	_ = rest.Close()
+}
+
+// isEmpty reports whether a stream has ended without a byte, as after a check of the port or a dial that was given up.
+// It consumes a byte of any other stream.
+func isEmpty(stream io.Reader) bool {
+	n, _ := stream.Read(make([]byte, 1))
+	return n == 0
 }
 
 // labelled is a stream with its label restored at the front, where memberlist expects it.
