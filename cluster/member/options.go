@@ -34,8 +34,8 @@ type Options struct {
 	Prepare func(context.Context, gossip.Meta, *ring.Ring) error
 	// Founding comes before the first ring of a cluster that this node founds.
 	Founding func() error
-	// Grow doubles the partitions as ring.ErrOutgrown asks.
-	Grow func(context.Context) error
+	// Grow doubles the partitions until there are q; see ring.Outgrown.
+	Grow func(ctx context.Context, q int) error
 
 	Key       *memberkey.Key                           // nil with a secret
 	Secrets   func() [][]byte                          // at least one, maybe empty

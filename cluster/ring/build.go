@@ -37,8 +37,8 @@ func Build(prev *Ring, members []Member, o Options) (*Ring, *Plan, error) {
 		if err := prev.checkGrowth(r); err != nil {
 			return nil, nil, err
 		}
-	} else if r.Follows && r.surplus() == 0 {
-		r.Q = 1
+	} else if r.Follows {
+		r.Q = r.evenPartitions(1)
 	}
 	c := newClaim(r, prev, nil)
 	if len(c.nodes) == 0 {

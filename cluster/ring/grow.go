@@ -3,17 +3,59 @@ package ring
 import (
 	"errors"
 	"fmt"
+	"math"
 )
 
-// The partitions of a ring with Follows follow its nodes. There is one while every node has all data, so that
-// strict transactions have one leader and one journal. A change that would divide the data among the nodes is
-// refused with ErrOutgrown until doublings have led to DefaultPartitions. Its caller doubles, and tries again.
+// The partitions of a ring with Follows follow its nodes. A strict transaction pays for each partition that it
+// touches, and no doubling can be undone. So there is one partition while every node has all data, and otherwise
+// there are as few as even shares need. A change that divides the data among more nodes is refused with Outgrown
+// until there are that many. Its caller doubles, and tries again.
 
-// ErrOutgrown says that the partitions have to be doubled before a change.
+// ErrOutgrown matches every Outgrown.
 var ErrOutgrown = errors.New("the partitions have to be doubled first")
 
-// MayGrow reports whether the partitions will be doubled once the nodes divide the data.
-func (r *Ring) MayGrow() bool { return r.Follows && r.Q < DefaultPartitions }
+// Outgrown is the error of a change that needs Q partitions.
+type Outgrown struct{ Q int }
+
+func (e Outgrown) Error() string { return fmt.Sprintf("%v, to %d", ErrOutgrown, e.Q) }
+
+// Unwrap returns ErrOutgrown.
+func (Outgrown) Unwrap() error { return ErrOutgrown }
+
+// leastShare is the number of replicas that an average member needs. With fewer, one replica of a lost member
+// would add more than a third to the load of the member that takes it.
+const leastShare = 3
+
+// evenPartitions returns the least number of partitions, from q on, that gives the members of r even shares.
+func (r *Ring) evenPartitions(q int) int {
+	for q < MaxPartitions && !r.isEvenWith(q) {
+		q *= 2
+	}
+	return q
+}
+
+// isEvenWith reports whether q partitions give the members even shares. Rounding may add an eighth to a share, or
+// an eighth of the average to a smaller one. So FewReplicas for each member always suffice, whatever the weights.
+func (r *Ring) isEvenWith(q int) bool {
+	if r.surplus() == 0 {
+		return true
+	}
+	c := &claim{q: q, members: r.Members, perDC: len(r.PerDC) > 0}
+	c.chooseNodes(r)
+	c.limitGroups(r)
+	average := float64(q*c.n) / float64(len(c.nodes))
+	if average < leastShare || average >= FewReplicas {
+		return average >= FewReplicas
+	}
+	c.computeShares()
+	const slack = 1e-6 // shares are sums of floats
+	for _, node := range c.nodes {
+		if math.Ceil(node.share-slack)-node.share > max(node.share, average)/FewReplicas+slack {
+			return false
+		}
+	}
+	return true
+}
 
 // surplus returns by how many the members that may hold partitions outnumber the replicas. It is 0 if each of
 // them gets all data.
@@ -34,30 +76,33 @@ func (r *Ring) surplus() (n int) {
 	return n
 }
 
-// checkGrowth returns ErrOutgrown if next needs more partitions than r has. A surplus that r has already, as
-// after Abort, does not count: it must not keep a dead member from being removed.
+// checkGrowth returns Outgrown if next needs more partitions than r has. Only a greater surplus counts. A dead
+// member must be removable while no doubling is possible, and a weight must not cost anything for good.
 func (r *Ring) checkGrowth(next *Ring) error {
-	if r.MayGrow() && next.surplus() > r.surplus() {
-		return ErrOutgrown
+	if !r.Follows || next.surplus() <= r.surplus() {
+		return nil
+	}
+	if q := next.evenPartitions(r.Q); q > r.Q {
+		return Outgrown{q}
 	}
 	return nil
 }
 
-// CheckGrow returns why the doublings that ErrOutgrown asks for cannot begin now, or nil.
-func (r *Ring) CheckGrow() error {
+// CheckGrow returns why the doublings to q partitions cannot begin now, or nil.
+func (r *Ring) CheckGrow(q int) error {
 	if err := r.CheckDouble(); err != nil {
-		return fmt.Errorf("the nodes would divide the data, which needs %d partitions: %w", DefaultPartitions, err)
+		return fmt.Errorf("even shares would need %d partitions: %w", q, err)
 	}
 	return nil
 }
 
-// Grown returns what the doublings make of r, in its epoch. It serves to show a plan.
-func Grown(r *Ring) (*Ring, error) {
-	if err := r.CheckGrow(); err != nil {
+// Grown returns what the doublings to q partitions make of r, in its epoch. It serves to show a plan.
+func Grown(r *Ring, q int) (*Ring, error) {
+	if err := r.CheckGrow(q); err != nil {
 		return nil, err
 	}
 	d := r.draft()
-	for d.Epoch = r.Epoch; d.MayGrow(); {
+	for d.Epoch = r.Epoch; d.Q < q; {
 		d.double()
 	}
 	return d.sealInOrder()

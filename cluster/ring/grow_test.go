@@ -18,10 +18,11 @@ func TestFollowingRingBeginsWithOnePartition(t *testing.T) {
 	}{
 		{cluster(1, 1), 3, nil, 1},
 		{inDCs(3, "a", "b", "c"), 3, nil, 1},
-		{cluster(4, 1), 3, nil, 256},
+		{cluster(4, 1), 3, nil, 4},
+		{cluster(5, 1), 3, nil, 8},
 		{cluster(5, 1), 5, nil, 1},
 		{inDCs(4, "east", "west"), 4, twoDCs, 1},
-		{inDCs(4, "east", "east", "east", "west"), 4, twoDCs, 256},
+		{inDCs(4, "east", "east", "east", "west"), 4, twoDCs, 4},
 	} {
 		r, _ := mustBuild(t, nil, c.members, Options{Follows: true, OnePrimary: true, N: c.n, PerDC: c.perDC})
 		if r = must(t)(Decode(r.Encode())); r.Q != c.want || !r.Follows {
@@ -46,20 +47,21 @@ func TestChangesThatDivideTheDataNeedDoublings(t *testing.T) {
 	for name, c := range map[string]struct {
 		r      *Ring
 		change func(*Ring) (*Ring, error)
+		q      int
 	}{
-		"a join":           {three, func(r *Ring) (*Ring, error) { return Join(r, fourth, true) }},
-		"a reviewed plan":  {waiting, replan(AsOf{waiting.Epoch}, Commit{})},
-		"fewer replicas":   {three, replan(Replication{N: 2})},
-		"an empty cluster": {three, func(r *Ring) (*Ring, error) { next, _, err := Build(r, cluster(4, 1), Options{}); return next, err }},
+		"a join":           {three, func(r *Ring) (*Ring, error) { return Join(r, fourth, true) }, 4},
+		"a reviewed plan":  {waiting, replan(AsOf{waiting.Epoch}, Commit{}), 4},
+		"fewer replicas":   {three, replan(Replication{N: 2}), 8},
+		"an empty cluster": {three, func(r *Ring) (*Ring, error) { next, _, err := Build(r, cluster(4, 1), Options{}); return next, err }, 4},
 	} {
 		r := c.r
-		for r.Q < DefaultPartitions {
-			if _, err := c.change(r); !errors.Is(err, ErrOutgrown) {
+		for r.Q < c.q {
+			if _, err := c.change(r); err != (Outgrown{c.q}) {
 				t.Fatalf("%s with %d partitions: %v", name, r.Q, err)
 			}
 			r = doubled(t, r)
 		}
-		if shown := must(t)(Grown(c.r)); !slices.Equal(shown.ids, r.ids) {
+		if shown := must(t)(Grown(c.r, c.q)); !slices.Equal(shown.ids, r.ids) {
 			t.Errorf("%s: the plan shows other partitions than the doublings make", name)
 		}
 		r = finishAll(t, must(t)(c.change(r)))
@@ -95,5 +97,56 @@ func TestOnePrimaryOfAnExistingRing(t *testing.T) {
 	r = must(t)(SetOnePrimary(r, false))
 	if checkBalanced(t, r); r.Encode()[len(codecMagic)] == 10 {
 		t.Error("the ring keeps the new version")
+	}
+}
+
+// joinGrown adds members to a ring, after the doublings that they ask for.
+func joinGrown(t *testing.T, r *Ring, members ...Member) *Ring {
+	t.Helper()
+	_, err := JoinAll(r, members)
+	if needs, ok := errors.AsType[Outgrown](err); ok {
+		r = must(t)(Grown(r, needs.Q))
+	}
+	return finishAll(t, must(t)(JoinAll(r, members)))
+}
+
+func TestPartitionsDoubleAsFarAsEvenSharesNeed(t *testing.T) {
+	want := map[int]int{4: 4, 5: 8, 6: 8, 7: 16, 10: 16, 12: 32, 30: 64}
+	r := founded(t, 3, following)
+	for _, m := range cluster(30, 1)[3:] {
+		r = joinGrown(t, r, m)
+		nodes, most := len(r.Members), 0
+		for _, m := range r.Members {
+			most = max(most, r.holdings(m.ID))
+		}
+		if q, isNamed := want[nodes]; isNamed && r.Q != q || 8*most*nodes > 9*r.Q*r.N {
+			t.Errorf("%d nodes have %d partitions, want %d; the fullest has %d", nodes, r.Q, q, most)
+		}
+	}
+}
+
+func TestPartitionsFollowBeyond256(t *testing.T) {
+	members := cluster(180, 1)
+	earlier := must(t)(Grown(founded(t, 3, following), DefaultPartitions)) // as release 0.5.0 left it
+	if q := must(t)(JoinAll(earlier, members[3:5])).Q; q != DefaultPartitions {
+		t.Errorf("a ring of 256 partitions has %d after a join", q)
+	}
+	if _, err := JoinAll(earlier, members[3:]); err != (Outgrown{512}) {
+		t.Errorf("180 nodes with 256 partitions: %v", err)
+	}
+}
+
+func TestWeightsAndDeparturesDoubleNothing(t *testing.T) {
+	r := founded(t, 8, following)
+	for name, change := range map[string]Change{"a weight": Weight{ID: r.Members[0].ID, W: 0.3}, "a removal": Remove{ID: r.Members[0].ID}} {
+		next, _ := mustReplan(t, r, change)
+		if m, _ := finishAll(t, next).Sparse(); next.Q != 8 || m == nil {
+			t.Errorf("after %s: %d partitions, and the advice to double names %v", name, next.Q, m)
+		}
+	}
+	light := cluster(4, 1)[3]
+	light.Weight = 0.01
+	if q := joinGrown(t, founded(t, 3, following), light).Q; q > 16 {
+		t.Errorf("a light node has doubled the partitions to %d", q)
 	}
 }

@@ -41,9 +41,9 @@ func (o operator) Double(ctx context.Context, partitions int) (admin.Changed, er
 	return out, err
 }
 
-// planGrown is ring.Replan for changes that double the partitions first.
-func planGrown(r *ring.Ring, changes []ring.Change) (*ring.Ring, *ring.Plan, error) {
-	grown, err := ring.Grown(r)
+// planGrown is ring.Replan for changes that first double the partitions to q.
+func planGrown(r *ring.Ring, q int, changes []ring.Change) (*ring.Ring, *ring.Plan, error) {
+	grown, err := ring.Grown(r, q)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -51,8 +51,8 @@ func planGrown(r *ring.Ring, changes []ring.Change) (*ring.Ring, *ring.Plan, err
 	if err != nil {
 		return nil, nil, err
 	}
-	plan.Notes = append(plan.Notes, fmt.Sprintf("the nodes will divide the data, so the partitions first double from %d to %d; this cannot be undone", r.Q, grown.Q),
-		"a strict transaction on keys of several partitions then takes several round trips instead of one, and many times the messages; keys with the same hash tag stay in one partition")
+	plan.Notes = append(plan.Notes, fmt.Sprintf("even shares need more partitions, so they first double from %d to %d; this cannot be undone", r.Q, grown.Q),
+		"a strict transaction on keys of several partitions then takes several round trips instead of one; keys with the same hash tag stay in one partition")
 	return next, plan, nil
 }
 

@@ -108,8 +108,8 @@ func (o operator) Plan(ctx context.Context, c admin.Change) (admin.Plan, error) 
 		return admin.Plan{}, err
 	}
 	next, plan, err := ring.Replan(r, changes...)
-	if errors.Is(err, ring.ErrOutgrown) {
-		next, plan, err = planGrown(r, changes)
+	if needs, ok := errors.AsType[ring.Outgrown](err); ok {
+		next, plan, err = planGrown(r, needs.Q, changes)
 	}
 	if err != nil {
 		return admin.Plan{}, err

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/ring"
 	"kvstore/server/admin"
 )
 
@@ -35,7 +34,7 @@ func (g *growth) outgrow(takes time.Duration) error {
 		}
 	}
 	c, err := ask(g.currentNodes(), (*admin.Client).Cluster)
-	if err == nil && c.Partitions != ring.DefaultPartitions {
+	if err == nil && c.Partitions != 8 {
 		err = fmt.Errorf("five nodes have %d partitions", c.Partitions)
 	}
 	return err

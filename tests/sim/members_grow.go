@@ -20,13 +20,13 @@ type Growth struct {
 const grownSize = 5
 
 // drawRedis decides whether a seed uses cluster.profile = "redis", and whether its cluster grows. An eighth of the
-// seeds use it, or all. Few of the eighth grow, because 256 partitions make a run ten times as long.
+// seeds use it, or all. Half of these grow.
 func drawRedis(seed uint64, always bool) (uses, grows bool) {
 	draw := rand.New(rand.NewPCG(seed, 14)).IntN(32)
 	if always {
 		return true, draw%2 == 0
 	}
-	return draw < 4, draw == 0
+	return draw < 4, draw < 2
 }
 
 // mayUseRedis gives the run the profile redis as drawRedis says, if its shape allows that. A cluster that grows begins

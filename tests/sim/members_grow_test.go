@@ -11,7 +11,7 @@ import (
 // While two nodes join three that have one partition, no transaction fails, and each takes effect once.
 func TestPartitionsFollowTheNodes(t *testing.T) {
 	playFailoverOf(t, 4, true, 0, func(s *failover) {
-		if r := s.newest; r.Q != ring.DefaultPartitions || len(r.Members) != grownSize {
+		if r := s.newest; r.Q != 8 || len(r.Members) != grownSize {
 			s.fail("ring", "%d members have %d partitions", len(r.Members), r.Q)
 		}
 	}).report(t)
