@@ -252,7 +252,7 @@ func Fields() []Field {
 			Doc: "Number of nodes that create a new cluster together. 0 means the number of addresses in cluster.join, if there are several. So all nodes can use the same file if it lists all of them. Set the number if one host name means several nodes. An existing cluster ignores this setting.",
 			at:  func(c *Config) value { return integer{p: &c.Cluster.InitialSize, min: 0, max: 1024} }},
 		{Key: "cluster.auto_join", Default: "true",
-			Doc: "Give a joining node its share of the partitions immediately. If it is false on this node or on the member that accepts it, the node holds no data until an operator runs kvstore cluster commit.",
+			Doc: "Give a joining node its share of the partitions immediately. If it is false, the node holds no data until an operator runs kvstore cluster commit.",
 			at:  func(c *Config) value { return boolean{&c.Cluster.AutoJoin} }},
 		{Key: "cluster.auto_weight", Default: "false",
 			Doc: "Reduce this node's share while less than a fifth of its disk is free and other nodes have more free space. The share falls to a quarter at the least, and grows back once there is enough space. The size of the disk means the free space plus the node's own data.",

@@ -116,10 +116,12 @@ func (a *adder) add(ctx context.Context, m ring.Member, auto bool) ([]byte, erro
 	if r := a.ring.Load(); isIn(r, m.ID) {
 		return r.Encode(), nil
 	}
+	enter := a.addJoining
 	if auto {
 		a.gather(ctx)
+		enter = a.addActive
 	}
-	r, err := a.growing(ctx, func() (*ring.Ring, error) { return a.enter(ctx, m, auto) })
+	r, err := enter(ctx, m)
 	if e, ok := errors.AsType[*consensus.NoMajority](err); ok && e.Chosen && r != nil {
 		err = nil // the node is added, and asks another member for the ring
 	}
@@ -129,16 +131,21 @@ func (a *adder) add(ctx context.Context, m ring.Member, auto bool) ([]byte, erro
 	return r.Encode(), nil
 }
 
-// enter makes the change that adds m.
-func (a *adder) enter(ctx context.Context, m ring.Member, auto bool) (*ring.Ring, error) {
-	if auto && !a.o.Replica.HoldsData() {
+// addJoining adds m without a share.
+func (a *adder) addJoining(ctx context.Context, m ring.Member) (*ring.Ring, error) {
+	return a.change(ctx, func(r *ring.Ring) (*ring.Ring, error) { return refuse(ring.Join(r, m, false)) })
+}
+
+// enter makes the change that gives m and the waiting nodes their shares.
+func (a *adder) enter(ctx context.Context, m ring.Member) (*ring.Ring, error) {
+	if !a.o.Replica.HoldsData() {
 		if r, err := a.addFrozen(ctx, m); !errors.Is(err, errHoldsData) {
 			return r, err
 		}
 	}
 	return a.change(ctx, func(r *ring.Ring) (*ring.Ring, error) {
 		next, err := ring.Join(r, m, false)
-		if err == nil && auto {
+		if err == nil {
 			next, err = ring.JoinAll(r, a.withWaiting(r, m))
 		}
 		return refuse(next, err)
@@ -181,12 +188,16 @@ func (a *adder) enqueue(m *ring.Member) (dequeue func()) {
 }
 
 // withWaiting returns m and the waiting nodes, as far as r admits and lacks them. A node that is
-// left out gets its refusal from its own call of add.
+// left out gets its refusal from its own call of add. One with the name of a former member is left out
+// if the partitions follow the nodes, because it must not ride on the doubling for m.
 func (a *adder) withWaiting(r *ring.Ring, m ring.Member) (members []ring.Member) {
 	a.mu.Lock()
 	nodes := append([]*ring.Member{&m}, a.waiting...)
 	a.mu.Unlock()
 	for _, n := range nodes {
+		if n.ID != m.ID && r.Follows && r.HadMember(n.Name) {
+			continue
+		}
 		if next, err := ring.Join(r, *n, false); err == nil && r.Member(n.ID) == nil {
 			r, members = next, append(members, *n)
 		}

@@ -48,6 +48,9 @@ func (m *Member) adopt(r *ring.Ring) error {
 			close(m.ring.joined)
 		}
 		m.log.Info().Uint64("epoch", uint64(r.Epoch)).Int("members", len(r.Members)).Msg("the ring has changed")
+		if before == nil {
+			m.warnWaiting(r)
+		}
 		m.fetcher.notify()
 		m.planned.follow(r)
 		m.data.Move()
@@ -94,6 +97,7 @@ func (m *Member) Resume(data Data) error {
 		return nil
 	}
 	m.warnReplication(nil, known)
+	m.warnWaiting(known)
 	m.planned.load(known)
 	if err := m.dir.NoteMember(); err != nil {
 		return err
@@ -105,6 +109,13 @@ func (m *Member) Resume(data Data) error {
 // ResumeFreeze keeps a promise that the process before this one has made. It comes after the node
 // knows whether it holds data.
 func (m *Member) ResumeFreeze() error { return m.freeze.resume(m.ring.Load()) }
+
+// warnWaiting tells the operator if this node has no data although it has asked for its share.
+func (m *Member) warnWaiting(r *ring.Ring) {
+	if self := r.Member(m.self); self != nil && self.State == ring.Joining && !m.o.AwaitCommit {
+		m.log.Warn().Msg(self.WaitingText())
+	}
+}
 
 // warnReplication warns when the ring has another number of replicas than the node is configured
 // for, once for each number that the ring has had.

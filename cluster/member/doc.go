@@ -21,7 +21,8 @@
 // Any member adds a node that asks to join (adder). While no member holds data, every member
 // promises that and refuses writes (freeze), and the table of the new ring holds at once. A member
 // that is away may hold data, so partitions move then. With cluster.auto_join = false the new node
-// becomes a member that holds nothing and has no vote.
+// becomes a member that holds nothing and has no vote. So does a node that would double the
+// partitions by accident (add_standby.go).
 //
 // A node keeps telling the ring its incarnation and its addresses (announcer). Gossip and every
 // handshake refuse a node that is not in the ring, or was declared dead, with the reason. The

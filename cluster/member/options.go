@@ -34,6 +34,8 @@ type Options struct {
 	Prepare func(context.Context, gossip.Meta, *ring.Ring) error
 	// Founding comes before the first ring of a cluster that this node founds.
 	Founding func() error
+	// Allows returns an error unless the cluster may use a protocol version.
+	Allows func(protocol uint16) error
 	// Grow doubles the partitions until there are q; see ring.Outgrown.
 	Grow func(ctx context.Context, q int) error
 

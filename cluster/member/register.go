@@ -152,7 +152,7 @@ func (g *register) incarnation(id ring.NodeID) (incarnation uint64, known bool) 
 
 // answering returns the members that answer now, this node among them. A connection proves less: it
 // may stand for a while after its node has gone.
-func (g *register) answering(ctx context.Context, members []ring.NodeID) (left []ring.NodeID) {
+func (g *shared) answering(ctx context.Context, members []ring.NodeID) (left []ring.NodeID) {
 	errs := make([]error, len(members))
 	var wg sync.WaitGroup
 	for i, id := range members {

@@ -11,11 +11,11 @@ import (
 
 // A ring is encoded with big-endian integers. A text is a length byte and its bytes.
 //
-//	"kvring" | version 2 to 10, 1 byte | cluster id 8 | cluster name |
+//	"kvring" | version 2 to 11, 1 byte | cluster id 8 | cluster name |
 //	generation 8 | epoch 8 | planned 8 | paused 1 | Q 2 | N 1 |
 //	DC count 1 | DCs | member count 2 | members | voter count 2 | former voters |
 //	gone count 2 | gone | Q lists | transfer count 4 | transfers | relieved | former | flags |
-//	preferred | doubled | choices | xxhash64 8
+//	preferred | doubled | choices | standbys | xxhash64 8
 //	DC        name, replicas 1
 //	member    id 8 | incarnation 8 | weight 8 (IEEE 754) | state 1 |
 //	          name, DC, rack, RPC, gossip, client
@@ -30,6 +30,7 @@ import (
 //	preferred absent before version 7; then count 2 | ids of 8 bytes
 //	doubled   absent before version 8; then Doublings 1 | Preparing 1
 //	choices   absent before version 10; then LocalPrimaries 1 | Follows 1 | OnePrimary 1
+//	standbys  absent before version 11; then Standby 1 of each member
 //
 // Append writes the lowest version that can hold the ring:
 //
@@ -42,17 +43,18 @@ import (
 //	8  if the partitions were doubled, or that is being prepared
 //	9  if each data centre has its own primaries; the layout is that of version 8
 //	10 if the partitions follow the nodes, or a primary is preferred without a name
+//	11 if a member is a standby
 //
 // Members are sorted by id, so equal rings have equal encodings.
 const (
 	codecMagic   = "kvring"
-	codecVersion = 10
+	codecVersion = 11
 	noMember     = 0xffff
 
 	// MaxEncoded is the size of the largest possible encoding.
 	MaxEncoded = 128 + MaxText + MaxReplicas*(2+MaxText) + MaxMembers*(25+6*(1+MaxText)) + MaxMembers*8 + MaxGone*(10+MaxText) +
 		MaxPartitions*(1+MaxReplicas*2) + MaxPartitions*(1+MaxReplicas)*transferSize + 2 + MaxMembers*relievedSize +
-		2 + MaxReplicas*(2+MaxText) + 1 + MaxMembers + MaxGone + 2 + MaxMembers*8 + 2 + 3
+		2 + MaxReplicas*(2+MaxText) + 1 + MaxMembers + MaxGone + 2 + MaxMembers*8 + 2 + 3 + MaxMembers
 	transferSize = 7
 	relievedSize = 10
 )
@@ -70,6 +72,8 @@ func (r *Ring) Append(dst []byte) []byte {
 	relieved := r.relieved()
 	version := byte(2)
 	switch {
+	case r.hasStandby():
+		version = 11
 	case r.Follows || r.OnePrimary:
 		version = 10
 	case r.LocalPrimaries:
@@ -136,6 +140,11 @@ func (r *Ring) Append(dst []byte) []byte {
 	}
 	if version > 9 {
 		dst = appendBool(appendBool(appendBool(dst, r.LocalPrimaries), r.Follows), r.OnePrimary)
+	}
+	if version > 10 {
+		for i := range r.Members {
+			dst = appendBool(dst, r.Members[i].Standby)
+		}
 	}
 	return binary.BigEndian.AppendUint64(dst, xxhash.Sum64(dst[start:]))
 }

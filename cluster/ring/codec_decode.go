@@ -63,7 +63,13 @@ func Decode(b []byte) (*Ring, error) {
 	}
 	r.LocalPrimaries = version == 9
 	if version > 9 {
-		d.choices(r)
+		r.LocalPrimaries, r.Follows, r.OnePrimary = d.bool(), d.bool(), d.bool()
+		if isPlain := !r.Follows && !r.OnePrimary; isPlain && version == 10 {
+			d.Fail()
+		}
+	}
+	if version > 10 {
+		d.standbys(r)
 	}
 	if d.Failed() || d.More() {
 		return nil, fmt.Errorf("%w: wrong length", ErrCorrupt)
@@ -138,10 +144,12 @@ func (d *decoder) preferred(r *Ring) {
 	}
 }
 
-// choices reads the flags of version 10.
-func (d *decoder) choices(r *Ring) {
-	r.LocalPrimaries, r.Follows, r.OnePrimary = d.bool(), d.bool(), d.bool()
-	if !r.Follows && !r.OnePrimary {
+// standbys reads the flags of version 11.
+func (d *decoder) standbys(r *Ring) {
+	for i := range r.Members {
+		r.Members[i].Standby = d.bool()
+	}
+	if !r.hasStandby() {
 		d.Fail()
 	}
 }

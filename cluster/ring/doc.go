@@ -65,7 +65,8 @@
 // because they do not change the final table.
 //
 // The number of partitions changes only by Prepare and then Double; package doubling has the steps. If the
-// partitions follow the nodes, a change may ask for doublings first (ErrOutgrown).
+// partitions follow the nodes, a change may ask for doublings first (Outgrown). A node that would
+// cause them by accident becomes a standby instead (UseStandbys).
 //
 // # The claim
 //

@@ -58,6 +58,8 @@ type Member struct {
 	Full float64
 	// Auto says that a Removed member was removed automatically; see Remove.
 	Auto bool
+	// Standby says that a Joining member takes the place of the next member to go; see UseStandbys.
+	Standby bool
 }
 
 // holds reports whether the member may hold partitions.
@@ -95,6 +97,9 @@ func (m *Member) validate() error {
 	}
 	if m.State > Removed {
 		return fmt.Errorf("member %s: unknown state %d", m.title(), m.State)
+	}
+	if m.Standby && m.State != Joining {
+		return fmt.Errorf("member %s: a standby is %v", m.title(), m.State)
 	}
 	for _, text := range m.texts() {
 		if len(*text) > MaxText {

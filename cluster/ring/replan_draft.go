@@ -5,6 +5,7 @@ import "slices"
 // draft is the next ring under construction.
 type draft struct {
 	*Ring
+	before       *Ring
 	lists        [][]NodeID
 	replacements []Replace // positions to hand from one node to another
 	// checks run after all changes were applied, on their combined result.
@@ -14,6 +15,7 @@ type draft struct {
 // draft returns a mutable copy of r with the next epoch.
 func (r *Ring) draft() *draft {
 	d := &draft{
+		before: r,
 		Ring: &Ring{
 			ClusterID: r.ClusterID, ClusterName: r.ClusterName, Generation: r.Generation, Epoch: r.Epoch + 1, Planned: r.Planned,
 			Q: r.Q, N: r.N, PerDC: slices.Clone(r.PerDC), FormerN: r.FormerN, FormerPerDC: slices.Clone(r.FormerPerDC), Paused: r.Paused, Protected: r.Protected,
@@ -31,6 +33,9 @@ func (r *Ring) draft() *draft {
 
 // seal turns the draft into a ring.
 func (d *draft) seal() (*Ring, error) {
+	for i := range d.Members {
+		d.Members[i].Standby = d.Members[i].isStandby()
+	}
 	d.Preferred = slices.DeleteFunc(d.Preferred, func(id NodeID) bool { return d.Member(id) == nil })
 	if len(d.Transfers) == 0 {
 		d.balancePrimaries(d.sortPreferred())

@@ -18,6 +18,7 @@ type NodeList struct {
 	Clock         string               `json:"clock,omitempty"`          // why the node's clock is probably wrong
 	Upgrade       string               `json:"upgrade,omitempty"`        // what an upgrade waits for; absent once it is final
 	FewPartitions string               `json:"few_partitions,omitempty"` // the advice to double the partitions, if a node has few
+	Waiting       []string             `json:"waiting,omitempty"`        // for each member without data, how to give it some
 	Profile       *Profile             `json:"profile,omitempty"`        // absent with the defaults of the profile dynamo
 	Overrides     map[string]string    `json:"overrides,omitempty"`      // the settings that CONFIG SET has changed for all nodes
 	Open          []string             `json:"open,omitempty"`           // what other machines may do unauthenticated

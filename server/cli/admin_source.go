@@ -77,7 +77,7 @@ func (s *source) Nodes() admin.NodeList {
 	if s.overrides != nil {
 		list.Overrides = s.overrides()
 	}
-	list.FewPartitions = fewPartitions(s.node.Ring())
+	list.FewPartitions, list.Waiting = fewPartitions(s.node.Ring()), waitingMembers(s.node.Ring())
 	if s.unsettled != nil {
 		list.Unsettled = s.unsettled()
 	}

@@ -76,3 +76,16 @@ func fewPartitions(r *ring.Ring) string {
 	}
 	return fmt.Sprintf("%s has %s, and below %d the shares are uneven; to get more: %s", m.Name, plural(replicas, "partition replica"), ring.FewReplicas, commands)
 }
+
+// waitingMembers returns the advice for each Joining member of a ring, which may be nil.
+func waitingMembers(r *ring.Ring) (lines []string) {
+	if r == nil {
+		return nil
+	}
+	for i := range r.Members {
+		if m := &r.Members[i]; m.State == ring.Joining {
+			lines = append(lines, m.WaitingText())
+		}
+	}
+	return lines
+}

@@ -53,3 +53,15 @@ func TestStatusShowsTheProfileInEffect(t *testing.T) {
 		t.Errorf("the defaults show %v", p)
 	}
 }
+
+func TestRemovalGivesAStandbyThePlace(t *testing.T) {
+	f := newFollowingNode(t)
+	f.ring.Member(4).Standby = true
+	if lines := waitingMembers(f.ring); len(lines) != 1 || !strings.Contains(lines[0], "replacement: kvstore cluster remove NODE") {
+		t.Errorf("status says %q", lines)
+	}
+	out, err := serveOperator(t, f)("remove", f.ring.Member(3).Name, "--yes")
+	if err != nil || f.ring.Q != 1 || f.ring.Member(4).State != ring.Active {
+		t.Errorf("%d partitions, and the standby is %v: %v\n%s", f.ring.Q, f.ring.Member(4).State, err, out)
+	}
+}

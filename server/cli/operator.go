@@ -103,7 +103,7 @@ func (o operator) Plan(ctx context.Context, c admin.Change) (admin.Plan, error) 
 	if r == nil {
 		return admin.Plan{}, errNoRing
 	}
-	changes, err := changesOf(r, c)
+	changes, err := o.changesOf(r, c)
 	if err != nil {
 		return admin.Plan{}, err
 	}
@@ -204,7 +204,7 @@ func (o operator) describe(r, next *ring.Ring, plan *ring.Plan, reports map[ring
 // Commit implements admin.Operator.
 func (o operator) Commit(ctx context.Context, c admin.Change) (admin.Changed, error) {
 	return o.change(ctx, func(r *ring.Ring) (*ring.Ring, error) {
-		changes, err := changesOf(r, c)
+		changes, err := o.changesOf(r, c)
 		if err != nil {
 			return nil, err
 		}
@@ -298,7 +298,7 @@ func changedTo(r *ring.Ring, changed bool) admin.Changed {
 }
 
 // changesOf converts a change to the changes of package ring.
-func changesOf(r *ring.Ring, c admin.Change) (changes []ring.Change, err error) {
+func (o operator) changesOf(r *ring.Ring, c admin.Change) (changes []ring.Change, err error) {
 	if c.Epoch != 0 {
 		changes = append(changes, ring.AsOf{Epoch: ring.Epoch(c.Epoch)})
 	}
@@ -337,7 +337,8 @@ func changesOf(r *ring.Ring, c admin.Change) (changes []ring.Change, err error) 
 	for _, name := range c.Decommission {
 		changes = append(changes, ring.Decommission{ID: id(name)})
 	}
-	return changes, err
+	isAlive := func(id ring.NodeID) bool { return o.node.State(id) != "dead" }
+	return append(changes, ring.UseStandbys{IsAlive: isAlive}), err
 }
 
 // replicationOf converts a number of replicas to that of package ring.

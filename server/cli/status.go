@@ -176,6 +176,9 @@ func writeStatus(out io.Writer, list admin.NodeList, now time.Time) error {
 	if list.FewPartitions != "" {
 		fmt.Fprintln(out, list.FewPartitions)
 	}
+	for _, line := range list.Waiting {
+		fmt.Fprintln(out, line)
+	}
 	if list.NeedsBoth != "" {
 		fmt.Fprintln(out, list.NeedsBoth)
 	}

@@ -76,3 +76,12 @@ func (w *World) planGrowth() {
 		})
 	}
 }
+
+// useStandbys returns what an operator's node adds to each plan.
+func (w *World) useStandbys() ring.Change {
+	alive := make(map[ring.NodeID]bool)
+	for _, m := range w.machines {
+		alive[m.nodeID] = m.up() != nil
+	}
+	return ring.UseStandbys{IsAlive: func(id ring.NodeID) bool { return alive[id] }}
+}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -36,4 +37,49 @@ func TestExistingClusterAdoptsThePreference(t *testing.T) {
 			}
 		}
 	}).report(t)
+}
+
+// playProfileOfThree runs a scene on three nodes with the profile redis and data. A fourth machine is out.
+func playProfileOfThree(t *testing.T, removeAfter time.Duration, play func(*scene)) {
+	runScene(t, func(c *Config) {
+		c.Machines, c.Members, c.Redis, c.Mode, c.RemoveAfter = 4, 3, true, op.Strict, removeAfter
+		c.Keys = elements("e", 8, Strictly)
+	}, func(s *scene) {
+		s.writeAll()
+		play(s)
+	})
+}
+
+// joinAsStandby starts a machine that is out, and requires that it waits beside one partition.
+func (s *scene) joinAsStandby(m *machine) {
+	m.join()
+	s.await(time.Minute, "the node to be a member", func() bool { return m.id() != 0 && s.newest.Member(m.id()) != nil })
+	if s.newest.Q != 1 || !s.newest.Member(m.id()).Standby {
+		s.fail("ring", "%s is %v, and there are %d partitions", m.name(), s.newest.Member(m.id()).State, s.newest.Q)
+	}
+}
+
+func TestNodeThatComesForADeadOneDoublesNothing(t *testing.T) {
+	for name, removeAfter := range map[string]time.Duration{"by an operator": 0, "automatically": 30 * time.Second} {
+		t.Run(name, func(t *testing.T) {
+			playProfileOfThree(t, removeAfter, func(s *scene) {
+				dead, heir := s.machines[2], s.machines[3]
+				dead.kill()
+				dead.shouldRun, dead.lostData = false, true
+				if s.joinAsStandby(heir); removeAfter == 0 {
+					s.declareDead(dead, dead.nodeID, 0)
+				}
+				s.await(2*time.Minute, "the standby to take the place", func() bool { return s.newest.Holds(0, heir.id()) && len(s.newest.Members) == 3 })
+				if !dead.out {
+					dead.leaveCluster()
+				}
+				s.joinAsStandby(dead) // under the name of a former member
+				s.operate(heir, "commit", replan(ring.Commit{}), nil)
+				if s.await(time.Minute, "the addition", func() bool { return s.newest.Q == 4 }) {
+					s.awaitQuiet()
+					s.writeAll()
+				}
+			})
+		})
+	}
 }

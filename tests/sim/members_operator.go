@@ -117,7 +117,7 @@ func (w *World) strikeMembership(s Strike, m *machine) {
 // drawnChange returns a change that affects a machine.
 func (w *World) drawnChange(s Strike, m *machine) ringChange {
 	if s.Fault == Decommission {
-		return replan(ring.Decommission{ID: m.nodeID})
+		return replan(ring.Decommission{ID: m.nodeID}, w.useStandbys())
 	}
 	if order, ok := w.reorders(s); ok {
 		return w.preferring(order)
@@ -187,9 +187,9 @@ func (w *World) declareDead(m *machine, id ring.NodeID, draw uint64) {
 		again()
 		return
 	}
-	refused := false
+	refused, standbys := false, w.useStandbys()
 	w.operate(at, "remove "+m.name(), func(r *ring.Ring) (*ring.Ring, error) {
-		next, err := replan(ring.Remove{ID: id})(r)
+		next, err := replan(ring.Remove{ID: id}, standbys)(r)
 		refused = err != nil && r.Member(id) != nil && r.Member(id).State != ring.Removed
 		return next, err
 	}, func(error) {

@@ -23,6 +23,8 @@ type survey map[ring.NodeID]*report
 
 func (s survey) absent(id ring.NodeID) bool { return s[id] == nil }
 
+func (s survey) present(id ring.NodeID) bool { return s[id] != nil }
+
 // decide returns the member to remove now, or why none may go. w is the number of nodes that have
 // each acknowledged write.
 func decide(r *ring.Ring, s survey, w int) (*ring.Member, error) {
@@ -75,9 +77,12 @@ func (s survey) checkOverdue(r *ring.Ring, m *ring.Member) error {
 }
 
 // checkRemaining requires a living member for each replica. With numbers by data centre, only the
-// data centre of m counts.
+// data centre of m counts. A standby counts if it will take the place of m.
 func (s survey) checkRemaining(r *ring.Ring, m *ring.Member) error {
 	need, have := r.ReplicasIn(m.DC), 0
+	if m.State == ring.Active && m.Weight > 0 {
+		have = min(len(r.StandbysFor(m, s.present)), 1)
+	}
 	for id := range s {
 		if other := r.Member(id); other != nil && other.State == ring.Active && other.Weight > 0 && (len(r.PerDC) == 0 || other.DC == m.DC) {
 			have++

@@ -31,6 +31,7 @@ func TestDecide(t *testing.T) {
 	paused, _ := ring.Pause(five, true)
 	withoutA, _, _ := ring.Replan(five, ring.Remove{ID: 1, Auto: true})
 	withIdle, _ := ring.Join(withoutA, ring.Member{ID: 6, Name: "f"}, false)
+	withStandby, _ := ring.Join(ringOf(t, "xxx"), ring.Member{ID: 4, Name: "d", Weight: 1, Standby: true}, false)
 	for _, c := range []struct {
 		name            string
 		ring            *ring.Ring
@@ -48,6 +49,8 @@ func TestDecide(t *testing.T) {
 		{"alive for one member", five, ids{1}, nil, func(s survey) { s[4].Overdue = nil }, "d has not seen a dead"},
 		{"half", ringOf(t, "xxxxxx"), nil, ids{1, 2, 3}, nil, "no majority"},
 		{"three", ringOf(t, "xxx"), nil, ids{1}, nil, "2 for 3 replicas"},
+		{"three and a standby", withStandby, ids{1}, nil, nil, "removes a"},
+		{"three and a dead standby", withStandby, ids{1, 4}, nil, nil, "2 for 3 replicas"},
 		{"small data centre", centres, ids{1}, nil, nil, "1 for 2 replicas"},
 		{"large data centre", centres, ids{1}, ids{3}, nil, "removes c"},
 		{"paused", paused, ids{1}, nil, nil, "paused"},

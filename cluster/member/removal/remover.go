@@ -158,15 +158,15 @@ func (m *Remover) remove(r *ring.Ring) error {
 	if err != nil {
 		return err
 	}
-	return m.commit(r, dead)
+	return m.commit(r, s, dead)
 }
 
 // commit removes a member from the ring, unless something else was planned since r.
-func (m *Remover) commit(r *ring.Ring, dead *ring.Member) error {
+func (m *Remover) commit(r *ring.Ring, s survey, dead *ring.Member) error {
 	ctx, cancel := context.WithTimeout(m.o.Work.Context(), askWithin)
 	defer cancel()
 	_, err := m.o.Change(ctx, func(now *ring.Ring) (*ring.Ring, error) {
-		next, _, err := ring.Replan(now, ring.AsOf{Epoch: r.Epoch}, ring.Remove{ID: dead.ID, Auto: true})
+		next, _, err := ring.Replan(now, ring.AsOf{Epoch: r.Epoch}, ring.Remove{ID: dead.ID, Auto: true}, ring.UseStandbys{IsAlive: s.present})
 		return next, err
 	})
 	if err == nil {
