@@ -93,6 +93,16 @@ type Journaled interface {
 	IsTooLargeForJournal() bool
 }
 
+// Deferrer is an optional interface of a Tx. It lets a program return before its last steps have their results.
+type Deferrer interface {
+	// MayDefer reports whether the program may call DoLast.
+	MayDefer() bool
+	// DoLast is Do, except that the results come later. Unless it fails, the program returns the beginning of its
+	// reply. If the run gets the results, it calls reply, which appends the rest and may abort, but takes no step.
+	// The steps are borrowed until then.
+	DoLast(steps []Step, reply func(out []byte) []byte) error
+}
+
 // Programs interprets the arguments of transactions.
 type Programs interface {
 	// Keys calls fn for each key that the program declares. open says that the program may use other

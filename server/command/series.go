@@ -123,6 +123,9 @@ func (p *Programs) runSeries(run op.Tx, levels op.Levels, args [][]byte, out []b
 			plain.needs = cmd.needs(false)
 			plain.batch = append(plain.batch, batched{cmd: cmd, steps: plain.addSteps(cmd, call[1:])})
 		}
+		if isLast := isPlain && len(list) == 0; isLast && mayDefer(run) {
+			return p.deferSeries(short, plain, out, from)
+		}
 		if !isPlain || len(list) == 0 {
 			out = plain.runOutputs(short, out)
 		}
@@ -130,10 +133,30 @@ func (p *Programs) runSeries(run op.Tx, levels op.Levels, args [][]byte, out []b
 			out = p.runInSeries(short, levels, cmd, call, out)
 		}
 	}
+	return p.endSeries(short, plain, out, from)
+}
+
+func mayDefer(run op.Tx) bool {
+	later, ok := run.(op.Deferrer)
+	return ok && later.MayDefer()
+}
+
+// deferSeries ends a series whose last commands are batched. Their outputs may follow after its return.
+func (p *Programs) deferSeries(short *shortRun, plain *Tx, out []byte, from int) []byte {
+	complete := func(out []byte) []byte { return p.endSeries(short, plain, plain.runOutputs(short, out), from) }
+	short.hasAllSteps = true
+	if plain.prepare(plain.steps); short.Tx.(op.Deferrer).DoLast(plain.steps, complete) != nil {
+		return complete(out)
+	}
+	return out
+}
+
+// endSeries returns the output of a series, which begins at an index.
+func (p *Programs) endSeries(short *shortRun, plain *Tx, out []byte, from int) []byte {
 	if p.end(plain); short.err == nil {
 		return out
 	}
-	if run.Abort(); !p.Env.Cluster.AllSpeak(misfitProtocol) {
+	if short.Tx.Abort(); !p.Env.Cluster.AllSpeak(misfitProtocol) {
 		return out[:from]
 	}
 	return binary.LittleEndian.AppendUint16(out[:from], uint16(short.calls))
@@ -191,6 +214,8 @@ type shortRun struct {
 	calls int // that have fitted
 	room  int // for the bytes of further outputs
 	err   error
+	// hasAllSteps says that the last steps have gone to op.Deferrer.DoLast, so Do must not run them again.
+	hasAllSteps bool
 
 	unseen             callList // by hasTransactions
 	hasSeenTransaction bool
@@ -229,6 +254,9 @@ func (r *shortRun) takesSteps(steps []op.Step) bool {
 func (r *shortRun) Do(steps []op.Step) error {
 	if r.err != nil {
 		return r.err
+	}
+	if r.hasAllSteps {
+		steps = nil
 	}
 	return r.Tx.Do(steps)
 }

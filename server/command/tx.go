@@ -146,14 +146,19 @@ func (t *Tx) Do(out []byte, operation *op.Op, db uint8, key []byte, args ...[]by
 	return t.step[0].Out, err
 }
 
-// do runs steps, and notes their writes.
-func (t *Tx) do(steps []op.Step) error {
+// prepare lets steps reserve their memory.
+func (t *Tx) prepare(steps []op.Step) {
 	if t.reserver == nil {
 		t.reserver = t.reserve
 	}
 	for i := range steps {
 		steps[i].Reserve = t.reserver
 	}
+}
+
+// do runs steps, and notes their writes.
+func (t *Tx) do(steps []op.Step) error {
+	t.prepare(steps)
 	err := t.run.Do(steps)
 	if err == nil {
 		err = t.reserveReplies(steps)

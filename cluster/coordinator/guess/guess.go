@@ -118,6 +118,20 @@ func (g *Guesser) Guess(s *op.Step, token ring.Token, encoded []byte) (guess Gue
 	return Guess{}, s.Needs == op.OnlySuccess
 }
 
+// Pass takes the place of Guess for a step that needs no guess.
+func (g *Guesser) Pass(s *op.Step, token ring.Token, encoded []byte) {
+	if !s.Op.Write {
+		return
+	}
+	k := g.keys[token]
+	if isSmall := len(encoded) <= inflight.MaxKept && g.held <= maxHeld; isSmall && s.Needs == op.LikelyReply {
+		k.behind, g.held = append(k.behind, encoded...), g.held+len(encoded)
+	} else {
+		k.unknown = true
+	}
+	g.keys[token] = k
+}
+
 // hasReplica reports whether this node has a key.
 func (g *Guesser) hasReplica(token ring.Token) bool {
 	p := g.view.Ring.PartitionOf(token)

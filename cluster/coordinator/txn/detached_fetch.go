@@ -24,7 +24,8 @@ const (
 // fetchIfLacking comes before some steps are sent or guessed.
 func (d *detached) fetchIfLacking(steps []op.Step) {
 	lacks := func(s op.Step) bool { return d.guesser.Lacks(&s, ring.TokenOf(s.DB, s.Key)) }
-	if v := d.local.v; d.guesser == nil || len(v.Ring.Members) <= v.Ring.N || !slices.ContainsFunc(steps, lacks) {
+	guesses := d.guesser != nil && !d.defers
+	if v := d.local.v; !guesses || len(v.Ring.Members) <= v.Ring.N || !slices.ContainsFunc(steps, lacks) {
 		return
 	}
 	if d.lacked++; d.lacked != 2 {

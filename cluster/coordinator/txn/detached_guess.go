@@ -43,6 +43,7 @@ type guessing struct {
 	postponed []byte    // encoded steps of this node; see postpone
 	skipped   bool      // a step has got no reply
 	wrong     bool
+	defers    bool // no program waits for the present steps; see groupedTxn.DoLast
 }
 
 func (d *detached) beginGuesses() {
@@ -80,9 +81,13 @@ func (d *detached) sendLater(r *remote, s *op.Step, token ring.Token) {
 	}
 	sent, from := sentStep{waits: s}, len(r.unsent)
 	r.unsent = message.AppendStep(r.unsent, s)
-	if s.Later != nil && d.guesser != nil {
+	switch {
+	case d.guesser == nil:
+	case d.defers:
+		d.guesser.Pass(s, token, r.unsent[from:])
+	case s.Later != nil:
 		sent = sentStep{later: s.Later}
-	} else if d.guesser != nil {
+	default:
 		if g, ok := d.guesser.Guess(s, token, r.unsent[from:]); ok {
 			sent, d.skipped = sentStep{guess: g}, d.skipped || s.Needs == op.OnlySuccess
 			d.unchecked++
@@ -91,7 +96,8 @@ func (d *detached) sendLater(r *remote, s *op.Step, token ring.Token) {
 			}
 		}
 	}
-	r.steps, r.isDue = append(r.steps, sent), r.isDue || sent.waits != nil || len(r.unsent)+r.guessed > vary.Unchecked.Or(maxUnchecked)
+	isAwaited := sent.waits != nil && !d.defers
+	r.steps, r.isDue = append(r.steps, sent), r.isDue || isAwaited || len(r.unsent)+r.guessed > vary.Unchecked.Or(maxUnchecked)
 }
 
 // checkGuesses sends all steps that wait.

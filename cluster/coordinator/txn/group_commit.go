@@ -83,6 +83,9 @@ func (t *txn) joinGroup() bool {
 		m.ties = append(m.ties, tieOfKey(key))
 	}
 	m.ties = append(m.ties, tieOfSlot(t.token, t.routed))
+	if t.isWide {
+		m.ties = append(m.ties, tieOfWide(j.To.Partition))
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	g := s.unite(m.ties)

@@ -29,6 +29,8 @@ type groupedTxn struct {
 	began         time.Time // of its part of the run
 	writtenBefore int       // branch.writingSteps at that time
 	isSpread      bool      // it is a script, and has had steps at other nodes
+	hasEffects    bool
+	deferred      func(out []byte) []byte // completes its reply in this run, or nil; see DoLast
 	discarded     bool
 	leaves        bool
 	passing
@@ -108,6 +110,7 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 			break
 		}
 	}
+	p.completeDeferred(t)
 	d.settleGuesses()
 	if t.err == nil && slices.ContainsFunc(p.txns, func(m *groupedTxn) bool { return !m.leaves && m.isLate() }) {
 		t.err = message.ErrConflict
@@ -128,8 +131,8 @@ func (m *groupedTxn) runIn(t *txn) {
 	d.restartOrder()
 	j.SetReply(m.own.programs.Run(m, j.To.Levels, j.Cmd.Args, j.Reply()[:0]))
 	m.isSpread = m.own.isOpen && d.awaySteps != away
-	hasEffects := b.writingSteps != written || t.mayPublishTwice()
-	if hasEffects && !m.leaves && !m.discarded {
+	m.hasEffects = b.writingSteps != written || t.mayPublishTwice()
+	if stays := !m.leaves && !m.discarded; stays && m.hasEffects && m.deferred == nil {
 		m.signOrLeave()
 	}
 	if m.leaves || m.discarded {

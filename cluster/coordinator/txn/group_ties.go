@@ -10,7 +10,7 @@ import (
 // Transactions wait in the same group if they have a common tie, directly or by way of others. So clients of other
 // keys keep their event loops, and share no delay. groupCommits.mu guards all that this file has.
 
-// tie is a key, or the slot of a first key.
+// tie is a key, or the slot or the partition of a first key.
 type tie uint64
 
 func tieOfKey(t ring.Token) tie { return tie(t) }
@@ -23,6 +23,9 @@ func tieOfSlot(t ring.Token, routed bool) tie {
 	}
 	return tie(ring.TokenEnd) + ring.Slots + tie(t.Slot())
 }
+
+// tieOfWide ties the wide transactions whose first keys are in one partition.
+func tieOfWide(p ring.Partition) tie { return tie(ring.TokenEnd) + 2*ring.Slots + tie(p) }
 
 // tieUse says which group has transactions with a tie, and how many.
 type tieUse struct {

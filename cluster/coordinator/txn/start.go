@@ -83,7 +83,7 @@ func (t *txn) planStart() startPlan {
 }
 
 // surveyKeys completes the entrant. All keys tie a strict transaction of one partition. Any other one is tied only by
-// its first key, or one slow partition would hold up the clients of all.
+// its first key, or one slow partition would hold up the clients of all. Wide ones are also tied to each other.
 func (t *txn) surveyKeys() {
 	j, v, hasOthers, isSpread := t.job, t.job.To.View, false, false
 	t.local.v, t.token, t.tiedKeys = v, j.To.Key.Token, t.tiedKeys[:0]
@@ -98,6 +98,10 @@ func (t *txn) surveyKeys() {
 		t.severalKeys, hasOthers, isSpread = t.severalKeys || token != t.token, hasOthers || !t.isHome(partition), isSpread || node != v.Self
 	}
 	isStrict := t.c.node.MakesStrict(v, j.To.Partition, j.To.Levels)
+	t.isWide, t.usesOtherNodes = false, isSpread
+	if t.routed && isStrict && isSpread {
+		_, t.isWide = op.IsWide(v.Ring, t.tiedKeys)
+	}
 	switch t.tiesAll = t.routed && isStrict && !hasOthers; {
 	case !t.routed:
 		t.tiedKeys = t.tiedKeys[:0]

@@ -22,17 +22,19 @@ var errDetach = op.Internal("the transaction has to wait, which an event loop ca
 
 // txn is a transaction at the node that runs its program. It implements Tx.
 type txn struct {
-	c        *Coordinator
-	job      *writes.Job // the request: has the program, and takes the reply to the client
-	routed   bool        // this node was chosen as the soft primary of w.part
-	programs op.Programs
-	local    *branch
-	unacked  *atomic.Int32 // the counter in groupCommits that has the transaction, or nil
-	slow     *detached     // nil while the transaction runs on the goroutine that has submitted it
-	isOpen   bool          // see op.Programs.Keys; known in a group
-	token    ring.Token    // of its first key; likewise
-	tiedKeys []ring.Token  // that tie it to a group; likewise
-	tiesAll  bool          // these are all that it declares
+	c              *Coordinator
+	job            *writes.Job // the request: has the program, and takes the reply to the client
+	routed         bool        // this node was chosen as the soft primary of w.part
+	programs       op.Programs
+	local          *branch
+	unacked        *atomic.Int32 // the counter in groupCommits that has the transaction, or nil
+	slow           *detached     // nil while the transaction runs on the goroutine that has submitted it
+	isOpen         bool          // see op.Programs.Keys; known in a group
+	token          ring.Token    // of its first key; likewise
+	tiedKeys       []ring.Token  // that tie it to a group; likewise
+	tiesAll        bool          // these are all that it declares
+	isWide         bool          // see op.IsWide; likewise
+	usesOtherNodes bool          // as soft primaries; likewise
 	entrant
 	warming
 
