@@ -26,6 +26,10 @@ func (n *Node) HasPendingEffect(t ring.Token) bool {
 // maxLag is how long after an entry a scan waits for its effects, besides round trips. Then its leader has failed.
 const maxLag = 250 * time.Millisecond
 
+// maxSpreadLag is maxLag for a run on several partitions. No replica may have its effects before its client has the
+// reply, so this also covers the recovery after the loss of a leader.
+const maxSpreadLag = 5 * time.Second
+
 // AwaitEffects returns when the local copy has the effects of which other nodes may have told their clients already.
 // Scans and counts call it, because they do not ask for each key.
 func (n *Node) AwaitEffects() {
@@ -33,7 +37,8 @@ func (n *Node) AwaitEffects() {
 	if v == nil || !n.KeepsRule(term.Pending) {
 		return
 	}
-	lacks := n.pendingEffects.Watch(maxLag + quorum.RoundTrips*v.RoundTrip())
+	travel := quorum.RoundTrips * v.RoundTrip()
+	lacks := n.pendingEffects.Watch(maxLag+travel, maxSpreadLag+travel)
 	for pause := 50 * time.Microsecond; lacks(); pause = min(2*pause, inflight.Tick) {
 		time.Sleep(pause)
 	}

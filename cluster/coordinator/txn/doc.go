@@ -43,6 +43,7 @@
 //
 // Where the program's node completes their quorums, a vote and a commit take one round trip each (inflight.Rider).
 // Where the client's node completes the quorum of a run in one partition, it replies by itself (journal_ride.go).
+// A group on several nodes replies after the votes (group_early.go).
 // A transaction that may be retried signs one of its keys (sign.go). Events follow the commit (change.go), and so
 // do messages (publish.go).
 //

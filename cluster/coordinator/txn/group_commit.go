@@ -152,8 +152,7 @@ func (c *Coordinator) nextRun(g *groupCommit, last *sharedProgram) *sharedProgra
 		return nil
 	}
 	if len(g.waiting) == 0 {
-		g.running, g.hasEnded = nil, true
-		s.open.Add(-1)
+		s.end(g)
 		return nil
 	}
 	p, n := &sharedProgram{c: c, group: g, first: g.waiting[0].own.job, began: time.Now()}, 0
@@ -167,6 +166,12 @@ func (c *Coordinator) nextRun(g *groupCommit, last *sharedProgram) *sharedProgra
 	}
 	p.txns, g.waiting, g.running, g.taken = g.waiting[:n:n], g.waiting[n:], p, n
 	return p
+}
+
+// end ends a group in which nothing waits. The caller holds mu.
+func (s *groupCommits) end(g *groupCommit) {
+	g.running, g.hasEnded = nil, true
+	s.open.Add(-1)
 }
 
 // maxGroupedBytes returns the bytes of arguments or effects beyond which a run takes no further transaction. Between

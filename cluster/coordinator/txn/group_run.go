@@ -45,7 +45,8 @@ type sharedProgram struct {
 	began time.Time
 	lost  time.Duration // to a failure
 
-	maxBytes int // see maxGroupedBytes
+	isAnswered bool // see answerEarly
+	maxBytes   int  // see maxGroupedBytes
 }
 
 // commit runs the program like a detached transaction, and has its transactions answered. They keep half of their
@@ -178,6 +179,10 @@ func (m *groupedTxn) isLate() bool {
 
 // finish answers the transactions. Those that have had no effect for sure go on by themselves.
 func (p *sharedProgram) finish(err error) {
+	if p.isAnswered {
+		return
+	}
+	p.isAnswered = true
 	p.c.node.Metrics.Gathered.Add(uint64(len(p.txns)))
 	for _, m := range p.txns {
 		m.signs.Stop()

@@ -104,6 +104,7 @@ func (d *detached) commitVoters(run journal.Run, voters []*remote) error {
 	}
 	isCommitted := !unsure
 	if isCommitted {
+		d.lastRun = d.answerEarly() || d.lastRun
 		refusal, unsure = d.poll(voters, d.chooseReporting(), nil, b.apply)
 	}
 	if unsure || refusal != nil {

@@ -11,7 +11,7 @@
 // # The life of a run
 //
 //	vote   each leader checks that the keys are unchanged, adds the entry, and has a majority store it
-//	apply  after all votes, each leader stores and replicates the effects; then the client gets its reply
+//	apply  after all votes, each leader stores and replicates the effects; the client may have its reply by then
 //	drop   after all acknowledgements, the entries go with the next write of their journals
 //
 // An entry holds its keys, also those that were only read, until it is applied or its drop is confirmed.

@@ -34,7 +34,8 @@ type pendingEffect struct {
 	Stamp
 	run      ID
 	journal  ring.Token
-	early    time.Time // when it was noted, if its run has one partition; only then may a reply come before it
+	noted    time.Time
+	isSpread bool      // its run has several partitions
 	orphaned time.Time // when Expire first missed its entry
 }
 
@@ -84,21 +85,13 @@ func (p *Pending) NoteJournal(journal ring.Token, entries []Entry, each func(eff
 			continue
 		}
 		if runs = append(runs, e.ID); !slices.Contains(p.runs[journal], e.ID) {
-			early := e.earlySince()
+			now := time.Now()
 			each(e.Effects, func(t ring.Token, at Stamp) {
-				p.add(t, pendingEffect{Stamp: at, run: e.ID, journal: journal, early: early})
+				p.add(t, pendingEffect{Stamp: at, run: e.ID, journal: journal, noted: now, isSpread: len(e.Partitions) > 1})
 			})
 		}
 	}
 	p.runs[journal] = runs
-}
-
-// earlySince returns pendingEffect.early for an entry that is noted now.
-func (e Entry) earlySince() time.Time {
-	if len(e.Partitions) > 1 {
-		return time.Time{}
-	}
-	return time.Now()
 }
 
 func (p *Pending) add(t ring.Token, e pendingEffect) {
@@ -124,27 +117,29 @@ func (p *Pending) NoteRecord(t ring.Token, at Stamp) {
 	}
 }
 
-// Watch returns a function that reports whether the replica still lacks an effect that it lacks now, and that may be
-// early at another one. An effect counts up to an age, and while the journal has it.
-func (p *Pending) Watch(maxAge time.Duration) (lacks func() bool) {
-	watched := p.earlyRuns(maxAge)
+// Watch returns a function that reports whether the replica still lacks an effect that it lacks now. An effect counts
+// while the journal has it, and up to an age, which is another one if its run has several partitions.
+func (p *Pending) Watch(maxAge, maxSpreadAge time.Duration) (lacks func() bool) {
+	watched := p.youngRuns(maxAge, maxSpreadAge)
 	return func() bool {
-		return len(watched) > 0 && slices.ContainsFunc(p.earlyRuns(maxAge), func(id ID) bool { return slices.Contains(watched, id) })
+		return len(watched) > 0 && slices.ContainsFunc(p.youngRuns(maxAge, maxSpreadAge), func(id ID) bool { return slices.Contains(watched, id) })
 	}
 }
 
-func (p *Pending) earlyRuns(maxAge time.Duration) (runs []ID) {
+func (p *Pending) youngRuns(maxAge, maxSpreadAge time.Duration) (runs []ID) {
 	if p.keys.Load() == 0 {
 		return nil
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	noted := time.Now().Add(-maxAge)
+	now := time.Now()
 	for i := range p.shards {
 		s := &p.shards[i]
 		s.mu.Lock()
 		for _, e := range s.effects {
-			if e.early.After(noted) && !slices.Contains(runs, e.run) && slices.Contains(p.runs[e.journal], e.run) {
+			age := now.Sub(e.noted)
+			isYoung := age < maxAge || e.isSpread && age < maxSpreadAge
+			if isYoung && !slices.Contains(runs, e.run) && slices.Contains(p.runs[e.journal], e.run) {
 				runs = append(runs, e.run)
 			}
 		}

@@ -1,0 +1,37 @@
+package txn
+
+import (
+	"kvstore/cluster/op"
+	"kvstore/storage/vary"
+)
+
+// A run on several nodes is committed once all its partitions have voted. Applying it takes up to two more round trips,
+// for which the clients of a group need not wait: reads of its keys obey journal.Pending, writes wait for its entries,
+// and scans wait for its effects (nodestate.Node.AwaitEffects).
+
+// earlyProtocol is the first protocol whose nodes let scans wait for a run on several partitions.
+const earlyProtocol = 13
+
+// answerEarly answers the transactions of a committed run if it is shared, and reports whether it has. Events and
+// messages come before a reply, and a level above a majority asks for more than the votes prove.
+func (d *detached) answerEarly() bool {
+	p, isShared := d.programs.(*sharedProgram)
+	isQuiet := len(d.after) == 0 && d.publication == nil && d.c.node.Notifies() == 0
+	isAllowed := d.job.To.Levels.W == op.Quorum && d.c.node.AllSpeak(earlyProtocol)
+	if mayAnswer := isShared && isQuiet && isAllowed; !mayAnswer || vary.Ride.IsSkipped() {
+		return false
+	}
+	p.endIdleGroup()
+	p.finish(nil)
+	return true
+}
+
+// endIdleGroup ends the group unless transactions wait in it. So the next one of a lone client need not wait for this run.
+func (p *sharedProgram) endIdleGroup() {
+	s, g := &p.c.groups, p.group
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if g.running == p && len(g.waiting) == 0 {
+		s.end(g)
+	}
+}
