@@ -43,7 +43,7 @@ cluster/coordinator/judge
 cluster/coordinator/nodestate
 cluster/coordinator/progress cluster/coordinator/inflight cluster/coordinator/outbox
 cluster/coordinator/deadline cluster/coordinator/hot cluster/coordinator/message
-cluster/coordinator/lineage cluster/coordinator/sequence
+cluster/coordinator/lineage cluster/coordinator/sequence cluster/coordinator/span
 cluster/gossip/reach cluster/gossip/health
 cluster/gossip
 cluster/gossip/memberkey

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"kvstore/cluster/coordinator/span"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -93,3 +94,6 @@ func (c *Coordinator) Journals() Journals { return c.txns }
 
 // Lulls returns this node's part in them.
 func (c *Coordinator) Lulls() Lulls { return c.txns }
+
+// Spans returns how far apart the keys of the transactions lie that this node has run recently.
+func (c *Coordinator) Spans() span.Counts { return c.txns.Spans() }

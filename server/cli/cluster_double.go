@@ -56,6 +56,24 @@ func planGrown(r *ring.Ring, q int, changes []ring.Change) (*ring.Ring, *ring.Pl
 	return next, plan, nil
 }
 
+const wouldSpan = "would span partitions"
+
+// spanNotes says which share of the recent transactions would span the partitions of a ring, if these follow the nodes.
+// For a single partition it looks ahead to the first division.
+func (o operator) spanNotes(ctx context.Context, r *ring.Ring) []string {
+	const ofFourNodes = 4
+	if !r.Follows {
+		return nil
+	}
+	q := max(r.Q, ofFourNodes)
+	spanning, all := o.node.Spanning(ctx, q)
+	if all == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("with %d partitions, %.0f%% of about %s %s; ordered pipelines count, and undeclared keys of scripts do not",
+		q, 100*float64(spanning)/float64(all), plural(int(all), "recent transaction"), wouldSpan)}
+}
+
 // fewPartitions returns the advice to double the partitions of a ring, which may be nil, or "" if it needs none.
 func fewPartitions(r *ring.Ring) string {
 	if r == nil {

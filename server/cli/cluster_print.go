@@ -35,7 +35,7 @@ func writePlan(out io.Writer, p admin.Plan) error {
 // planSummary describes the effect of a change in lines of text.
 func planSummary(p admin.Plan) string {
 	if !p.Changes {
-		return fmt.Sprintf("nothing to change: the ring of epoch %d already matches, and no node is joining\n", p.Epoch)
+		return fmt.Sprintf("nothing to change: the ring of epoch %d already matches, and no node is joining\n%s", p.Epoch, spanNote(p))
 	}
 	out := new(strings.Builder)
 	if p.Before != p.After {
@@ -48,6 +48,14 @@ func planSummary(p admin.Plan) string {
 		fmt.Fprintln(out, "transfers are paused until kvstore cluster move-resume")
 	}
 	return out.String() + notes(p)
+}
+
+// spanNote returns the note on transactions, the only one that a plan without changes prints.
+func spanNote(p admin.Plan) string {
+	if i := slices.IndexFunc(p.Notes, func(note string) bool { return strings.Contains(note, wouldSpan) }); i >= 0 {
+		return "note: " + p.Notes[i] + "\n"
+	}
+	return ""
 }
 
 // writeMoves prints the amount of data that a plan moves, and an estimate of the time.

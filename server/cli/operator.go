@@ -24,6 +24,7 @@ type operatorNode interface {
 	Finalize(ctx context.Context) (changed bool, err error)
 	Double(ctx context.Context, q int) (*ring.Ring, error)
 	Upgrade() string
+	Spanning(ctx context.Context, q int) (spanning, all uint64)
 	Reports(ctx context.Context, holds bool) map[ring.NodeID]*cluster.Report
 }
 
@@ -115,7 +116,7 @@ func (o operator) Plan(ctx context.Context, c admin.Change) (admin.Plan, error) 
 		return admin.Plan{}, err
 	}
 	out := o.describe(r, next, plan, o.node.Reports(ctx, true))
-	out.Notes = append(out.Notes, o.warnings(r, c)...)
+	out.Notes = append(append(out.Notes, o.spanNotes(ctx, next)...), o.warnings(r, c)...)
 	if next.N < r.N {
 		out.Notes = append(out.Notes, fewReplicaNotes(next.N)...)
 	}

@@ -55,6 +55,10 @@ func (f *fakeOperatorNode) Reports(context.Context, bool) map[ring.NodeID]*clust
 	return f.answers
 }
 
+func (f *fakeOperatorNode) Spanning(_ context.Context, q int) (spanning, all uint64) {
+	return uint64(q), 16
+}
+
 // membersOf returns n1, n2, ..., with equal attributes.
 func membersOf(count int) (members []ring.Member) {
 	for i := range count {

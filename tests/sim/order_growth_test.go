@@ -133,3 +133,20 @@ func TestListsAndCountsHaveWhatWasAnswered(t *testing.T) {
 		})
 	}
 }
+
+func TestAnyNodeKnowsWhichTransactionsWouldSpanPartitions(t *testing.T) {
+	inGrownScene(t, 3, func(s manyKeys) { // its first pipeline spans them
+		node, done := s.machines[s.preferenceList("a")[1]].up(), false
+		for range 3 {
+			s.expect(`eval "return 1" 2 {queue}:wait {queue}:active -> 1`)
+			s.expect("multi -> OK", "set {a}1 1 -> QUEUED", "set {b}1 1 -> QUEUED", "exec -> OK")
+		}
+		go func() {
+			if spanning, all := node.Spanning(t.Context(), 4); spanning < 4 || all-spanning != 3 {
+				t.Errorf("%d of %d transactions would span partitions, want all but 3", spanning, all)
+			}
+			s.loop.after(0, func() { done = true })
+		}()
+		s.await(time.Minute, "the answer", func() bool { return done })
+	})
+}

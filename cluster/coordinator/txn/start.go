@@ -53,7 +53,20 @@ func (c *Coordinator) Transact(j *writes.Job, from writes.Arrival) {
 	t := c.pool.Get().(*txn)
 	t.job, t.routed, t.programs = j, from != writes.Keyless, c.writes.Programs()
 	t.warming = warming{}
+	if weight := c.spans.Weigh(); weight > 0 {
+		t.listKeys()
+		c.spans.Note(j.Cmd.Began, t.tiedKeys, weight)
+	}
 	t.start(from)
+}
+
+// listKeys sets tiedKeys to all keys that the program declares, and isOpen.
+func (t *txn) listKeys() (readOnly bool) {
+	if t.tiedKeys = t.tiedKeys[:0]; t.addKey == nil {
+		t.addKey = func(db uint8, key []byte) { t.tiedKeys = append(t.tiedKeys, ring.TokenOf(db, key)) }
+	}
+	t.isOpen, readOnly = t.programs.Keys(t.job.Cmd.Args, t.addKey)
+	return readOnly
 }
 
 // start carries out planStart. It is called again after a wait for the disk.
@@ -86,9 +99,8 @@ func (t *txn) planStart() startPlan {
 // its first key, or one slow partition would hold up the clients of all. Wide ones are also tied to each other.
 func (t *txn) surveyKeys() {
 	j, v, hasOthers, isSpread := t.job, t.job.To.View, false, false
-	t.local.v, t.token, t.tiedKeys = v, j.To.Key.Token, t.tiedKeys[:0]
-	var readOnly bool
-	t.isOpen, readOnly = t.programs.Keys(j.Cmd.Args, func(db uint8, key []byte) { t.tiedKeys = append(t.tiedKeys, ring.TokenOf(db, key)) })
+	t.local.v, t.token = v, j.To.Key.Token
+	readOnly := t.listKeys()
 	if !t.routed && len(t.tiedKeys) > 0 {
 		t.token = t.tiedKeys[0]
 	}

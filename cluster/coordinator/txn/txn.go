@@ -27,14 +27,15 @@ type txn struct {
 	routed         bool        // this node was chosen as the soft primary of w.part
 	programs       op.Programs
 	local          *branch
-	unacked        *atomic.Int32 // the counter in groupCommits that has the transaction, or nil
-	slow           *detached     // nil while the transaction runs on the goroutine that has submitted it
-	isOpen         bool          // see op.Programs.Keys; known in a group
-	token          ring.Token    // of its first key; likewise
-	tiedKeys       []ring.Token  // that tie it to a group; likewise
-	tiesAll        bool          // these are all that it declares
-	isWide         bool          // see op.IsWide; likewise
-	usesOtherNodes bool          // as soft primaries; likewise
+	unacked        *atomic.Int32              // the counter in groupCommits that has the transaction, or nil
+	slow           *detached                  // nil while the transaction runs on the goroutine that has submitted it
+	isOpen         bool                       // see op.Programs.Keys; known in a group
+	token          ring.Token                 // of its first key; likewise
+	tiedKeys       []ring.Token               // that tie it to a group; likewise
+	tiesAll        bool                       // these are all that it declares
+	isWide         bool                       // see op.IsWide; likewise
+	usesOtherNodes bool                       // as soft primaries; likewise
+	addKey         func(db uint8, key []byte) // to tiedKeys; it is allocated once
 	entrant
 	warming
 
