@@ -105,7 +105,15 @@ func (g *register) change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, e
 	if g.ring.Load() == nil {
 		return nil, consensus.ErrNoRing
 	}
-	r, err := g.proposer.Change(ctx, f)
+	r, err := g.proposer.Change(ctx, func(r *ring.Ring) (*ring.Ring, error) {
+		next, err := f(r)
+		if err == nil && len(next.Members) > max(len(r.Members), ring.FormerMaxMembers) {
+			if err = g.o.Allows(ring.ManyMembersProtocol); err != nil {
+				return nil, fmt.Errorf("a ring of more than %d members: %w", ring.FormerMaxMembers, err)
+			}
+		}
+		return next, err
+	})
 	if errors.Is(err, consensus.ErrNoMajority) && slices.Equal(g.ring.Load().Voters(), []ring.NodeID{g.id.Node}) {
 		err = fmt.Errorf("%w; %s is the only voter, and its directory is a copy or has lost a file: make sure that the original stays stopped, then run kvstore cluster recover --force", err, g.o.Self.Name)
 	}

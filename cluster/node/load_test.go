@@ -115,7 +115,7 @@ func TestANodeComparesItsCopiesAfterItWasStrained(t *testing.T) {
 // patience would only delay the detection of a failure.
 func TestOnlyALargeClusterIsPatient(t *testing.T) {
 	t.Parallel()
-	for members, wantPing := range map[int]bool{fewMembers: true, fewMembers + 1: false} {
+	for members, wantPing := range map[int]bool{ring.FewMembers: true, ring.FewMembers + 1: false} {
 		n, others := openUnwatched(t, aloneOptions(vfs.NewMem()))
 		n.wired.open()
 		var all []ring.Member

@@ -149,14 +149,11 @@ func (n *Node) pingForCall(id ring.NodeID) {
 	}
 }
 
-// fewMembers is the size up to which lost connections and suspicions cost too little to cause further ones.
-const fewMembers = 10
-
 // isStarved reports whether the node is short of processor time, and its cluster may be large. It then waits longer
 // before it takes another node for failed. Requests on keys keep their timeouts.
 func (n *Node) isStarved() bool {
 	r := n.ring.Load()
-	return n.load.Starved() && (r == nil || len(r.Members) > fewMembers)
+	return n.load.Starved() && (r == nil || len(r.Members) > ring.FewMembers)
 }
 
 // portIsZero reports whether an address leaves the port to the system.

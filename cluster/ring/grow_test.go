@@ -150,3 +150,12 @@ func TestWeightsAndDeparturesDoubleNothing(t *testing.T) {
 		t.Errorf("a light node has doubled the partitions to %d", q)
 	}
 }
+
+func TestRingTakesThousandsOfMembers(t *testing.T) {
+	members := cluster(2049, 1)
+	r, _ := mustBuild(t, nil, members[:2048], Options{Partitions: 2048})
+	r = must(t)(Decode(must(t)(Join(r, members[2048], true)).Encode()))
+	if fallbacks := r.Fallbacks(2047, nil); len(r.Members) != 2049 || len(r.Transfers) == 0 || len(fallbacks) == 0 {
+		t.Errorf("%d members, %d transfers, fallbacks %v", len(r.Members), len(r.Transfers), fallbacks)
+	}
+}

@@ -66,8 +66,12 @@ type Member struct {
 func (m *Member) holds() bool { return m.State == Active && m.Weight > 0 }
 
 const (
-	// MaxMembers bounds a ring. Gossip among more nodes is untested.
-	MaxMembers = 1024
+	// MaxMembers bounds a ring. With MaxPartitions, each of them still gets more than FewReplicas.
+	MaxMembers = 4096
+	// FormerMaxMembers is the bound of the nodes before ManyMembersProtocol.
+	FormerMaxMembers, ManyMembersProtocol = 1024, 13
+	// FewMembers is the size up to which a node can afford to talk to all others often.
+	FewMembers = 10
 	// MaxText bounds the length of the cluster's name and of each text field of a member.
 	MaxText = 255
 	// MaxWeight and MinWeight bound a nonzero weight, so that sums of weights stay exact enough to
