@@ -161,14 +161,14 @@ func (h *Hub) Run(ctx context.Context) {
 	}
 }
 
-// check maintains the streams, and reports whether it has sent anything. While clients wait for
-// keys it probes all nodes, because the clients of a silent node lose their turn.
+// check maintains the streams, and reports whether it has sent anything.
 func (h *Hub) check() (sent bool) {
 	h.checkMeeting()
 	h.mu.RLock()
 	defer h.mu.RUnlock()
+	isProbed := h.probed()
 	for _, p := range h.peers {
-		sent = p.out.check(len(h.topics[waiters]) > 0) || sent
+		sent = p.out.check(isProbed(p)) || sent
 		sent = h.askAgain(p) || sent
 	}
 	return sent

@@ -213,3 +213,26 @@ func TestEmptyKeyPassesOnlyEarlierBarriers(t *testing.T) {
 		}
 	})
 }
+
+func TestLargeClusterProbesOnlyForWrittenKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, sends := newNetwork(t, ring.FewMembers+1), 0
+		q, key := QueueOf(0, []byte("q"), false), replica.Key{Token: ring.TokenOf(0, []byte("q"))}
+		var last *Waiter
+		for _, h := range n.hubs[:3] {
+			last, _ = h.Wait([]Queue{q}, func() {})
+			n.settle()
+		}
+		n.refuses = func() bool { sends++; return false }
+		if n.pass(silentAfter); sends > 0 {
+			t.Errorf("idle nodes have sent %d messages", sends)
+		}
+		n.stopped = 1
+		n.hubs[5].Stored(key, true)
+		n.settle()
+		n.pass(silentAfter + checkEvery)
+		if ahead, _ := n.hubs[2].Ahead(q, last); ahead != 1 || sends > 20 {
+			t.Errorf("%d clients are ahead after %d messages, want only that of the node that answers", ahead, sends)
+		}
+	})
+}

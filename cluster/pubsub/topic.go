@@ -38,6 +38,7 @@ type topic struct {
 	barriers      []*Barrier
 
 	lastBarrier, emptyFor atomic.Uint64 // numbers of barriers; see Barrier.FoundEmpty
+	written               atomic.Int64  // when the key of a queue was last written, in Unix nanoseconds
 }
 
 // interest is what one node says about a topic.

@@ -2,6 +2,7 @@ package pubsub
 
 import (
 	"slices"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -41,6 +42,9 @@ func (h *Hub) WaitForEntries(db uint8, keys [][]byte, group []byte, wake func())
 // wakeWritten tells a queue that its key was written. The caller holds mu.
 func (h *Hub) wakeWritten(t *topic) {
 	if !t.isOfStream() {
+		if len(h.peers) > fewPeers {
+			t.written.Store(time.Now().UnixNano())
+		}
 		h.wakeFirst(t)
 		return
 	}
