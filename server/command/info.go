@@ -14,7 +14,6 @@ import (
 	"kvstore/cluster/vclock"
 	"kvstore/resp"
 	"kvstore/server/acl"
-	"kvstore/storage/key"
 )
 
 // infoCommand returns INFO. It is a Wait command, because counting keys involves other nodes.
@@ -337,20 +336,5 @@ func infoTransfer(_ context.Context, c *Ctx, w *infoWriter) {
 	}
 	for _, kv := range c.Env.Transfer() {
 		w.line("transfer_"+kv[0], kv[1])
-	}
-}
-
-// keyspaceTimeout limits the time that INFO spends on counting keys. It omits the databases that
-// are not counted by then. DBSIZE waits longer.
-const keyspaceTimeout = 200 * time.Millisecond
-
-func infoKeyspace(ctx context.Context, c *Ctx, w *infoWriter) {
-	ctx, cancel := context.WithTimeout(ctx, keyspaceTimeout)
-	defer cancel()
-	counts, _ := c.Env.Cluster.CountAll(ctx, ScanQuery{Slots: c.slots(), Levels: c.levels()}) // after an error the section is empty
-	for db, n := range counts {
-		if n.Living > 0 {
-			w.line("db"+strconv.Itoa(key.DatabaseNumber(uint8(db))), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=%.0f", n.Living, n.Expiring, n.Left/float64(max(n.Expiring, 1))))
-		}
 	}
 }

@@ -4,8 +4,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
 )
 
 func TestServer(t *testing.T) {
@@ -193,6 +196,24 @@ func TestInfoFields(t *testing.T) {
 				t.Errorf("%s is %q", field, value)
 			}
 		}
+	}
+}
+
+func TestInfoOfALargeClusterCountsSeldom(t *testing.T) {
+	for members, want := range map[int]string{ring.FewMembers: "keys=2,", ring.FewMembers + 1: "keys=1,"} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFamily(t, members)
+			for i, step := range []struct {
+				section, want string
+				after         time.Duration
+			}{{"default", "keys=1,", 0}, {"default", want, 0}, {"keyspace", "keys=3,", 0}, {"default", "keys=4,", keepCountsFor}} {
+				time.Sleep(step.after)
+				f.cluster.counts = map[uint8]Keys{0: {Living: int64(i + 1)}}
+				if got := f.info(step.section)["keyspace"]["db0"]; !strings.HasPrefix(got, step.want) {
+					t.Errorf("%d members, INFO number %d: %q, want %q", members, i+1, got, step.want)
+				}
+			}
+		})
 	}
 }
 

@@ -1,0 +1,56 @@
+package command
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"kvstore/cluster/ring"
+	"kvstore/storage/key"
+)
+
+const (
+	// keyspaceTimeout limits the time that INFO spends on counting keys. It omits the databases that
+	// are not counted by then. DBSIZE waits longer.
+	keyspaceTimeout = 200 * time.Millisecond
+	// keepCountsFor is how old the counts of a large cluster may be. A count asks every node, and many
+	// clients send INFO whenever they connect.
+	keepCountsFor = 5 * time.Second
+)
+
+// keptCounts is the result of a count of all slots.
+type keptCounts struct {
+	at     time.Time
+	counts []Keys
+}
+
+func infoKeyspace(ctx context.Context, c *Ctx, w *infoWriter) {
+	for db, n := range c.countForInfo(ctx) {
+		if n.Living > 0 {
+			w.line("db"+strconv.Itoa(key.DatabaseNumber(uint8(db))), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=%.0f", n.Living, n.Expiring, n.Left/float64(max(n.Expiring, 1))))
+		}
+	}
+}
+
+// countForInfo returns the counts of all databases, or none after an error. A client that names the section gets new ones.
+func (c *Ctx) countForInfo(ctx context.Context) []Keys {
+	r, kept := c.Env.Cluster.Ring(), &c.Env.Stats.keptCounts
+	isKept := r != nil && len(r.Members) > ring.FewMembers && !c.redirects()
+	isNamed := slices.ContainsFunc(c.Args, func(arg []byte) bool { return bytes.EqualFold(arg, []byte("keyspace")) })
+	if last := kept.Load(); isKept && !isNamed && last.isRecent() {
+		return last.counts
+	}
+	ctx, cancel := context.WithTimeout(ctx, keyspaceTimeout)
+	defer cancel()
+	began := time.Now()
+	counts, err := c.Env.Cluster.CountAll(ctx, ScanQuery{Slots: c.slots(), Levels: c.levels()})
+	if err == nil && isKept {
+		kept.Store(&keptCounts{began, counts})
+	}
+	return counts
+}
+
+func (k *keptCounts) isRecent() bool { return k != nil && time.Since(k.at) < keepCountsFor }
