@@ -48,7 +48,7 @@ func measures() [columns]measure {
 const introduction = `# The mean cost of one operation in a cluster of three nodes, on all nodes together. operations.go has the commands.
 # Each node is the soft primary of a third of the keys. The client waits for each reply, so nothing is shared.
 # The rows "redis" have the one partition of that profile, and a client whose node does not lead it.
-# With four nodes it has 256 partitions. Values on disk have 2 KB. Several commands are one pipeline.
+# With four nodes it has four partitions. Values on disk have 2 KB. Several commands are one pipeline.
 #
 # messages      between nodes, with those that follow the reply; without those sent by the clock, such as pings
 # records       operations in the logs: objects, pages, hints, entries of journals and changes of key counts

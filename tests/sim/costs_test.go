@@ -112,7 +112,7 @@ func inCostsScene(t *testing.T, mode string, act func(*costsScene)) {
 	}
 	switch mode {
 	case fourNodes:
-		c.Machines, c.Partitions, c.Preferred = 4, 256, nil
+		c.Machines, c.Partitions = 4, 4
 	case onDisk:
 		c.Storage.MemtableSize = 8 << 20
 	}

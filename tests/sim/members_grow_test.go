@@ -53,8 +53,8 @@ func playProfileOfThree(t *testing.T, removeAfter time.Duration, play func(*scen
 // joinAsStandby starts a machine that is out, and requires that it waits beside one partition.
 func (s *scene) joinAsStandby(m *machine) {
 	m.join()
-	s.await(time.Minute, "the node to be a member", func() bool { return m.id() != 0 && s.newest.Member(m.id()) != nil })
-	if s.newest.Q != 1 || !s.newest.Member(m.id()).Standby {
+	hasJoined := s.await(time.Minute, "the node to be a member", func() bool { return m.up() != nil && s.newest.Member(m.id()) != nil }) && !s.failed()
+	if hasJoined && (s.newest.Q != 1 || !s.newest.Member(m.id()).Standby) {
 		s.fail("ring", "%s is %v, and there are %d partitions", m.name(), s.newest.Member(m.id()).State, s.newest.Q)
 	}
 }

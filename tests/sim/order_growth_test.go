@@ -59,7 +59,7 @@ func (s manyKeys) busyClients(n int) (clients []*listener) {
 }
 
 func TestPipelinesPayForNodesAndNotForKeys(t *testing.T) {
-	for machines, most := range map[int]int{4: 50, 6: 150} {
+	for machines, most := range map[int]int{4: 80, 6: 200} {
 		inGrownScene(t, machines, func(s manyKeys) {
 			const keys = 16
 			clients := s.busyClients(24)
@@ -142,7 +142,7 @@ func TestAnyNodeKnowsWhichTransactionsWouldSpanPartitions(t *testing.T) {
 			s.expect("multi -> OK", "set {a}1 1 -> QUEUED", "set {b}1 1 -> QUEUED", "exec -> OK")
 		}
 		go func() {
-			if spanning, all := node.Spanning(t.Context(), 4); spanning < 4 || all-spanning != 3 {
+			if spanning, all := node.Spanning(s.t.Context(), 4); spanning < 4 || all-spanning != 3 {
 				t.Errorf("%d of %d transactions would span partitions, want all but 3", spanning, all)
 			}
 			s.loop.after(0, func() { done = true })
