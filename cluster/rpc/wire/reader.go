@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	readBufferMin = 64 << 10
+	// readBufferMin is small, because a node has several connections with each other one, and most are nearly idle.
+	readBufferMin = 2 << 10
 	// readBufferKeep is the largest buffer that a reader keeps when it is empty. The buffer grows
 	// towards this size while reads fill it, so that a busy connection costs fewer system calls.
 	readBufferKeep = 1 << 20
