@@ -7,6 +7,7 @@ import (
 
 	"kvstore/server/command"
 	"kvstore/storage/budget"
+	"kvstore/storage/tick"
 )
 
 const (
@@ -23,7 +24,7 @@ const (
 
 // housekeep runs the periodic tasks of the server.
 func (s *Server) housekeep(ctx context.Context) {
-	every := time.NewTicker(housekeepingInterval)
+	every := tick.New(housekeepingInterval)
 	defer every.Stop()
 	rate, relief := newRate(time.Now(), s.stats.Processed.Load()), clientEvictor{server: s}
 	input, output := newRate(time.Now(), s.stats.InputBytes.Load()), newRate(time.Now(), s.stats.OutputBytes.Load())

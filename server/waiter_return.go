@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/storage/tick"
 )
 
 // returns is the failed deliveries of this node. It grows only while pops succeed, and then pushes
@@ -41,7 +42,7 @@ func (r *returns) take() (failed []delivery) {
 
 // returnElements returns the elements of failed deliveries to their keys, until ctx ends and once more.
 func (s *Server) returnElements(ctx context.Context) {
-	every := time.NewTicker(returnEvery)
+	every := tick.New(returnEvery)
 	defer every.Stop()
 	var failed []delivery
 	for ctx.Err() == nil {

@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/member"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/ring"
+	"kvstore/storage/tick"
 )
 
 const (
@@ -42,7 +43,7 @@ type unsettled struct {
 
 // run returns when the node ends.
 func (s *settler) run() {
-	every := time.NewTicker(settleEvery)
+	every := tick.New(settleEvery)
 	defer every.Stop()
 	known := make(map[ring.Partition]unsettled)
 	for {

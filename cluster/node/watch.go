@@ -1,15 +1,14 @@
 package node
 
 import (
-	"time"
-
 	"kvstore/cluster/node/load"
+	"kvstore/storage/tick"
 )
 
 // watch measures the load, and lets time change what the node knows of others. It returns when the
 // node ends.
 func (n *Node) watch() {
-	every := time.NewTicker(load.Interval)
+	every := tick.New(load.Interval)
 	defer every.Stop()
 	refuses := false
 	for {

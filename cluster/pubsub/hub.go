@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/tick"
 )
 
 // Options configure a Hub. The zero value is a hub without keys and without other nodes.
@@ -147,13 +148,13 @@ const checkEvery = 250 * time.Millisecond
 
 // Run maintains the streams until ctx ends.
 func (h *Hub) Run(ctx context.Context) {
-	tick := time.NewTicker(checkEvery)
-	defer tick.Stop()
+	every := tick.New(checkEvery)
+	defer every.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-every.C:
 			if h.check() {
 				h.o.EndTurn()
 			}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"kvstore/storage/tick"
 )
 
 const (
@@ -105,9 +107,9 @@ func Start(source Source) *Monitor {
 	m.history, m.wholeAt = []reading{{at: m.began}}, m.began
 	m.own.add(Info, guideReturn, "%s started", m.view.Self)
 	m.work.Go(func() {
-		for tick := time.Tick(sampleEvery); ; {
+		for every := tick.New(sampleEvery); ; {
 			select {
-			case <-tick:
+			case <-every.C:
 				m.look(false)
 				m.sample()
 			case <-ctx.Done():

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"kvstore/resp/listen"
+	"kvstore/storage/tick"
 )
 
 const (
@@ -166,7 +167,7 @@ func (s *Server) Close() {
 }
 
 func (s *Server) watch() {
-	every := time.NewTicker(greetInterval)
+	every := tick.New(greetInterval)
 	defer every.Stop()
 	for {
 		s.tick()

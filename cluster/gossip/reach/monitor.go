@@ -16,6 +16,7 @@
 package reach
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -45,6 +46,8 @@ const (
 	interval = 50 * time.Millisecond
 	// intervalAlone applies to the only member of a ring, for which both checks decide nothing.
 	intervalAlone = owner.PauseAfter / 2
+	// intervalAmongMany applies to a large cluster while no node is Unknown. Its nodes are many, and mostly idle.
+	intervalAmongMany = 125 * time.Millisecond
 )
 
 // Requests is what has to know how nodes can be used; see coordinator.Coordinator and its State.
@@ -268,11 +271,7 @@ func (m *Monitor) Run() {
 	every := time.NewTimer(interval)
 	defer every.Stop()
 	for {
-		wait := interval
-		if r := m.o.Ring(); r != nil && len(r.Members) == 1 {
-			wait = intervalAlone
-		}
-		every.Reset(m.o.Work.UntilTick(wait))
+		every.Reset(m.o.Work.UntilTick(m.nextInterval()))
 		select {
 		case <-m.o.Work.Done():
 			return
@@ -294,6 +293,20 @@ func (m *Monitor) Run() {
 			}
 		}
 	}
+}
+
+func (m *Monitor) nextInterval() time.Duration {
+	isUnknown := func(other ring.Member) bool {
+		return other.ID != m.o.Self && m.requests.ReachOf(other.ID) == quorum.Unknown
+	}
+	switch r := m.o.Ring(); {
+	case r == nil:
+	case len(r.Members) == 1:
+		return intervalAlone
+	case len(r.Members) > ring.FewMembers && !slices.ContainsFunc(r.Members, isUnknown):
+		return intervalAmongMany
+	}
+	return interval
 }
 
 // endStarting lets the coordinator believe that all replicas of a partition are away.

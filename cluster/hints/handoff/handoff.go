@@ -55,6 +55,7 @@ import (
 	"kvstore/cluster/ring/transfer"
 	"kvstore/cluster/rpc/call"
 	"kvstore/storage"
+	"kvstore/storage/tick"
 )
 
 // Requests is what serves the requests on keys; see coordinator.Coordinator and its State.
@@ -198,7 +199,7 @@ func (h *Handoff) Run() {
 	case <-h.o.Work.Done():
 		return
 	}
-	every := time.NewTicker(interval)
+	every := tick.New(interval)
 	defer every.Stop()
 	var passes sync.WaitGroup
 	defer passes.Wait()

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"kvstore/storage/jobs"
+	"kvstore/storage/tick"
 )
 
 // idleFor is how long a background goroutine takes further functions. The goroutine that has waited
@@ -44,7 +45,7 @@ type Group struct {
 // storage.Options.Nice.
 func NewGroup(lower func()) *Group {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Group{ctx: ctx, cancel: cancel, lower: lower, idle: make(chan func()), firstTick: sync.OnceValue(time.Now)}
+	return &Group{ctx: ctx, cancel: cancel, lower: lower, idle: make(chan func()), firstTick: sync.OnceValue(tick.Origin)}
 }
 
 // Context returns the context that ends with Cancel.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/storage/tick"
 )
 
 const (
@@ -36,11 +37,11 @@ func (r *Registry) PeerUp(id ring.NodeID) {
 
 // Run keeps the members and the disk up to date. It returns when the node ends.
 func (r *Registry) Run() {
-	for tick := time.Tick(retryEvery); ; {
+	for retry := tick.New(retryEvery); ; {
 		select {
 		case <-r.o.Work.Done():
 			return
-		case <-tick:
+		case <-retry.C:
 			r.merge(message{}) // repeats a failed save
 		case <-r.wake:
 		}

@@ -1,0 +1,5 @@
+//go:build invariants
+
+package tick
+
+const isAligned = false
