@@ -150,3 +150,27 @@ func TestAnyNodeKnowsWhichTransactionsWouldSpanPartitions(t *testing.T) {
 		s.await(time.Minute, "the answer", func() bool { return done })
 	})
 }
+
+// A node dies at each stage of a shared run. All pipelines count in the same keys, and in one of their own.
+func TestPipelinesOfAGroupRunOnceThroughAFailover(t *testing.T) {
+	for stage := range 8 {
+		inGrownScene(t, 4, func(s manyKeys) {
+			victim := s.preferenceList(fmt.Sprint("n", stage))[0]
+			var clients []*listener
+			for i, l := range s.busyClients(12) {
+				if i%len(s.machines) != victim {
+					clients = append(clients, l)
+				}
+			}
+			s.loop.after(time.Duration(4+stage)*manyKeysRoundTrip*2/3, s.machines[victim].kill)
+			replies := s.sendAtOnce(clients, func(client int) []string { return append(times(12, 0, "incr n#"), fmt.Sprint("incr own", client)) })
+			for client, got := range replies {
+				if counts := slices.Compact(slices.Clone(got[:12])); len(counts) != 1 || got[12] != "1" {
+					t.Errorf("stage %d: client %d has got %q", stage, client, got)
+				}
+			}
+			s.l = clients[0]
+			s.expect(times(12, len(clients), "get n# -> <N>")...)
+		})
+	}
+}
