@@ -114,8 +114,9 @@
 // Damage to a value table costs single values, whose keys and sums remain. The copy fetches these
 // records, and is filled only if some stay lost (repair_values.go).
 //
-// A fill copies only the stretches whose sums differ, so one that was interrupted continues. The same holds
-// for a wide range that has lost records (section.go).
+// A fill copies only the stretches whose sums differ. It pulls those parts of which it lacks most, and compares lists
+// elsewhere (copy.go). So a restored copy, or a fill that was interrupted, costs about what is missing. The same holds
+// for a wide range that has lost records (section.go). Whole replicas with the horizon of the first source share its work.
 //
 // Before the first page of a fill, the copy also refuses hints from before the source's horizon
 // (Store.SetTakenHorizon). A hint that arrives after the page with its key would not be compared

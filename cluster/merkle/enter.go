@@ -47,10 +47,11 @@ func (k *Keeper) Enter(ctx context.Context, n ring.Partition, from []ring.NodeID
 		}
 		c := k.newPair(n, s.id, s.state)
 		c.deathHorizon, c.skipRecheck, c.moved, c.limit = best.collected, true, moved, k.moveLimit
+		var others []copyState
 		if i == 0 {
-			c.replaceUpTo = best.collected
+			c.replaceUpTo, others = best.collected, k.equalSources(r, best, whole)
 		}
-		err := c.copyRange(ctx, leavesOf(r, n))
+		err := c.copyRange(ctx, leavesOf(r, n), others)
 		if err == nil {
 			// If the source has turned out to be old, its data may be from before the horizon.
 			now, asked := k.stateAt(ctx, s.id, n)

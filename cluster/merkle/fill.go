@@ -125,15 +125,14 @@ type filling struct {
 	edition uint32 // of the copy; copied data counts only for this edition
 	moved   func(keys int, bytes int64)
 	leaves  leafRange
-	part    float64 // of leaves, which the pulls have passed
+	part    float64 // of leaves, which the streams have passed
 }
 
-// reach reports the progress within the partition.
-func (f *filling) reach(leaf uint32) {
-	if part := float64(leaf-f.leaves.lo) / float64(f.leaves.hi-f.leaves.lo); part > f.part {
-		f.k.noteReached(f.part, part)
-		f.part = part
-	}
+// pass reports progress within the partition. The first copy passes all its leaves.
+func (f *filling) pass(leaves uint32) {
+	part := min(f.part+float64(leaves)/float64(f.leaves.hi-f.leaves.lo), 1)
+	f.k.noteReached(f.part, part)
+	f.part = part
 }
 
 // makeClean replaces the data of this copy from at or before the horizon with that of the first
@@ -150,7 +149,8 @@ func (f *filling) makeClean(ctx context.Context) error {
 	source := f.firstSource(k.o.Self, &own)
 	s := f.states[source]
 	if source != k.o.Self {
-		if err := f.copyFrom(ctx, source, f.horizon); err != nil {
+		others := k.equalSources(k.o.Ring(), copyState{source, s}, f.reachable())
+		if err := f.copyFrom(ctx, source, f.horizon, others); err != nil {
 			return fmt.Errorf("node %s: %w", k.o.Peers.Name(source), err)
 		}
 	}
@@ -172,7 +172,7 @@ func (f *filling) copyOthers(ctx context.Context) error {
 		}
 		err := f.usable(s)
 		if err == nil {
-			err = f.copyFrom(ctx, id, 0)
+			err = f.copyFrom(ctx, id, 0, nil)
 		}
 		if err == nil && s.whole() {
 			err = k.recordProgress(f.n, f.edition, func(p *partition) { p.sources = append(p.sources, id) })
@@ -194,21 +194,21 @@ func (f *filling) copyOthers(ctx context.Context) error {
 
 // copyFrom copies from another replica, and then requests its state once more. If its edition has
 // changed, its data may have come from an old disk, and everything is copied again.
-func (f *filling) copyFrom(ctx context.Context, id ring.NodeID, replaceUpTo hlc.Timestamp) error {
+func (f *filling) copyFrom(ctx context.Context, id ring.NodeID, replaceUpTo hlc.Timestamp, others []copyState) error {
 	k, s := f.k, f.states[id]
 	if err := s.unreliable(); err != nil {
 		return err
 	}
 	c := k.newPair(f.n, id, s)
 	c.deathHorizon, c.replaceUpTo, c.skipRecheck, c.moved = f.horizon, replaceUpTo, true, k.addCopied
-	c.limit, c.reached, c.contest = k.moveLimit, f.reach, k.contestOf(f.n, replaceUpTo)
+	c.limit, c.passed, c.contest = k.moveLimit, f.pass, k.contestOf(f.n, replaceUpTo)
 	if f.moved != nil {
 		c.moved = func(keys int, bytes int64) {
 			k.addCopied(keys, bytes)
 			f.moved(keys, bytes)
 		}
 	}
-	if err := c.copyRange(ctx, leavesOf(k.o.Ring(), f.n)); err != nil {
+	if err := c.copyRange(ctx, leavesOf(k.o.Ring(), f.n), others); err != nil {
 		return err
 	}
 	k.Metrics.Keys.Add(uint64(c.tally.Keys))

@@ -103,6 +103,14 @@ func (o *sources) nearestFirst(yield func(ring.NodeID, state) bool) {
 	}
 }
 
+// reachable returns the reachable replicas, nearest first.
+func (o *sources) reachable() (all []copyState) {
+	for id, s := range o.nearestFirst {
+		all = append(all, copyState{id, s})
+	}
+	return all
+}
+
 // firstSource returns the source by which a copy becomes clean. That is the whole replica with the
 // highest collected horizon, preferably one that can be used now, and the nearest among equals. If there is none, it is a sound
 // copy, or else any copy. In both of these cases it may be this node itself.

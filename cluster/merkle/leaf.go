@@ -44,6 +44,16 @@ func (r leafRange) tokens() span {
 	return span{ring.Token(r.lo) << LeafShift, ring.Token(r.hi) << LeafShift}
 }
 
+// clip returns the parts of ranges that lie within r.
+func (r leafRange) clip(ranges []leafRange) (parts []leafRange) {
+	for _, o := range ranges {
+		if part := (leafRange{max(o.lo, r.lo), min(o.hi, r.hi)}); part.lo < part.hi {
+			parts = append(parts, part)
+		}
+	}
+	return parts
+}
+
 // span is the range of tokens from lo up to, but not including, hi.
 type span struct{ lo, hi ring.Token }
 

@@ -48,6 +48,7 @@ type pair struct {
 	sendAfter hlc.Timestamp
 	moved     func(keys int, bytes int64) // called with the number and size of copied records, unless nil
 	reached   func(leaf uint32)           // called with the leaf up to which a pull has come, unless nil
+	passed    func(leaves uint32)         // called with the number of further leaves that copyRange has passed, unless nil
 	limit     *pace.Limit                 // nil for that of repair
 
 	differing map[uint32]bool // leaves with different records
@@ -308,18 +309,8 @@ type listing struct {
 func (c *pair) eachList(ctx context.Context, spans []span, fn func(listing) error) error {
 	for batch := range slices.Chunk(spans, splitAbove) {
 		for l := (listing{spans: batch}); ; l.from = l.next {
-			body := binary.BigEndian.AppendUint64(c.records(opList), uint64(c.deathHorizon))
-			body = appendBytes(binary.BigEndian.AppendUint32(body, maxList), l.from)
-			for _, s := range batch {
-				body = appendSpan(body, s)
-			}
-			m, err := c.ask(ctx, body)
-			if err != nil {
+			if err := c.askList(ctx, &l, maxList); err != nil {
 				return err
-			}
-			l.hidden, l.next, l.entries = m.Byte()&flagHidden != 0, m.Bytes(), m.entries()
-			if m.Failed() || len(l.next) > 0 && bytes.Compare(l.next, l.from) <= 0 {
-				return errMalformed
 			}
 			if err := fn(l); err != nil {
 				return err
@@ -328,6 +319,24 @@ func (c *pair) eachList(ctx context.Context, spans []span, fn func(listing) erro
 				break
 			}
 		}
+	}
+	return nil
+}
+
+// askList requests a page of at most limit records, from l.from on.
+func (c *pair) askList(ctx context.Context, l *listing, limit int) error {
+	body := binary.BigEndian.AppendUint64(c.records(opList), uint64(c.deathHorizon))
+	body = appendBytes(binary.BigEndian.AppendUint32(body, uint32(limit)), l.from)
+	for _, s := range l.spans {
+		body = appendSpan(body, s)
+	}
+	m, err := c.ask(ctx, body)
+	if err != nil {
+		return err
+	}
+	l.hidden, l.next, l.entries = m.Byte()&flagHidden != 0, m.Bytes(), m.entries()
+	if m.Failed() || len(l.next) > 0 && bytes.Compare(l.next, l.from) <= 0 {
+		return errMalformed
 	}
 	return nil
 }

@@ -39,6 +39,7 @@ const (
 	RereadKeys                      // the keys that a reread takes on an event loop
 	RereadBytes                     // their bytes
 	ReplyPage                       // the bytes of a page of a long reply
+	JudgedRecords                   // the records for which a copy chooses between a pull and a list
 )
 
 var thresholds = [...]struct {
@@ -79,6 +80,7 @@ var thresholds = [...]struct {
 	RereadKeys:     {"RereadKeys", 2},
 	RereadBytes:    {"RereadBytes", 100},
 	ReplyPage:      {"ReplyPage", 64},
+	JudgedRecords:  {"JudgedRecords", 2},
 }
 
 // FastPath is a way to run a command that only saves time.
