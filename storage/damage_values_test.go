@@ -38,7 +38,7 @@ func interleaved(t *testing.T) (disk *vfs.Mem, now map[string]string, tables []*
 
 func openWith(t *testing.T, disk vfs.FS, board *jobs.Board) *DB {
 	o := reclaimOptions(disk, SyncNever)
-	o.Jobs = board
+	o.Jobs, o.Compression = board, "none" // so each value has a block of its own
 	db, err := Open("/db", o)
 	must(t, err)
 	return db
@@ -108,7 +108,7 @@ func TestSalvageKeepsEveryReadableValue(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			disk, now, r := vfs.NewMem(), map[string]string{}, rand.New(rand.NewPCG(1, 2))
 			o := reclaimOptions(disk, SyncNever)
-			o.MemtableSize, o.TableSize = 16<<20, 16<<20
+			o.MemtableSize, o.TableSize, o.Compression = 16<<20, 16<<20, "none"
 			db, err := Open("/db", o)
 			must(t, err)
 			defer db.Close()

@@ -195,18 +195,20 @@ func (b *builder) run(it entry.Iterator, filter recordFilter, stop <-chan struct
 }
 
 // add adds a record to the open table, or to a new one.
-func (b *builder) add(key []byte, seq uint64, kind entry.Kind, value []byte) (err error) {
+func (b *builder) add(key []byte, seq uint64, kind entry.Kind, value []byte) error {
 	if b.writer == nil {
 		if err := b.begin(); err != nil {
 			return err
 		}
 	}
-	if kind == entry.KindSet && b.apart.takes(key, value) {
-		if value, err = b.apart.put(key, seq, value); err != nil {
-			return err
-		}
-		kind = entry.KindRef
+	if b.apart != nil {
+		return b.addApart(key, seq, kind, value)
 	}
+	return b.write(key, seq, kind, value)
+}
+
+// write adds a record to the open table as it is.
+func (b *builder) write(key []byte, seq uint64, kind entry.Kind, value []byte) error {
 	b.valueBytes += int64(len(value))
 	return b.writer.Add(key, seq, kind, value)
 }
@@ -267,6 +269,9 @@ func (b *builder) finish() error {
 	if b.writer == nil {
 		return nil
 	}
+	if err := b.endValueBlock(); err != nil {
+		return err
+	}
 	info, err := b.writer.Finish()
 	b.writer = nil
 	if closed := b.file.Close(); err == nil {
@@ -303,6 +308,7 @@ func (b *builder) describe(info *sstable.Info) manifest.Table {
 // abandon removes the written tables.
 func (b *builder) abandon() {
 	if b.apart != nil {
+		b.apart.held, b.apart.heldBytes = nil, nil
 		b.apart.abandon()
 	}
 	if b.writer != nil {

@@ -356,3 +356,19 @@ func TestReadOfAValueNeedsNoIndexOfValues(t *testing.T) {
 		}
 	})
 }
+
+func TestSimilarValuesAreCompressedTogether(t *testing.T) {
+	withValues(t, func(t *testing.T, db *DB, _ *vfs.Mem) {
+		const keys = 300
+		r, now := rand.New(rand.NewPCG(1, 2)), map[string]string{}
+		common := noise(r, 1000)
+		for n := range 2 * keys { // with short records between them
+			now[string(numbered(n))] = string(common[:n%2*len(common)]) + string(noise(r, 100))
+			mustSet(t, db, string(numbered(n)), now[string(numbered(n))])
+		}
+		must(t, db.Flush())
+		if compareAll(t, db, now); db.Metrics().Values.Bytes > keys*1100/2 {
+			t.Errorf("%d values of 1,100 bytes take %d", keys, db.Metrics().Values.Bytes)
+		}
+	})
+}

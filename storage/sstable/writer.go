@@ -112,7 +112,7 @@ func (w *Writer) Add(key []byte, seq uint64, kind entry.Kind, value []byte) erro
 			return w.fail(fmt.Errorf("add to table: record %x/%d is not after %x/%d", key, seq, w.last, w.lastSeq))
 		}
 	}
-	if len(w.data.rows) > 0 && w.data.size()+len(key)+len(value)+rowOverhead > w.options.BlockSize {
+	if len(w.data.rows) > 0 && !w.fits(key, value) {
 		w.finishData()
 	}
 	if len(w.data.rows) == 0 {
@@ -142,7 +142,17 @@ func (w *Writer) Add(key []byte, seq uint64, kind entry.Kind, value []byte) erro
 	return w.err
 }
 
-// EndBlock follows Add. It ends the block of that record, and returns its position for Reader.GetIn.
+func (w *Writer) fits(key, value []byte) bool {
+	return w.data.size()+len(key)+len(value)+rowOverhead <= w.options.BlockSize
+}
+
+// Shares reports whether a record should join those of the open block: it fits, and the block will be compressed.
+// Otherwise a reader would only get more bytes from the disk. If so, Add keeps the block open.
+func (w *Writer) Shares(key, value []byte) bool {
+	return w.err == nil && w.encoder.kind != compressNone && w.encoder.toSkip == 0 && w.fits(key, value)
+}
+
+// EndBlock follows Add. It ends the open block, and returns its position for Reader.GetIn.
 func (w *Writer) EndBlock() (values.Block, error) {
 	if w.err == nil {
 		w.finishData()
