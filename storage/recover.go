@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"kvstore/storage/corrupt"
 	"kvstore/storage/manifest"
@@ -116,11 +117,14 @@ func (d *DB) openTables() error {
 // a read error.
 func (d *DB) openEach(byLevel *[levels + 1][]*table, numbers []uint64) (damaged map[uint64]*CorruptError, unreadable int, _ error) {
 	damaged = map[uint64]*CorruptError{}
-	for _, n := range numbers {
-		t, err := d.openTable(d.tree.state.Tables[n])
+	tables, errs := d.openSideBySide(numbers)
+	for _, t := range slices.DeleteFunc(tables, func(t *table) bool { return t == nil }) {
+		byLevel[t.Level] = append(byLevel[t.Level], t)
+	}
+	for i, n := range numbers {
+		err := errs[i]
 		switch damage, isDamaged := errors.AsType[*CorruptError](err); {
 		case err == nil:
-			byLevel[t.Level] = append(byLevel[t.Level], t)
 		case errors.Is(err, fs.ErrNotExist):
 			// The end of the manifest may be damaged. The files that replaced the table then exist, but are unknown.
 			return nil, 0, &CorruptError{File: d.name(tableName(n)), Reason: "the table is missing"}
@@ -133,6 +137,23 @@ func (d *DB) openEach(byLevel *[levels + 1][]*table, numbers []uint64) (damaged 
 		}
 	}
 	return damaged, unreadable, nil
+}
+
+// openSideBySide opens tables of the manifest. Each takes several reads, and a large store has tens of thousands.
+func (d *DB) openSideBySide(numbers []uint64) ([]*table, []error) {
+	const mostOpeners, tablesEach = 16, 64
+	tables, errs := make([]*table, len(numbers)), make([]error, len(numbers))
+	openers := min(len(numbers)/tablesEach+1, mostOpeners, d.options.MaxOpenTables)
+	var wg sync.WaitGroup
+	for first := range openers {
+		wg.Go(func() {
+			for i := first; i < len(numbers); i += openers {
+				tables[i], errs[i] = d.openTable(d.tree.state.Tables[numbers[i]])
+			}
+		})
+	}
+	wg.Wait()
+	return tables, errs
 }
 
 func (d *DB) newMemoryTable(sums *sumLayer) *memoryTable {
