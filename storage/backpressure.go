@@ -14,12 +14,17 @@ import (
 // work, and it falls to zero at the limit. A writer sleeps once its charges add up to a
 // millisecond. The backlog settles where writes arrive as fast as the background work removes them.
 //
+// A sweep of value tables that falls behind is a third such backlog. It has no limit at which writers stop.
+//
 // A writer that must not sleep in the write, such as an event loop, asks Owed first and waits
 // elsewhere (Options.SelfPaced).
 //
 // All fields are guarded by DB.mu.
 type backpressure struct {
 	memtables, tables queue
+	// sweep is measured in values.Files.Lag, and sweepLag is that of the running sweep, or 0.
+	sweep    queue
+	sweepLag float64
 	// active reports that the backlog of the current read state is large enough for delays.
 	active bool
 	// paid is the time up to which the charges of all writes so far reach.
@@ -56,6 +61,7 @@ func newBackpressure(o *Options) backpressure {
 	return backpressure{
 		memtables: queue{start: stop / 2, limit: stop, rate: initialRate},
 		tables:    queue{start: (float64(o.L0Trigger) + all) / 2, limit: all, rate: initialRate},
+		sweep:     queue{start: 0.5, limit: 1.5, rate: initialRate}, // so an overdue one is in the middle
 	}
 }
 
@@ -64,6 +70,7 @@ func newBackpressure(o *Options) backpressure {
 func (b *backpressure) update(s *readState) {
 	memtables := float64(len(s.immutable) + 1)
 	b.active = memtables > b.memtables.start || memtables+float64(len(s.version.levels[0])) > b.tables.start
+	b.active = b.active || b.sweepLag > b.sweep.start
 }
 
 // observe records that the background work removed bytes from the queue in the given time.
@@ -94,6 +101,23 @@ func (d *DB) noteCompactionRate(tables []*table, took time.Duration) {
 	d.mu.Unlock()
 }
 
+// noteSweepRate records how long a job of a sweep took for some bytes, without its pauses.
+func (d *DB) noteSweepRate(bytes int64, took time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.backpressure.sweep.observe(bytes/sweepLead, took)
+}
+
+// noteSweepLag sets backpressure.sweepLag.
+func (d *DB) noteSweepLag(lag float64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if s := d.state.Load(); s != nil {
+		d.backpressure.sweepLag = lag
+		d.backpressure.update(s)
+	}
+}
+
 // delayPerByte returns the delay for one byte at the given backlog, in seconds, or 0 for no delay.
 func (q *queue) delayPerByte(waiting float64) float64 {
 	x := min((waiting-q.start)/(q.limit-q.start), 1)
@@ -109,7 +133,7 @@ func (q *queue) delayPerByte(waiting float64) float64 {
 func (b *backpressure) charge(s *readState, filled float64, bytes int, now time.Time) time.Duration {
 	memtables := float64(len(s.immutable)) + filled
 	slowness := max(b.memtables.delayPerByte(memtables), b.tables.delayPerByte(memtables+float64(len(s.version.levels[0]))))
-	if slowness == 0 {
+	if slowness = max(slowness, b.sweep.delayPerByte(b.sweepLag)); slowness == 0 {
 		return 0
 	}
 	if b.paid.Before(now) {

@@ -28,6 +28,10 @@ type compactor struct {
 	ingests       []*Ingest
 	paused        bool
 	keepLastUntil time.Time
+	// sweep is the running sweep, or nil. It is guarded by mu.
+	sweep *sweep
+	// lastDrop is the time of the last noteDrop, in Unix nanoseconds.
+	lastDrop atomic.Int64
 	// idle is signalled when tables are removed from busy, and when a pause ends.
 	idle sync.Cond
 	// workedBelow is the time of the merges since the last one of level 0, in nanoseconds.
@@ -64,6 +68,11 @@ type job struct {
 	overlay *overlay
 	// firstFile is at most the number of any file that the job makes.
 	firstFile uint64
+	// sweep is the sweep to which the job belongs, or nil, and resume its position afterwards. mover is set unless
+	// the job is a merge.
+	sweep  *sweep
+	resume []byte
+	mover  *mover
 }
 
 // chooser picks a job. It must not use busy tables.
@@ -159,6 +168,9 @@ func (d *DB) runJob(choose chooser) (ran bool, err error) {
 		delete(c.busy, t.Number)
 	}
 	c.running = slices.DeleteFunc(c.running, func(o *job) bool { return o == j })
+	if j.sweep != nil {
+		c.endStep(j, err)
+	}
 	c.idle.Broadcast()
 	c.mu.Unlock()
 	if err == nil {
@@ -188,46 +200,52 @@ func (c *compactor) pickerLevels(v *version, damaged map[uint64]bool) compaction
 }
 
 // chooseUrgent prefers jobs that free space without any writing, then the picker's choice, then
-// collections, then rewrites for range deletions. An overdue collection goes before the picker's choice.
+// rewrites for range deletions, then sweeps and collections. Urgent ones go before the picker's choice.
 func (d *DB) chooseUrgent(s *readState, l compaction.Levels) (*job, bool) {
 	if j, ok := d.chooseCovered(s, l); ok {
 		return j, true
 	}
-	collection := d.pickCollection(s)
-	if d.compactor.lag() == 1 && !d.compactor.failed.Load() {
-		return collection, true
+	ofValues, isUrgent := d.pickValueJob(s, l)
+	if isUrgent && !d.compactor.failed.Load() {
+		return ofValues, true
 	}
 	if j := d.pickMerge(s, l); j != nil && (j.move || d.fitsOnDisk(j.size())) {
 		j.paced = true
 		return j, true
 	}
-	if collection != nil {
-		return collection, true
+	if j, ok := d.chooseRewrite(s, l); ok {
+		return j, true
 	}
-	return d.chooseRewrite(s, l)
+	return ofValues, ofValues != nil
+}
+
+// openLevels returns the levels into which merges may write. The caller holds mu.
+func (c *compactor) openLevels(l compaction.Levels) compaction.Levels {
+	if time.Now().Before(c.keepLastUntil) {
+		return l[:levels-1]
+	}
+	return l
+}
+
+// hasRoomFor reports whether disk and memory suffice for a job.
+func (d *DB) hasRoomFor(j *job) bool {
+	return j.size()+d.mergeMargin() <= d.freeSpace() && (j.level > 0 || j.memory() <= budget.Room()/4)
 }
 
 // pickMerge returns the picker's choice, or nil. If disk or memory are too small for a merge of all of level 0,
 // it takes only the oldest tables. On a small disk the reclaimer has usually made those small.
 func (d *DB) pickMerge(s *readState, l compaction.Levels) *job {
-	l = slices.Clone(l)
+	l = slices.Clone(d.compactor.openLevels(l))
 	o := d.pickOptions(s.version)
 	o.L0Most = min(3*o.L0Trigger-2, d.options.L0Stop/2)
-	keepsLast := time.Now().Before(d.compactor.keepLastUntil)
-	if keepsLast {
-		l = l[:levels-1]
-	}
 	for {
 		p, ok := compaction.Pick(l, o)
 		if !ok {
 			return nil
 		}
 		j := d.newJob(s.version, &p)
-		j.bottom = j.bottom && !keepsLast
-		if p.Level > 0 || len(l[0]) <= d.options.L0Trigger {
-			return j
-		}
-		if j.size()+d.mergeMargin() <= d.freeSpace() && j.memory() <= budget.Room()/4 {
+		j.bottom = j.bottom && len(l) == levels
+		if p.Level > 0 || len(l[0]) <= d.options.L0Trigger || d.hasRoomFor(j) {
 			return j
 		}
 		o.L0Most = 0 // the merge is due
@@ -279,6 +297,15 @@ func (d *DB) perform(j *job, s *readState) error {
 		return d.collect(j, s)
 	}
 	began := time.Now()
+	if m := j.mover; m != nil {
+		m.state = s
+		if has, err := m.hasWorkIn(j.inputs[0]); !has {
+			d.noticeDamage(err)
+			return err
+		}
+		d.scans.Add(1)
+		defer d.scans.Add(-1)
+	}
 	c := change{edit: manifest.Edit{Unranged: j.unranged}}
 	if j.move {
 		c.moved, c.movedTo = j.inputs[0], j.output
@@ -329,6 +356,9 @@ func (d *DB) perform(j *job, s *readState) error {
 	}
 	// Level 0 empties only as fast as the levels below it make room, so their merges count too.
 	switch worked := time.Since(began) - b.pacer.rested(); {
+	case j.mover != nil:
+		d.metrics.swept.Add(j.mover.moved)
+		d.noteSweepRate(read+j.mover.moved, worked)
 	case len(c.added) == 0 || j.output == j.level:
 	case j.level > 0:
 		d.compactor.workedBelow.Add(int64(worked) / int64(d.options.CompactionWorkers))
@@ -343,9 +373,12 @@ func (d *DB) perform(j *job, s *readState) error {
 
 // builderOf returns the builder for a job's outputs.
 func (d *DB) builderOf(j *job, s *readState) builder {
-	b := builder{db: d, level: j.output, cutter: j.cutter, uncached: s.version.exceeds(d.options.Memory, j.output)}
+	b := builder{db: d, level: j.output, cutter: j.cutter, mover: j.mover, uncached: s.version.exceeds(d.options.Memory, j.output)}
 	if j.paced {
 		b.pacer = newPacer(d, d.compactionHeadroom)
+	}
+	if j.mover != nil {
+		b.pacer.spareReaders()
 	}
 	if j.overlay == nil {
 		b.minFree = d.mergeMargin()

@@ -53,6 +53,8 @@ type DB struct {
 	headsPay atomic.Bool // see GetHead
 	// errLost is the one value of lostError, so that it can be compared.
 	errLost error
+	// scans counts the iterators and jobs that read ahead in value tables.
+	scans atomic.Int64
 	// separates is set by SeparateIf.
 	separates atomic.Pointer[func(key, value []byte) bool]
 	// nextFile is the next unused file number.

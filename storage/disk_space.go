@@ -25,9 +25,12 @@ func (d *DB) freeSpace() int64 {
 
 // lowOnSpace reports whether the disk is nearly full: the free space is less than four memtables,
 // or less than an eighth of the tables' size.
-func (d *DB) lowOnSpace(s *readState) bool {
+func (d *DB) lowOnSpace(s *readState) bool { return d.freeSpace() < d.lowSpace(s.version) }
+
+// lowSpace returns the free space below which the disk is nearly full.
+func (d *DB) lowSpace(v *version) int64 {
 	const memtables, share = 4, 8
-	return d.freeSpace() < max(memtables*d.options.MemtableSize, s.version.size/share)
+	return max(memtables*d.options.MemtableSize, v.size/share)
 }
 
 // nextFlushSize returns the space that the flush of the oldest immutable memtable may need. Without

@@ -43,7 +43,8 @@
 // (iter_heads.go). An Ingest adds sorted records as a table (ingest.go). The first two wait for Upgrade.
 //
 // The records that SeparateIf selects go to value tables, and the tree has only references to them (package
-// values). values_separate.go writes them, values.go reads them, and values_collect.go frees their space.
+// values). values_separate.go writes them, values.go reads them, values_sweep.go sorts them, and that or
+// values_collect.go frees their space.
 //
 // # Files
 //
@@ -79,7 +80,7 @@
 //	preparer    creates the logs and memtables of the next rotations
 //	populator   allocates the memory of the block cache
 //	flusher     writes immutable memtables to tables
-//	compactors  merge tables, and collect value tables
+//	compactors  merge tables, and sweep and collect value tables
 //	reclaimer   rewrites tables that are mostly obsolete
 //	scrubber    searches for damaged tables
 //	salvager    replaces damaged tables

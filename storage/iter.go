@@ -318,7 +318,10 @@ func (i *Iter) resolve(key []byte, seq uint64) (live bool) {
 		i.value = append(i.value[:0], ref.Head...)
 		return true
 	}
-	if i.resolved++; i.resolved > shortScan {
+	if i.resolved++; i.resolved == shortScan+1 {
+		i.state.db.scans.Add(1)
+	}
+	if i.resolved > shortScan {
 		i.state.preload(ref, key)
 	}
 	var r record
@@ -355,6 +358,9 @@ func (i *Iter) Err() error { return i.err }
 func (i *Iter) Close() error {
 	if i.state == nil {
 		return nil
+	}
+	if i.resolved > shortScan {
+		i.state.db.scans.Add(-1)
 	}
 	i.position = unpositioned
 	i.buffers.key, i.buffers.value = i.key, i.value

@@ -38,6 +38,7 @@ func draw(r *rand.Rand, fs vfs.FS) Options {
 		L0Trigger:    1 + r.IntN(6), CompactionWorkers: 1 + r.IntN(3),
 	}
 	o.Heads, o.MaxOpenTables = testHeads{}, []int{1, 4, 0}[r.IntN(3)]
+	o.Memory = int64(r.IntN(2)) // 1 has long values swept
 	o.L0Stop = o.L0Trigger + 1 + r.IntN(10)
 	return o
 }

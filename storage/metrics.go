@@ -16,6 +16,7 @@ type counters struct {
 	flushes, flushBytes                           atomic.Int64
 	compactions, compactionRead, compactionWrites atomic.Int64
 	compactionErrors, compactionRest              atomic.Int64
+	swept, valueLookups                           atomic.Int64
 	filterMisses                                  atomic.Int64
 	replayed, replayTime                          atomic.Int64
 	syncTime                                      histogram
@@ -64,6 +65,9 @@ type Metrics struct {
 	// Compactions counts finished compactions. CompactionRead and CompactionWritten count the bytes
 	// of tables that they read and wrote.
 	Compactions, CompactionRead, CompactionWritten, CompactionErrors int64
+	// SweptBytes counts the bytes of long values that sweeps have moved, before compression. ValueLookups counts the
+	// keys that collections of value tables have looked up in the levels.
+	SweptBytes, ValueLookups int64
 	// CompactionRest is the total time for which compactions paused in favour of clients.
 	CompactionRest time.Duration
 	// DamageFound counts the damaged files found. TablesMended counts the tables that were replaced
@@ -194,6 +198,7 @@ func (d *DB) Metrics() Metrics {
 		Flushes: c.flushes.Load(), FlushBytes: c.flushBytes.Load(),
 		Compactions: c.compactions.Load(), CompactionRead: c.compactionRead.Load(), CompactionWritten: c.compactionWrites.Load(),
 		CompactionErrors: c.compactionErrors.Load(), CompactionRest: time.Duration(c.compactionRest.Load()),
+		SweptBytes: c.swept.Load(), ValueLookups: c.valueLookups.Load(),
 		DamageFound: d.salvager.noticed.Load(), TablesMended: d.salvager.tables.Load(), LostRanges: len(d.Lost()),
 		ScrubPasses: d.scrub.passes.Load(), ScrubBytes: d.scrub.bytes.Load(), FilterMisses: c.filterMisses.Load(),
 		Replayed: c.replayed.Load(), ReplayTime: time.Duration(c.replayTime.Load()),

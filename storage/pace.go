@@ -14,7 +14,7 @@ type pacer struct {
 	// headroom returns the distance of the work from the point at which it delays writers, from 0
 	// to 1. Its argument is the number of records processed.
 	headroom func(records int) float64
-	// restBegan is the start of the last pause, and seq the last write at that time. resumed is the
+	// restBegan is the start of the last pause, and seq the result of requests then. resumed is the
 	// end of the last pause.
 	restBegan, resumed time.Time
 	seq                uint64
@@ -22,7 +22,9 @@ type pacer struct {
 	// always makes the work pause even without writes, because no caller waits for it and clients
 	// may read.
 	always bool
-	timer  *time.Timer
+	// requests returns a number that grows with the requests that it spares.
+	requests func() uint64
+	timer    *time.Timer
 }
 
 const (
@@ -36,7 +38,16 @@ const (
 
 func newPacer(d *DB, headroom func(records int) float64) *pacer {
 	now := time.Now()
-	return &pacer{db: d, headroom: headroom, restBegan: now, resumed: now, seq: d.visible.Load()}
+	return &pacer{db: d, headroom: headroom, restBegan: now, resumed: now, requests: d.visible.Load, seq: d.visible.Load()}
+}
+
+// spareReaders makes the work pause for reads of tables too. It is for work that goes on long after the last write.
+func (p *pacer) spareReaders() {
+	p.requests = func() uint64 {
+		m := p.db.cache.Metrics()
+		return p.db.visible.Load() + uint64(m.Hits+m.Misses)
+	}
+	p.seq = p.requests()
 }
 
 // compactionHeadroom returns the headroom of a compaction. It shrinks as level 0 approaches the
@@ -85,7 +96,7 @@ func (p *pacer) rest(records int, out vfs.File, stop <-chan struct{}) error {
 	if worked < paceInterval {
 		return nil
 	}
-	seq := p.db.visible.Load()
+	seq := p.requests()
 	writes := seq - p.seq
 	if p.always {
 		writes = math.MaxUint64

@@ -99,7 +99,9 @@ type builder struct {
 	minFree int64
 	// apart takes the long values, or is nil.
 	apart *separator
-	// released collects the references that the filter drops.
+	// mover replaces references by their values, or is nil.
+	mover *mover
+	// released collects the references that it replaces, and that the filter drops.
 	released releases
 
 	valueBytes   int64 // of the open table
@@ -172,7 +174,7 @@ func (b *builder) run(it entry.Iterator, filter recordFilter, stop <-chan struct
 		if keeps, err := filter.keeps(key, it.Seq(), it.Kind()); err != nil {
 			return err
 		} else if !keeps {
-			b.released.note(it)
+			b.released.note(it, filter.Filter != nil && filter.IsRangeDeleted(it.Seq()))
 			continue
 		}
 		if b.writer != nil && b.endsBefore(key) {
@@ -180,8 +182,11 @@ func (b *builder) run(it entry.Iterator, filter recordFilter, stop <-chan struct
 				return err
 			}
 		}
-		value := it.Value()
-		if err := b.add(key, it.Seq(), it.Kind(), value); err != nil {
+		kind, value, err := b.mover.record(it, &b.released)
+		if err == nil {
+			err = b.add(key, it.Seq(), kind, value)
+		}
+		if err != nil {
 			return err
 		}
 		b.last = append(b.last[:0], key...)

@@ -128,7 +128,10 @@ func (d *DB) install(c *change) {
 	d.publish(s.active, immutable, v, s.ranges.without(c.edit.Unranged))
 	d.stallCond.Broadcast()
 	d.mu.Unlock()
-	if v.values.release(c.released); len(c.released) > 0 {
+	if v.values.release(c.released) {
+		d.compactor.noteDrop()
+	}
+	if len(c.released) > 0 {
 		d.compactor.notify()
 	}
 	// The state now refers to the version, and the version to the tables. The references of their

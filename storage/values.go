@@ -23,6 +23,7 @@ func (d *DB) SeparateIf(wanted func(key, value []byte) bool) {
 		d.separates.Store(nil)
 	} else {
 		d.separates.Store(&wanted)
+		d.compactor.notify() // a sweep may be due
 	}
 }
 
@@ -90,11 +91,14 @@ func (all valueTables) isSure(ref values.Ref) bool {
 	return t != nil && !t.Values.Holed
 }
 
-// releases holds the bytes of dropped Refs by origin.
-type releases map[uint64]int64
+// releases holds the bytes of the Refs that leave the tree, by origin.
+type releases map[uint64]release
 
-// note notes a record that is dropped from the tree.
-func (r *releases) note(it entry.Iterator) {
+// release has such bytes, and the part of them that range deletions have dropped.
+type release struct{ bytes, dropped int64 }
+
+// note notes a record that leaves the tree.
+func (r *releases) note(it entry.Iterator, isRangeDeleted bool) {
 	if it.Kind() != entry.KindRef {
 		return
 	}
@@ -102,10 +106,14 @@ func (r *releases) note(it entry.Iterator) {
 		*r = releases{}
 	}
 	ref := values.ParseRef(it.Value())
-	(*r)[ref.Origin] += int64(ref.Length)
+	sum := (*r)[ref.Origin]
+	if sum.bytes += int64(ref.Length); isRangeDeleted {
+		sum.dropped += int64(ref.Length)
+	}
+	(*r)[ref.Origin] = sum
 }
 
-// noteAll notes all records of tables.
+// noteAll notes all records of tables that a range deletion covers.
 func (r *releases) noteAll(tables []*table) error {
 	for _, t := range tables {
 		if t.Referenced == 0 {
@@ -113,7 +121,7 @@ func (r *releases) noteAll(tables []*table) error {
 		}
 		it := t.reader.NewScanIter()
 		for ok := it.First(); ok; ok = it.Next() {
-			r.note(it)
+			r.note(it, true)
 		}
 		if err := it.Close(); err != nil {
 			return fmt.Errorf("read the references of a table: %w", err)
@@ -132,19 +140,22 @@ func (r releases) byTable(all valueTables) (sums []manifest.Release) {
 		if n := len(sums); n == 0 || sums[n-1].Number != t.Number {
 			sums = append(sums, manifest.Release{Number: t.Number})
 		}
-		sums[len(sums)-1].Bytes += r[origin]
+		sums[len(sums)-1].Bytes += r[origin].bytes
 	}
 	return sums
 }
 
 // release takes the bytes off the tables. A version that still has the Refs keeps its own tables, whatever becomes
-// of these.
-func (all valueTables) release(r releases) {
-	for origin, bytes := range r {
+// of these. It reports whether range deletions have dropped some.
+func (all valueTables) release(r releases) (someDropped bool) {
+	for origin, sum := range r {
 		if t := all.of(origin); t != nil {
-			t.live.Store(max(t.live.Load()-bytes, 0))
+			t.live.Store(max(t.live.Load()-sum.bytes, 0))
+			t.dropped.Add(sum.dropped)
+			someDropped = someDropped || sum.dropped > 0
 		}
 	}
+	return someDropped
 }
 
 func (all valueTables) sort() {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"kvstore/storage/compaction"
@@ -22,10 +23,18 @@ func newCollection(inputs ...*table) *job {
 }
 
 // valueFiles returns the value tables in the form that package values expects. The caller holds mu.
-func (c *compactor) valueFiles(v *version) values.Files {
-	files := make(values.Files, len(v.values))
+func (d *DB) valueFiles(v *version) values.Files {
+	c := &d.compactor
+	files, haveSettled := make(values.Files, len(v.values)), time.Since(time.Unix(0, c.lastDrop.Load())) >= dropsSettle
+	v.markSparse()
 	for i, t := range v.values {
-		files[i] = values.File{Extent: t.extent(), Size: t.Size, Busy: c.busy[t.Number]}
+		files[i] = values.File{
+			Extent: t.extent(), Size: t.Size, Busy: c.busy[t.Number],
+			Smallest: t.Smallest, Largest: t.Largest, Sparse: t.sparse.Load(), Leftover: t.leftover,
+		}
+		if haveSettled {
+			files[i].Dropped = t.dropped.Load()
+		}
 	}
 	return files
 }
@@ -36,7 +45,11 @@ func (d *DB) collectOptions(s *readState) values.Options {
 	const manyFiles, memtablesPerJob = 4096, 4
 	memtable, most := d.options.MemtableSize, d.tableSize(math.MaxInt64)
 	o := values.Options{Unsettled: math.MaxUint64}
-	o.Small = min(max(memtable/values.MergeWidth, s.version.sizes[valueLevel]/manyFiles), most/values.MergeWidth)
+	o.Small = memtable / values.MergeWidth
+	if !d.sorts(s.version) { // a sweep makes them on its way
+		o.Small = max(o.Small, s.version.sizes[valueLevel]/manyFiles)
+	}
+	o.Small = min(o.Small, most/values.MergeWidth)
 	o.MaxSize = min(max(memtablesPerJob*memtable, values.MergeWidth*o.Small), most)
 	for _, m := range s.immutable {
 		o.Unsettled = min(o.Unsettled, m.log) // which was made before its flush
@@ -50,21 +63,30 @@ func (d *DB) collectOptions(s *readState) values.Options {
 	return o
 }
 
-// pickCollection returns the collection that is due, or nil, and notes how far collections lag.
-func (d *DB) pickCollection(s *readState) *job {
-	d.compactor.valueLag.Store(0)
+// pickValueJob returns the job of a sweep or the collection that is due, or nil, and whether it goes before merges.
+// It notes how far they lag. The caller holds the compactor's mutex.
+func (d *DB) pickValueJob(s *readState, l compaction.Levels) (_ *job, isUrgent bool) {
+	var lag, sweepLag float64
+	defer func() {
+		d.compactor.valueLag.Store(math.Float64bits(lag))
+		d.noteSweepLag(sweepLag)
+	}()
 	if len(s.version.values) == 0 || d.salvager.pending() != nil {
-		return nil
+		return nil, false
 	}
-	files, o := d.compactor.valueFiles(s.version), d.collectOptions(s)
+	files, o := d.valueFiles(s.version), d.collectOptions(s)
+	if j, isSweeping := d.pickSweep(s, l, files, o); isSweeping {
+		lag = files.Lag(o)
+		sweepLag = lag
+		return j, j != nil && j.sweep.takesTurn(lag > 0)
+	}
 	from, to := files.Pick(o)
 	j := newCollection(s.version.values[from:to]...)
-	if from == to || d.freeSpace() < j.size()+d.mergeMargin() {
-		return nil
+	if from == to || !d.hasRoomFor(j) {
+		return nil, false
 	}
-	d.compactor.valueLag.Store(math.Float64bits(files.Lag(o)))
-	j.paced = true
-	return j
+	lag, j.paced = files.Lag(o), true
+	return j, lag == 1
 }
 
 // lag returns the last result of values.Files.Lag.
@@ -124,7 +146,7 @@ func (d *DB) collect(j *job, s *readState) error {
 	}
 	var sources []entry.Iterator
 	for _, t := range j.inputs {
-		sources = append(sources, &referenced{Iterator: t.reader.NewScanIter(), tree: s.version, extent: t.Values})
+		sources = append(sources, &referenced{Iterator: t.reader.NewScanIter(), tree: s.version, extent: t.Values, lookups: &d.metrics.valueLookups})
 	}
 	it := compaction.NewMerge(sources...)
 	tables, err := b.buildValues(it, j.inputs[0].Values.Holed)
@@ -183,10 +205,11 @@ func (c *change) inherit() {
 // are left to the rules for dropping records from the tree.
 type referenced struct {
 	entry.Iterator
-	tree   *version
-	extent values.Extent
-	buf    []byte
-	err    error
+	tree    *version
+	extent  values.Extent
+	lookups *atomic.Int64
+	buf     []byte
+	err     error
 }
 
 // First implements entry.Iterator.
@@ -209,6 +232,7 @@ func (r *referenced) skip(ok bool) bool {
 }
 
 func (r *referenced) hasRef(key []byte, seq uint64) (bool, error) {
+	r.lookups.Add(1)
 	probe := sstable.NewProbe(key)
 	for t := range r.tree.tablesFor(key) {
 		if seq < t.MinSeq || seq > t.MaxSeq || t.reader.Excludes(probe) {

@@ -59,8 +59,8 @@ func TestScansBeyondMemoryPreloadTheirValues(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var hits atomic.Int64
 			o := reclaimOptions(preloadCounter{vfs.NewMem(), &hits}, SyncNever)
-			o.Memory = c.memory
 			storePartlyCollected(t, o, keys, size)
+			o.Memory = c.memory
 			db, err := Open("/db", o)
 			must(t, err)
 			defer db.Close()

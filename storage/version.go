@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"kvstore/storage/manifest"
@@ -27,6 +28,11 @@ type table struct {
 	appliedRange uint64
 	// live is the present Values.Live of a value table. It changes under the tree's mutex.
 	live atomic.Int64
+	// dropped is values.File.Dropped since the start, and sparse is set by markSparse.
+	dropped atomic.Int64
+	sparse  atomic.Bool
+	// leftover is values.File.Leftover. The compactor's mutex guards it.
+	leftover bool
 	// sampling belongs to the reclaimer.
 	sampling sampling
 	long     beginnings
@@ -61,6 +67,9 @@ type version struct {
 	flushed uint64
 	// lost holds the key ranges that lost records to damage, or is nil.
 	lost *lostSet
+	// sparse is the result of markSparse.
+	sparse int
+	marked sync.Once
 }
 
 // newVersion returns a version with a reference to each table. The version itself has one

@@ -30,6 +30,8 @@ func storageSampler(read func() storage.Metrics) admin.Sampler {
 		gauge("value_tables", "Tables that hold long values apart from the levels.", int64(m.Values.Tables))
 		gauge("value_table_bytes", "Bytes of the value tables on disk.", m.Values.Bytes)
 		gauge("value_table_obsolete_bytes", "Bytes of the value tables that wait for a collection.", m.ObsoleteValues())
+		counter("swept_bytes_total", "Bytes of long values that sweeps have rewritten in the order of their keys.", m.SweptBytes)
+		counter("value_lookups_total", "Keys that collections of value tables have looked up in the levels.", m.ValueLookups)
 		gauge("memtable_bytes", "Bytes in the active memtable.", m.MemtableBytes)
 		gauge("flushing_memtables", "Full memtables that wait for a flush.", int64(m.Immutable))
 		gauge("flushing_bytes", "Bytes in memtables that wait for a flush.", m.ImmutableBytes)

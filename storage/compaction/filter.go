@@ -58,6 +58,11 @@ func (f *Filter) Keep(key []byte, seq uint64, kind entry.Kind) bool {
 	return !(kind == entry.KindDelete && f.bottom && stripe == 0)
 }
 
+// IsRangeDeleted follows Keep. It reports whether a range deletion covers that record.
+func (f *Filter) IsRangeDeleted(seq uint64) bool {
+	return slices.ContainsFunc(f.active, func(d sstable.RangeDel) bool { return d.Covers(f.key, seq) })
+}
+
 // OldestReader returns the sequence number of the oldest snapshot, or the highest possible one.
 func (f *Filter) OldestReader() uint64 {
 	if len(f.snapshots) == 0 {

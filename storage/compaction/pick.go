@@ -170,6 +170,29 @@ func PickAll(levels Levels, o Options) (Plan, bool) {
 	return Plan{}, false
 }
 
+// PickTable returns the compaction that merges a table into the next level, in level 0 together with all others. It
+// returns false in the last level, and if that needs a busy table.
+func PickTable(levels Levels, level, table int, o Options) (p Plan, ok bool) {
+	o.ensureDefaults()
+	if base, _ := targetSizes(levels, o); level == 0 {
+		p, ok = pickLevel0(levels, base)
+	} else if level < len(levels)-1 {
+		p, ok = planOf(levels, level, table)
+	}
+	if ok {
+		p.complete(levels, o)
+	}
+	return p, ok
+}
+
+// planOf returns the plan for a table below level 0. It returns false if that needs a busy table.
+func planOf(levels Levels, l, table int) (Plan, bool) {
+	p := Plan{Level: l, Output: l + 1, Inputs: withTouching(levels[l], table)}
+	lo, hi := bounds(p.Inputs)
+	p.Overlaps = overlapping(levels[l+1], lo, hi)
+	return p, !anyBusy(p.Inputs) && !anyBusy(p.Overlaps)
+}
+
 func levelsEmpty(levels Levels) bool {
 	return !slices.ContainsFunc(levels, func(files []File) bool { return len(files) > 0 })
 }
@@ -256,10 +279,8 @@ func pickLevel(levels Levels, l int, deletesOnly bool) (best Plan, found bool) {
 		if deletesOnly && !mostlyDeletes(*f) {
 			continue
 		}
-		p := Plan{Level: l, Output: l + 1, Inputs: withTouching(levels[l], i)}
-		lo, hi := bounds(p.Inputs)
-		p.Overlaps = overlapping(levels[l+1], lo, hi)
-		if anyBusy(p.Inputs) || anyBusy(p.Overlaps) {
+		p, ok := planOf(levels, l, i)
+		if !ok {
 			continue
 		}
 		worth := 1 + 4*float64(f.Deletes)/float64(max(f.Entries, 1))

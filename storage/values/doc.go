@@ -13,6 +13,17 @@
 // collection merges these into one table, without the values to which no table of the tree refers. That table
 // inherits their origins. So a collection changes no Ref, and needs space only for its one output.
 //
+// # Sweeps
+//
+// The table of a flush has keys from everywhere: it is sparse. Beyond memory that is costly. A scan reads all such
+// tables in turns, and a collection makes a random lookup for each value. So there Sweep chooses the sparse tables
+// and those with most garbage. A sweep walks the tree in key order, writes their values to new tables, and gives them
+// new Refs. The chosen tables lose their last Ref, and are removed unread. A store of any size is also swept after
+// range deletions, which take a part of every sparse table.
+//
+// Collections remain for stores within memory, a nearly full disk, small and holed tables, and a tree that is too
+// large beside its long values.
+//
 // # Invariants
 //
 //   - The extents of an engine do not overlap.

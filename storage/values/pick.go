@@ -1,5 +1,10 @@
 package values
 
+import (
+	"bytes"
+	"slices"
+)
+
 const (
 	// tolerated is the obsolete share of all value tables from which collections begin. Under random overwrites
 	// a collection then copies about two bytes for each one that it frees.
@@ -18,10 +23,20 @@ type File struct {
 	Size int64
 	// Busy reports that the file is an input of a running job.
 	Busy bool
+	// Smallest and Largest are the bounds of its keys, and Sparse is the result of IsSparse.
+	Smallest, Largest []byte
+	Sparse            bool
+	// Dropped is the part of Bytes that range deletions have made obsolete, as far as it is known.
+	Dropped int64
+	// Leftover says that a sweep has ended without emptying the file, because damage has cost the tree some Refs.
+	Leftover bool
 }
 
 // Garbage returns about how much of the file is obsolete, in bytes.
 func (f File) Garbage() int64 { return int64(float64(f.Size) * f.Obsolete()) }
+
+// isLeftover reports whether the file is due for a collection because of Leftover.
+func (f File) isLeftover() bool { return f.Leftover && !f.Busy }
 
 func (f File) rest() int64 { return f.Size - f.Garbage() }
 
@@ -38,20 +53,20 @@ type Options struct {
 }
 
 // garbage returns the obsolete bytes that no running job is about to free, and their share.
-func (files Files) garbage() (bytes int64, share float64) {
+func (files Files) garbage() (obsolete int64, share float64) {
 	size := int64(0)
 	for _, f := range files {
 		if size += f.rest(); !f.Busy {
-			bytes += f.Garbage()
+			obsolete += f.Garbage()
 		}
 	}
-	return bytes, float64(bytes) / float64(max(size+bytes, 1))
+	return obsolete, float64(obsolete) / float64(max(size+obsolete, 1))
 }
 
 // Lag returns how far collections have fallen behind: 0 if none is due, and 1 if they are overdue.
 func (files Files) Lag(o Options) float64 {
-	bytes, share := files.garbage()
-	if bytes < o.Small {
+	obsolete, share := files.garbage()
+	if obsolete < o.Small {
 		return 0
 	}
 	return min(max(share-tolerated, 0)/(overdue-tolerated), 1)
@@ -59,6 +74,9 @@ func (files Files) Lag(o Options) float64 {
 
 // Pick returns the neighbours that the next collection should replace. from equals to if none is due.
 func (files Files) Pick(o Options) (from, to int) {
+	if i := slices.IndexFunc(files, File.isLeftover); i >= 0 {
+		return i, i + 1
+	}
 	if files.Lag(o) == 0 {
 		return files.smallRun(o)
 	}
@@ -73,7 +91,7 @@ func (files Files) Pick(o Options) (from, to int) {
 	joins := func(f File) bool {
 		isWorth := f.Size < o.Small || f.Obsolete() >= nearlyAsGood*files[best].Obsolete()
 		fits := to-from < maxInputs && size+f.rest() <= o.MaxSize
-		return isWorth && fits && o.mayMerge(f, files[best])
+		return isWorth && fits && o.mayMerge(f, files[best]) && o.areNear(f, files[best])
 	}
 	for ; from > 0 && joins(files[from-1]); from-- {
 		size += files[from-1].rest()
@@ -92,6 +110,12 @@ func (o Options) mayMerge(files ...File) bool {
 		}
 	}
 	return true
+}
+
+// areNear is false for tables that a merge would make sparse. Small ones are not worth keeping apart.
+func (o Options) areNear(f, g File) bool {
+	overlap := bytes.Compare(f.Smallest, g.Largest) <= 0 && bytes.Compare(g.Smallest, f.Largest) <= 0
+	return overlap || max(f.Size, g.Size) < o.Small
 }
 
 // smallRun returns small neighbours, as checkpoints and rare long values leave them. None of them is larger than

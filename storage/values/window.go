@@ -11,8 +11,8 @@ const (
 
 // Window returns the part of its table that a scan should load together with a block.
 //
-// A scan reads all value tables in turns, and each one in order. The system would read far ahead in each of them,
-// and drop most of that before its turn. So the windows of all tables together fit into the memory, given in bytes.
+// A scan reads many value tables in turns, and each one in order. The system would read far ahead in each of them,
+// and drop most of that before its turn. So the windows of these tables together fit into the memory, given in bytes.
 // They are aligned, so neighbouring blocks ask for the same one.
 func (b Block) Window(tables int, memory int64) (offset, length int64) {
 	share := min(max(memory/windowParts/int64(tables), minWindow), maxWindow)

@@ -40,6 +40,9 @@ const (
 	RereadBytes                     // their bytes
 	ReplyPage                       // the bytes of a page of a long reply
 	JudgedRecords                   // the records for which a copy chooses between a pull and a list
+	SortedFrom                      // the bytes of tables from which long values are sorted
+	SparseShare                     // the values between the bounds of a sparse table, for each of its own
+	SweepStep                       // the bytes of values that one job of a sweep moves
 )
 
 var thresholds = [...]struct {
@@ -81,6 +84,9 @@ var thresholds = [...]struct {
 	RereadBytes:    {"RereadBytes", 100},
 	ReplyPage:      {"ReplyPage", 64},
 	JudgedRecords:  {"JudgedRecords", 2},
+	SortedFrom:     {"SortedFrom", 1},
+	SparseShare:    {"SparseShare", 8},
+	SweepStep:      {"SweepStep", 1},
 }
 
 // FastPath is a way to run a command that only saves time.
