@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
 )
@@ -181,6 +182,29 @@ func TestWorkFollowsChanges(t *testing.T) {
 			b.costs("a start with deadlines, and an expiry", 0.04, b.expireOne)
 			b.joinAndRepair()
 		})
+	}
+}
+
+func TestRemovalsOfLongStringsReadOnlyHeads(t *testing.T) {
+	t.Parallel()
+	b := &bigNode{t: t, mem: vfs.NewMem(), keys: 1000}
+	b.start()
+	for i := range b.keys {
+		b.store(uint8(i%2), i, bigString(int64(i%2))) // those of database 1 have expired
+	}
+	b.must(b.db.Compact())
+	b.costs("a flush and a collection", 0.25, func() {
+		b.must(b.keyspace.Flush(t.Context(), 0))
+		soon(t, "the records to go", func() bool {
+			b.replica.SetDeathHorizon(0, ring.Slots-1, b.now())
+			_, err := b.replica.Collect(0, ring.Slots-1, func(int) bool { return true })
+			b.must(err)
+			all, _ := b.replica.Bytes(0, ring.Slots-1)
+			return all == 0
+		})
+	})
+	if sum := b.db.Sum(0, storage.SumLeaves); sum != 0 {
+		t.Errorf("the sum of no records is %x", sum)
 	}
 }
 

@@ -32,11 +32,11 @@ func (r *Replica) retireTree(s *Scratch, k Key, write []byte) {
 	}
 }
 
-// deleteRecord deletes a record, and makes its tree obsolete. The caller holds the key's lock.
-func (r *Replica) deleteRecord(t ring.Token, k, value []byte) (err error) {
-	s, c := Scratch{key: k, raw: value}, Change{Key: k, Remove: true}
+// deleteRecord deletes a loaded record, and makes its tree obsolete. The caller holds the key's lock.
+func (r *Replica) deleteRecord(t ring.Token, s *Scratch) (err error) {
+	c := Change{Key: s.key, Remove: true}
 	c.Delta, c.Tally = s.replace(nil)
-	if tree := collection.TreeOf(value); tree != 0 {
+	if tree := collection.TreeOf(s.raw); tree != 0 {
 		c.Beside = []Record{r.obsolete(t, tree)}
 	}
 	if err = r.store.Apply(&c); err == nil {

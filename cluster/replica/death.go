@@ -230,7 +230,7 @@ func (r *Replica) collectSlot(slot ring.Slot, h hlc.Timestamp, pace func(bytes i
 }
 
 // removeIf removes a record, under its key's lock, if which returns true for its object. With
-// salvage, that includes the readable part of a damaged record.
+// salvage, that includes the readable part of a damaged record. Without, which may get an outline.
 func (r *Replica) removeIf(k []byte, salvage bool, which func(o *vclock.Object) bool) (removed bool, err error) {
 	token, db, _, err := key.ParseUser(k)
 	if err != nil {
@@ -239,27 +239,29 @@ func (r *Replica) removeIf(k []byte, salvage bool, which func(o *vclock.Object) 
 	st := r.stripeOf(ring.Token(token))
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	value, found, err := r.store.Get(nil, k)
-	left, ok := r.store.(Salvager)
-	lost := ok && salvage && err != nil && r.corrupt(err)
-	if lost {
-		value, found, err = left.GetRemaining(nil, k)
+	s, lost := Scratch{key: k}, false
+	o := &s.Object
+	if salvage || !r.readOutline(&s) {
+		value, found, err := r.store.Get(nil, k)
+		left, ok := r.store.(Salvager)
+		if lost = ok && salvage && err != nil && r.corrupt(err); lost {
+			value, found, err = left.GetRemaining(nil, k)
+		}
+		if s.raw = value; err != nil || !found || o.Decode(value) != nil {
+			return false, err // the next reader reports a damaged record
+		}
 	}
-	if err != nil || !found {
-		return false, err
-	}
-	var o vclock.Object
-	if err := o.Decode(value); err != nil || !which(&o) {
-		return false, nil // the next reader reports a damaged record
+	if !which(o) {
+		return false, nil
 	}
 	if !salvage { // a repair brings the record back
-		r.vanished.note(ring.Token(token), &o)
+		r.vanished.note(ring.Token(token), o)
 	}
-	if err := r.deleteRecord(ring.Token(token), k, value); err != nil {
+	if err := r.deleteRecord(ring.Token(token), &s); err != nil {
 		return false, err
 	}
 	if newest := o.Newest(); !lost && newest != nil && newest.Time > r.flushed.of(db) {
-		r.counts.change(db, ring.Token(token).Slot(), expiryOfObject(&o), notKey)
+		r.counts.change(db, ring.Token(token).Slot(), expiryOfObject(o), notKey)
 	}
 	return true, nil
 }

@@ -41,6 +41,15 @@ func (r *Replica) loadFor(s *Scratch, k Key, block, whole bool) (ready bool, err
 	return r.read(s, k, block)
 }
 
+// readOutline reads the outline of the record of s.key, and reports whether it has one. It may wait for the disk.
+func (r *Replica) readOutline(s *Scratch) bool {
+	if r.headGetter == nil {
+		return false
+	}
+	head, known, _ := r.headGetter.GetHead(nil, s.key, true)
+	return known && s.takeOutline(head)
+}
+
 // takeOutline takes the outline of a head for the object, and reports whether the head has one.
 func (s *Scratch) takeOutline(head []byte) bool {
 	h := &s.before

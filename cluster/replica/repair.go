@@ -175,7 +175,7 @@ func (r *Replica) CleanUp(k []byte) error {
 	seen, ok := r.Seen(k, value)
 	switch {
 	case !ok:
-		return r.deleteRecord(ring.Token(token), k, value)
+		return r.deleteRecord(ring.Token(token), &Scratch{key: k, raw: value})
 	case bytes.Equal(seen, value):
 		return nil
 	}
