@@ -108,6 +108,9 @@ type Options struct {
 
 	// CPUTime, when set, returns the processor time that the process has used. It tells a busy node from an ill one.
 	CPUTime func() time.Duration
+	// IdleTime, when set, returns how long the processors of the machine have had no work. With both, background work
+	// takes what is free.
+	IdleTime func() time.Duration
 
 	Logger zerolog.Logger
 

@@ -272,7 +272,7 @@ func clusterOptions(c *config.Config, table *command.Table, creds *credentials, 
 	}
 	memory, _ := memoryLimits(os.DirFS("/"))
 	return cluster.Options{
-		Dir: c.Storage.Dir, CPUTime: command.CPUTime, Now: wallClock(),
+		Dir: c.Storage.Dir, CPUTime: command.CPUTime, IdleTime: func() time.Duration { return idleTime(os.DirFS("/")) }, Now: wallClock(),
 		Storage: storage.Options{
 			Fsync: syncPolicy(c.Storage.Fsync), Compression: c.Storage.Compression,
 			MemtableSize: int64(c.Storage.MemtableSize), CacheSize: int64(c.Storage.CacheSize), Memory: int64(memory.Bytes),

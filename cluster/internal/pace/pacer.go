@@ -5,7 +5,7 @@
 //
 // Processor time: work that reads or merges records holds locks and processors that requests need.
 // So it runs as a Task, which rests between short slices. All tasks together get one share of the
-// processors. Without clients they never rest.
+// processors, and a part of those that are idle. Without clients they never rest.
 //
 // Bytes: a Limit keeps one kind of work within the rate of its setting, and lowers that rate while
 // clients need the node.
@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	// taskShare is the part of all processors that tasks get beside clients. Messages, flushes and
+	// taskShare is the part of all processors that tasks get beside any clients. Messages, flushes and
 	// garbage add about as much again. With an eighth, a join tripled the p99 of clients.
 	taskShare = 1.0 / 16
 	// leastProcessors keeps the smallest nodes from crawling.
@@ -49,12 +49,16 @@ type Pacer struct {
 
 	mu   sync.Mutex
 	paid time.Time // guarded by mu: when the share has covered all slices so far
+	idle idleMeter // guarded by mu
 }
 
 // New returns the pacer of a node with a number of processors. load must be cheap.
 func New(load func() Load, processors int) *Pacer {
-	return &Pacer{load: load, share: taskShare * float64(max(processors, leastProcessors))}
+	return &Pacer{load: load, share: taskShare * float64(max(processors, leastProcessors)), idle: idleMeter{processors: float64(processors)}}
 }
+
+// UseIdle lets tasks take idle processor time too. It must be called before the first task.
+func (p *Pacer) UseIdle(c Clocks) { p.idle.clocks = c }
 
 // Idle returns the pacer of a node that never has clients.
 func Idle() *Pacer { return New(func() Load { return Load{} }, 1) }
@@ -67,23 +71,28 @@ func (p *Pacer) Load() Load { return p.load() }
 func (p *Pacer) Exchanged(ctx context.Context) { p.restAfter(ctx.Done(), exchangeCost) }
 
 func (p *Pacer) restAfter(stop <-chan struct{}, took time.Duration) {
-	if !p.load().Serves() {
+	load := p.load()
+	if !load.Serves() {
 		return
 	}
-	if rest := p.charge(time.Now(), took); rest >= shortestRest {
+	if rest := p.charge(time.Now(), took, load); rest >= shortestRest {
 		sleep(stop, rest)
 	}
 }
 
 // charge records a slice, and returns how long its task has to rest.
-func (p *Pacer) charge(now time.Time, took time.Duration) time.Duration {
+func (p *Pacer) charge(now time.Time, took time.Duration, load Load) time.Duration {
 	took = min(took, longestSlice)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if began := now.Add(-took); p.paid.Before(began) {
 		p.paid = began
 	}
-	p.paid = p.paid.Add(time.Duration(float64(took) / p.share))
+	share := p.share
+	if !load.Busy() {
+		share += idleShare * p.idle.measure(now)
+	}
+	p.paid = p.paid.Add(time.Duration(float64(took) / share))
 	return p.paid.Sub(now)
 }
 

@@ -128,3 +128,34 @@ func TestRecordsThatWaitForTheDiskKeepTheirRate(t *testing.T) {
 		}
 	})
 }
+
+func TestTasksTakeIdleProcessors(t *testing.T) {
+	const records, each = 1_000_000, 5 * time.Microsecond
+	for _, c := range []struct {
+		name       string
+		load       Load
+		used, idle float64 // processors
+		want       float64
+	}{
+		{"an idle processor", clients, 1, 1, 0.625},
+		{"other programs use it", clients, 1, 0, 0.125},
+		{"the process has reached its limit", clients, 2, 30, 0.125},
+		{"requests wait", Load{Requests: 1000, Waiting: 1e4}, 1, 1, 0.125},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p, began := beside(c.load, 2), time.Now()
+			clock := func(processors float64) func() time.Duration {
+				return func() time.Duration { return time.Duration(processors * float64(time.Since(began))) }
+			}
+			p.UseIdle(Clocks{Used: clock(c.used), Idle: clock(c.idle)})
+			task := p.Begin(t.Context())
+			for range records / sliceRecords {
+				time.Sleep(sliceRecords * each)
+				task.Rest()
+			}
+			if used := (records * each).Seconds() / time.Since(began).Seconds(); !isNear(used, c.want) {
+				t.Errorf("%s: the task uses %.3f processors, want %.3f", c.name, used, c.want)
+			}
+		})
+	}
+}
