@@ -21,15 +21,22 @@ import (
 )
 
 const (
-	minValue, maxValue = 1 << 10, 4 << 10
-	meanValue          = (minValue + maxValue) / 2
 	// A load has so many connections, each with a pipeline of this depth.
 	connections, depth = 16, 16
 	patience           = time.Minute
 )
 
+// sizes are the bounds of the lengths of values.
+type sizes struct{ least, most uint64 }
+
+var usualValues = sizes{1 << 10, 4 << 10}
+
+// operation sends commands for some keys, and checks the replies.
+type operation func(c *lab.Conn, keys []int) error
+
 // dataset knows the value of each key. A key belongs to one connection at a time.
 type dataset struct {
+	sizes
 	noise     string
 	versions  []uint32
 	addresses []string
@@ -38,18 +45,19 @@ type dataset struct {
 	lastRefusal   atomic.Value
 }
 
-func newDataset(bytes int64, addresses ...string) *dataset {
+func (b *bench) newDataset(addresses ...string) *dataset {
 	var noise []byte
 	for i := range uint64(1 << 20) {
 		noise = binary.LittleEndian.AppendUint64(noise, harness.Mix(i))
 	}
-	return &dataset{noise: string(noise), versions: make([]uint32, bytes/meanValue/connections*connections), addresses: addresses}
+	keys := 2 * uint64(b.data) / (b.values.least + b.values.most)
+	return &dataset{sizes: b.values, noise: string(noise), versions: make([]uint32, keys/connections*connections), addresses: addresses}
 }
 
 // value returns the present value of a key, which does not compress.
 func (d *dataset) value(n int) string {
 	x := harness.Mix(uint64(n)<<24 | uint64(d.versions[n]))
-	return d.noise[x%uint64(len(d.noise)-maxValue):][:minValue+x>>40%(maxValue-minValue)]
+	return d.noise[x%(uint64(len(d.noise))-d.most):][:d.least+x>>40%(d.most-d.least)]
 }
 
 // send sends a pipeline until no command is refused.
@@ -137,7 +145,7 @@ func (d *dataset) write(ctx context.Context, share float64) error {
 }
 
 // work has connections apply operations in turn to one random key at a time, until ctx ends.
-func (d *dataset) work(ctx context.Context, count int, operations ...func(*lab.Conn, []int) error) error {
+func (d *dataset) work(ctx context.Context, count int, operations ...operation) error {
 	return d.each(ctx, count, func(c *lab.Conn, client, round int) error {
 		return operations[round%len(operations)](c, []int{rand.N(len(d.versions)/connections)*connections + client})
 	})

@@ -24,6 +24,8 @@ type life struct {
 	*bench
 	*harness.Kvstore
 	d *dataset
+	// operations are what the clients send in turns.
+	operations []operation
 }
 
 var keysDiffered = regexp.MustCompile(`\S+ keys? differed`)
@@ -34,7 +36,11 @@ func (b *bench) cluster(ctx context.Context) error {
 		return err
 	}
 	defer func() { b.remove(k.Servers()...) }()
-	l := life{b, k, newDataset(b.data, lab.Addresses(k.Nodes[:2])...)}
+	d := b.newDataset(lab.Addresses(k.Nodes[:2])...)
+	l := life{b, k, d, []operation{d.get, d.get, d.get, d.set}}
+	if b.isTerabyte {
+		return l.fill(ctx)
+	}
 	if err := b.load(ctx, l.d, k.Servers()...); err != nil {
 		return err
 	}
@@ -69,7 +75,7 @@ func (l life) underClients(ctx context.Context, name string, event func(context.
 	ctx, stop := context.WithCancel(ctx)
 	since, failed := l.d.begin(), make(chan error, 1)
 	go func() {
-		failed <- l.d.work(ctx, connections, l.d.get, l.d.get, l.d.get, l.d.set)
+		failed <- l.d.work(ctx, connections, l.operations...)
 		stop()
 	}()
 	result, err := event(ctx)

@@ -62,7 +62,7 @@ func (b *bench) limit(s *lab.Server) error {
 func (b *bench) remove(servers ...*lab.Server) {
 	for _, s := range servers {
 		s.Kill()
-		_, _ = os.Remove(b.groupOf(s)), os.RemoveAll(s.Dir) // neither may exist
+		_, _, _ = os.Remove(b.groupOf(s)), os.Remove(b.diskGroupOf(s)), os.RemoveAll(s.Dir) // none may exist
 	}
 }
 

@@ -2,7 +2,7 @@
 
 // Command big measures nodes that hold ten times as much data as they have memory, the page cache included.
 // It compares one node with Kvrocks, and takes a cluster through the events of its life. With -publish it
-// writes its results into README.md and docs/internals/scale.md.
+// writes its results into README.md and docs/internals/scale.md. terabyte.go has the case -terabyte.
 package main
 
 import (
@@ -28,6 +28,8 @@ type bench struct {
 	program, dir, group string
 	data, memory        int64 // of each server, in bytes
 	rounds, passes      int
+	values              sizes
+	isTerabyte          bool
 	out                 io.Writer
 	part                string // the one that runs
 	steps               []step
@@ -54,7 +56,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	b, flags := &bench{out: out}, flag.NewFlagSet("big", flag.ContinueOnError)
 	flags.SetOutput(progress)
 	size := flags.Float64("gb", 4, "data of each server, in GB")
-	ratio := flags.Float64("ratio", usualRatio, "data over memory")
+	ratio := flags.Float64("ratio", 0, fmt.Sprintf("data over memory; the default is %d, and %d with -terabyte", usualRatio, terabyteRatio))
+	flags.BoolVar(&b.isTerabyte, "terabyte", false, "take the proportions of a large node: keys beyond memory, few reads a second, and garbage to collect")
+	against := flags.String("against", "", "another build of kvstore, which runs each of its parts too")
 	spare := flags.Float64("spare", 8, "stop when the disk has less free space, in GB")
 	only := flags.String("only", "", "run one part: kvstore, kvrocks, blobs for Kvrocks with blob files, single for these three, or cluster")
 	flags.IntVar(&b.rounds, "rounds", usualRounds, "runs of one node and of Kvrocks")
@@ -66,11 +70,16 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
+	if b.values = usualValues; b.isTerabyte {
+		b.values, *ratio = terabyteValues, cmp.Or(*ratio, terabyteRatio)
+	}
+	*ratio = cmp.Or(*ratio, usualRatio)
 	if *size < 0.01 || *ratio <= 0 || !slices.Contains([]string{"", "kvstore", "kvrocks", "blobs", "single", "cluster"}, *only) {
 		return errors.New("-gb must be at least 0.01, -ratio above 0, and -only one of kvstore, kvrocks, blobs, single and cluster")
 	}
-	if b.rounds < 1 || *publishes && b.passes != usualPasses {
-		return errors.New("-rounds must be at least 1, and -passes does not go with -publish")
+	isUsual := b.passes == usualPasses && !b.isTerabyte && *against == ""
+	if b.rounds < 1 || *publishes && !isUsual {
+		return errors.New("-rounds must be at least 1, and -passes, -terabyte and -against do not go with -publish")
 	}
 	if *publishes {
 		if err := checkPublishable(ctx, *only, *ratio); err != nil {
@@ -94,13 +103,16 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		go func() { stop(watchDisk(ctx, dir, int64(*spare*gigabyte))) }()
 		var machine strings.Builder
 		harness.DescribeMachine(ctx, io.MultiWriter(out, &machine), dir, harness.KvrocksVersion(ctx))
-		fmt.Fprintf(out, "%g GB of values of 1 to 4 KiB, and %.0f MB of memory, for each server\n", *size, float64(b.memory)/megabyte)
+		fmt.Fprintf(out, "%g GB of values of %d to %d bytes, and %.0f MB of memory, for each server\n", *size, b.values.least, b.values.most, float64(b.memory)/megabyte)
 		single := []part{{"kvstore", "single", b.kvstore}, {"kvrocks", "single", b.kvrocks()}, {"blobs", "single", b.kvrocks(withBlobs...)}}
 		for _, part := range append(slices.Repeat(single, b.rounds), part{"cluster", "", b.cluster}) {
 			if err == nil && slices.Contains([]string{"", part.name, part.group}, *only) {
 				b.part = part.name
 				fmt.Fprintf(out, "\n%s\n", part.name)
 				err = part.run(ctx)
+				if isOwn := part.name == "kvstore" || part.name == "cluster"; err == nil && isOwn && *against != "" {
+					err = b.runWith(ctx, *against, part)
+				}
 			}
 		}
 		if err = cmp.Or(context.Cause(ctx), err); err != nil || !*publishes {
@@ -108,6 +120,14 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		}
 		return b.writePages(machine.String())
 	})
+}
+
+// runWith runs a part with another build of kvstore.
+func (b *bench) runWith(ctx context.Context, program string, p part) error {
+	defer func(own string) { b.program = own }(b.program)
+	b.program, b.part = program, p.name+" of "+program
+	fmt.Fprintf(b.out, "\n%s\n", b.part)
+	return p.run(ctx)
 }
 
 // watchDisk returns when ctx ends, or when the disk has too little space.

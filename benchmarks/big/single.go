@@ -55,11 +55,14 @@ func (b *bench) kvstore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if b.isTerabyte {
+		return b.steady(ctx, k.Servers()[0], k.Nodes[0].Client, lookupsOf(ctx, k))
+	}
 	return b.single(ctx, k.Servers()[0], k.Nodes[0].Client)
 }
 
 // withBlobs makes Kvrocks keep the values in blob files, and collect their garbage.
-var withBlobs = []string{"--rocksdb.enable_blob_files", "yes", "--rocksdb.min_blob_size", fmt.Sprint(minValue), "--rocksdb.enable_blob_garbage_collection", "yes"}
+var withBlobs = []string{"--rocksdb.enable_blob_files", "yes", "--rocksdb.min_blob_size", fmt.Sprint(usualValues.least), "--rocksdb.enable_blob_garbage_collection", "yes"}
 
 // kvrocks returns the part that measures Kvrocks with some settings. It gets a cache and memtables of the sizes that
 // a node takes.
@@ -79,6 +82,9 @@ func (b *bench) kvrocks(settings ...string) func(context.Context) error {
 			b.remove(s)
 			return err
 		}
+		if b.isTerabyte {
+			return b.steady(ctx, s, address, nil)
+		}
 		return b.single(ctx, s, address)
 	}
 }
@@ -86,14 +92,14 @@ func (b *bench) kvrocks(settings ...string) func(context.Context) error {
 // single measures one server, and removes it.
 func (b *bench) single(ctx context.Context, s *lab.Server, address string) error {
 	defer b.remove(s)
-	d, isFirst := newDataset(b.data, address), !b.hasRun(b.part)
+	d, isFirst := b.newDataset(address), !b.hasRun(b.part)
 	if err := b.load(ctx, d, s); err != nil {
 		return err
 	}
 	for _, w := range []struct {
 		name      string
 		count     int
-		operation func(*lab.Conn, []int) error
+		operation operation
 	}{{"cold GET", connections, d.get}, {"one overwriting client", 1, d.set}} {
 		limited, cancel := context.WithTimeout(ctx, measureFor)
 		since, read, cpu := d.begin(), ioOf("read_bytes", s), cpuOf(s)
