@@ -23,10 +23,20 @@ func (r *Replica) PrefetchOne(t ring.Token) {
 	}
 }
 
+// minSearched is the number of keys from which Prefetch has the store search for them. That is a second search for each
+// key, and with fewer it has hardly any waits to overlap.
+const minSearched = 4
+
 // Prefetch announces tasks and reads of keys with these tokens. The processor loads the memory that they
 // need while it works on something else. These cache lines are scattered, so each task would wait for
 // several in turn; now the waits of all tasks overlap. The call is optional.
 func (r *Replica) Prefetch(tokens []uint64) {
+	if len(tokens) < minSearched {
+		for _, t := range tokens {
+			r.PrefetchOne(ring.Token(t))
+		}
+		return
+	}
 	for _, t := range tokens {
 		prefetch.Line(unsafe.Pointer(r.stripeOf(ring.Token(t))))
 	}
