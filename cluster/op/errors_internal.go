@@ -15,6 +15,12 @@ const internalMark = "internal error of kvstore: "
 // Internal returns an error that steers a request on its way, and that no client may get.
 func Internal(text string) error { return &internalError{errors.New(text)} }
 
+// IsInternal reports whether an error is a result of Internal itself.
+func IsInternal(err error) bool {
+	_, is := err.(*internalError)
+	return is
+}
+
 // TextOf returns the text of an error that ends a request.
 func TextOf(err error) string {
 	if _, is := errors.AsType[*internalError](err); is {

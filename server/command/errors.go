@@ -84,6 +84,9 @@ func (e *Env) Explain(err error) error {
 
 // AppendError appends the error reply for a failed request. Unknown errors get the code ERR.
 func AppendError(out []byte, err error) []byte {
+	if op.IsInternal(err) { // every run that has to wait ends so, and its reply is dropped
+		return redcon.AppendError(out, "ERR "+op.TextOf(err))
+	}
 	for _, e := range clusterErrors {
 		if errors.Is(err, e.err) {
 			code := ""

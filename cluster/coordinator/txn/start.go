@@ -120,7 +120,7 @@ func (t *txn) surveyKeys() {
 	case !t.tiesAll:
 		t.tiedKeys = append(t.tiedKeys[:0], t.token)
 	}
-	t.keyIsBusy = t.keyIsBusy || t.c.groups.wantsAny(t.tiedKeys)
+	t.keyIsBusy = t.keyIsBusy || t.c.groups.open.Load() > 0 && t.c.groups.wantsAny(t.tiedKeys)
 	t.mayShare = t.isOpen || isSpread || isStrict
 	if t.isOpen && readOnly && !t.keyIsBusy { // it needs no claims; see detached.reread
 		t.mayShare = false

@@ -212,7 +212,7 @@ func (f *forwardOp) Receive(id uint64, _ ring.NodeID, m *wire.Message) {
 	}
 	if message.IsDiskRefusal(err) {
 		f.peer.NoteRefusal()
-	} else if !f.missesLocalReplicas(err) {
+	} else if err != op.ErrNoQuorum || !f.needsOtherCentre() {
 		f.complete(m.Body, err)
 		return
 	}
@@ -225,15 +225,12 @@ func (f *forwardOp) Receive(id uint64, _ ring.NodeID, m *wire.Message) {
 	f.c.putForward(f)
 }
 
-// missesLocalReplicas reports whether a node of another data centre has refused the write, because it reaches too few
-// of the replicas in this one. Nothing was written, and this node reaches enough of them.
-func (f *forwardOp) missesLocalReplicas(err error) bool {
-	if err != op.ErrNoQuorum || !f.way.levels.W.IsNearby() {
-		return false
-	}
+// needsOtherCentre reports whether the soft primary is in another data centre than the replicas that have to
+// acknowledge. A cut link may keep it from them, although this node and the next replica reach them.
+func (f *forwardOp) needsOtherCentre() bool {
 	v, partition := f.way.v, f.way.partition
 	pos := v.ReplicaPosition(partition, f.to)
-	return pos >= 0 && v.Placements[partition].Local>>uint(pos)&1 == 0
+	return f.way.levels.W.IsNearby() && pos >= 0 && v.Placements[partition].Local>>uint(pos)&1 == 0
 }
 
 // Lost implements inflight.Waiter.
