@@ -29,9 +29,12 @@ func (d *DB) lowOnSpace(s *readState) bool { return d.freeSpace() < d.lowSpace(s
 
 // lowSpace returns the free space below which the disk is nearly full.
 func (d *DB) lowSpace(v *version) int64 {
-	const memtables, share = 4, 8
-	return max(memtables*d.options.MemtableSize, v.size/share)
+	const memtables = 4
+	return max(memtables*d.options.MemtableSize, v.size/lowShare)
 }
+
+// lowShare divides the size of the tables in lowSpace.
+const lowShare = 8
 
 // nextFlushSize returns the space that the flush of the oldest immutable memtable may need. Without
 // it writes would be refused again at once.

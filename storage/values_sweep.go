@@ -84,6 +84,7 @@ func (d *DB) pickSweep(s *readState, l compaction.Levels, files values.Files, o 
 func (d *DB) newSweep(v *version, files values.Files, o values.Options) *sweep {
 	so := values.SweepOptions{Options: o, Sorts: d.sorts(v), Tree: v.size - v.sizes[valueLevel]}
 	so.Room = d.freeSpace() - d.lowSpace(v) - d.mergeMargin()
+	so.Room -= so.Room / (lowShare + 1) // lowSpace grows with the new tables
 	chosen := files.Sweep(so)
 	if len(chosen) == 0 {
 		return nil

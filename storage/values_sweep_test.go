@@ -136,6 +136,44 @@ func TestDroppedRangesFreeTheirValues(t *testing.T) {
 	})
 }
 
+// What counts as nearly full grows with the tables that the sweep writes.
+func TestSweepLeavesRoomOnTheDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const keys, size = 2000, 4000
+		disk, r := vfs.NewMem(), rand.New(rand.NewPCG(1, 2))
+		o := sweepOptions(disk, 0)
+		o.MemtableSize, o.TableSize = 128<<10, 256<<10
+		db, err := Open("/db", o)
+		must(t, err)
+		db.Upgrade()
+		db.SeparateIf(fromOneKB)
+		for n := range keys {
+			mustSet(t, db, string(numbered(n)), string(noise(r, size)))
+			must(t, db.Commit())
+		}
+		must(t, db.Flush())
+		time.Sleep(time.Minute)
+		must(t, db.Close())
+
+		var engine atomic.Pointer[DB]
+		var wasLow atomic.Bool
+		db = openSweeping(t, &vfs.Faulty{FS: disk, Inject: func(op vfs.Op, name string) error {
+			if db := engine.Load(); db != nil && op == vfs.OpCreate && db.LowOnSpace() {
+				wasLow.Store(true)
+			}
+			return nil
+		}}, 0)
+		defer db.Close()
+		disk.SetCapacity(disk.Used() * 3 / 2)
+		engine.Store(db)
+		must(t, db.DropRange(key.AppendToken(nil, 0), key.AppendToken(nil, 1<<62/8)))
+		time.Sleep(time.Minute)
+		if m := db.Metrics(); m.SweptBytes == 0 || wasLow.Load() {
+			t.Errorf("%d bytes are swept, and the disk was nearly full: %v", m.SweptBytes, wasLow.Load())
+		}
+	})
+}
+
 // The engine is killed, or loses power, before changes of the disk all through its sweeps.
 func TestCrashDuringSweep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
