@@ -378,16 +378,10 @@ func TestPageSize(t *testing.T) {
 			for _, name := range names {
 				w.set(name, strings.Repeat("v", 2000), a, b)
 			}
-			pages, fails := 0, 0
-			var mu sync.Mutex
+			var pages atomic.Int64
 			w.meet = func(_, to *node, op byte) {
-				mu.Lock()
-				defer mu.Unlock()
-				if op != opPull {
-					return
-				}
-				if pages++; pages == 2 && fails == 0 {
-					fails++
+				if op == opPull && pages.Add(1) == 2 {
+					time.Sleep(time.Second) // the first page may be of another stream, and still on its way
 					to.down.Store(true)
 				}
 			}
@@ -395,13 +389,13 @@ func TestPageSize(t *testing.T) {
 				t.Fatalf("%d keys with a source that went away: %v", keys, err)
 			}
 			w.nodes[a].down.Store(false)
-			pages = 2
+			pages.Store(2)
 			if _, err := w.enter(p, out, 1, a); err != nil {
 				t.Fatal(err)
 			}
 			w.same(names, a, out)
-			if least := 2 + 1000*1000/pageBytes; pages > least+3 {
-				t.Errorf("%d pages, want %d", pages, least)
+			if least := 2 + 1000*1000/pageBytes; int(pages.Load()) > least+3 {
+				t.Errorf("%d pages, want %d", pages.Load(), least)
 			}
 		}
 	})
