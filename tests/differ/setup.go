@@ -34,7 +34,7 @@ var profiles = map[string][]string{
 // end on a busy machine.
 func (s setup) settings() []string {
 	period := "3s"
-	if s.profile == dynamo || s.profile == redisProfile && s.size > 3 { // these have 256 partitions to compare
+	if s.profile == dynamo || s.profile == redisProfile && s.size > 3 { // these have many partitions to compare
 		period = "15s"
 	}
 	return append([]string{
