@@ -182,7 +182,7 @@ bench-results: ## measure the tables and the chart of benchmarks/README.md, and 
 
 bench-scale: ## measure 3, 10 and 30 nodes, write the table of docs/internals/scale.md, and count at 100 simulated nodes
 	go run ./benchmarks -publish -only scale
-	go test ./tests/sim -run '^TestScale$$|DeadMachineHoldsUp' -count=1 -v -timeout 0 -scale=100
+	go test ./tests/sim -run '^TestScale$$|DeadMachineHoldsUp|WorkFalls|ManyMachinesServe' -count=1 -v -timeout 0 -scale=100 -loaded=30
 
 bench-big: ## measure GB=4 of data a node in a tenth as much memory, beside Kvrocks and in a cluster; needs root
 	go run ./benchmarks/big -gb $(or $(GB),4) $(FLAGS)

@@ -1,0 +1,124 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"runtime"
+	"slices"
+	"testing"
+	"time"
+
+	"kvstore/cluster/op"
+)
+
+var largestLoaded = flag.Int("loaded", 6, "the size of the largest cluster of TestWorkFallsWithTheNodes: 6, 12 or 30")
+
+// work is what the busiest machine has done.
+type work struct{ messages, logged int }
+
+// busiestDuring returns the greatest number of messages that a machine sends during a load, and the most bytes that one logs.
+func (s manyKeys) busiestDuring(load func()) (most work) {
+	before := make([]int, len(s.machines))
+	for i, m := range s.machines {
+		before[i] = int(m.up().Storage().LogBytes)
+	}
+	s.sent()
+	load()
+	s.runFor(5 * manyKeysRoundTrip)
+	for i, m := range s.machines {
+		most.logged = max(most.logged, int(m.up().Storage().LogBytes)-before[i])
+	}
+	most.messages = slices.Max(slices.Collect(maps.Values(s.sent().byMachine)))
+	return most
+}
+
+// The same 60 clients write the same keys in clusters of each size, with single commands and in pipelines of 16.
+func TestWorkFallsWithTheNodes(t *testing.T) {
+	for _, profile := range []string{"dynamo", "redis"} {
+		var before work
+		for _, machines := range slices.DeleteFunc([]int{3, 6, 12, 30}, func(n int) bool { return n > *largestLoaded }) {
+			inSeriesScene(t, func(c *Config) {
+				c.Machines, c.Members, c.Partitions, c.Storage.MemtableSize = machines, machines, 256, 8<<20
+				if c.Redis, c.StrictOnly, c.Ordered = profile == "redis", profile == "redis", false; !c.Redis {
+					c.Mode = op.Sloppy
+				}
+			}, func(s manyKeys) {
+				s.expect(times(300, 0, "set warm# 1 -> OK")...)
+				clients := s.busyClients(60)
+				s.runFor(10 * time.Second)
+				write := func(name string, rounds, depth int) work {
+					return s.busiestDuring(func() {
+						for round := range rounds {
+							s.sendAtOnce(clients, func(client int) []string { return times(depth, client, fmt.Sprint("set ", name, round, ":<N>:# 1")) })
+						}
+					})
+				}
+				single, pipelined := write("single", 16, 1), write("pipelined", 1, 16)
+				t.Logf("%s, %d machines, %d partitions, 960 SETs: single %+v, pipelined %+v", profile, machines, s.newest.Q, single, pipelined)
+				if machines > 3 && (single.messages >= before.messages || single.logged >= before.logged) {
+					t.Errorf("the busiest of fewer machines had %+v", before)
+				}
+				before = single
+			})
+		}
+	}
+}
+
+func heapBytes() int {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return int(stats.HeapAlloc + stats.StackInuse)
+}
+
+// bytesSent returns what each machine has sent to all others.
+func (s *scene) bytesSent() []int {
+	sums := make([]int, len(s.machines))
+	for from := range s.machines {
+		for to := range s.machines {
+			sums[from] += s.net.Bytes(from, to)
+		}
+	}
+	return sums
+}
+
+// Machines with the profile redis and with data take writes while one joins, and after one is killed.
+func TestManyMachinesServeThroughAJoinAndAKill(t *testing.T) {
+	n, heap := *scaleMachines, heapBytes()
+	runAtScale(t, 1, func(c *Config) { c.Redis, c.Mode, c.Keys = true, op.Strict, elements("e", 8*n, Strictly) }, func(s *scene) {
+		s.runFor(20*time.Second + time.Duration(n)*time.Second/4)
+		s.writeAll()
+		t.Logf("%d machines with %d partitions have %d KiB of memory each", n, s.newest.Q, (heapBytes()-heap)/n>>10)
+		s.limitMessages("idle", 35, func() { s.runFor(10 * time.Second) })
+
+		written := 0
+		writeWhile := func(holds func() bool) {
+			for end := time.Now().Add(time.Minute); holds() && time.Now().Before(end) && !s.failed(); written++ {
+				if o := s.do(s.anyUp(uint64(written)).index, quorums, "set", s.c.Keys[written%len(s.c.Keys)].Name); o.Outcome != Acknowledged {
+					t.Errorf("%v", o)
+				}
+				s.runFor(20 * time.Millisecond)
+			}
+		}
+		began, first, before := time.Now(), s.newest.Epoch, s.bytesSent()
+		s.sent()
+		s.machines[n].join()
+		writeWhile(func() bool { return len(s.newest.Members) == n || len(s.newest.Transfers) > 0 })
+		calls, most := s.sent().calls, 0
+		for i, sum := range s.bytesSent() {
+			most = max(most, sum-before[i])
+		}
+		t.Logf("a join takes %v, %d rings of %d bytes and %d calls; the busiest machine sends %d KiB",
+			time.Since(began), s.newest.Epoch-first, len(s.newest.Encode()), calls, most>>10)
+		if !s.whole() || len(s.newest.Transfers) > 0 {
+			t.Error("the join has not ended")
+		}
+
+		leader := s.machineOf(s.newest.Replicas(0)[0])
+		leader.kill()
+		leader.shouldRun, began = false, time.Now()
+		writeWhile(func() bool { return time.Since(began) < 10*time.Second })
+		s.writeAll()
+	})
+}
