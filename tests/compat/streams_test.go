@@ -177,7 +177,7 @@ func TestDumpAndRestoreOfStreams(t *testing.T) {
 		fill = append(fill, strings.Fields(line))
 	}
 	exchange(t, redis, fill...)
-	n := process.Cluster(t, 2)[0]
+	n := process.Cluster(t, 2, "replication.read_timeout=30s", "replication.write_timeout=30s")[0] // neither node can be spared
 	node := connect(t, n.Client)
 	describe := func(c *lab.Conn, key string) (text string) {
 		for _, r := range exchange(t, c, []string{"XRANGE", key, "-", "+"}, []string{"XPENDING", key, "g", "-", "+", "999"}, []string{"XPENDING", key, "g"},
