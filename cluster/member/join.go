@@ -23,6 +23,9 @@ const (
 	joinAgain, joinSeldom = 100 * time.Millisecond, 2 * time.Second
 	// repeatEvery is the time after which the log repeats what the node waits for.
 	repeatEvery = 5 * time.Second
+	// passOverAfter is how long a member may take for its ring while another one can be asked. Gossip shows a hung
+	// member as alive for some time.
+	passOverAfter = time.Second
 )
 
 // errNoMember says that no member of a cluster is known that the node could join.
@@ -95,9 +98,12 @@ func (j *joiner) ask() error {
 		return !isMember || !j.founder.promised().Admits(m.ClusterID)
 	})
 	for i := range members {
-		m := members[(j.failures+i)%len(members)]
+		m, patience := members[(j.failures+i)%len(members)], passOverAfter
+		if i == len(members)-1 {
+			patience = call.Patience
+		}
 		var reply *wire.Message
-		if reply, err = j.askMember(ctx, m.Meta, method, body); err != nil {
+		if reply, err = j.askMember(ctx, m.Meta, method, body, patience); err != nil {
 			if errors.Is(err, ErrRefused) {
 				return err
 			}
@@ -122,9 +128,12 @@ func (j *joiner) ask() error {
 	return err
 }
 
-// askMember asks a member to add this node, if the cluster is what the node is configured for.
-func (j *joiner) askMember(ctx context.Context, m gossip.Meta, method call.Method, body []byte) (*wire.Message, error) {
-	b, err := j.calls.AskAt(ctx, m.Name, m.RPC, call.Ring, nil)
+// askMember asks a member to add this node, if the cluster is what the node is configured for. patience bounds
+// the wait for its ring.
+func (j *joiner) askMember(ctx context.Context, m gossip.Meta, method call.Method, body []byte, patience time.Duration) (*wire.Message, error) {
+	forRing, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	b, err := j.calls.AskAt(forRing, m.Name, m.RPC, call.Ring, nil)
 	if errors.Is(err, rpc.ErrVersion) {
 		return nil, fmt.Errorf("%w: node %s: %w", ErrRefused, m.Name, err)
 	}

@@ -82,7 +82,7 @@ func TestAnotherVersionIsRefused(t *testing.T) {
 			_, _ = io.Copy(io.Discard, conn) // until the dialer has read it and ends
 		}
 	}()
-	_, err = n.joiner.askMember(t.Context(), gossip.Meta{Name: "n9", RPC: member.Addr().String()}, call.Join, nil)
+	_, err = n.joiner.askMember(t.Context(), gossip.Meta{Name: "n9", RPC: member.Addr().String()}, call.Join, nil, call.Patience)
 	if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "node n9: ") || !strings.Contains(err.Error(), "protocol version 4, this node speaks 9; run releases") {
 		t.Errorf("it is told %v", err)
 	}
