@@ -136,7 +136,7 @@ func TestDroppedRangesFreeTheirValues(t *testing.T) {
 	})
 }
 
-// What counts as nearly full grows with the tables that the sweep writes.
+// The threshold for a nearly full disk grows with the tables that the sweep writes.
 func TestSweepLeavesRoomOnTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const keys, size = 2000, 4000

@@ -127,7 +127,8 @@ func (t *transport) check(conn net.Conn) {
 		return
 	}
 	rest, label, err := memberlist.RemoveLabelHeaderFromStream(conn)
-	if err != nil || label == "" && label != t.label && isEmpty(rest) {
+	lacksLabel := label == "" && t.label != ""
+	if err != nil || lacksLabel && isEmpty(rest) {
 		_ = conn.Close()
 		return
 	}
