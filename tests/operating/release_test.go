@@ -75,12 +75,16 @@ func readAllTypes(i int) []exchange {
 	}
 }
 
+// partitionsOf has cluster.partitions for each profile. With a fixed number, the profile redis changes its ring a second
+// after the start, which fails a backup at that moment.
+var partitionsOf = map[string]string{"dynamo": "32", "redis": "auto"}
+
 // TestUpgradeFromThePreviousRelease upgrades a cluster node by node under clients, which may see only
 // closed connections. In the mixed cluster, all nodes must serve what either version has written. A node can
 // go back until the upgrade is final.
 func TestUpgradeFromThePreviousRelease(t *testing.T) {
 	t.Parallel()
-	for profile, partitions := range map[string]string{"dynamo": "32", "redis": "auto"} {
+	for profile, partitions := range partitionsOf {
 		t.Run(profile, func(t *testing.T) {
 			t.Parallel()
 			upgradeUnderClients(t, profile, startReleased(t, previous, "cluster.profile="+profile, "cluster.partitions="+partitions, allDatabases))
@@ -161,8 +165,8 @@ func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 func TestUpgradeFromACrashOfThePreviousRelease(t *testing.T) {
 	t.Parallel()
 	writes, reads := slices.Concat(extendedWrites, format4Writes, format6Writes), slices.Concat(extendedReads, format4Reads, format6Reads)
-	for _, profile := range []string{"dynamo", "redis"} {
-		opensWhole(t, buildReleased(t, previous), writes, reads, "cluster.profile="+profile, allDatabases)
+	for profile, partitions := range partitionsOf {
+		opensWhole(t, buildReleased(t, previous), writes, reads, "cluster.profile="+profile, "cluster.partitions="+partitions, allDatabases)
 	}
 }
 
