@@ -165,7 +165,7 @@ func (f *flush) probeSuspects(ctx context.Context, within time.Duration) error {
 }
 
 // serveHold answers flush.hold. A member that is connected with the absent one refuses: that one would go on writing.
-func (k *Keyspace) serveHold(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+func (k *Keyspace) serveHold(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 	in := codec.NewReader(body)
 	first, last, number, absent := in.Byte(), in.Byte(), in.Uint64(), ring.NodeID(in.Uint64())
 	if in.Failed() {
@@ -178,6 +178,9 @@ func (k *Keyspace) serveHold(_ context.Context, from ring.NodeID, body []byte) (
 	k.o.Replica.Holds().Begin(hold.ID{Node: from, Number: number}, dbs, holdLease, k.meetAll)
 	if absent != 0 && k.o.Calls.Connected(absent) { // a later connection waits for the hold; see Meet
 		return nil, fmt.Errorf("a flush cannot reach %s, although that node is up", k.o.Calls.Name(absent))
+	}
+	if err := k.o.Replica.Holds().Answered.Await(ctx); err != nil {
+		return nil, err
 	}
 	// A new timestamp would need the disk.
 	return binary.BigEndian.AppendUint64(nil, uint64(k.o.Clock.Present(time.Now()))), nil

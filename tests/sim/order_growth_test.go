@@ -174,3 +174,35 @@ func TestPipelinesOfAGroupRunOnceThroughAFailover(t *testing.T) {
 		})
 	}
 }
+
+// Only the client's machine has quick links. So its flush overtakes the effects of the pipeline before it.
+func TestCheckpointsOfAFlushHaveWhatWasAnswered(t *testing.T) {
+	for near := range 4 {
+		inGrownScene(t, 4, func(s manyKeys) {
+			const keys = 16
+			s.l = s.listen(near)
+			s.expect(times(100, 0, "exists other# -> 0")...)
+			s.net.Steady(0)
+			for from, m := range s.machines {
+				m.up().SetKeepFlushed(time.Hour)
+				for to := range s.machines {
+					if from != near && to != near {
+						s.net.SlowLink(from, to, 3*manyKeysRoundTrip)
+					}
+				}
+			}
+			s.expect(times(keys, 0, "set new# 1 -> OK")...)
+			s.atMost("a flush", s.expect("flushall -> OK"), 20)
+			s.runFor(time.Second)
+			copies := int64(-3 * 100) // of the scene's own keys
+			for _, m := range s.machines {
+				for _, checkpoint := range m.up().Flushed() {
+					copies += checkpoint.Keys
+				}
+			}
+			if copies < 2*keys {
+				t.Errorf("the checkpoints have %d copies of %d keys that machine %d has acknowledged", copies, keys, near)
+			}
+		})
+	}
+}

@@ -7,23 +7,24 @@ import (
 
 // A run on several nodes is committed once all its partitions have voted. Applying it takes up to two more round trips,
 // for which the clients of a group need not wait: reads of its keys obey journal.Pending, writes wait for its entries,
-// and scans wait for its effects (nodestate.Node.AwaitEffects).
+// and scans (nodestate.Node.AwaitEffects) and flushes (hold.Answered) wait for its effects.
 
 // earlyProtocol is the first protocol whose nodes let scans wait for a run on several partitions.
 const earlyProtocol = 13
 
-// answerEarly answers the transactions of a committed run if it is shared, and reports whether it has. Events and
+// answerEarly answers the transactions of a committed run if it is shared, and otherwise returns nil. Events and
 // messages come before a reply, and a level above a majority asks for more than the votes prove.
-func (d *detached) answerEarly() bool {
+func (d *detached) answerEarly() (applied func()) {
 	p, isShared := d.programs.(*sharedProgram)
 	isQuiet := len(d.after) == 0 && d.publication == nil && d.c.node.Notifies() == 0
 	isAllowed := d.job.To.Levels.W == op.Quorum && d.c.node.AllSpeak(earlyProtocol)
 	if mayAnswer := isShared && isQuiet && isAllowed; !mayAnswer || vary.Ride.IsSkipped() {
-		return false
+		return nil
 	}
+	applied = d.c.node.Options.Replica.Holds().Answered.Begin()
 	p.endIdleGroup()
 	p.finish(nil)
-	return true
+	return applied
 }
 
 // endIdleGroup ends the group unless transactions wait in it. So the next one of a lone client need not wait for this run.

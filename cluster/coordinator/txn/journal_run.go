@@ -104,7 +104,10 @@ func (d *detached) commitVoters(run journal.Run, voters []*remote) error {
 	}
 	isCommitted := !unsure
 	if isCommitted {
-		d.lastRun = d.answerEarly() || d.lastRun
+		if applied := d.answerEarly(); applied != nil {
+			d.lastRun = true
+			defer applied()
+		}
 		refusal, unsure = d.poll(voters, d.chooseReporting(), nil, b.apply)
 	}
 	if unsure || refusal != nil {

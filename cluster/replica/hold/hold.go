@@ -41,6 +41,8 @@ type Mark uint64
 
 // Set is the holds of a node. The zero Set has none.
 type Set struct {
+	Answered Answered
+
 	held atomic.Uint64 // the Databases of all holds
 	ends atomic.Uint64 // the holds that have ended
 
