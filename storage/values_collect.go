@@ -78,7 +78,7 @@ func (d *DB) pickValueJob(s *readState, l compaction.Levels) (_ *job, isUrgent b
 	if j, isSweeping := d.pickSweep(s, l, files, o); isSweeping {
 		lag = files.Lag(o)
 		sweepLag = lag
-		return j, j != nil && j.sweep.takesTurn(lag > 0)
+		return j, j != nil && j.sweep.takesTurn(lag > 0 || d.compactionHeadroom(0) > 0)
 	}
 	from, to := files.Pick(o)
 	j := newCollection(s.version.values[from:to]...)

@@ -149,8 +149,9 @@ func (c *compactor) endStep(j *job, err error) {
 	}
 }
 
-// takesTurn reports whether the sweep's next job goes before merges.
-func (w *sweep) takesTurn(isGarbageDue bool) bool {
-	w.hadTurn = isGarbageDue && !w.hadTurn
+// takesTurn reports whether the sweep's next job goes before merges. It may while garbage is due, and while merges have
+// the time to pause: under steady writes they would otherwise stretch until one is always due.
+func (w *sweep) takesTurn(may bool) bool {
+	w.hadTurn = may && !w.hadTurn
 	return w.hadTurn
 }

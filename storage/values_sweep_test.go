@@ -345,3 +345,32 @@ func TestOverdueSweepSlowsWritersEvenly(t *testing.T) {
 		}
 	})
 }
+
+// Merges that pause for clients fill all the time of their worker, so one of them is always due.
+func TestSweepsGoOnDuringALongLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const keys = 4 * sweptKeys
+		o := sweepOptions(&vfs.Faulty{FS: vfs.NewMem(), Inject: func(op vfs.Op, name string) error {
+			if op == vfs.OpCreate && strings.HasSuffix(name, ".sst") {
+				time.Sleep(time.Millisecond)
+			}
+			return nil
+		}}, 1)
+		o.CompactionWorkers = 1
+		db, err := Open("/db", o)
+		must(t, err)
+		defer db.Close()
+		db.Upgrade()
+		db.SeparateIf(fromOneKB)
+		now, r := content{}, rand.New(rand.NewPCG(3, 4))
+		for n := range keys {
+			now.set(t, db, r, n)
+			time.Sleep(500 * time.Microsecond)
+		}
+		m := db.Metrics()
+		t.Logf("%d of %d bytes are swept, and writers were delayed for %v", m.SweptBytes, keys*sweptSize, m.DelayTime)
+		if now.check(t, db); m.SweptBytes < keys*sweptSize/4 || m.DelayTime > 0 {
+			t.Error("sweeps do not use the spare time")
+		}
+	})
+}
