@@ -4,12 +4,18 @@
 // otherwise do everything at the same moments.
 package tick
 
-import "time"
+import (
+	"math/rand/v2"
+	"time"
+)
 
 // grid is the interval of which those of most tasks are multiples.
 const grid = 250 * time.Millisecond
 
-// New returns a ticker that moves its ticks to multiples of grid on the clock. So its first one may be that much late.
+// phase shifts the grid of this process. Nodes that share a machine would otherwise wake together, and delay each other.
+var phase = rand.N(grid)
+
+// New returns a ticker that moves its ticks to the grid. So its first one may be that much late.
 // The caller does not reset it.
 func New(every time.Duration) *time.Ticker {
 	t := time.NewTicker(every)
@@ -33,5 +39,5 @@ func Origin() time.Time {
 	return time.Now()
 }
 
-// onGrid is Truncate that keeps the monotonic clock.
-func onGrid(t time.Time) time.Time { return t.Add(t.Truncate(grid).Sub(t)) }
+// onGrid returns the last point of the grid up to a time. It keeps the monotonic clock.
+func onGrid(t time.Time) time.Time { return t.Add(t.Add(-phase).Truncate(grid).Add(phase).Sub(t)) }

@@ -13,7 +13,7 @@ func TestTickersOfDifferentAgesTickTogether(t *testing.T) {
 			ticker, began := time.NewTicker(every), time.Now()
 			align(ticker, every)
 			first, second := <-ticker.C, <-ticker.C
-			if isLate := first.Sub(began) > every+grid; isLate || !first.Equal(first.Truncate(grid)) || second.Sub(first) != every {
+			if isLate := first.Sub(began) > every+grid; isLate || first.Sub(first.Truncate(grid)) != phase || second.Sub(first) != every {
 				t.Errorf("every %v: ticks at %v and %v", every, first, second)
 			}
 			ticker.Stop()
