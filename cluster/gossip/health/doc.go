@@ -14,6 +14,9 @@
 // which adds the wait for the disk, and excuses a node that has more work than its judge. Idle pings are few, so a
 // late answer starts quick ones.
 //
+// A judge that is short of processor time in a large cluster finds no answer late. It would measure its own delays,
+// and its pings and opinions would be further work for all nodes.
+//
 // A judge tells all members which nodes it finds slow, and goes on for a while after the last evidence. Every node
 // derives the same outliers from these opinions (opinion.go). So the healthy nodes agree without the ill one.
 //

@@ -270,3 +270,21 @@ func TestQuickPingsGoToFewNodes(t *testing.T) {
 		}
 	})
 }
+
+func TestStarvedJudgeCausesNoWork(t *testing.T) {
+	inWard(t, slices.Repeat([]string{"a"}, 12), func(t *testing.T, w *ward) {
+		m, isStarved := w.monitors[1], true
+		m.o.Starved = func() bool { return isStarved }
+		ill := m.judged[0]
+		w.rtt = slowTo(ill, 50*time.Millisecond)
+		w.pass(3 * time.Second)
+		if pings := m.decide(time.Now()).ping; len(pings) > 0 || len(m.opinions[1]) > 0 {
+			t.Errorf("it pings %v, and tells %v", pings, m.opinions[1])
+		}
+		w.expect(t, "by the other judges", Finding{Node: ill, Cause: Link})
+		isStarved = false
+		if w.pass(3 * time.Second); m.opinions[1][ill].cause != Link {
+			t.Errorf("with enough time it tells %v", m.opinions[1])
+		}
+	})
+}

@@ -26,7 +26,7 @@ const (
 	tellEvery, heardFor = 2 * time.Second, 10 * time.Second
 )
 
-// Options configure a Monitor. All fields are required but Stopped. No function may block.
+// Options configure a Monitor. All fields are required but Starved and Stopped. No function may block.
 type Options struct {
 	Self ring.NodeID
 	Ring func() *ring.Ring
@@ -44,6 +44,8 @@ type Options struct {
 	SetOutlier func(id ring.NodeID, yes bool)
 	// Name returns a node's name for the log.
 	Name func(ring.NodeID) string
+	// Starved reports whether this node is too short of processor time to judge others; nil for never.
+	Starved func() bool
 	// Stopped reports whether a simulation has stopped the process; nil when there is none.
 	Stopped func() bool
 	Logger  zerolog.Logger
@@ -97,6 +99,9 @@ func (m *Monitor) normFor(id ring.NodeID, now time.Time) (n norm, ok bool) {
 	if r := m.o.Ring(); r != m.ring {
 		m.ring, m.judged = r, judgesOf(r, m.o.Self)
 		maps.DeleteFunc(m.peers, func(other ring.NodeID, _ *peer) bool { return r.Member(other) == nil })
+	}
+	if m.o.Starved != nil && m.o.Starved() {
+		return n, false
 	}
 	var others []*record
 	for _, other := range m.judged {
