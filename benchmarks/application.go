@@ -113,7 +113,7 @@ func (b *bench) application(ctx context.Context) error {
 	return applicationTable(b.comparisons[len(b.comparisons)-1]).Write(b.out)
 }
 
-// startZones starts Redis and Kvrocks with two replicas each, and three nodes of each profile.
+// startZones starts Redis and Kvrocks with two replicas each, three nodes of each profile, and four of the profile redis.
 func (b *bench) startZones(ctx context.Context, dir string) ([]target, error) {
 	redis, err := b.startPeer(ctx, "redis, WAIT 1", harness.StartOneRedis, filepath.Join(dir, "redis"), 3)
 	if err != nil {
@@ -133,7 +133,10 @@ func (b *bench) startZones(ctx context.Context, dir string) ([]target, error) {
 	if targets, err = b.addNodes(ctx, targets, dir, "kvstore, profile dynamo", 3, "cluster.profile=dynamo"); err != nil {
 		return targets, err
 	}
-	return b.addProfile(ctx, targets, dir)
+	if targets, err = b.addProfile(ctx, targets, dir); err != nil {
+		return targets, err
+	}
+	return b.addNodes(ctx, targets, dir, "the same on four nodes", 4, "cluster.profile=redis")
 }
 
 // applicationTable has a row for each target.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -22,6 +23,8 @@ const (
 	// calmAfter is the time in which gossip has repeated the news of the start, and the new
 	// replicas have compared their copies. idleFor is the length of the idle measurement.
 	calmAfter, idleFor = 15 * time.Second, 10 * time.Second
+	// wave is the number of nodes that start together. The work of more would keep a small machine from answering.
+	wave = 10
 )
 
 // scale measures what grows with the number of nodes. It prints a table with a column for each size.
@@ -32,11 +35,15 @@ func (b *bench) scale(ctx context.Context) error {
 	}
 	table := harness.Table{Text: 1}
 	for _, name := range []string{"nodes", "time to form, s", "idle CPU of a node, % of a core", "TCP connections of a node",
-		"gossip of an idle node, packets/s", "all traffic of an idle node, kB/s", "DBSIZE, ms",
-		"join, until all nodes use it, s", "join, until its partitions have moved, s"} {
+		"gossip of an idle node, packets/s", "all traffic of an idle node, kB/s", "idle CPU with a blocked client at each node, %", "DBSIZE, ms",
+		"join, until all nodes use it, s", "join, until its partitions have moved, s",
+		"commands during the join and a kill", "of those failed", "longest of those, s"} {
 		table.Add(name)
 	}
-	for _, count := range []int{3, 10, 30} {
+	for _, count := range []int{3, 10, 30, 60} {
+		if !b.match.MatchString(strconv.Itoa(count)) {
+			continue
+		}
 		b.say("scale: %d nodes", count)
 		figures, err := b.measureCluster(ctx, count)
 		if err != nil {
@@ -56,13 +63,19 @@ func (b *bench) scale(ctx context.Context) error {
 // measureCluster returns a column of the table of scale.
 func (b *bench) measureCluster(ctx context.Context, count int) (figures []float64, err error) {
 	began := time.Now()
-	k, err := b.startNodes(ctx, b.program, filepath.Join(b.dir, fmt.Sprint("scale ", count)), count)
+	k, err := b.startNodes(ctx, b.program, filepath.Join(b.dir, fmt.Sprint("scale ", count)), min(count, wave))
 	if err != nil {
 		return nil, err
 	}
 	defer k.Close()
+	for len(k.Nodes) < count {
+		if err := grow(ctx, k, min(count-len(k.Nodes), wave)); err != nil {
+			return nil, err
+		}
+		b.say("scale: %d nodes after %.0f s", len(k.Nodes), time.Since(began).Seconds())
+	}
 	figures = append(figures, time.Since(began).Seconds())
-	for _, step := range []func(context.Context, *harness.Kvstore) ([]float64, error){measureIdle, measureDBSize, measureJoin} {
+	for _, step := range []func(context.Context, *harness.Kvstore) ([]float64, error){measureIdle, measureBlocked, measureDBSize, measureEvents} {
 		more, err := step(ctx, k)
 		if err != nil {
 			return nil, err
@@ -73,10 +86,44 @@ func (b *bench) measureCluster(ctx context.Context, count int) (figures []float6
 	return figures, nil
 }
 
+// grow starts further nodes, and returns when all nodes use them.
+func grow(ctx context.Context, k *harness.Kvstore, more int) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*lab.Patience)
+	defer cancel()
+	if err := k.Add(more); err != nil {
+		return err
+	}
+	return lab.AwaitWhole(ctx, k.Nodes)
+}
+
+// measureBlocked returns the processor time of an average node while a client of each waits for the same list.
+func measureBlocked(ctx context.Context, k *harness.Kvstore) ([]float64, error) {
+	for _, n := range k.Nodes {
+		c, err := net.Dial("tcp", n.Client)
+		if err != nil {
+			return nil, err
+		}
+		defer c.Close()
+		if _, err := c.Write(lab.AppendCommand(nil, "BLPOP", "jobs", "0")); err != nil {
+			return nil, err
+		}
+	}
+	figures, err := measureAfter(ctx, k, calmAfter/5)
+	if err != nil {
+		return nil, err
+	}
+	return figures[:1], nil
+}
+
 // measureIdle returns the processor time, the connections, the gossip and the traffic of an average
 // node. The kernel counts them for the whole machine, except the processor time.
 func measureIdle(ctx context.Context, k *harness.Kvstore) ([]float64, error) {
-	if err := harness.Sleep(ctx, calmAfter); err != nil {
+	return measureAfter(ctx, k, calmAfter)
+}
+
+// measureAfter is measureIdle after any pause.
+func measureAfter(ctx context.Context, k *harness.Kvstore, pause time.Duration) ([]float64, error) {
+	if err := harness.Sleep(ctx, pause); err != nil {
 		return nil, err
 	}
 	cpu, err1 := harness.CPUTime(k.Servers())
@@ -134,10 +181,7 @@ func measureJoin(ctx context.Context, k *harness.Kvstore) ([]float64, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*lab.Patience)
 	defer cancel()
 	began := time.Now()
-	if err := k.Add(1); err != nil {
-		return nil, err
-	}
-	if err := lab.AwaitWhole(ctx, k.Nodes); err != nil {
+	if err := grow(ctx, k, 1); err != nil {
 		return nil, err
 	}
 	member := time.Since(began)
