@@ -72,8 +72,11 @@ type process struct {
 	ringsSynced atomic.Uint64
 }
 
-func (m *machine) name() string            { return fmt.Sprintf("n%d", m.index) }
-func (m *machine) addr(port string) string { return fmt.Sprintf("10.0.0.%d:%s", m.index+1, port) }
+func (m *machine) name() string { return fmt.Sprintf("n%d", m.index) }
+func (m *machine) addr(port string) string {
+	n := m.index + 1
+	return fmt.Sprintf("10.0.%d.%d:%s", n/256, n%256, port)
+}
 
 // directory is the data directory of each machine.
 const directory = "/data"
