@@ -12,6 +12,8 @@ const (
 	// idleShare is the part of the idle processors that tasks get beyond taskShare. Their messages take as much again,
 	// so about half of what clients leave stays free for their bursts.
 	idleShare = 0.5
+	// idleReserve is the number of idle processors that do not count. Without a free one, requests wait for a slice.
+	idleReserve = 1
 	// measureEvery is twenty ticks of the system's clock. After staleAfter without a task, a measurement says nothing.
 	measureEvery, staleAfter = 200 * time.Millisecond, 2 * time.Second
 )

@@ -90,7 +90,7 @@ func (p *Pacer) charge(now time.Time, took time.Duration, load Load) time.Durati
 	}
 	share := p.share
 	if !load.Busy() {
-		share += idleShare * p.idle.measure(now)
+		share += idleShare * max(p.idle.measure(now)-idleReserve, 0)
 	}
 	p.paid = p.paid.Add(time.Duration(float64(took) / share))
 	return p.paid.Sub(now)

@@ -130,20 +130,21 @@ func TestRecordsThatWaitForTheDiskKeepTheirRate(t *testing.T) {
 }
 
 func TestTasksTakeIdleProcessors(t *testing.T) {
-	const records, each = 1_000_000, 5 * time.Microsecond
+	const records, each = 4_000_000, 5 * time.Microsecond // far longer than the first measurements
 	for _, c := range []struct {
 		name       string
 		load       Load
 		used, idle float64 // processors
 		want       float64
 	}{
-		{"an idle processor", clients, 1, 1, 0.625},
-		{"other programs use it", clients, 1, 0, 0.125},
-		{"the process has reached its limit", clients, 2, 30, 0.125},
-		{"requests wait", Load{Requests: 1000, Waiting: 1e4}, 1, 1, 0.125},
+		{"two idle processors", clients, 1, 2, 0.75},
+		{"the last idle processor", clients, 1, 1, 0.25},
+		{"other programs use them", clients, 1, 0, 0.25},
+		{"the process has reached its limit", clients, 4, 30, 0.25},
+		{"requests wait", Load{Requests: 1000, Waiting: 1e4}, 1, 2, 0.25},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p, began := beside(c.load, 2), time.Now()
+			p, began := beside(c.load, 4), time.Now()
 			clock := func(processors float64) func() time.Duration {
 				return func() time.Duration { return time.Duration(processors * float64(time.Since(began))) }
 			}
