@@ -24,7 +24,7 @@ const (
 	// repeatEvery is the time after which the log repeats what the node waits for.
 	repeatEvery = 5 * time.Second
 	// passOverAfter is how long a member may take for its ring while another one can be asked. Gossip shows a hung
-	// member as alive for some time.
+	// member as alive for some time. Each further member gets that much more, because all may be slow.
 	passOverAfter = time.Second
 )
 
@@ -98,7 +98,7 @@ func (j *joiner) ask() error {
 		return !isMember || !j.founder.promised().Admits(m.ClusterID)
 	})
 	for i := range members {
-		m, patience := members[(j.failures+i)%len(members)], passOverAfter
+		m, patience := members[(j.failures+i)%len(members)], time.Duration(i+1)*passOverAfter
 		if i == len(members)-1 {
 			patience = call.Patience
 		}
