@@ -52,9 +52,11 @@ func (r *Replica) Holds() *hold.Set { return &r.holds }
 
 // WaitForFlush returns nil, or a *Wait while a database is held. A write asks it after it has taken a timestamp, and
 // takes another one after the wait. So the flush is later than each timestamp that is used before it is applied.
+//
+// Journals never wait. No flush deletes them, and it may itself wait for their recovery; see hold.Answered.
 func (r *Replica) WaitForFlush(db uint8) error {
 	over := r.holds.Over(hold.Database(db))
-	if over == nil {
+	if over == nil || db == Journals {
 		return nil
 	}
 	return &Wait{isLong: true, prepare: func() error {

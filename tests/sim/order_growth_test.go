@@ -206,3 +206,20 @@ func TestCheckpointsOfAFlushHaveWhatWasAnswered(t *testing.T) {
 		})
 	}
 }
+
+// The flush waits for an answered pipeline, whose recovery needs a new leader for a journal.
+func TestFlushDoesNotHoldUpTheRecoveryThatItAwaits(t *testing.T) {
+	for victim := range 4 {
+		for near := 1; near < 4; near++ {
+			inGrownScene(t, 4, func(s manyKeys) {
+				s.l = s.listen((victim + near) % 4)
+				s.expect(times(100, 0, "exists other# -> 0")...)
+				s.expect(times(16, 0, "set new# 1 -> OK")...)
+				s.machines[victim].kill()
+				s.runFor(manyKeysRoundTrip) // until the others know
+				s.atMost("a flush", s.expect("flushall -> OK"), 30)
+				s.expect(times(16, 0, "exists new# -> 0")...)
+			})
+		}
+	}
+}
