@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -188,11 +189,14 @@ func TestFlushIsRefusedWhileANodeWouldMissIt(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runScene(t, func(c *Config) { c.Machines, c.Pipeliners, c.Loops, c.Unrecorded = 5, 1, 1, true }, func(s *scene) {
 				s.awaitSettled()
-				l := s.listen(0)
-				l.do("set k v")
+				l, key := s.listen(0), "k"
+				for slices.Contains(s.replicasOf(key), 3) && slices.Contains(s.replicasOf(key), 4) {
+					key += "k" // it has to keep its quorum
+				}
+				l.do("set " + key + " v")
 				fail(s)
 				s.runFor(5 * time.Second)
-				if flush, get := l.do("flushall"), l.do("get k"); !strings.HasPrefix(flush.String(), "NOQUORUM") || get.String() != "v" {
+				if flush, get := l.do("flushall"), l.do("get "+key); !strings.HasPrefix(flush.String(), "NOQUORUM") || get.String() != "v" {
 					t.Errorf("FLUSHALL says %q, and then GET %q", flush.Raw, get.Raw)
 				}
 			})
