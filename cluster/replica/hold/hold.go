@@ -4,12 +4,12 @@
 // Meanwhile, for the databases of the hold:
 //
 //   - no command of a client begins (server),
-//   - no write gets a timestamp (replica.Replica.WaitForFlush), and
+//   - no write of a key gets a timestamp (replica.Replica.WaitForFlush), and
 //   - a transaction or a read of several keys that ends is repeated (Set.HasHeldSince).
 //
 // So each request takes effect wholly before the flush, or wholly after it.
 //
-// All methods may be called concurrently. They take no lock while nothing is held.
+// All methods may be called concurrently. Those of Set take no lock while nothing is held.
 package hold
 
 import (
