@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"errors"
 	"math/rand/v2"
 	"strconv"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
@@ -274,5 +276,47 @@ func (v *randomTransfer) runIncrements() {
 	}
 	if failed > len(all)/10 {
 		v.t.Errorf("seed %d: %d of %d failed", v.seed, failed, len(all))
+	}
+}
+
+// A transaction has a grant and waits for its term when the lead is asked for. It gets that term, because a new lead
+// cannot come while the grant is held.
+func TestTransactionDoesNotWaitForItsOwnGrant(t *testing.T) {
+	inStrictScene(t, func(s *txnScene) {
+		w := s.awaitingTerm(func() *clientRequest { return s.run(s.a, "alone A2; incr A2") }, "1,")
+		s.flowFor(50 * time.Millisecond)
+		second := s.run(s.a, "alone A1; incr A1") // finds the lead here
+		s.flowFor(50 * time.Millisecond)
+		partition := s.ring.PartitionOf(ring.TokenOf(0, []byte(s.tags.Replace("A1"))))
+		isGiven := func() bool {
+			answers, _, err := s.a.GiveLead(s.b.id, &owner.Request{Epoch: s.ring.Epoch, Partitions: []ring.Partition{partition}})
+			return err == nil && answers[0] != owner.Later
+		}
+		began := time.Now()
+		if isGiven() {
+			t.Fatal("no grant is held")
+		}
+		for w.end(); !isGiven(); s.flowFor(5 * time.Millisecond) {
+			if time.Since(began) > owner.Patience/4 {
+				t.Error("the lead is not given up")
+				break
+			}
+		}
+		s.expect(w.request, w.reply)
+		s.expect(second, "1,")
+	})
+}
+
+// A write gets as much time for handovers at the node of its client as it does by way of another node.
+func TestLocalWriteOutlastsHandovers(t *testing.T) {
+	for wait, want := range map[time.Duration]error{2 * time.Second: nil, longWait: op.ErrChanging} {
+		inLeadScene(t, func(s *leadScene) {
+			sets, resume := s.queueSets(0, strconv.Itoa)
+			time.Sleep(wait)
+			resume()
+			if s.await(sets...); !errors.Is(sets[0].Err, want) {
+				t.Errorf("after %v: %v, want %v", wait, sets[0].Err, want)
+			}
+		})
 	}
 }

@@ -168,7 +168,7 @@ func (h termHost) AwaitWrites(func(ring.Partition) bool) {
 	h.n.node.Options.Replica.Exclusively(func() {})
 }
 func (h termHost) Complete(p ring.Partition) bool       { return h.n.node.Owner.Lacks(p) == 0 }
-func (h termHost) Lead(p ring.Partition) (uint32, bool) { return h.n.node.Owner.Lead(p) }
+func (h termHost) Lead(p ring.Partition) (uint32, bool) { return h.n.node.Owner.LeadForTerm(p) }
 
 func (h termHost) ChangedSince(p ring.Partition, e ring.Epoch) bool {
 	return h.n.node.ChangedSince(p, e)

@@ -69,7 +69,7 @@ func (h termHost) Epoch(r *ring.Ring) ring.Epoch { return quorum.EpochOf(r) }
 
 func (h termHost) NewerRing(id ring.NodeID, epoch ring.Epoch) { h.n.member.NewerRing(id, epoch) }
 
-func (h termHost) Lead(p ring.Partition) (count uint32, held bool) { return h.Owner.Lead(p) }
+func (h termHost) Lead(p ring.Partition) (count uint32, held bool) { return h.Owner.LeadForTerm(p) }
 
 func (h termHost) Complete(p ring.Partition) bool { return h.Owner.Lacks(p) == 0 }
 

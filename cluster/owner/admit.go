@@ -97,10 +97,10 @@ func (t *Table) Admit(g *Grant, p ring.Partition, i Intent) Need {
 			}
 			return i.strictNeed(word, g.Tenure.Term, g.Tenure.Swept())
 		}
-		if g.Lead == word/leadUnit {
+		if count, _ := t.LeadForTerm(p); g.Lead == count {
 			return GetTerm
 		}
-		t.Release(g) // a lead that has ended gets no term
+		t.Release(g) // its lead gets no term any more
 	}
 }
 

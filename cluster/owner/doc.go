@@ -26,7 +26,7 @@
 //
 // A lead that ends admits nothing new, but the operations that hold a grant finish. A transaction could not
 // run again once another of its nodes has committed. A grant is lost only if its operation outlasts
-// Patience, or if the process has paused.
+// Patience, or if the process has paused. While the next holder waits, the old lead still gets a term.
 //
 // Where each data centre has its own primaries, its replicas of a partition also have a lead among themselves, for
 // operations at local levels (local.go). Strict keys never use it.

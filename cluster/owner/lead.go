@@ -15,6 +15,7 @@ type lead struct {
 	changed   time.Time // when the lead last came or went
 	notBefore time.Time // this node does not ask for it earlier
 	waiters   []uint64
+	lingers   bool // it has ended only because another node has asked, which waits for its grants
 
 	// Of the latest request:
 	round        uint64
@@ -91,6 +92,17 @@ func (t *Table) breaks(r rule) bool { return invariant.Enabled && t.broken == r 
 func (t *Table) Lead(p ring.Partition) (count uint32, held bool) {
 	word := t.at(p).word.Load()
 	return word / leadUnit, word&leads != 0 || word&hasRivals == 0
+}
+
+// LeadForTerm is Lead, except that a lead counts as held while its next holder waits for its grants. Their
+// operations need a term to end. Without one they would wait for a new lead, which waits for them.
+func (t *Table) LeadForTerm(p ring.Partition) (count uint32, held bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if count, held = t.Lead(p); !held && t.at(p).lingers {
+		return count - 1, true
+	}
+	return count, held
 }
 
 // Holder returns the node that had better run the operations of a partition because it has the lead, or 0.
@@ -295,13 +307,14 @@ func (t *Table) comesFirst(s *partition, other ring.NodeID, stamp hlc.Timestamp)
 // giveUp gives a lead to another node as soon as no grant is held. This node does not ask for the lead
 // again before the other one has had it. Otherwise a busy first replica would never let it go.
 func (s *partition) giveUp(now time.Time, to ring.NodeID, epoch ring.Epoch, patience time.Duration, a *Actions) Answer {
-	notBefore := s.notBefore
+	notBefore, lingers := s.notBefore, s.lingers
 	if s.state == holding {
-		notBefore = now.Add(patience)
+		notBefore, lingers = now.Add(patience), true
 	}
 	s.abandon(now, a)
 	s.holder, s.holderEpoch, s.notBefore = to, epoch, notBefore
 	if !s.endEras(now, patience) {
+		s.lingers = lingers
 		return Later
 	}
 	if soon := now.Add(minHold); soon.Before(notBefore) {
@@ -316,7 +329,7 @@ func (s *partition) giveUp(now time.Time, to ring.NodeID, epoch ring.Epoch, pati
 
 // end ends the lead, and forgets who has it.
 func (s *partition) end(now time.Time) {
-	if s.holder, s.notBefore = 0, (time.Time{}); s.state == holding {
+	if s.holder, s.notBefore, s.lingers = 0, (time.Time{}), false; s.state == holding {
 		s.state, s.changed = idle, now
 		s.word.Add(leadUnit - leads)
 	}

@@ -217,3 +217,37 @@ func TestLeaderFinishesTheEntriesThatItInherits(t *testing.T) {
 		}
 	}).report(t)
 }
+
+// A cut link lets the second replica ask for the lead at any moment of the first one's election. A script that has
+// got its grant by then must not keep the lead from both until grants are revoked.
+func TestLeadPassesDuringAnElection(t *testing.T) {
+	const way = 14 * time.Millisecond // the survey of an election outlasts the shortest lead
+	for moment := range 4 {
+		playJournalScene(t, *fromSeed, 0, func(s *journalScene) {
+			s.net.Steady(way)
+			s.cut(s.a, s.c)
+			s.runFor(time.Second)
+			s.finish(s.add(s.c, s.z, s.x))
+			s.runFor(200 * time.Millisecond)
+			sent := []*Command{s.command(s.a, "incr", "{x}plain")}
+			var rival *Command
+			for i := range 4 {
+				if i == moment {
+					rival = s.add(s.c, s.z, s.x)
+				}
+				if i == 3 { // a has the lead, and no term
+					sent = append(sent, s.add(s.a, s.x2))
+				}
+				s.runFor(10 * time.Millisecond)
+			}
+			for _, c := range sent {
+				if s.finish(c); c.Outcome != Acknowledged || c.Done-c.At >= owner.Patience {
+					s.fail("available", "%v", c)
+				}
+			}
+			if s.finish(rival); rival.Outcome != Acknowledged { // it may wait for a recovery across the cut
+				s.fail("available", "%v", rival)
+			}
+		}).report(t)
+	}
+}

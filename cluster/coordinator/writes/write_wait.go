@@ -13,6 +13,9 @@ import (
 // awaitLead enters the state leading: it gets the lead, or has the node that leads run the write.
 func (w *writeOp) awaitLead() {
 	w.Keep()
+	if w.HasLocalClient() { // the sender of any other write does that
+		w.c.node.AllowHandover(&w.To.Deadline, w.To.Levels.Timeout)
+	}
 	c, lead, left := w.c, w.To.Lead(), w.To.Deadline.Left(time.Now())
 	if c.node.View().Leaving {
 		w.enter(w.end(w.turnedAway()))
