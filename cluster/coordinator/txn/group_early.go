@@ -12,19 +12,20 @@ import (
 // earlyProtocol is the first protocol whose nodes let scans wait for a run on several partitions.
 const earlyProtocol = 13
 
-// answerEarly answers the transactions of a committed run if it is shared, and otherwise returns nil. Events and
-// messages come before a reply, and a level above a majority asks for more than the votes prove.
-func (d *detached) answerEarly() (applied func()) {
+// answerEarly answers the transactions of a committed run if it is shared, and reports whether it has. The caller then
+// ends it in hold.Answered. Events and messages come before a reply, and a level above a majority asks for more than
+// the votes prove.
+func (d *detached) answerEarly() bool {
 	p, isShared := d.programs.(*sharedProgram)
 	isQuiet := len(d.after) == 0 && d.publication == nil && d.c.node.Notifies() == 0
 	isAllowed := d.job.To.Levels.W == op.Quorum && d.c.node.AllSpeak(earlyProtocol)
-	if mayAnswer := isShared && isQuiet && isAllowed; !mayAnswer || vary.Ride.IsSkipped() {
-		return nil
+	mayAnswer := isShared && isQuiet && isAllowed && !vary.Ride.IsSkipped()
+	if !mayAnswer || !d.c.node.Options.Replica.Holds().Answered.TryBegin() {
+		return false
 	}
-	applied = d.c.node.Options.Replica.Holds().Answered.Begin()
 	p.endIdleGroup()
 	p.finish(nil)
-	return applied
+	return true
 }
 
 // endIdleGroup ends the group unless transactions wait in it. So the next one of a lone client need not wait for this run.

@@ -104,9 +104,9 @@ func (d *detached) commitVoters(run journal.Run, voters []*remote) error {
 	}
 	isCommitted := !unsure
 	if isCommitted {
-		if applied := d.answerEarly(); applied != nil {
+		if d.answerEarly() {
 			d.lastRun = true
-			defer applied()
+			defer d.c.node.Options.Replica.Holds().Answered.End()
 		}
 		refusal, unsure = d.poll(voters, d.chooseReporting(), nil, b.apply)
 	}

@@ -2,42 +2,37 @@ package hold
 
 import (
 	"context"
-	"slices"
+	"math"
 	"sync"
+
+	"golang.org/x/sync/semaphore"
 )
 
 // Answered is the commits whose clients have their replies before the replicas have the effects. A flush waits for
 // them, because its checkpoints must have every acknowledged write. The zero value has none.
 type Answered struct {
-	mu   sync.Mutex
-	open []chan struct{}
+	once sync.Once
+	open *semaphore.Weighted // a commit takes one unit, and Await all
 }
 
-// Begin adds a commit, which must not wait for a hold any more. applied must be called once.
-func (a *Answered) Begin() (applied func()) {
-	done := make(chan struct{})
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.open = append(a.open, done)
-	return func() {
-		close(done)
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		a.open = slices.DeleteFunc(a.open, func(c chan struct{}) bool { return c == done })
-	}
+const allUnits = math.MaxInt64
+
+func (a *Answered) units() *semaphore.Weighted {
+	a.once.Do(func() { a.open = semaphore.NewWeighted(allUnits) })
+	return a.open
 }
+
+// TryBegin adds a commit, which must not wait for a hold any more. It returns false while a flush waits.
+func (a *Answered) TryBegin() bool { return a.units().TryAcquire(1) }
+
+// End says that a commit is applied.
+func (a *Answered) End() { a.open.Release(1) }
 
 // Await returns when the commits that are open now are applied.
 func (a *Answered) Await(ctx context.Context) error {
-	a.mu.Lock()
-	open := slices.Clone(a.open)
-	a.mu.Unlock()
-	for _, done := range open {
-		select {
-		case <-done:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+	err := a.units().Acquire(ctx, allUnits)
+	if err == nil {
+		a.open.Release(allUnits)
 	}
-	return nil
+	return err
 }
