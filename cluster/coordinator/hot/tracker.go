@@ -2,6 +2,7 @@ package hot
 
 import (
 	"math"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -51,7 +52,7 @@ type Stream struct {
 	base    uint64 // first request of the range that the next sample represents
 	length  uint64 // length of that range
 	stride  uint64 // length of later ranges
-	random  uint64
+	random  rand.PCG
 	taken   int    // samples since the stride was last chosen or doubled
 	seen    uint64 // number of requests when the stride was chosen
 	chosen  time.Time
@@ -69,8 +70,8 @@ func New(seed uint64, enter float64) *Tracker {
 	}
 	t := &Tracker{enter: enter}
 	for i, s := range t.streams() {
-		s.keys, s.random, s.base, s.stride = NewSummary(counters), seed+uint64(i), 1, 1
-		s.length = 1
+		s.keys, s.base, s.stride, s.length = NewSummary(counters), 1, 1, 1
+		s.random.Seed(seed, uint64(i))
 		s.next.Store(1)
 	}
 	return t
@@ -108,13 +109,8 @@ func (s *Stream) Sample(n uint64, token ring.Token, part ring.Partition, db uint
 
 // draw chooses the next sample. The caller holds mu.
 func (s *Stream) draw() {
-	// splitmix64 (Steele, Lea, Flood, 2014)
-	s.random += 0x9e3779b97f4a7c15
-	x := s.random
-	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
-	x = (x ^ x>>27) * 0x94d049bb133111eb
 	s.length = s.stride
-	s.next.Store(s.base + (x^x>>31)%s.length)
+	s.next.Store(s.base + s.random.Uint64()%s.length)
 }
 
 // tick decays the counts up to now and chooses the stride. N is the number of requests so far. The

@@ -21,11 +21,10 @@ const (
 	maxFetched = 512
 )
 
-// fetchIfLacking comes before some steps are sent or guessed.
+// fetchIfLacking comes before some steps are guessed.
 func (d *detached) fetchIfLacking(steps []op.Step) {
 	lacks := func(s op.Step) bool { return d.guesser.Lacks(&s, ring.TokenOf(s.DB, s.Key)) }
-	guesses := d.guesser != nil && !d.defers
-	if v := d.local.v; !guesses || len(v.Ring.Members) <= v.Ring.N || !slices.ContainsFunc(steps, lacks) {
+	if v := d.local.v; len(v.Ring.Members) <= v.Ring.N || !slices.ContainsFunc(steps, lacks) {
 		return
 	}
 	if d.lacked++; d.lacked != 2 {

@@ -15,9 +15,9 @@ import (
 // A step at this node takes a round trip too, if its key needs a probe. So once a script has met such a key, it
 // postpones the steps whose replies it ignores, like those at other nodes. They then share their probes.
 
-// postpone keeps a step of this node for the next exchange, and reports whether it has.
+// postpone keeps a step of this node for the next exchange, and reports whether it has. The run must be guessing.
 func (d *detached) postpone(s *op.Step, token ring.Token) bool {
-	isIgnored := d.guesser != nil && s.Needs == op.OnlySuccess
+	isIgnored := s.Needs == op.OnlySuccess
 	keepsOrder := !d.local.isShared && !d.ordersEvents()
 	gains := d.hasProbed && len(d.postponed)+inflight.SizeOf(s.Key, s.Args) <= vary.Unchecked.Or(maxUnchecked)
 	if !isIgnored || !keepsOrder || !gains {
@@ -32,16 +32,17 @@ func (d *detached) postpone(s *op.Step, token ring.Token) bool {
 
 // runHere runs the postponed steps, and then others.
 func (d *detached) runHere(steps []*op.Step) error {
+	if len(d.postponed) == 0 {
+		return d.local.runClaimed(steps, nil)
+	}
 	var earlier []*op.Step
 	for r := codec.NewReader(d.postponed); r.More(); {
 		if earlier = append(earlier, message.ReadStep(&r, d.c.node.Options.Ops)); r.Failed() {
 			return wire.ErrMalformed
 		}
 	}
-	if d.postponed = nil; len(earlier) > 0 {
-		steps = append(earlier, steps...)
-	}
-	if err := d.local.runClaimed(steps, nil); err != nil {
+	d.postponed = nil
+	if err := d.local.runClaimed(append(earlier, steps...), nil); err != nil {
 		return err
 	}
 	for _, s := range earlier {

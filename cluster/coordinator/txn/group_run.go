@@ -111,8 +111,10 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 			break
 		}
 	}
-	p.completeDeferred(t)
-	d.settleGuesses()
+	if d.guesser != nil {
+		p.completeDeferred(t)
+		d.settleGuesses()
+	}
 	if t.err == nil && slices.ContainsFunc(p.txns, func(m *groupedTxn) bool { return !m.leaves && m.isLate() }) {
 		t.err = message.ErrConflict
 	}

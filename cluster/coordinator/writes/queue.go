@@ -213,6 +213,7 @@ func (c *Coordinator) release(t ring.Token) {
 	}
 	if k.holder != nil && len(k.waiting) > 0 {
 		k.claimEnded = time.Now()
+		k.writesFirst()
 	}
 	k.held, k.holder = false, nil
 	c.runQueue(st, t)

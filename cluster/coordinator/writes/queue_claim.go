@@ -267,7 +267,7 @@ func (l *Claim) expire() {
 	defer done()
 	l.c.node.Metrics.ClaimsExpired.Add(1)
 	for keys := slices.Collect(maps.Keys(l.endLocked())); len(keys) > 0; keys = keys[1:] {
-		for _, waiting := range l.c.queues.writesFirst(keys[0]) {
+		for _, waiting := range l.c.queues.waitingClaims(keys[0]) {
 			keys = slices.AppendSeq(keys, maps.Keys(waiting.claim.evict()))
 		}
 		l.c.release(keys[0])
@@ -290,7 +290,6 @@ func (l *Claim) evict() map[ring.Token]struct{} {
 func (l *Claim) End() {
 	l.mu.Lock()
 	for t := range l.endLocked() {
-		l.c.queues.writesFirst(t)
 		l.c.release(t)
 	}
 }
@@ -305,13 +304,18 @@ func (l *Claim) endLocked() map[ring.Token]struct{} {
 	return held
 }
 
-// writesFirst lets the writes that wait for a held key pass the claims, each of which could use up a
-// lease or several round trips. Writes keep their order, and so do claims, which it returns.
-func (q *queues) writesFirst(t ring.Token) (claims []Queued) {
+// waitingClaims returns the claims that wait for a held key, and puts them behind the writes.
+func (q *queues) waitingClaims(t ring.Token) []Queued {
 	st := q.stripe(t)
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	k := st.keys[t]
+	return st.keys[t].writesFirst()
+}
+
+// writesFirst lets the writes that wait for a held key pass the claims, each of which could use up a
+// lease or several round trips. Writes keep their order, and so do claims, which it returns. The caller holds the
+// stripe's mu.
+func (k *keyQueue) writesFirst() (claims []Queued) {
 	if !k.hasWaitingClaim() {
 		return nil
 	}
