@@ -97,7 +97,7 @@ func (t *Table) Admit(g *Grant, p ring.Partition, i Intent) Need {
 			}
 			return i.strictNeed(word, g.Tenure.Term, g.Tenure.Swept())
 		}
-		if count, _ := t.LeadForTerm(p); g.Lead == count {
+		if count, _ := t.leadForTerm(s); g.Lead == count {
 			return GetTerm
 		}
 		t.Release(g) // its lead gets no term any more

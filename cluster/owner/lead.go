@@ -89,17 +89,23 @@ const (
 func (t *Table) breaks(r rule) bool { return invariant.Enabled && t.broken == r }
 
 // Lead returns how often this node got or lost the lead of a partition, and whether it has it or needs none.
-func (t *Table) Lead(p ring.Partition) (count uint32, held bool) {
-	word := t.at(p).word.Load()
+func (t *Table) Lead(p ring.Partition) (count uint32, held bool) { return t.at(p).leadCount() }
+
+func (s *partition) leadCount() (count uint32, held bool) {
+	word := s.word.Load()
 	return word / leadUnit, word&leads != 0 || word&hasRivals == 0
 }
 
 // LeadForTerm is Lead, except that a lead counts as held while its next holder waits for its grants. Their
 // operations need a term to end. Without one they would wait for a new lead, which waits for them.
 func (t *Table) LeadForTerm(p ring.Partition) (count uint32, held bool) {
+	return t.leadForTerm(t.at(p))
+}
+
+func (t *Table) leadForTerm(s *partition) (count uint32, held bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if count, held = t.Lead(p); !held && t.at(p).lingers {
+	if count, held = s.leadCount(); !held && s.lingers && uint32(s.holds.Load()) > 0 {
 		return count - 1, true
 	}
 	return count, held
