@@ -82,7 +82,8 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		return errors.New("-rounds must be at least 1, and -passes, -terabyte and -against do not go with -publish")
 	}
 	if *publishes {
-		if err := checkPublishable(ctx, *only, *ratio); err != nil {
+		b.passes = 0 // only one round has them, so they give no median
+		if err := b.checkPublishable(ctx, *only, *ratio); err != nil {
 			return err
 		}
 	}

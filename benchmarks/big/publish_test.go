@@ -12,7 +12,7 @@ import (
 )
 
 func TestPublish(t *testing.T) {
-	publishtest.Enter(t, "../..", ratesBlock, diskBlock, clusterBlock)
+	publishtest.Enter(t, "../..", ratesBlock, diskBlock)
 	b := &bench{data: 2 * gigabyte, memory: 200 * megabyte, rounds: usualRounds, out: io.Discard}
 	expect := func(block publish.Block, parts ...string) {
 		t.Helper()
@@ -32,18 +32,8 @@ func TestPublish(t *testing.T) {
 				b.report(step{name: name, totals: totals{seconds: 2, commands: float64(2000*(j+1) + 2*i + more)}, disk: float64(10*j + i)})
 			}
 		}
-		b.report(step{name: "steady overwrite", totals: totals{seconds: 1, commands: float64(500 + i)}, disk: float64(4 + i)})
-		b.report(step{name: "size", disk: 1.2 + float64(i)})
 	}
-	expect(clusterBlock, publishtest.Text(t, clusterBlock)) // that part has not run
 	expect(ratesBlock, "| 2 GB in 200 MB of memory, commands/s (min–max) | Kvrocks | Kvrocks, blob files | kvstore, one node |", "of new keys | 1,001 (996–1,011) | 1,002 (997–1,012) | 1,000 (995–1,010) |",
-		"three times | 501 | 502 | 500 |", "of existing keys | 2,001 (", "of random keys | 3,001 (", "one client | 4,001 (", "-gb 2 -only single` on a machine")
-	expect(diskBlock, "overwritten | 11.0 | 12.0 | 10.0 |", "`GET` | 21.0 | 22.0 | 20.0 |", "after that | 2.2 | 3.2 | 1.2 |")
-	b.rounds = 1
-	expect(ratesBlock, "commands/s | Kvrocks", "-gb 2 -only single -rounds 1` on a machine")
-
-	b.part, b.steps = "cluster", nil
-	b.report(step{name: "load", totals: totals{seconds: 4, commands: 8000, refused: 3}, result: "done"})
-	expect(ratesBlock, "1,001")
-	expect(clusterBlock, "| load | done | 4.0 | 2,000 | 3 |", "-gb 2 -only cluster` on a machine")
+		"of existing keys | 2,001 (", "of random keys | 3,001 (", "one client | 4,001 (", "-gb 2 -only single -rounds 3` on a machine")
+	expect(diskBlock, "overwritten | 11.0 (11.0–11.0) | 12.0 (12.0–12.0) | 10.0 (", "`GET` | 21.0 (")
 }

@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"kvstore/benchmarks/harness"
@@ -92,7 +93,7 @@ func (b *bench) kvrocks(settings ...string) func(context.Context) error {
 // single measures one server, and removes it.
 func (b *bench) single(ctx context.Context, s *lab.Server, address string) error {
 	defer b.remove(s)
-	d, isFirst := b.newDataset(address), !b.hasRun(b.part)
+	d, isFirst := b.newDataset(address), !slices.ContainsFunc(b.steps, func(s step) bool { return s.part == b.part })
 	if err := b.load(ctx, d, s); err != nil {
 		return err
 	}

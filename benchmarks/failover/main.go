@@ -164,7 +164,7 @@ func (b *bench) all(ctx context.Context) (err error) {
 	table.Add("fault", "system", "gap before", "gap in writes", "gap in reads", "over 100 ms", "errors", "acknowledged", "lost", "requests")
 	for _, fault := range slices.Repeat(b.faults, b.rounds) {
 		for _, s := range systems {
-			if !slices.Contains(b.systems, s.name) {
+			if !slices.Contains(b.systemsFor(fault), s.name) {
 				continue
 			}
 			fmt.Fprintf(b.progress, "%s, %s ...\n", fault, s.name)

@@ -40,6 +40,15 @@ func (b *bench) checkPublishable() error {
 	return errors.Join(publish.CheckRounds(b.rounds), publish.Check(killBlock, faultsBlock))
 }
 
+// systemsFor returns the systems that meet a fault. The pages have Redis Cluster only for a kill, because it waits
+// for the same timeout whenever a node is lost.
+func (b *bench) systemsFor(fault string) []string {
+	if b.publish && fault != "kill" {
+		return []string{"profile", "kvstore"}
+	}
+	return b.systems
+}
+
 // cells sums up the rounds of one fault in one system.
 func cells(outcomes []outcome, fault, system string) []string {
 	var gaps, failed, slow []float64
@@ -61,7 +70,7 @@ func (b *bench) writePages(machine string, outcomes []outcome) error {
 	kill.Add(append([]string{"`kill -9` of one node"}, headings...)...)
 	others.Add(append([]string{"fault", "system"}, headings...)...)
 	for _, fault := range b.faults {
-		for _, system := range b.systems {
+		for _, system := range b.systemsFor(fault) {
 			if row := cells(outcomes, fault, system); fault == "kill" {
 				kill.Add(row...)
 			} else {

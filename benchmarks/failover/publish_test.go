@@ -16,12 +16,13 @@ func TestPublish(t *testing.T) {
 	rounds := []outcome{
 		{"kill", "redis", result{writeGap: 20 * time.Second, errors: 9000, slow: 2, acknowledged: 50000}},
 		{"kill", "redis", result{writeGap: time.Second, errors: 4321, acknowledged: 10000, lost: 1}},
-		{"pause", "redis", result{errors: 7}},
+		{"pause", "kvstore", result{errors: 7}},
+		{"pause", "profile", result{errors: 6}},
 		{"kill", "kvstore", result{errors: 8}},
 		{"kill", "redis", result{writeGap: 12340 * time.Millisecond, errors: 1000, slow: 3, acknowledged: 20000}},
 	}
 	old := publishtest.Text(t, faultsBlock)
-	b := &bench{faults: []string{"kill"}, systems: []string{"redis"}, rounds: 3}
+	b := &bench{faults: []string{"kill"}, systems: []string{"redis"}, rounds: 3, publish: true}
 	if err := b.writePages("a machine\n", rounds); err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +35,7 @@ func TestPublish(t *testing.T) {
 	if err := b.writePages("a machine\n", rounds); err != nil {
 		t.Fatal(err)
 	}
-	if got := publishtest.Text(t, faultsBlock); !strings.Contains(got, "| SIGSTOP | Redis Cluster | 0.00 (0.00–0.00) | 7 (7–7) |") || strings.Contains(got, "4,321") {
+	if got := publishtest.Text(t, faultsBlock); !strings.Contains(got, "`dynamo` | 0.00 (0.00–0.00) | 7 (7–7) |") || strings.Contains(got, "Redis Cluster") {
 		t.Errorf("the other faults are\n%s", got)
 	}
 }
