@@ -42,6 +42,7 @@ type waiter struct {
 	hasNews   bool // the first pass has met a stream that is not known to be quiet
 	grouping
 	delivery delivery
+	expiry   expiry
 
 	place *pubsub.Waiter // nil during the first pass
 	timer *time.Timer
@@ -151,7 +152,11 @@ func (w *waiter) look() bool {
 		return w.lookAtStreams()
 	}
 	for ; w.key < len(w.Keys) && !w.session.blocking.isOver(); w.key++ {
-		if q, asks := w.questionAbout(w.key); asks {
+		q, asks := w.questionAbout(w.key)
+		if !asks || q.glance != op.NoGlance {
+			w.expiry.hasDoubt = true
+		}
+		if asks {
 			w.ahead = q.ahead
 			return w.lookAtKey(q)
 		}
@@ -176,7 +181,7 @@ func (w *waiter) questionAbout(i int) (q question, asks bool) {
 	}
 	s, length := w.session, w.session.server.table.Length(w.Sorted)
 	ahead, behind := s.server.hub.Ahead(pubsub.QueueOf(s.client.DB, w.Keys[i], w.Sorted), w.place)
-	return question{length, [][]byte{[]byte(length.Name), w.Keys[i]}, w.glance(ahead), ahead}, !behind
+	return question{length, [][]byte{[]byte(length.Name), w.Keys[i]}, w.glance(ahead), ahead}, !behind || w.expiry.isOverdue
 }
 
 // glance says how far a look may trust the local copy. A push that this copy still lacks wakes the first client
@@ -207,6 +212,8 @@ func (w *waiter) looked() bool {
 		if !s.presence.mayHaveLeft() {
 			return w.isPermitted() && w.take()
 		}
+	case isNumber && length > 0 && w.ahead > 0:
+		w.expiry.hasDoubt = true
 	}
 	w.key++
 	return w.look()
@@ -265,6 +272,9 @@ func isPassing(err error) bool {
 func (w *waiter) endPass() {
 	s := w.session
 	w.state, w.polls, w.early = waiterIdle, w.polls && w.woken.Load(), nil
+	if w.expiry.endPass() {
+		s.blocking.interrupt(waitExpired)
+	}
 	if s.input.ended {
 		s.flow.beginClosing()
 		s.blocking.markGone()
@@ -326,9 +336,12 @@ func (p *pollWork) Run() {
 	if w.state == waiterDone {
 		return
 	}
-	if left := w.untilPoll(); left > 0 {
+	switch left := w.untilPoll(); {
+	case left > 0:
 		w.timer.Reset(left)
-	} else {
+	case w.expiry.postpone(-left):
+		w.timer.Reset(overdueEvery)
+	default:
 		w.session.blocking.interrupt(waitExpired)
 	}
 	w.polls = true
