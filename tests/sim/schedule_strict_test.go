@@ -10,6 +10,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/rpc/wire"
 )
 
 // try sends a request that may fail.
@@ -65,6 +66,30 @@ func TestStrictReplicaClosesItsGap(t *testing.T) {
 			t.Error("the replica had no gap")
 		}
 	})
+}
+
+// Parts of a busy list are overtaken all the time, so each pull is followed by another gap.
+func TestBusyReplicaRefusesNoPartAfterGaps(t *testing.T) {
+	playJournalScene(t, *fromSeed, 0, func(s *journalScene) {
+		s.finish(s.command(s.a, append([]string{"rpush", "{x}list"}, slices.Repeat([]string{"an item"}, 600)...)...))
+		s.net.Steady(2 * time.Millisecond)
+		parts := 0
+		s.hold(func(to int, m *wire.Message) bool {
+			if to != s.c || m.Kind != wire.Replicate && m.Kind != wire.ReplicateMany {
+				return false
+			}
+			parts++
+			return parts%3 == 0
+		})
+		for range 100 {
+			s.command(s.a, "rpush", "{x}list", "more")
+			s.runFor(2 * time.Millisecond)
+		}
+		s.deliver()
+		if m := s.machines[s.c].up().Requests(); m.Missed.Load() > 0 || m.Repairs.Load() <= 3 {
+			s.fail("calm", "%d parts are refused after %d pulls", m.Missed.Load(), m.Repairs.Load())
+		}
+	}).report(t)
 }
 
 // A client that forgets the mode does not weaken a strict key.

@@ -45,6 +45,7 @@ type mergeTask struct {
 	many      bool          // the object is a list of entries
 	isShipped bool          // it comes from another data centre, and no write waits for it
 	pulls     uint8         // how often it has waited; see awaitGap
+	tried     chan struct{} // Done closes it; nil unless mergeAgain waits
 	repaired  bool          // the local copy was damaged, and the other replicas were asked
 	msg       wire.Message  // the answer; here, because it would escape to the heap
 	enc       []byte        // the object after the merge, when stale
@@ -240,6 +241,10 @@ func hasUnseenSibling(held, sent *vclock.Object) bool {
 // it also completes the client's request.
 func (t *mergeTask) Done(err error) {
 	c := t.c
+	if t.tried != nil {
+		defer close(t.tried)
+		t.tried = nil
+	}
 	t.signs.Stop()
 	if t.signs = nil; message.IsDamage(err) && !t.repaired {
 		t.repairRecord(err)

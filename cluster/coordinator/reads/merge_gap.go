@@ -3,6 +3,7 @@ package reads
 import (
 	"bytes"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -70,39 +71,52 @@ func (t *mergeTask) awaitGap() bool {
 	return true
 }
 
-// next takes the first part that waits. If there is none, the gap is closed.
-func (g *gaps) next(name message.KeyName) *mergeTask {
+// take takes all parts that wait. If there are none, the gap is closed.
+func (g *gaps) take(name message.KeyName) []*mergeTask {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	waiting := g.waiting[name]
-	if len(waiting) == 0 {
+	if g.waiting[name] = nil; len(waiting) == 0 {
 		delete(g.waiting, name)
-		return nil
 	}
-	t := waiting[0]
-	waiting[0], g.waiting[name], g.bytes = nil, waiting[1:], g.bytes-t.Size()-gapTaskSize
-	return t
+	return waiting
 }
 
-// closeGap pulls a collection, and merges the parts that have waited. It pulls again for parts that
-// still do not fit.
+// closeGap pulls a collection, and merges the parts that have waited. Those that arrive meanwhile mostly fit then.
+// One that does not gets another pull, so no part is refused unless pulls after its arrival were in vain.
 func (c *Coordinator) closeGap(ctx context.Context, key replica.Key, name message.KeyName) {
-	pulls := uint8(0)
-	for t := c.gaps.next(name); t != nil; t = c.gaps.next(name) {
-		if t.pulls > pulls {
-			pulls = t.pulls
-			c.awaitArriving(t.from)
+	hasPulled := false
+	needsPull := func(t *mergeTask) bool { return !hasPulled || t.pulls > 1 }
+	for parts := c.gaps.take(name); len(parts) > 0; parts = c.gaps.take(name) {
+		if i := slices.IndexFunc(parts, needsPull); i >= 0 {
+			hasPulled = true
+			c.awaitArriving(parts[i].from)
 			c.node.Metrics.Repairs.Add(1)
-			if err := c.Pull(ctx, key, t.from, replica.MergeRule{}); err != nil {
+			if err := c.Pull(ctx, key, parts[i].from, replica.MergeRule{}); err != nil {
 				c.node.Options.Logger.Debug().Bytes("key", key.Name).Err(err).Msg("a collection cannot be fetched from its writer")
 			}
 		}
-		if t.many {
-			c.mergeGroup(t)
-		} else {
-			c.node.Options.Replica.Do(t)
+		for _, t := range parts {
+			c.mergeAgain(ctx, t)
 		}
-		c.node.Options.EndTurn()
+	}
+}
+
+// mergeAgain merges a part that has waited. It returns when that is done, because the next part builds on it.
+func (c *Coordinator) mergeAgain(ctx context.Context, t *mergeTask) {
+	c.gaps.mu.Lock()
+	c.gaps.bytes -= t.Size() + gapTaskSize
+	c.gaps.mu.Unlock()
+	tried := make(chan struct{})
+	if t.tried = tried; t.many {
+		c.mergeGroup(t)
+	} else {
+		c.node.Options.Replica.Do(t)
+	}
+	c.node.Options.EndTurn()
+	select {
+	case <-tried:
+	case <-ctx.Done():
 	}
 }
 
