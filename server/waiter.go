@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -181,6 +182,9 @@ func (w *waiter) questionAbout(i int) (q question, asks bool) {
 	}
 	s, length := w.session, w.session.server.table.Length(w.Sorted)
 	ahead, behind := s.server.hub.Ahead(pubsub.QueueOf(s.client.DB, w.Keys[i], w.Sorted), w.place)
+	if behind { // it looks only for its timeout
+		ahead = math.MaxInt
+	}
 	return question{length, [][]byte{[]byte(length.Name), w.Keys[i]}, w.glance(ahead), ahead}, !behind || w.expiry.isOverdue
 }
 
@@ -212,7 +216,7 @@ func (w *waiter) looked() bool {
 		if !s.presence.mayHaveLeft() {
 			return w.isPermitted() && w.take()
 		}
-	case isNumber && length > 0 && w.ahead > 0:
+	case isNumber && length > 0 && w.ahead > 0, r.Err != nil && !w.expiry.isOverdue:
 		w.expiry.hasDoubt = true
 	}
 	w.key++
@@ -340,7 +344,7 @@ func (p *pollWork) Run() {
 	case left > 0:
 		w.timer.Reset(left)
 	case w.expiry.postpone(-left):
-		w.timer.Reset(overdueEvery)
+		w.timer.Reset(overduePause(-left))
 	default:
 		w.session.blocking.interrupt(waitExpired)
 	}

@@ -4,14 +4,19 @@ import "time"
 
 // A null reply says that there was nothing to take. But a pop leaves elements to earlier clients, which may not take
 // them, or put them back. And a glance may miss a push. So the timeout of such a pop waits until a quorum has shown its
-// keys to be empty.
+// keys to be empty, or has failed to answer.
 
 const (
 	// maxOverdue bounds that wait.
 	maxOverdue = time.Second
-	// overdueEvery is the time between its passes.
-	overdueEvery = 10 * time.Millisecond
+	// firstPause is the time between its first passes.
+	firstPause = 10 * time.Millisecond
 )
+
+// overduePause returns the time until the next pass. It doubles, because many clients may wait behind a stalled one.
+func overduePause(late time.Duration) time.Duration {
+	return min(max(late, firstPause), maxOverdue-late)
+}
 
 // expiry decides when a timeout may end a waiter.
 type expiry struct {
