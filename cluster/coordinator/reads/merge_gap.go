@@ -88,16 +88,25 @@ func (c *Coordinator) closeGap(ctx context.Context, key replica.Key, name messag
 	hasPulled := false
 	needsPull := func(t *mergeTask) bool { return !hasPulled || t.pulls > 1 }
 	for parts := c.gaps.take(name); len(parts) > 0; parts = c.gaps.take(name) {
-		if i := slices.IndexFunc(parts, needsPull); i >= 0 {
+		if slices.ContainsFunc(parts, needsPull) {
 			hasPulled = true
-			c.awaitArriving(parts[i].from)
-			c.node.Metrics.Repairs.Add(1)
-			if err := c.Pull(ctx, key, parts[i].from, replica.MergeRule{}); err != nil {
-				c.node.Options.Logger.Debug().Bytes("key", key.Name).Err(err).Msg("a collection cannot be fetched from its writer")
-			}
+			c.pullFromWriter(ctx, key, parts[len(parts)-1].from) // earlier parts may be those of a dead leader
 		}
 		for _, t := range parts {
 			c.mergeAgain(ctx, t)
+		}
+	}
+}
+
+// pullFromWriter is Pull for a gap. It pauses after a failure, because a busy key asks for the next one at once.
+func (c *Coordinator) pullFromWriter(ctx context.Context, key replica.Key, from ring.NodeID) {
+	c.awaitArriving(from)
+	c.node.Metrics.Repairs.Add(1)
+	if err := c.Pull(ctx, key, from, replica.MergeRule{}); err != nil {
+		c.node.Options.Logger.Debug().Bytes("key", key.Name).Err(err).Msg("a collection cannot be fetched from its writer")
+		select {
+		case <-time.After(inflight.RingWait):
+		case <-ctx.Done():
 		}
 	}
 }
