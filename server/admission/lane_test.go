@@ -7,19 +7,27 @@ import (
 	"time"
 )
 
+// loop stands for the event loop of the clients. Ask reserves nothing, so without it any number of them could pass
+// a gate before the first one begins.
+var loop sync.Mutex
+
 // runOn runs one command on a slot, as a session does, and returns how long it has waited for its turn.
 func runOn(l *Lane, c *Client, slot int, work func()) (waited time.Duration) {
 	woken, began := make(chan struct{}, 1), time.Now()
 	c.Wake = func() { woken <- struct{}{} }
+	loop.Lock()
 	g := l.GateOf(slot)
 	for ; !g.Ask(c, 1, 1); g = l.GateOf(slot) {
+		loop.Unlock()
 		<-woken
+		loop.Lock()
 	}
 	if g.IsBusy() {
 		defer g.Count(slot).Add(-1)
 	}
 	ticket := g.Begin(c, 1, 1)
 	c.Pass()
+	loop.Unlock()
 	waited = time.Since(began)
 	work()
 	g.End(ticket)
