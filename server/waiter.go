@@ -216,7 +216,9 @@ func (w *waiter) looked() bool {
 		if !s.presence.mayHaveLeft() {
 			return w.isPermitted() && w.take()
 		}
-	case isNumber && length > 0 && w.ahead > 0, r.Err != nil && !w.expiry.isOverdue:
+	case isNumber && length > 0 && w.ahead > 0: // the elements are left to earlier clients
+		w.expiry.hasDoubt = true
+	case r.Err != nil && !w.expiry.isOverdue: // the timeout asks once more
 		w.expiry.hasDoubt = true
 	}
 	w.key++
