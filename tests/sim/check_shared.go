@@ -142,7 +142,8 @@ func CheckWinner(commands []*Command) error {
 func CheckNeverMissing(commands []*Command) error {
 	var written *Command // the write that was acknowledged first
 	for _, c := range commands {
-		if c.Outcome == Acknowledged && (c.name() == "set" || c.name() == "append") && c.Reply[0] != '$' && (written == nil || c.Return < written.Return) {
+		creates := c.Outcome == Acknowledged && slices.Contains([]string{"set", "append", "sadd"}, c.name()) && c.Reply[0] != '$'
+		if creates && (written == nil || c.Return < written.Return) {
 			written = c
 		}
 	}
@@ -158,7 +159,7 @@ func CheckNeverMissing(commands []*Command) error {
 			missing = len(c.Words) > 3 && (c.Words[3] == "nx") == (c.Reply == "+OK\r\n")
 		case "setnx":
 			missing = c.Reply == ":1\r\n"
-		case "exists", "strlen":
+		case "exists", "strlen", "scard":
 			missing = c.Reply == ":0\r\n"
 		case "append":
 			missing = parseIntReply([]byte(c.Reply)) <= int64(len(c.Words[2]))

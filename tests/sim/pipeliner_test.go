@@ -192,6 +192,13 @@ var pipelinePlans = []struct {
 		c.Mode, c.Members, c.Partitions, c.Stall = op.Sloppy, 5, 8, 0
 		c.Pipeliners, c.OnChange, c.ThinkTime = 12, 120, 20*time.Millisecond
 	}},
+	{"reads of busy sets while rings come very late", "pipelines and planned changes", func(c *Config) {
+		veryLate(c)
+		c.Mode, c.Pipeliners, c.OnChange, c.ThinkTime, c.Longest = op.Sloppy, 12, 120, 20*time.Millisecond, 1
+		c.Sharing, c.Shared = 100, []SharedKey{
+			{Name: "s", Patterns: []string{"sadd K E B", "scard K", "scard K"}, Promise: NeverMissing, Renewed: 10 * time.Second},
+		}
+	}},
 	{"counters while the number of replicas changes", "contention and late rings", func(*Config) {}},
 	{"INCR beside SET while nodes restart", "handovers and restarts", func(c *Config) { shareOnly(c, rivals[0]) }},
 	{"rivals while nodes join and leave", "handovers and planned changes", func(*Config) {}},

@@ -53,8 +53,8 @@ const (
 // Rest returns the pages that a ticket names.
 func (c *Coordinator) Rest(t op.Ticket) op.Pages { return &replyRest{c, t.Node, t.Number} }
 
-// StartQuery continues a client's read as a query. It copies key and arguments. The query of a strict
-// key is for its leader, which does what a write does, and has that time unless the key is large.
+// StartQuery continues a client's read as a query. It copies key and arguments. A query may wait behind the
+// writes of its key, so it has at least their time. That of a strict key has no more, unless the key is large.
 func (c *Coordinator) StartQuery(r *op.Request, read reads.Query) {
 	key, strict := read.Key, read.Strict
 	if c.queries.count.Add(1) > maxQueries {
@@ -63,6 +63,8 @@ func (c *Coordinator) StartQuery(r *op.Request, read reads.Query) {
 		return
 	}
 	levels, timeout := c.node.LevelsAndTimeout(r.Effective, strict)
+	_, ofWrites := c.node.LevelsAndTimeout(r.Effective, true)
+	timeout = max(timeout, ofWrites)
 	q := &wire.Message{
 		Kind: wire.Write, ID: read.Agreed, Token: key.Token, DB: key.DB, Op: r.Op.WireName(), Proto: r.Proto,
 		R: int16(levels.R), Mode: uint8(levels.Mode), Timeout: timeout,
@@ -97,7 +99,8 @@ func (c *Coordinator) runQuery(r *op.Request, q *wire.Message, strict bool, a de
 }
 
 // query asks one replica after another. The local copy comes first if it has the agreed head.
-// Otherwise the soft primary does, because it can make the writes of the key wait for a moment.
+// Otherwise the soft primary does, because it can make the writes of the key wait for a moment. ErrChanging says that
+// another round may succeed, so a later replica without a copy or a quorum does not hide it.
 func (c *Coordinator) query(ctx context.Context, r *op.Request, q *wire.Message) (err error) {
 	v := c.node.View()
 	partition := v.Ring.PartitionOf(q.Token)
@@ -111,8 +114,11 @@ func (c *Coordinator) query(ctx context.Context, r *op.Request, q *wire.Message)
 	for usable &= place.All() & place.Scope(op.Level(q.R)); usable != 0; {
 		pos := quorum.First(usable, prompt&usable)
 		usable &^= 1 << uint(pos)
-		if err = c.queryAt(ctx, v.IDAt(partition, pos), r, q); err == nil || errors.Is(err, op.ErrTimeout) {
-			return err
+		switch last := c.queryAt(ctx, v.IDAt(partition, pos), r, q); {
+		case last == nil, errors.Is(last, op.ErrTimeout):
+			return last
+		case !errors.Is(err, op.ErrChanging), !errors.Is(last, op.ErrNoQuorum):
+			err = last
 		}
 	}
 	return cmp.Or(err, op.ErrNoQuorum)
@@ -178,23 +184,23 @@ func (c *Coordinator) queryWithMemory(ctx context.Context, r *op.Request, q *wir
 		c.queries.running <- struct{}{}
 		defer func() { <-c.queries.running }()
 		if r.Out = r.Out[:0]; !strict {
-			// A strict read whose replicas agreed needs the leader after all, if the key has changed since.
-			if err := c.query(ctx, r, q); q.Mode != uint8(op.Strict) || !errors.Is(err, op.ErrChanging) {
+			// The ring may have changed since the replicas answered. So may a strict key, which then needs its leader.
+			if err := c.query(ctx, r, q); !errors.Is(err, op.ErrChanging) {
 				return err
 			}
 		}
-		return c.queryLeader(ctx, r, q)
+		if q.ID == 0 && (strict || q.Mode == uint8(op.Strict)) {
+			c.node.Metrics.StrictLeaderReads.Add(1)
+		}
+		return c.queryThroughChanges(ctx, r, q)
 	})
 }
 
-// queryLeader is query for a strict key. It asks again while the leader changes.
-func (c *Coordinator) queryLeader(ctx context.Context, r *op.Request, q *wire.Message) error {
-	if q.ID == 0 {
-		c.node.Metrics.StrictLeaderReads.Add(1)
-	}
+// queryThroughChanges is query, and asks again while the ring or the leader of a strict key changes.
+func (c *Coordinator) queryThroughChanges(ctx context.Context, r *op.Request, q *wire.Message) error {
 	for end := time.Now().Add(q.Timeout); ; time.Sleep(inflight.RingWait) {
 		err := c.query(ctx, r, q)
-		if errors.Is(err, op.ErrChanging) { // the last replica does not lead
+		if errors.Is(err, op.ErrChanging) { // a replica does not lead, or has another ring
 			if err = op.ErrNoQuorum; !c.isBusyWith(q.Token) {
 				q.Flags |= queryInsists
 			}

@@ -143,8 +143,12 @@ func (c *Coordinator) answerQuery(operation *op.Op, q *wire.Message) (a wire.Mes
 // beginReply runs the operation of a query.
 func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message) (a wire.Message, err error) {
 	v, key := c.node.View(), replica.Key{Token: q.Token, DB: q.DB, Name: q.Key}
-	hasCopy := v != nil && v.Local[v.Ring.PartitionOf(q.Token)] >= 0 && c.node.IsSourceOf(key)
-	if operation == nil || operation.Write || !hasCopy {
+	switch {
+	case v == nil, operation == nil, operation.Write:
+		return a, op.ErrNoQuorum
+	case v.Local[v.Ring.PartitionOf(q.Token)] < 0:
+		return a, op.ErrChanging
+	case !c.node.IsSourceOf(key):
 		return a, op.ErrNoQuorum
 	}
 	r.view = c.node.Options.Replica.NewView(key)
