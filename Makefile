@@ -180,8 +180,8 @@ bench: ## compare with redis-server, side by side, and print the table
 bench-results: ## measure the tables and the chart of benchmarks/README.md, and write them; needs Redis and Kvrocks
 	go run ./benchmarks -publish
 
-bench-scale: ## measure 3 to 60 nodes, write the table of docs/internals/scale.md, and count at 100 simulated nodes
-	go run ./benchmarks -publish -only scale
+bench-scale: ## measure 3 to 60 nodes, and count at 100 simulated nodes
+	go run ./benchmarks -only scale
 	go test ./tests/sim -run '^TestScale$$|DeadMachineHoldsUp|WorkFalls|ManyMachinesServe' -count=1 -v -timeout 0 -scale=100 -loaded=30
 
 bench-big: ## measure GB=4 of data a node in a tenth as much memory, beside Kvrocks and in a cluster; needs root

@@ -93,7 +93,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	f.BoolVar(&o.memory, "memory", false, "also load 10 million keys, and show resident memory and the start after kill -9")
 	f.StringVar(&o.program, "program", "", "measure the executable `file` instead of building the working tree")
 	f.StringVar(&o.against, "against", "", "compare with another build of kvstore, the executable `file`, instead of Redis")
-	f.BoolVar(&o.publish, "publish", false, "write the results into the pages; the parts are "+strings.Join(publishedParts, ", ")+", or with -only one of them, scale or ways")
+	f.BoolVar(&o.publish, "publish", false, "write the results into the pages; the parts are "+strings.Join(publishedParts, ", ")+", or with -only one of them or ways")
 	f.StringVar(&o.csv, "csv", "", "write every run to `file`")
 	f.StringVar(&o.profiles, "profile", "", "write profiles of the kvstore nodes, one run of each workload, to `directory`")
 	f.StringVar(&o.dir, "dir", "", "put the data into a temporary directory under `directory`")
@@ -127,7 +127,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	case o.only == "pgo" && o.profiles == "":
 		return o, errors.New("-only pgo needs -profile")
 	case o.publish && !o.isPublishable():
-		return o, fmt.Errorf("-publish goes with -only %s, scale or ways, but not with other parts, -against, -delay, -match or -short", strings.Join(publishedParts, ", "))
+		return o, fmt.Errorf("-publish goes with -only %s or ways, but not with other parts, -against, -delay, -match or -short", strings.Join(publishedParts, ", "))
 	case o.against != "" && (o.memory || o.only != "" && o.only != "one" && o.only != "three"):
 		return o, errors.New("-against compares the parts one and three only")
 	case o.publish:
@@ -138,7 +138,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 
 // isPublishable reports whether the options measure what the pages describe.
 func (o options) isPublishable() bool {
-	whole := slices.Contains(append([]string{"", "scale", "ways"}, publishedParts...), o.only) && o.match.String() == ""
+	whole := slices.Contains(append([]string{"", "ways"}, publishedParts...), o.only) && o.match.String() == ""
 	usual := o.against == "" && o.delay == 0
 	return whole && usual && !o.short
 }

@@ -28,7 +28,7 @@ func TestParse(t *testing.T) {
 		{"-publish -only application", 3, "application", ""},
 		{"-only pgo", 0, "", "needs -profile"},
 		{"-publish -only tls", 0, "", "-publish goes with"},
-		{"-publish -only scale", 5, "scale", ""},
+		{"-publish -only ways", 5, "ways", ""},
 		{"-publish -rounds 2", 0, "", "-publish needs -rounds 3 or more"},
 		{"-publish -short", 0, "", "-publish goes with"},
 		{"-publish -match SET", 0, "", "-publish goes with"},

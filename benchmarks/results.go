@@ -27,9 +27,8 @@ var (
 	tailBlock        = publish.Block{Page: resultsPage, Name: "tail"}
 	jobsBlock        = publish.Block{Page: "docs/use/queues.md", Name: "jobs"}
 	bullMQBlock      = publish.Block{Page: publish.Readme, Name: "bullmq"}
-	scaleBlock       = publish.Block{Page: publish.ScalePage, Name: "nodes"}
 	waysBlock        = publish.Block{Page: resultsPage, Name: "ways"}
-	allBlocks        = []publish.Block{stringsBlock, typesBlock, clusterBlock, copiesBlock, applicationBlock, tailBlock, jobsBlock, bullMQBlock, scaleBlock, waysBlock}
+	allBlocks        = []publish.Block{stringsBlock, typesBlock, clusterBlock, copiesBlock, applicationBlock, tailBlock, jobsBlock, bullMQBlock, waysBlock}
 )
 
 // publishedParts are the parts that -publish measures without -only.
@@ -64,7 +63,7 @@ func (b *bench) published(part string) publish.Run {
 }
 
 // writePages replaces the blocks of a part, which has made comparisons. The parts
-// scale, ways, tail and bullmq write their own.
+// ways, tail and bullmq write their own.
 func (b *bench) writePages(part string, comparisons []*comparison) error {
 	run := b.published(part)
 	switch part {

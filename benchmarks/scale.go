@@ -54,10 +54,7 @@ func (b *bench) scale(ctx context.Context) error {
 			table.Rows[1+i] = append(table.Rows[1+i], strings.TrimSuffix(harness.Decimals(f, 1), ".0"))
 		}
 	}
-	if err := table.Write(b.out); err != nil || !b.publish {
-		return err
-	}
-	return b.published("scale").Write(scaleBlock, table.Markdown())
+	return table.Write(b.out)
 }
 
 // measureCluster returns a column of the table of scale.
