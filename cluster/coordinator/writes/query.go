@@ -85,9 +85,8 @@ func (c *Coordinator) StartQuery(r *op.Request, read reads.Query) {
 // runQuery gives a query one timeout, and another while it waits for a moving backlog.
 func (c *Coordinator) runQuery(r *op.Request, q *wire.Message, strict bool, a deadline.Attempt, d deadline.Deadline) {
 	c.node.Options.Collections.Go(d.At(), func(ctx context.Context) {
-		m := *q
-		r.Err = c.queryWithMemory(ctx, r, &m, strict)
-		if isLate := errors.Is(r.Err, op.ErrTimeout) || errors.Is(r.Err, op.ErrNoQuorum); isLate && c.node.AllowRepeat(&d, a) {
+		r.Err = c.queryThroughRings(ctx, r, q, strict)
+		if isUnanswered(r.Err) && c.node.AllowRepeat(&d, a) {
 			c.runQuery(r, q, strict, deadline.Attempt{Sent: a.Sent, Began: time.Now(), Timeout: a.Timeout}, d)
 			return
 		}
@@ -173,6 +172,26 @@ func (p *replyRest) Close() {
 	})
 }
 
+// queryThroughRings runs a query, and repeats it if its partition has changed meanwhile, here or at a replica. Like
+// other reads, it has the time of a handover for that. Other queries run meanwhile.
+func (c *Coordinator) queryThroughRings(ctx context.Context, r *op.Request, q *wire.Message, strict bool) error {
+	for d := c.node.Deadline(time.Now(), q.Timeout); ; time.Sleep(inflight.RingWait) {
+		m, v := *q, c.node.View()
+		err := c.queryWithMemory(ctx, r, &m, strict)
+		hasMoved := errors.Is(err, op.ErrChanging) || isUnanswered(err) && c.node.View().Changed(v.Ring.PartitionOf(q.Token), v)
+		if hasMoved && r.Levels.Timeout == 0 {
+			c.node.AllowHandover(&d, q.Timeout)
+		}
+		if !hasMoved || d.Left(time.Now()) <= 2*inflight.RingWait || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+func isUnanswered(err error) bool {
+	return errors.Is(err, op.ErrTimeout) || errors.Is(err, op.ErrNoQuorum)
+}
+
 // queryWithMemory runs a query, and repeats it while a node is short of memory. Other queries run meanwhile.
 func (c *Coordinator) queryWithMemory(ctx context.Context, r *op.Request, q *wire.Message, strict bool) error {
 	hasTried := false
@@ -184,20 +203,20 @@ func (c *Coordinator) queryWithMemory(ctx context.Context, r *op.Request, q *wir
 		c.queries.running <- struct{}{}
 		defer func() { <-c.queries.running }()
 		if r.Out = r.Out[:0]; !strict {
-			// The ring may have changed since the replicas answered. So may a strict key, which then needs its leader.
-			if err := c.query(ctx, r, q); !errors.Is(err, op.ErrChanging) {
+			// A strict read whose replicas agreed needs the leader after all, if the key has changed since.
+			if err := c.query(ctx, r, q); q.Mode != uint8(op.Strict) || !errors.Is(err, op.ErrChanging) {
 				return err
 			}
 		}
-		if q.ID == 0 && (strict || q.Mode == uint8(op.Strict)) {
-			c.node.Metrics.StrictLeaderReads.Add(1)
-		}
-		return c.queryThroughChanges(ctx, r, q)
+		return c.queryLeader(ctx, r, q)
 	})
 }
 
-// queryThroughChanges is query, and asks again while the ring or the leader of a strict key changes.
-func (c *Coordinator) queryThroughChanges(ctx context.Context, r *op.Request, q *wire.Message) error {
+// queryLeader is query for a strict key. It asks again while the leader changes.
+func (c *Coordinator) queryLeader(ctx context.Context, r *op.Request, q *wire.Message) error {
+	if q.ID == 0 {
+		c.node.Metrics.StrictLeaderReads.Add(1)
+	}
 	for end := time.Now().Add(q.Timeout); ; time.Sleep(inflight.RingWait) {
 		err := c.query(ctx, r, q)
 		if errors.Is(err, op.ErrChanging) { // a replica does not lead, or has another ring
