@@ -102,6 +102,30 @@ func TestQueryTakesNoLeadFromALeaderWithABacklog(t *testing.T) {
 	}
 }
 
+// The other replicas leave the lead to it because of its backlog, so it has to answer although it lacks the key.
+func TestBusyLeaderAnswersQueriesWhileItIsFilled(t *testing.T) {
+	inStrictScene(t, func(s *txnScene) {
+		s.expect(s.plain(s.a, "incr A1"), "1")
+		s.flowFor(time.Second)
+		name := []byte(s.tags.Replace("A1"))
+		key := replica.Key{Token: ring.TokenOf(0, name), Name: name}
+		s.a.store.mu.Lock()
+		clear(s.a.store.records)
+		s.a.store.mu.Unlock()
+		s.a.node.SetFilled(s.ring.PartitionOf(key.Token), false)
+		s.expect(s.plain(s.a, "incr A2"), "1")
+		pass := func() { s.holdFor(500*time.Millisecond, func(envelope) bool { return false }, s.a.node.Progress.Moved) }
+		pass()
+		r := &clientRequest{done: make(chan struct{})}
+		r.Op, r.Owner = s.b.node.Options.Ops["get"], r
+		s.b.writes.StartQuery(&r.Request, reads.Query{Key: key, Strict: true})
+		if pass(); !r.finished() {
+			t.Error("the query waits for the end of the backlog")
+		}
+		s.expect(r, "1")
+	})
+}
+
 func TestSlowBranchShowsThatItRuns(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
 		time.Sleep(longWait)

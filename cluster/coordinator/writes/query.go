@@ -34,7 +34,8 @@ const (
 	queryFound
 	// queryClose on the request for a page: the rest is not needed.
 	queryClose
-	// queryPending on a query: a transaction may be about to make the key strict, so the leader has to answer.
+	// queryPending on a query: the leader has to answer, even if it is being filled. A transaction may be about to make
+	// the key strict, or the leader is too busy to lose its lead.
 	queryPending
 	// queryInsists on a query: no replica that the sender can reach has the lead, so the receiver is to get it.
 	queryInsists
@@ -220,7 +221,9 @@ func (c *Coordinator) queryLeader(ctx context.Context, r *op.Request, q *wire.Me
 	for end := time.Now().Add(q.Timeout); ; time.Sleep(inflight.RingWait) {
 		err := c.query(ctx, r, q)
 		if errors.Is(err, op.ErrChanging) { // a replica does not lead, or has another ring
-			if err = op.ErrNoQuorum; !c.isBusyWith(q.Token) {
+			if err = op.ErrNoQuorum; c.isBusyWith(q.Token) {
+				q.Flags |= queryPending
+			} else {
 				q.Flags |= queryInsists
 			}
 		}

@@ -148,7 +148,9 @@ func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message) (a
 		return a, op.ErrNoQuorum
 	case v.Local[v.Ring.PartitionOf(q.Token)] < 0:
 		return a, op.ErrChanging
-	case !c.node.IsSourceOf(key):
+	}
+	isSource := c.node.IsSourceOf(key)
+	if !isSource && q.Flags&queryPending == 0 { // else the confirmation gets the key, as a strict write does
 		return a, op.ErrNoQuorum
 	}
 	r.view = c.node.Options.Replica.NewView(key)
@@ -164,7 +166,7 @@ func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message) (a
 	if op.Mode(q.Mode) == op.Strict {
 		promise = judge.Linearizable
 	}
-	if !isAgreed || judge.Judge(judge.AtTime(c.node, r.object, now), promise) != judge.Answers {
+	if !isSource || !isAgreed || judge.Judge(judge.AtTime(c.node, r.object, now), promise) != judge.Answers {
 		if q.Flags&queryIfAgreed != 0 {
 			return a, reads.ErrHeadsDiffer
 		}
