@@ -35,7 +35,7 @@ const (
 	// queryClose on the request for a page: the rest is not needed.
 	queryClose
 	// queryPending on a query: the leader has to answer, even if it is being filled. A transaction may be about to make
-	// the key strict, or the leader is too busy to lose its lead.
+	// the key strict, or the leader is too busy to lose its lead. R must be a majority, since the leader adopts what it reads.
 	queryPending
 	// queryInsists on a query: no replica that the sender can reach has the lead, so the receiver is to get it.
 	queryInsists
@@ -174,7 +174,7 @@ func (p *replyRest) Close() {
 }
 
 // queryThroughRings runs a query, and repeats it if its partition has changed meanwhile, here or at a replica. Like
-// other reads, it has the time of a handover for that. Other queries run meanwhile.
+// other reads, it has the time of a handover for that, as far as ctx allows. Other queries run in between.
 func (c *Coordinator) queryThroughRings(ctx context.Context, r *op.Request, q *wire.Message, strict bool) error {
 	for d := c.node.Deadline(time.Now(), q.Timeout); ; time.Sleep(inflight.RingWait) {
 		m, v := *q, c.node.View()
@@ -221,10 +221,11 @@ func (c *Coordinator) queryLeader(ctx context.Context, r *op.Request, q *wire.Me
 	for end := time.Now().Add(q.Timeout); ; time.Sleep(inflight.RingWait) {
 		err := c.query(ctx, r, q)
 		if errors.Is(err, op.ErrChanging) { // a replica does not lead, or has another ring
-			if err = op.ErrNoQuorum; c.isBusyWith(q.Token) {
-				q.Flags |= queryPending
-			} else {
+			err = op.ErrNoQuorum
+			if v := c.node.View(); !c.isBusyWith(q.Token) {
 				q.Flags |= queryInsists
+			} else if c.node.IsLinearizable(v, v.Ring.PartitionOf(q.Token), op.Mode(q.Mode), op.Level(q.R)) {
+				q.Flags |= queryPending
 			}
 		}
 		if q.Timeout = time.Until(end); !errors.Is(err, op.ErrNoQuorum) || q.Timeout <= 2*inflight.RingWait || ctx.Err() != nil {

@@ -71,6 +71,9 @@ func (s *viewRounds) join(kind viewKind, r *reply) (round, before *viewRound, is
 func (c *Coordinator) confirmView(v *quorum.View, r *reply, key replica.Key, q *wire.Message) error {
 	l := op.Levels{R: op.Level(q.R), W: op.Level(q.R), Mode: op.Mode(q.Mode), Timeout: q.Timeout}
 	flags, now := q.Flags&(queryPending|queryInsists), time.Now()
+	if !c.node.Filled(key.Token) { // another replica can answer without fetching the key
+		flags &^= queryInsists
+	}
 	confirm := func(replies []*reply) error { return c.confirmViews(replies, key, l, flags, now) }
 	if flags != 0 || r.object.Term != 0 && c.node.IsLinearizable(v, v.Ring.PartitionOf(key.Token), l.Mode, l.R) {
 		return confirm([]*reply{r})
