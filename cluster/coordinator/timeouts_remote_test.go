@@ -126,6 +126,26 @@ func TestBusyLeaderAnswersQueriesWhileItIsFilled(t *testing.T) {
 	})
 }
 
+// As a leader, an incomplete copy would adopt what a single replica has.
+func TestQueryOfAMinorityIsNotForTheLeader(t *testing.T) {
+	inStrictScene(t, func(s *txnScene) {
+		s.expect(s.plain(s.a, "incr A1"), "1")
+		name := []byte(s.tags.Replace("A1"))
+		key := replica.Key{Token: ring.TokenOf(0, name), Name: name}
+		s.a.node.SetFilled(s.ring.PartitionOf(key.Token), false)
+		s.a.node.Options.Collections = refusedQueries{s.a.node.Options.Collections}
+		pass := func() { s.holdFor(500*time.Millisecond, func(envelope) bool { return false }, s.a.node.Progress.Moved) }
+		pass()
+		r := &clientRequest{done: make(chan struct{})}
+		r.Op, r.Owner, r.Effective.R = s.a.node.Options.Ops["get"], r, 1
+		s.a.writes.StartQuery(&r.Request, reads.Query{Key: key})
+		pass()
+		if s.flowFor(longWait); !r.finished() || !errors.Is(r.Err, op.ErrNoQuorum) {
+			t.Errorf("the query has %q, %v", r.Out, r.Err)
+		}
+	})
+}
+
 func TestSlowBranchShowsThatItRuns(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
 		time.Sleep(longWait)
