@@ -52,8 +52,12 @@ func (s *session) sizeOf(cmd *command.Command) int {
 	return s.parser.size
 }
 
-// mayBeginSeries reports whether other commands could join the current one, and would gain by that.
+// mayBeginSeries reports whether other commands could join the current one, and would gain by that. A series waits
+// for no earlier command. One can be pending if a setting has changed since awaitsOrder.
 func (s *session) mayBeginSeries(cmd *command.Command, levels op.Levels) bool {
+	if s.pipeline.pending > 0 {
+		return false
+	}
 	hasRoom := !vary.Series.IsSkipped() && s.parser.rest > 0 && s.sizeOf(cmd) <= vary.SeriesBytes.Or(maxSeriesBytes)/2
 	gains := s.hasAwaitedOrder || s.server.hub.HasPeers() // a single node answers most commands at once
 	return hasRoom && levels == s.client.Levels && gains
