@@ -123,7 +123,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 			n.sentinel.Close()
 		}
 	}()
-	if err := n.serve(live.Config(), creds.Clients(), env, protect); err != nil {
+	if err := n.serve(live, creds.Clients(), env, protect); err != nil {
 		return nil, errors.Join(err, n.cluster.Shutdown(context.Background()))
 	}
 	n.monitor = console.Start(watched{n.cluster, env, c.Cluster.Name, live, creds, n.stopObstacle})
@@ -134,7 +134,6 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 		defer cancel()
 		return nil, errors.Join(err, n.server.Shutdown(ctx), n.cluster.Shutdown(ctx))
 	}
-	n.configure(live, env)
 	self, adminAddr := n.cluster.Self(), ""
 	if n.admin != nil {
 		adminAddr = n.admin.Addr().String()
@@ -153,8 +152,9 @@ func (n *node) requestShutdown(bool) {
 	}
 }
 
-// serve starts the front end.
-func (n *node) serve(c *config.Config, secure *tls.Config, env *command.Env, protect *protection) error {
+// serve starts the front end. All settings are in force before it listens.
+func (n *node) serve(live *config.Live, secure *tls.Config, env *command.Env, protect *protection) error {
+	c := live.Config()
 	refuse := func(from net.Addr) string {
 		if n.awaitsUsers.Load() {
 			return "LOADING kvstore is storing the users of its configuration"
@@ -177,6 +177,7 @@ func (n *node) serve(c *config.Config, secure *tls.Config, env *command.Env, pro
 	if n.server, err = server.New(o); err != nil {
 		return err
 	}
+	n.configure(live, env)
 	return n.server.Start()
 }
 
