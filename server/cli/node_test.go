@@ -32,7 +32,7 @@ func TestSettingsAreInForceForTheFirstClient(t *testing.T) {
 		for replies == nil && t.Context().Err() == nil {
 			live.Subscribe("log.level", func(*config.Config) {
 				time.Sleep(2 * time.Millisecond) // long enough for the lock to be taken in turns
-				replies = askSocket(c.Server.Unixsocket, "PING\r\nSLOWLOG LEN\r\nQUIT\r\n")
+				replies = askSocket(c.Server.Unixsocket, "CONFIG GET none\r\nSLOWLOG LEN\r\nQUIT\r\n")
 			})
 		}
 	})
@@ -40,8 +40,8 @@ func TestSettingsAreInForceForTheFirstClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if client.Wait(); string(replies) != "+PONG\r\n:1\r\n+OK\r\n" {
-		t.Errorf("the first client gets %q, want its PING in the slow log", replies)
+	if client.Wait(); string(replies) != "*0\r\n:1\r\n+OK\r\n" {
+		t.Errorf("the first client gets %q, want its command in the slow log", replies)
 	}
 	if err := n.stop(&shutdown{deadline: time.Now().Add(time.Minute)}); err != nil {
 		t.Error(err)
@@ -55,7 +55,8 @@ func askSocket(path, commands string) []byte {
 		return nil
 	}
 	defer conn.Close()
-	_, _ = io.WriteString(conn, commands) // after an error, replies are missing
+	_ = conn.SetDeadline(time.Now().Add(time.Minute)) // after any error, replies are missing
+	_, _ = io.WriteString(conn, commands)
 	replies, _ := io.ReadAll(conn)
 	return replies
 }
