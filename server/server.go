@@ -186,7 +186,6 @@ func New(o Options) (*Server, error) {
 	s.env.Broker = push.NewBroker(s.hub)
 	if s.transactor, _ = s.cluster.(transactor); s.transactor != nil {
 		s.programs = &command.Programs{Env: s.env}
-		s.transactor.SetPrograms(s.programs)
 	}
 	s.pauseCounter, _ = s.cluster.(pauseCounter)
 	s.peerWatcher, _ = s.cluster.(peerWatcher)
@@ -197,9 +196,7 @@ func New(o Options) (*Server, error) {
 	s.pools.init()
 	s.limits.init(&o)
 	s.lastID.Store(o.LastID)
-	if s.clientRelay, _ = s.cluster.(clientRelay); s.clientRelay != nil {
-		s.clientRelay.ServeClients(s.env.ServePeer)
-	}
+	s.clientRelay, _ = s.cluster.(clientRelay)
 	return s, nil
 }
 
@@ -236,7 +233,7 @@ func (s *Server) Start() error {
 	return nil
 }
 
-// startWorkers starts the workers and the housekeeping.
+// startWorkers starts the workers and the housekeeping, and serves other nodes.
 func (s *Server) startWorkers() resp.Events {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.stop = cancel
@@ -244,7 +241,18 @@ func (s *Server) startWorkers() resp.Events {
 	s.housekeeping.Go(func() { s.closeIdle(ctx) })
 	s.housekeeping.Go(func() { s.housekeep(ctx) })
 	s.housekeeping.Go(func() { s.returnElements(ctx) })
+	s.servePeers()
 	return s
+}
+
+// servePeers lets other nodes run commands here. Like clients, they must not meet a server that is still being configured.
+func (s *Server) servePeers() {
+	if s.transactor != nil {
+		s.transactor.SetPrograms(s.programs)
+	}
+	if s.clientRelay != nil {
+		s.clientRelay.ServeClients(s.env.ServePeer)
+	}
 }
 
 // Addr returns the listener's address. It is valid after Start.
