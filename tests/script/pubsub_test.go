@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"kvstore/tests/process"
 )
@@ -28,16 +29,33 @@ func TestMessagesOverAllNodes(t *testing.T) {
 	t.Run("restart", func(t *testing.T) { testSubscriptionOutlivesPeer(t, nodes) })
 }
 
+// orderWithin is how long the messages of a transaction wait for a late node; see docs/reference/pubsub-details.md.
+const orderWithin = 100 * time.Millisecond
+
 func testMessageOrder(t *testing.T, nodes []*process.Node) {
 	sub, pub := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
+	prompt := 0
 	for i := range 50 {
 		sub.Expect("SUBSCRIBE c", "[subscribe c 1]")
-		large := strings.Repeat("x", 1+i/45<<20)
+		large, began := strings.Repeat("x", 1+i/45<<20), time.Now()
 		pub.Send("PUBLISH c "+large, "MULTI", fmt.Sprint("SET k", i, " v"), "PUBLISH c queued", "EXEC", "PUBLISH c last")
 		pub.ExpectNext("1", "OK", "QUEUED", "QUEUED", "[OK 1]", "1")
-		sub.ExpectNext("[message c "+large+"]", "[message c queued]", "[message c last]")
+		took := time.Since(began)
+		got := []string{sub.Next(), sub.Next(), sub.Next()}
+		want := []string{"[message c " + large + "]", "[message c queued]", "[message c last]"}
+		if took < orderWithin {
+			prompt++
+		} else if at := slices.Index(got, want[1]); at >= 0 { // only the message of the transaction may move
+			got[1], got[at] = got[at], got[1]
+		}
+		if !slices.Equal(got, want) {
+			t.Fatalf("after %v: got %.30q, want %.30q", took, got, want)
+		}
 		sub.Expect("UNSUBSCRIBE", "[unsubscribe c 0]")
 		pub.Expect("PUBSUB NUMSUB c", "[c 0]")
+	}
+	if prompt == 0 {
+		t.Errorf("no round took less than %v", orderWithin)
 	}
 }
 
