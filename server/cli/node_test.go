@@ -10,12 +10,19 @@ import (
 	"kvstore/config"
 )
 
-// A subscriber holds up all others. So a client that connects from within one sees only the settings that the node has
-// applied so far.
-func TestSettingsAreInForceForTheFirstClient(t *testing.T) {
+// loneNodeConfig returns the settings of a single node on free ports.
+func loneNodeConfig(t *testing.T) *config.Config {
+	t.Helper()
 	c := config.Default()
 	c.Storage.Dir, c.Admin.Listen = t.TempDir(), ""
 	c.Server.Listen, c.Cluster.Gossip, c.Cluster.RPC = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
+	return c
+}
+
+// A subscriber holds up all others. So a client that connects from within one sees only the settings that the node has
+// applied so far.
+func TestSettingsAreInForceForTheFirstClient(t *testing.T) {
+	c := loneNodeConfig(t)
 	t.Chdir(t.TempDir()) // the path of a socket must be short
 	c.Server.Unixsocket, c.Server.SlowCommand = "socket", time.Nanosecond
 	live := config.NewLive(c)

@@ -44,9 +44,7 @@ func TestImpatience(t *testing.T) {
 
 // A signal during the start skips server.stop_delay, so no client may be routed to the node by then.
 func TestNotReadyWhileStarting(t *testing.T) {
-	c := config.Default()
-	c.Storage.Dir, c.Admin.Listen = t.TempDir(), ""
-	c.Server.Listen, c.Cluster.Gossip, c.Cluster.RPC = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
+	c := loneNodeConfig(t)
 	live := config.NewLive(c)
 	creds, err := followCredentials(live)
 	if err != nil {
