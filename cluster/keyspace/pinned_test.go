@@ -23,3 +23,7 @@ func TestPinned050Scans(t *testing.T) {
 	p.Check("selections and flag", []byte{byte(allRecords), byte(matchingRecords), byte(matchingKeys), flagUnmatched})
 	p.Check("cursor", fmt.Append(nil, shortCursor().at(0x0102030405060708)))
 }
+
+func TestPinned060Scans(t *testing.T) {
+	pinned.Open(t).Check("request", scanRequest{db: 1, lo: 1, hi: 2, limit: 3, selects: matchingKeys, takesOutrun: true}.append(nil))
+}

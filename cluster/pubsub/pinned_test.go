@@ -47,3 +47,15 @@ func TestPinnedNotices(t *testing.T) {
 			noticeStored, noticePart, noticeAck, noticeRestart, noticeDeposit))
 	})
 }
+
+func TestPinned060Notices(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, n := pinned.Open(t), newNetwork(t, 2)
+		p.Check("methods", fmt.Append(nil, noticeNumbered, noticeRedirected, noticeNoListener))
+		sent := func() []byte { return n.queue[len(n.queue)-1].m.Body }
+		n.hubs[0].PublishTo(Envelope("a number\x02\x00\x00\x00\x00\x00\x00\x00"), Channel, []byte("news"), []byte("text"))
+		p.Check("numbered", sent())
+		n.hubs[0].RouteTo(2, 300).Send([]byte("head"), []byte("key"))
+		p.Check("redirected", sent())
+	})
+}

@@ -86,3 +86,16 @@ func TestPinned050Rings(t *testing.T) {
 		t.Error("the ring changes when it is read")
 	}
 }
+
+func TestPinned060Rings(t *testing.T) {
+	r := must(t)(Decode(pinned.File(t, "standby.ring", func() []byte {
+		self := Member{ID: 1, Incarnation: 1, Name: "n", DC: "d", Rack: "r", Weight: 1}
+		r, _, err := Build(nil, []Member{self}, Options{ClusterID: 3, ClusterName: "kvstore", Partitions: 32, N: 3})
+		self.ID, self.Name, self.State, self.Standby = 2, "standby", Joining, true
+		must(t)(r, err).Members = append(r.Members, self)
+		return r.Encode()
+	})))
+	if pinned.Open(t).Check("standby", r.Encode()); !r.Member(2).Standby {
+		t.Error("the ring changes when it is read")
+	}
+}

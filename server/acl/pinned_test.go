@@ -23,3 +23,9 @@ func TestPinned020Revoked(t *testing.T) {
 	p.Check("stored", []byte(fixed.Replace(m.values[Default])))
 	p.Check("revoked", []byte(fixed.Replace(m.Revoked())))
 }
+
+func TestPinned060Databases(t *testing.T) {
+	u, m := newUsers()
+	set(t, u, "app", "on nopass db=1,200 ~* +get (db=2 ~a* +get)")
+	pinned.Open(t).Check("stored", []byte(m.values["app"]))
+}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/types/collection"
@@ -117,4 +118,11 @@ func TestPinned050Operations(t *testing.T) {
 	p.Check("commands of a series", s.AppendProgram(nil, nil, 0, 2)[2])
 	first, rest := CutOutput([]byte("\x02\x00\x00\x00abc"))
 	p.Check("output of a series", fmt.Appendf(nil, "%s %s", first, rest))
+}
+
+func TestPinned060Outputs(t *testing.T) {
+	p := pinned.Open(t)
+	p.Check("run time", callList(nil).addRunTime(2, 300*time.Microsecond))
+	index, isMisfit := Misfit([]byte{1, 2})
+	p.Check("misfit", fmt.Append(nil, index, isMisfit))
 }

@@ -34,3 +34,8 @@ func TestPinned050Values(t *testing.T) {
 	e := Edit{Next: 1, Added: []Table{referring, holding}, Released: []Release{{Number: 6, Bytes: 100}}}
 	pinned.Open(t).Check("edit", e.Append(nil))
 }
+
+func TestPinned060Marks(t *testing.T) {
+	e := Edit{Next: 1, Marks: []Mark{{ID: ValueMark | 7, Seq: 8, Lo: []byte("key"), Hi: []byte("key")}}}
+	pinned.Open(t).Check("edit", e.Append(nil))
+}

@@ -26,3 +26,5 @@ func TestPinned030Lineage(t *testing.T) {
 	p.Check("arguments of an inquiry", InquiryArgs(13)[0])
 	p.Check("operations", []byte(Inquire.Name+" "+Sign.Name))
 }
+
+func TestPinned060Marker(t *testing.T) { pinned.Open(t).Check("marker", Marker(0x0102030405060708)) }

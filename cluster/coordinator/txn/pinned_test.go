@@ -2,9 +2,12 @@ package txn
 
 import (
 	"testing"
+	"time"
 
+	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/writes"
+	"kvstore/cluster/op"
 	"kvstore/tests/pinned"
 )
 
@@ -33,4 +36,15 @@ func TestPinned040Branches(t *testing.T) {
 	p := pinned.Open(t)
 	p.Check("methods", []byte{branchRunTagged})
 	p.Check("tag", stepTag{wave: 300, by: nodestate.Writer{Node: 2, Client: 3, Request: 4}}.append(nil))
+}
+
+func TestPinned060Branches(t *testing.T) {
+	p := pinned.Open(t)
+	p.Check("methods", []byte{branchClaim, branchRun, branchRenew, branchCommit, branchRelease, branchForget})
+	p.Check("new methods", []byte{branchTakePlace, branchLeavePlace, writes.WithdrawMethod})
+	step := &op.Step{Op: &op.Op{Name: "set"}, DB: 1, Proto: 3, Key: []byte("key"), Args: [][]byte{[]byte("value"), nil}}
+	p.Check("step", message.AppendStep(nil, step))
+	p.Check("finding of a missing key", message.AppendNumber(nil, step.Finding()))
+	step.Found, step.Took = true, 300*time.Microsecond
+	p.Check("finding of a long step", message.AppendNumber(nil, step.Finding()))
 }

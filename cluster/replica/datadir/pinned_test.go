@@ -112,3 +112,15 @@ func TestPinned050Files(t *testing.T) {
 		p.Check(name, b)
 	}
 }
+
+func TestPinned060Files(t *testing.T) {
+	d := Dir{FS: vfs.NewMem(), Path: "data"}.Shared()
+	if err := errors.Join(d.FS.MkdirAll("data"), d.SaveIdentity(Identity{Node: 1, Incarnation: 2, Since: 3, Boot: "boot"}), d.AdoptFormat(7)); err != nil {
+		t.Fatal(err)
+	}
+	b, err := vfs.ReadFile(d.FS, "data/node.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	pinned.Open(t).Check("node.json", b)
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"kvstore/cluster/ring"
 	"kvstore/tests/pinned"
 )
 
@@ -33,4 +34,10 @@ func TestPinned040Methods(t *testing.T) {
 
 func TestPinned050Methods(t *testing.T) {
 	pinned.Open(t).Check("methods", fmt.Appendf(nil, "%d", []Method{Readable, Hold, Unhold, Standing}))
+}
+
+func TestPinned060Methods(t *testing.T) {
+	p := pinned.Open(t)
+	p.Check("methods", fmt.Appendf(nil, "%d", []Method{Reaches, Detour, Clients, Settings, Spans, Sideline}))
+	p.Check("nodes of a detour", encodeIDs([]ring.NodeID{1, 300}))
 }

@@ -82,3 +82,7 @@ func TestPinned050Messages(t *testing.T) {
 	p.Check("shared branch", Append(nil, &Message{Kind: Branch, Flags: Shared, ID: 300, Body: []byte("body")}))
 	p.Check("delegated write", Append(nil, &Message{Kind: Write, Flags: Delegated, ID: 300, Key: []byte("key"), Op: []byte("op")}))
 }
+
+func TestPinned060Messages(t *testing.T) {
+	pinned.Open(t).Check("read of an outrun copy", Append(nil, &Message{Kind: Read, Flags: Outrun, ID: 300, Key: []byte("key")}))
+}

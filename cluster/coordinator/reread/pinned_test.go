@@ -1,0 +1,9 @@
+package reread
+
+import (
+	"testing"
+
+	"kvstore/tests/pinned"
+)
+
+func TestPinned060Flags(t *testing.T) { pinned.Open(t).Check("one moment", []byte{oneMoment}) }

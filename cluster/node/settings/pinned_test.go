@@ -1,0 +1,32 @@
+package settings
+
+import (
+	"fmt"
+	"testing"
+
+	"kvstore/cluster/internal/work"
+	"kvstore/cluster/node/registry"
+	"kvstore/cluster/ring"
+	"kvstore/tests/pinned"
+)
+
+// The file has two overrides, of which one is empty.
+func TestPinned060File(t *testing.T) {
+	var saved []byte
+	configured := map[string]string{"limit": "1", "events": "K", "policy": "none"}
+	open := func() *Store {
+		o := registry.Options{Self: 1, Ring: func() *ring.Ring { return nil }, Work: work.NewGroup(nil), Save: func(b []byte) error { saved = b; return nil }}
+		s, err := Open(o, saved, configured)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return s
+	}
+	saved = pinned.File(t, "settings.json", func() []byte {
+		s := open()
+		s.Assert("limit", mark+"2")
+		s.Assert("events", mark)
+		return saved
+	})
+	pinned.Open(t).Check("overrides", fmt.Append(nil, open().Overrides()))
+}
