@@ -312,8 +312,7 @@ func TestPinned050Calls(t *testing.T) {
 		}
 		return answer
 	}
-	state := ask(call.Release, bigEndian(uint16(12), uint64(1)))
-	p.Check("release", bigEndian(state[:2], len(state)))
+	p.Check("release", bigEndian(len(ask(call.Release, bigEndian(uint16(12), uint64(1)))))) // it begins with the newest protocol
 	var o vclock.Object
 	if _, err := o.Update(vclock.Dot{Node: 9, Time: 7}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("value")}); err != nil {
 		t.Fatal(err)

@@ -15,7 +15,8 @@ const (
 	third    = "6c09e41"       // protocol 9: likewise
 	fourth   = "a61589b"       // protocol 10: likewise
 	fifth    = "21e5ae42"      // protocol 11: likewise
-	previous = lab.LastRelease // protocol 12: its clusters are upgraded node by node
+	sixth    = "09455b97"      // protocol 12: likewise
+	previous = lab.LastRelease // protocol 13: its clusters are upgraded node by node
 )
 
 // buildReleased returns the program of a commit.

@@ -185,11 +185,17 @@ func TestUpgradeFromTheFifthRelease(t *testing.T) {
 	opensWhole(t, buildReleased(t, fifth), slices.Concat(extendedWrites, format4Writes), slices.Concat(extendedReads, format4Reads))
 }
 
+func TestUpgradeFromTheSixthRelease(t *testing.T) {
+	t.Parallel()
+	writes, reads := slices.Concat(extendedWrites, format4Writes, format6Writes), slices.Concat(extendedReads, format4Reads, format6Reads)
+	opensWhole(t, buildReleased(t, sixth), writes, reads, allDatabases)
+}
+
 // TestUpgradeWhileTheLastOneIsOpen begins with a cluster whose upgrade to the previous release is under way. This
 // program ends that upgrade, but not while it would lock out a running member.
 func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
 	t.Parallel()
-	nodes := startReleased(t, fifth)
+	nodes := startReleased(t, sixth)
 	oldest, old := nodes[0].Program, buildReleased(t, previous)
 	process.Dial(t, nodes[0].Client).Expect("SET before x", "OK")
 	start := func(n *process.Node, program string) {
@@ -208,7 +214,7 @@ func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
 		}
 	}
 	nodes[0].Stop()
-	expectRefusal(nodes[0], "runs at n2, n3; upgrade all nodes to 0.5.0 first")
+	expectRefusal(nodes[0], "runs at n2, n3; upgrade all nodes to 0.6.0 first")
 	start(nodes[0], oldest) // the directory is as it was
 	restart(nodes[0], old)
 	restart(nodes[1], old)
@@ -386,7 +392,7 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 	}
 	awaitKey(t, nodes[:2], "expiring", "x") // the third node logs only its first failure to connect
 	nodes[2].Launch()
-	const refusal = "protocol version 7, this node speaks 12 to 13"
+	const refusal = "protocol version 7, this node speaks 13 to 14"
 	process.Await(t, func() bool { return strings.Contains(nodes[2].Output(), refusal) }, nodes[2].Output)
 	nodes[2].Kill()
 	nodes[2].Program = ""
