@@ -69,7 +69,7 @@ kind: StatefulSet
 metadata:
   name: kvstore
   annotations:
-    checksum/pods: 5d7b9ca3c2789fe1f5c21ea9566b9854cc62d16637eb7a605433154d1bceea8e
+    checksum/pods: c54489a0bc244fb0612abd150a20236953218a57f582bd1d698d180c70360052
 spec:
   replicas: 3
   serviceName: kvstore-nodes
