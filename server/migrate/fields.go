@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"math"
 	"slices"
-	"strconv"
 	"time"
 
 	"kvstore/resp/client"
@@ -41,43 +40,6 @@ func (v *value) eachElement(fn func(rdb.Element)) error {
 	}
 	for _, e := range v.elements {
 		fn(e)
-	}
-	return nil
-}
-
-// scanFields reads a hash in pages, with the deadlines of its fields if the server knows them.
-func scanFields(c *client.Conn, name string, fn func(rdb.Element)) error {
-	for cursor := "0"; ; {
-		r, err := c.Do("HSCAN", name, cursor, "COUNT", strconv.Itoa(scanPageElements))
-		if err != nil {
-			return err
-		}
-		items := r.Item(1).Items
-		var ask client.Commands
-		ask.Begin("HPEXPIRETIME", 3+len(items)/2).Word(name).Word("FIELDS").Int(int64(len(items) / 2))
-		for pair := range slices.Chunk(items, 2) {
-			ask.Arg(pair[0].Text)
-		}
-		replies, err := c.All(&ask)
-		if err = cmp.Or(err, passingError(replies)); err != nil {
-			return err
-		}
-		for i := 0; i+1 < len(items); i += 2 {
-			const missing = -2
-			if deadline := replies[0].Item(i / 2).Int; deadline != missing {
-				fn(rdb.Element{Text: items[i].Text, Value: items[i+1].Text, Deadline: max(deadline, 0)})
-			}
-		}
-		if cursor = string(r.Item(0).Text); cursor == "0" {
-			return nil
-		}
-	}
-}
-
-// passingError returns the error of the first reply, unless that says that the command is unknown or has no fields.
-func passingError(replies []client.Reply) error {
-	if len(replies) > 0 && replies[0].Kind == '-' && client.Error(replies[0].Text).Code() != "ERR" {
-		return replies[0].Err()
 	}
 	return nil
 }

@@ -414,34 +414,3 @@ func (a *applier) compareLength(k key, v value) error {
 		return nil
 	})
 }
-
-// scanPageElements is the number of elements that a scan of a collection asks for at once.
-const scanPageElements = 1000
-
-// scanElements reads a collection in pages. An element of a hash or set can come twice.
-func scanElements(c *client.Conn, name string, kind rdb.Type, fn func(rdb.Element)) error {
-	const page = scanPageElements
-	if kind == rdb.Stream {
-		return dumpedItems(c, name, fn)
-	}
-	if kind == rdb.Hash {
-		return scanFields(c, name, fn)
-	}
-	add := pairUp(kind, fn)
-	for cursor, n := "0", 0; ; {
-		args := []string{collections[kind].scan, name, cursor, "COUNT", strconv.Itoa(page)}
-		if kind == rdb.List {
-			args = []string{"LRANGE", name, strconv.Itoa(n), strconv.Itoa(n + page - 1)}
-		}
-		r, err := c.Do(args...)
-		if kind != rdb.List {
-			cursor, r = string(r.Item(0).Text), r.Item(1)
-		}
-		for _, item := range r.Items {
-			add(item.Text)
-		}
-		if n += len(r.Items); err != nil || cursor == "0" && (kind != rdb.List || len(r.Items) < page) {
-			return err
-		}
-	}
-}
