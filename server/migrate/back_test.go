@@ -105,7 +105,7 @@ func TestLastCheckOfAnExportSeesALateWrite(t *testing.T) {
 		t.Run(writer, func(t *testing.T) {
 			t.Parallel()
 			node := &oneKeyServer{info: "kvstore_version:1\r\nnode_id:1\r\nring_state:ok\r\nring_node0:id=1,name=n1,state=alive\r\nrunning_scripts:0\r\n"}
-			redis := &oneKeyServer{info: "role:master\r\n"}
+			redis := &oneKeyServer{info: "redis_version:7\r\nrole:master\r\n"}
 			node.set("old")
 			node.before = func(command string) {
 				if !strings.HasPrefix(command, "COMMAND LIST FILTERBY") { // the watch begins

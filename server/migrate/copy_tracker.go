@@ -72,8 +72,8 @@ func (n *notices) size() (names, bytes int) {
 type tracker struct {
 	*client.Conn
 	deadlines deadlineReader
-	dump      string // the command that returns a value
-	// items, unless nil, reads streams, and lets the tracker read by their types the keys that DUMP refuses.
+	dump      string // the command that returns a value, or "" if none can be trusted
+	// items, unless nil, reads streams, and lets the tracker read keys by their types.
 	items   itemReader
 	longest int // of the elements that the other side takes, or 0
 
@@ -136,7 +136,9 @@ func (t *tracker) describe(a client.Address) error {
 	limit, _ := t.Do("CONFIG", "GET", "proto-max-bulk-len") // a user may lack the right
 	t.maxValue, _ = strconv.Atoi(string(limit.Item(1).Text))
 	t.process, t.valkey = cmp.Or(info["run_id"], a.Host), info["valkey_version"] != ""
-	t.isNode = info["kvstore_version"] != ""
+	if t.isNode = info["kvstore_version"] != ""; !dumpsExactly(info) {
+		t.dump, t.items = "", listedItems
+	}
 	t.databases, err = countDatabases(t.Conn)
 	return err
 }

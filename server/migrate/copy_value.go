@@ -38,7 +38,7 @@ func (t *tracker) readSome(db int, names [][]byte) ([]dumped, error) {
 	for i := range probes {
 		p := &probes[i]
 		p.byLength = p.byLength && p.kind != rdb.Stream // only DUMP has all of a stream
-		if p.byLength {
+		if p.byLength || t.dump == "" {
 			commands.Begin("EXISTS", 1).Arg(p.name)
 		} else {
 			commands.Begin(t.dump, 1).Arg(p.name)
@@ -47,8 +47,19 @@ func (t *tracker) readSome(db int, names [][]byte) ([]dumped, error) {
 	}
 	replies, err := t.All(&commands)
 	keys, width := make([]dumped, len(probes)), len(replies)/len(probes)
+	var byType []*probe
 	for i := 0; i < len(keys) && err == nil; i++ {
-		keys[i], err = t.decode(probes[i], replies[width*i:width*(i+1)])
+		if own := replies[width*i : width*(i+1)]; t.readsByType(probes[i], own) {
+			keys[i].name, byType = probes[i].name, append(byType, &keys[i].probe)
+			keys[i].deadline, _ = t.deadlines.decode(own[1:])
+		} else {
+			keys[i], err = t.decode(probes[i], own)
+		}
+	}
+	if err == nil {
+		err = typeReader{t.Conn, t.longest, t.items}.read(byType)
+	}
+	for i := 0; i < len(keys) && err == nil; i++ {
 		keys[i].mark = markOf(&keys[i].value)
 	}
 	return keys, err
@@ -70,11 +81,6 @@ func (t *tracker) decode(p probe, replies []client.Reply) (d dumped, err error) 
 	switch err := (client.Reply{Items: replies}).Err(); {
 	case err != nil && t.cannotHold(p.name):
 		return missing, nil
-	case t.readsByType(replies[0]) && readError(replies, p.byLength) == nil:
-		if d.probe, err = readByType(t.Conn, p.name, t.longest, t.items); d.exists() {
-			d.deadline = deadline
-		}
-		return d, err
 	case isRejection(err):
 		missing.refused = err
 		return missing, nil
@@ -97,13 +103,17 @@ func (t *tracker) decode(p probe, replies []client.Reply) (d dumped, err error) 
 
 func (t *tracker) cannotHold(name []byte) bool { return t.isNode && len(name) > maxKey }
 
-// readsByType reports whether a reply of DUMP does not suffice. That of kvstore lacks the counters of a stream.
-func (t *tracker) readsByType(r client.Reply) bool {
-	if t.items == nil || r.Kind != '$' {
-		return t.items != nil && isDenial(r.Err())
+// readsByType reports whether the replies about a key do not suffice. DUMP of kvstore lacks the counters of a stream.
+func (t *tracker) readsByType(p probe, replies []client.Reply) bool {
+	switch dump := replies[0]; {
+	case t.items == nil, p.byLength, readError(replies, false) != nil, t.cannotHold(p.name):
+		return false
+	case dump.Kind == '$':
+		kind, _ := rdb.TypeOf(dump.Text)
+		return t.isNode && kind == rdb.Stream
+	default:
+		return t.dump == "" || dump.Kind == '-'
 	}
-	kind, _ := rdb.TypeOf(r.Text)
-	return t.isNode && kind == rdb.Stream
 }
 
 func missingKeys(names [][]byte) []dumped {

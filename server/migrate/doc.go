@@ -5,7 +5,8 @@
 // # Values
 //
 // A value is a key with a function that yields its elements. It comes from a file, from DUMP, or from
-// a scan. Writing a value begins with DEL or is a SET, so any failed write is repaired by writing the
+// the commands of its type, if the server refuses DUMP or is not known to dump exactly (value_read.go).
+// Writing a value begins with DEL or is a SET, so any failed write is repaired by writing the
 // value again. Two values are compared by their digests, so no collection has to fit in memory.
 //
 // # Commands

@@ -74,7 +74,7 @@ func differingHashes(c *client.Conn, values []value) (differ []value, failed err
 	var small []*value
 	for i := range values {
 		if v := &values[i]; v.isLarge() {
-			compare(v, lastingFor(v.digest.elements), func(fn func(rdb.Element)) error { return scanFields(c, string(v.name), fn) })
+			compare(v, lastingFor(v.digest.elements), func(fn func(rdb.Element)) error { return scanElements(c, string(v.name), rdb.Hash, fn) })
 		} else {
 			small = append(small, v)
 			dumps.Begin("DUMP", 1).Arg(v.name)

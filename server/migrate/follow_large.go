@@ -32,6 +32,9 @@ func (a *applier) verifyLarge(k key) error {
 			if _, err := c.Do("SELECT", strconv.Itoa(k.db)); err != nil {
 				return err
 			}
+			if kind == rdb.Stream && !a.from.dumpsExactly {
+				return listedItems(c, k.name, fn)
+			}
 			return scanElements(c, k.name, kind, fn)
 		})
 	}

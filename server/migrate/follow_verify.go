@@ -257,10 +257,19 @@ func (a *applier) read(c *client.Conn, probes []probe) (at stretch, err error) {
 		return at, err
 	}
 	last := len(replies) - 1
-	if err := a.decode(c, probes, replies[1:last]); err != nil {
+	byType, err := a.decode(probes, replies[1:last])
+	if err == nil {
+		err = typeReader{c, a.to.maxValue, listedItems}.read(byType)
+	}
+	if err != nil {
 		return at, err
 	}
-	if hasReadMore := (client.Reply{Items: replies}).Err() != nil; hasReadMore && a.log != nil {
+	for i := range probes {
+		if p := &probes[i]; p.deadline != 0 || p.expiring {
+			a.expires(string(p.name))
+		}
+	}
+	if len(byType) > 0 && a.log != nil {
 		if replies[last], err = c.Do("INFO", "replication"); err != nil {
 			return at, err
 		}
@@ -275,10 +284,13 @@ func (a *applier) read(c *client.Conn, probes []probe) (at stretch, err error) {
 
 func (a *applier) appendReads(commands *client.Commands, probes []probe) {
 	for _, p := range probes {
-		if p.byLength {
+		switch {
+		case p.byLength:
 			commands.Begin(collections[p.kind].length, 1).Arg(p.name)
-		} else {
+		case a.from.dumpsExactly:
 			commands.Begin("DUMP", 1).Arg(p.name)
+		default:
+			commands.Begin("EXISTS", 1).Arg(p.name)
 		}
 		a.deadlines.appendRead(commands, p.name)
 	}
@@ -293,35 +305,31 @@ func (a *applier) offsetOf(r client.Reply) (int64, error) {
 	return strconv.ParseInt(info["master_repl_offset"], 10, 64)
 }
 
-func (a *applier) decode(c *client.Conn, probes []probe, replies []client.Reply) (err error) {
+// decode takes the replies to appendReads. It returns the probes that are yet to be read by their types.
+func (a *applier) decode(probes []probe, replies []client.Reply) (byType []*probe, err error) {
 	width := len(replies) / len(probes)
 	for i := range probes {
 		p, content := &probes[i], replies[width*i]
 		if err := readError(replies[width*i:width*(i+1)], p.byLength); err != nil {
-			return err
+			return nil, err
 		}
 		deadline, exists := a.deadlines.decode(replies[width*i+1:])
 		if !exists { // it may have expired after its read, which a paused source does not log
 			*p = probe{value: value{name: p.name}}
 		} else if p.byLength {
 			p.digest.elements = content.Int
-		} else if content.Kind == '-' {
-			if *p, err = readByType(c, p.name, a.to.maxValue, listedItems); err != nil {
-				return err
-			}
+		} else if content.Kind == '-' || !a.from.dumpsExactly {
+			byType = append(byType, p)
 		} else if p.value, err = fromDump(p.name, content, a.to.maxValue); isRefusal(err) {
 			p.value, p.refused = value{name: p.name}, err
 		} else if err != nil {
-			return fatal{fmt.Errorf("read %q from the source: %w", p.name, err)}
+			return nil, fatal{fmt.Errorf("read %q from the source: %w", p.name, err)}
 		}
 		if p.refused == nil {
 			p.deadline = deadline
 		}
-		if deadline != 0 || p.expiring {
-			a.expires(string(p.name))
-		}
 	}
-	return nil
+	return byType, nil
 }
 
 var errUnsure = errors.New("a write has just failed, and may still take effect")

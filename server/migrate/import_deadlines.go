@@ -241,7 +241,7 @@ func (p *postponement) appendOriginals(writes *client.Commands, c *client.Conn, 
 			writes.Begin("PEXPIREAT", 2).Arg(keys[i]).Int(p.original(written))
 		}
 		if p.hasFields && string(replies[2*i+1].Text) == collections[rdb.Hash].name {
-			err = scanFields(c, string(keys[i]), func(e rdb.Element) {
+			err = scanElements(c, string(keys[i]), rdb.Hash, func(e rdb.Element) {
 				if own := p.original(e.Deadline); own != e.Deadline {
 					writes.Begin("HPEXPIREAT", 5).Arg(keys[i]).Int(own).Word("FIELDS").Int(1).Arg(e.Text)
 				}

@@ -39,9 +39,10 @@ func (s *shard) has(name []byte) bool { return s.slots[ring.SlotOf(name)] }
 
 // source is a Redis or a Redis Cluster. Any goroutine may use it.
 type source struct {
-	address   client.Address
-	clustered bool
-	isKvstore bool // the node at address then stands for its cluster
+	address      client.Address
+	clustered    bool
+	isKvstore    bool // the node at address then stands for its cluster
+	dumpsExactly bool // see the function
 	// appearsClustered says that clients take it for a Redis Cluster.
 	appearsClustered bool
 	shards           []*shard       // as they were at the start
@@ -97,7 +98,7 @@ func openSentinels(ctx context.Context, a client.Address, o MoveOptions) (*group
 
 func (s *source) learn(ctx context.Context, sentinels *group.Sentinels) error {
 	info, err := infoOf(ctx, s.address)
-	s.appearsClustered = info["cluster_enabled"] == "1"
+	s.appearsClustered, s.dumpsExactly = info["cluster_enabled"] == "1", dumpsExactly(info)
 	switch s.clustered, s.first = s.appearsClustered, group.Describe(info); {
 	case err != nil:
 		return err

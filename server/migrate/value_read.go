@@ -5,12 +5,28 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"kvstore/cluster/types/stream"
 	"kvstore/resp/client"
 	"kvstore/server/rdb"
 )
+
+// dumpsExactly reports whether DUMP of a server has the values that its other commands show, by its INFO server. That
+// is known only of Redis, Valkey and kvstore: Kvrocks dumps "09603" as the number 9603. A server that imitates Redis
+// names its own version too.
+func dumpsExactly(info map[string]string) bool {
+	if info["kvstore_version"] != "" || info["valkey_version"] != "" {
+		return true
+	}
+	for name := range info {
+		if strings.HasSuffix(name, "version") && name != "redis_version" && name != "gcc_version" {
+			return false
+		}
+	}
+	return info["redis_version"] != ""
+}
 
 // readError returns the error among the replies about a key, unless that is only a refusal of DUMP, which comes first.
 func readError(replies []client.Reply, byLength bool) error {
@@ -23,40 +39,84 @@ func readError(replies []client.Reply, byLength bool) error {
 // itemReader calls fn for all items of a stream.
 type itemReader func(c *client.Conn, name string, fn func(rdb.Element)) error
 
-// readByType reads a key that DUMP refuses, without its deadline. Like DUMP, it keeps the whole value in memory.
-func readByType(c *client.Conn, name []byte, maxValue int, items itemReader) (p probe, err error) {
-	r, err := c.Do("TYPE", string(name))
-	if err != nil {
-		return p, err
+// typeNamed returns the type that TYPE names so, and whether kvstore has it.
+func typeNamed(name string) (kind rdb.Type, known bool) {
+	switch name {
+	case "string", "bitmap": // a type of Kvrocks
+		return rdb.String, true
+	case "ReJSON-RL":
+		return rdb.JSON, true
 	}
-	typeName := string(r.Text)
-	switch kind := collectionNamed(typeName); {
-	case typeName == "none":
-	case typeName == "string", typeName == "bitmap": // a type of Kvrocks
-		p, err = readWhole(c, name, rdb.String, maxValue)
-	case typeName == "ReJSON-RL":
-		p, err = readWhole(c, name, rdb.JSON, maxValue)
-	case kind == rdb.Stream:
-		p, err = readElements(name, kind, maxValue, func(fn func(rdb.Element)) error { return items(c, string(name), fn) })
-	case kind != rdb.String:
-		p, err = readElements(name, kind, maxValue, func(fn func(rdb.Element)) error { return scanElements(c, string(name), kind, fn) })
-	default:
-		p.refused = fmt.Errorf("values of the type %.40s, which the source cannot dump", typeName)
-	}
-	if isRejection(err) {
-		p.refused, err = fmt.Errorf("values of the type %.40s: %w", typeName, err), nil
-	}
-	if p.refused != nil || !p.exists() {
-		p.value = value{name: name}
-	}
-	return p, err
+	kind = collectionNamed(name)
+	return kind, kind != rdb.String
 }
 
-// readWhole makes the payload that DUMP would return, so that a document gets the checks and the spelling of any other.
-func readWhole(c *client.Conn, name []byte, kind rdb.Type, maxValue int) (p probe, err error) {
-	r, err := c.Do(wholeTypes[kind].read, string(name))
+// typeReader reads keys of the selected database by the commands of their types, where DUMP is refused or cannot be
+// trusted. Like DUMP, it keeps whole values in memory.
+type typeReader struct {
+	*client.Conn
+	maxValue int // 0 if it is unknown
+	items    itemReader
+}
+
+// read fills in the values of probes, which keep their names and deadlines. All keys share a few round trips, apart
+// from streams and the further pages of collections.
+func (r typeReader) read(probes []*probe) error {
+	var commands client.Commands
+	for _, p := range probes {
+		commands.Begin("TYPE", 1).Arg(p.name)
+	}
+	types, err := r.All(&commands)
+	if err = cmp.Or(err, client.Reply{Items: types}.Err()); err != nil {
+		return err
+	}
+	commands.Reset()
+	var pages []*page
+	for i, p := range probes {
+		switch kind, known := typeNamed(string(types[i].Text)); {
+		case !known, kind == rdb.Stream:
+		case isWhole(kind):
+			commands.Begin(wholeTypes[kind].read, 1).Arg(p.name)
+		default:
+			pages = append(pages, firstPage(kind, string(p.name)))
+		}
+	}
+	wholes, err := r.All(&commands)
+	if err != nil {
+		return err
+	}
+	failed := readPages(r.Conn, pages)
+	for i := 0; i < len(probes) && failed == nil; i++ {
+		name, typeName := probes[i].name, string(types[i].Text)
+		var p probe
+		switch kind, known := typeNamed(typeName); {
+		case typeName == "none":
+		case !known:
+			p.refused = fmt.Errorf("values of the type %.40s, which the source cannot dump", typeName)
+		case isWhole(kind):
+			p, failed = fromWhole(name, kind, r.maxValue, wholes[0])
+			wholes = wholes[1:]
+		case kind == rdb.Stream:
+			p, failed = readElements(name, kind, r.maxValue, func(fn func(rdb.Element)) error { return r.items(r.Conn, string(name), fn) })
+		default:
+			p, failed = readElements(name, kind, r.maxValue, func(fn func(rdb.Element)) error { return pages[0].eachFrom(r.Conn, fn) })
+			pages = pages[1:]
+		}
+		if isRejection(failed) {
+			p.refused, failed = fmt.Errorf("values of the type %.40s: %w", typeName, failed), nil
+		}
+		if p.deadline = probes[i].deadline; p.refused != nil || !p.exists() {
+			p.value = value{name: name}
+		}
+		*probes[i] = p
+	}
+	return failed
+}
+
+// fromWhole makes the payload that DUMP would return, so that a document gets the checks and the spelling of any other.
+func fromWhole(name []byte, kind rdb.Type, maxValue int, r client.Reply) (p probe, err error) {
 	if r.Kind != '$' {
-		return p, err
+		return p, r.Err()
 	}
 	if kind == rdb.String {
 		r.Text = rdb.Seal(rdb.AppendString([]byte{byte(rdb.String)}, r.Text))

@@ -32,9 +32,9 @@ func TestImportAndExport(t *testing.T) {
 			source.do("FUNCTION", "LOAD", library)
 		}
 		file := source.save()
-		kvstore(t, "", "import", file, "--check").expect(t, 0, "94 keys")
+		kvstore(t, "", "import", file, "--check").expect(t, 0, fmt.Sprint(filled+7, " keys"))
 		kvstore(t, "", "import", file, "--to", source.address).expect(t, 1, "not kvstore")
-		kvstore(t, "", "import", file, "--to", node.Client).expect(t, 0, "equal: 94 keys", "100%")
+		kvstore(t, "", "import", file, "--to", node.Client).expect(t, 0, fmt.Sprint("equal: ", filled+7, " keys"), "100%")
 		expectEqual(t, target, source.conn)
 		target.do("RPUSH", "RPUSH", "more")
 		kvstore(t, "", "import", file, "--to", node.Client).expect(t, 1, "--replace")

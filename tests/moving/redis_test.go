@@ -208,23 +208,34 @@ func (r *redis) save() string {
 
 const far = 4_000_000_000_000 // a deadline
 
+// filled is the number of keys that fill writes.
+const filled = 141
+
+// lookalikes are texts that a server may take for numbers, and then spell in another way.
+var lookalikes = []string{"09603", "9603", "00", "-0", "-01", "+1", " 1", "1 ", "1.0", "1e3", "0x10", "02147483648"}
+
 // fill writes values in each encoding to three databases.
 func fill(c conn) {
 	numbers := strings.Fields("0 12 13 127 -1 4095 -4097 70000 -9000000 5000000000")
 	texts := []string{"", "a", "\x00\xff\r\n", strings.Repeat("ab", 200), strings.Repeat("c", 16378), "größe"}
-	var many []string
+	var many, scored []string
+	for _, text := range lookalikes {
+		scored = append(scored, "1", text)
+	}
 	for i := range 1200 {
 		many = append(many, fmt.Sprint(i, ".5"))
 	}
 	n := 0
 	for _, db := range []int{15, 3, 0} {
 		c.do("SELECT", db)
+		c.do("SET", fmt.Sprint("0", db), "a name that looks like a number")
 		for command, values := range map[string][][]string{
-			"SET":   slices.Collect(slices.Chunk(slices.Concat(numbers, texts), 1)),
-			"RPUSH": {numbers, texts, many},
-			"SADD":  {numbers[:2], numbers, texts[:2], many},
-			"HSET":  {numbers, texts, many},
-			"ZADD":  {numbers, {"-inf", "a", "0.1", "b", "inf", "c", "-0", "d", "1.7976931348623157e308", "e"}, many},
+			"SET":   slices.Collect(slices.Chunk(slices.Concat(numbers, texts, lookalikes), 1)),
+			"RPUSH": {numbers, texts, many, lookalikes},
+			"SADD":  {numbers[:2], numbers, texts[:2], many, lookalikes},
+			"HSET":  {numbers, texts, many, lookalikes},
+			"ZADD":  {numbers, {"-inf", "a", "0.1", "b", "inf", "c", "-0", "d", "1.7976931348623157e308", "e"}, many, scored},
+			"XADD":  {append([]string{"1-1"}, lookalikes...)},
 		} {
 			for _, value := range values {
 				n++

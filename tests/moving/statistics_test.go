@@ -2,6 +2,7 @@ package moving
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"net"
 	"sync"
@@ -30,7 +31,7 @@ func relay(t *testing.T, to string, instead map[string]string) string {
 		for args, err := commands.Command(); err == nil; args, err = commands.Command() {
 			for old, other := range instead {
 				if bytes.HasPrefix(bytes.Join(args, []byte(" ")), []byte(old)) {
-					args = bytes.Fields([]byte(other))
+					args = bytes.Split([]byte(other), []byte(" "))
 				}
 			}
 			var one client.Commands
@@ -44,6 +45,23 @@ func relay(t *testing.T, to string, instead map[string]string) string {
 		}
 	})
 	return socket.Addr().String()
+}
+
+// Kvrocks itself runs only in make test-moving. This server also names a version of its own, and dumps other values.
+func TestDumpOfAnotherServerIsNotTrusted(t *testing.T) {
+	t.Parallel()
+	imitate := func(s *scene) string {
+		fill(s.source.conn)
+		return relay(s.T, s.source.address, map[string]string{"DUMP": "DUMP 00", "INFO": "ECHO role:master\r\nredis_version:4\r\nother_version:1\r\n"})
+	}
+	play(t, scenes{"scan": func(s *scene) {
+		s.start("--from", imitate(s), "--scan").expect(s, 0, "safe to switch")
+		expectEqual(s, s.target, s.source.conn)
+	}}, scenes{"tracking": func(s *scene) {
+		s.follow("--from", imitate(s))
+		s.finish().expect(s, 0, "safe to switch")
+		expectEqual(s, s.target, s.source.conn)
+	}}, managed...)
 }
 
 // withoutStatistics returns an address of the source at which INFO counts neither keys nor commands.
@@ -87,7 +105,7 @@ func TestMoveTriesWhatItNeeds(t *testing.T) {
 		fill(s.source.conn)
 		writeStreams(s.source.conn)
 		deny(s, "monitor")
-		s.start("--check", newStreams).expect(s, 0, "as a replica", "options of calls are not checked", "read a sample of 89 keys")
+		s.start("--check", newStreams).expect(s, 0, "as a replica", "options of calls are not checked", fmt.Sprint("read a sample of ", filled+2, " keys"))
 		if forks := s.source.do("INFO", "stats").Fields()["sync_full"]; forks != "0" {
 			s.Errorf("the check has caused %s snapshots", forks)
 		}
@@ -96,7 +114,7 @@ func TestMoveTriesWhatItNeeds(t *testing.T) {
 		deny(s, "client")
 		deny(s, "dump")
 		s.start("--check", newStreams).expect(s, 0, "writers must be stopped")
-		s.start(newStreams).expect(s, 0, "compared 89 keys", "only if its writers are stopped")
+		s.start(newStreams).expect(s, 0, fmt.Sprint("compared ", filled+2, " keys"), "only if its writers are stopped")
 		expectEqual(s, s.target, s.source.conn)
 		deny(s, "scan")
 		s.start("--check", newStreams).expect(s, 1, "cannot read the source", "scan")
@@ -105,7 +123,7 @@ func TestMoveTriesWhatItNeeds(t *testing.T) {
 		writeStreams(s.source.conn)
 		deny(s, "dump")
 		s.follow(newStreams)
-		s.finish().expect(s, 0, "compared 89 keys")
+		s.finish().expect(s, 0, fmt.Sprint("compared ", filled+2, " keys"))
 		expectEqual(s, s.target, s.source.conn)
 	}, "a scan beside a writer": func(s *scene) {
 		deny(s, "psync")
