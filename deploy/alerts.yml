@@ -19,7 +19,7 @@ groups:
           guide: docs/failures.md#all-nodes-are-down
 
       - alert: KvstoreMajorityLost
-        expr: sum without (state) (kvstore_nodes{state="dead"}) / sum without (state) (kvstore_nodes) >= 0.5
+        expr: sum without (state) (kvstore_voters{state="dead"}) / sum without (state) (kvstore_voters) >= 0.5
         for: 30s
         labels:
           severity: critical

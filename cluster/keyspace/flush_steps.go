@@ -34,7 +34,7 @@ const (
 	leastReplicas = 3
 )
 
-// Flush deletes all keys of a database, of all databases when db is negative. It does without one member that is down.
+// Flush deletes all keys of a database, of all databases when db is negative. It does without one voter that is down.
 // After op.ErrNoQuorum nothing has changed.
 func (k *Keyspace) Flush(ctx context.Context, db int) error {
 	dbs := [2]byte{byte(db), byte(db)}
@@ -94,7 +94,8 @@ func (f *flush) findMembers(ctx context.Context) error {
 				missing = append(missing, m.ID)
 			}
 		}
-		missing = f.findDetours(ctx, missing)
+		// A member without data stores no write. It learns of the flush when it returns; see Meet.
+		missing = slices.DeleteFunc(f.findDetours(ctx, missing), func(id ring.NodeID) bool { return !f.ring.Member(id).IsVoter() })
 		switch {
 		case len(missing) == 0:
 			return nil

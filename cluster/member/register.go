@@ -107,10 +107,8 @@ func (g *register) change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, e
 	}
 	r, err := g.proposer.Change(ctx, func(r *ring.Ring) (*ring.Ring, error) {
 		next, err := f(r)
-		if err == nil && len(next.Members) > max(len(r.Members), ring.FormerMaxMembers) {
-			if err = g.o.Allows(ring.ManyMembersProtocol); err != nil {
-				return nil, fmt.Errorf("a ring of more than %d members: %w", ring.FormerMaxMembers, err)
-			}
+		if err == nil {
+			err = g.prepare(r, next)
 		}
 		return next, err
 	})
@@ -118,6 +116,22 @@ func (g *register) change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, e
 		err = fmt.Errorf("%w; %s is the only voter, and its directory is a copy or has lost a file: make sure that the original stays stopped, then run kvstore cluster recover --force", err, g.o.Self.Name)
 	}
 	return r, err
+}
+
+// prepare does what has to precede the proposal of the next ring.
+func (g *register) prepare(r, next *ring.Ring) error {
+	if len(next.Members) > max(len(r.Members), ring.FormerMaxMembers) {
+		if err := g.o.Allows(ring.ManyMembersProtocol); err != nil {
+			return fmt.Errorf("a ring of more than %d members: %w", ring.FormerMaxMembers, err)
+		}
+	}
+	hasWaited := func(id ring.NodeID) bool { return r.Member(id) != nil && r.Member(id).State == ring.Joining }
+	if newVoters, _ := next.CountVoters(hasWaited); newVoters > 0 {
+		if err := g.o.CatchUp(r); err != nil {
+			return fmt.Errorf("%w: %w", consensus.ErrNoMajority, err)
+		}
+	}
+	return nil
 }
 
 // recover makes the members that answer this node the whole cluster; see Member.Recover.

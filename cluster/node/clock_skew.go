@@ -91,3 +91,13 @@ func (s *clockSkew) log(to *zerolog.Logger, others int, now time.Time) {
 		to.Error().Msg(verdict)
 	}
 }
+
+// otherClocks returns the number of members with which this node compares its clock.
+func (n *Node) otherClocks(r *ring.Ring) (others int) {
+	for i := range r.Members {
+		if m := &r.Members[i]; m.ID != n.id.Node && (m.IsVoter() || n.calls.Connected(m.ID)) {
+			others++
+		}
+	}
+	return others
+}

@@ -7,7 +7,7 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// CutOff returns an error while this node reaches no majority of the members, and too few for its default
+// CutOff returns an error while this node reaches no majority of the voters, and too few for its default
 // levels. Other nodes may serve then, so this one must not tell any client to come to it. Replicas that
 // a majority lacks are missing for all nodes, and no reason to prefer another one.
 func (n *Node) CutOff() error {
@@ -15,14 +15,7 @@ func (n *Node) CutOff() error {
 	if r == nil {
 		return nil
 	}
-	members, reached := 0, 0
-	for i := range r.Members {
-		if m := &r.Members[i]; m.State != ring.Removed {
-			if members++; m.ID == n.id.Node || n.reach.Usable(m.ID) {
-				reached++
-			}
-		}
-	}
+	reached, members := r.CountVoters(n.isUsable)
 	if 2*reached > members {
 		return nil
 	}
@@ -33,3 +26,6 @@ func (n *Node) CutOff() error {
 	}
 	return fmt.Errorf("%w: this node reaches %d of %d members", op.ErrNoQuorum, reached, members)
 }
+
+// isUsable reports whether requests can use a member, which may be this node.
+func (n *Node) isUsable(id ring.NodeID) bool { return id == n.id.Node || n.reach.Usable(id) }

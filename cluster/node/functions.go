@@ -1,7 +1,9 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"sync"
 
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/node/registry"
@@ -40,6 +42,18 @@ func (n *Node) exchangeRegistries(id ring.NodeID) error {
 		return err
 	}
 	return n.functions.Exchange(id)
+}
+
+// spreadRegistries gives all members that answer the users, settings and functions of a majority.
+func (n *Node) spreadRegistries(r *ring.Ring) error {
+	registries := []*registry.Registry{n.users, n.settings.Registry, n.functions}
+	errs := make([]error, len(registries))
+	var spreading sync.WaitGroup
+	for i, one := range registries {
+		spreading.Go(func() { errs[i] = one.Spread(r) })
+	}
+	spreading.Wait()
+	return cmp.Or(errs...)
 }
 
 // copyFunctions copies the libraries from a member of the cluster that this node is about to join.

@@ -26,7 +26,7 @@ func (n *Node) openMember(store engine.Store, found opened) (err error) {
 		Ring: ring.Options{ClusterName: o.ClusterName, Partitions: o.Partitions, N: o.Replication.N, PerDC: o.Replication.PerDC,
 			// A founder with a fixed number may be of the previous release. The preference then follows later.
 			Follows: o.AutoPartitions, OnePrimary: o.AutoPartitions && o.PreferPrimary},
-		Allows: n.gate.Allows,
+		Allows: n.gate.Allows, CatchUp: n.spreadRegistries,
 		Grow:   func(ctx context.Context, q int) error { return n.doubler.Grow(ctx, q) },
 		Gossip: gossip.Options{Bind: o.Gossip, Transport: o.GossipTransport, Stretch: o.GossipStretch, Lookup: o.Lookup, Starved: n.isStarved},
 		Join:   o.Join, InitialSize: o.InitialSize, AwaitCommit: o.AwaitCommit, KeptOut: o.KeptOut, Prepare: n.prepareToJoin, Founding: n.gate.Found,

@@ -95,20 +95,14 @@ func (n *Node) AdmitsStrangers() bool { return n.key != nil && n.key.Missing() }
 const usersWithin = 2 * time.Second
 
 // AwaitUsers waits until a node that starts has every change of the users that it can get. That holds
-// once a majority is introduced, or once every member is introduced or known to be away.
+// once a majority is introduced, or once every voter is introduced or known to be away.
 func (n *Node) AwaitUsers() {
 	r, late := n.ring.Load(), time.After(usersWithin)
 	for r != nil {
-		changed, heard, unknown := n.state.ReachChanged(), 0, 0
-		for _, m := range r.Members {
-			switch {
-			case m.ID == n.id.Node || n.reach.Usable(m.ID):
-				heard++
-			case m.State != ring.Removed && n.state.ReachOf(m.ID) == quorum.Unknown:
-				unknown++
-			}
-		}
-		if unknown == 0 || 2*heard > len(r.Members) {
+		changed := n.state.ReachChanged()
+		heard, voters := r.CountVoters(n.isUsable)
+		unknown, _ := r.CountVoters(func(id ring.NodeID) bool { return !n.isUsable(id) && n.state.ReachOf(id) == quorum.Unknown })
+		if unknown == 0 || 2*heard > voters {
 			return
 		}
 		select {

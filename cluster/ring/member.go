@@ -62,6 +62,9 @@ type Member struct {
 	Standby bool
 }
 
+// IsVoter reports whether the member counts in majorities. One that waits without data does not.
+func (m *Member) IsVoter() bool { return m.State == Active || m.State == Leaving }
+
 // holds reports whether the member may hold partitions.
 func (m *Member) holds() bool { return m.State == Active && m.Weight > 0 }
 

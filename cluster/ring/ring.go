@@ -101,11 +101,23 @@ func (r *Ring) NewerThan(o *Ring) bool {
 func (r *Ring) Voters() []NodeID {
 	voters := make([]NodeID, 0, len(r.Members))
 	for i := range r.Members {
-		if s := r.Members[i].State; s == Active || s == Leaving {
+		if r.Members[i].IsVoter() {
 			voters = append(voters, r.Members[i].ID)
 		}
 	}
 	return voters
+}
+
+// CountVoters returns how many voters meet a condition, and how many there are.
+func (r *Ring) CountVoters(meets func(NodeID) bool) (meeting, all int) {
+	for i := range r.Members {
+		if m := &r.Members[i]; m.IsVoter() {
+			if all++; meets(m.ID) {
+				meeting++
+			}
+		}
+	}
+	return meeting, all
 }
 
 // assemble checks the fields and the table, and derives the lookup tables.

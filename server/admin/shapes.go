@@ -67,6 +67,7 @@ type Node struct {
 	Weight    float64   `json:"weight"`
 	State     string    `json:"state"`
 	Member    bool      `json:"member"`
+	Waits     bool      `json:"waits,omitempty"` // it is a member without data or a vote
 	Connected bool      `json:"connected"`
 	Heartbeat time.Time `json:"heartbeat,omitzero"`
 	Epoch     uint64    `json:"epoch"`

@@ -99,7 +99,7 @@ func (s *source) Nodes() admin.NodeList {
 	}
 	for _, n := range s.node.Nodes() {
 		view := member(n.Member, r)
-		view.Abstains = abstaining[n.ID]
+		view.Abstains, view.Waits = abstaining[n.ID], n.Member.State == ring.Joining
 		view.State, view.Connected, view.Heartbeat = n.State, n.Connected, n.Heartbeat
 		view.Epoch, view.Replicas, view.Primaries = uint64(n.Epoch), n.Partitions, n.PrimaryPartitions
 		view.Hints, view.HintBytes, view.HintsDropped = n.Hints, n.HintBytes, n.HintsDropped

@@ -4,6 +4,7 @@ import (
 	"kvstore/cluster"
 	"kvstore/cluster/coordinator/deadline"
 	"kvstore/server/admin"
+	"maps"
 )
 
 // clusterSampler emits the metrics of requests and of the ring.
@@ -117,11 +118,15 @@ func clusterSampler(n *cluster.Node) admin.Sampler {
 			emit(admin.Sample{Name: "kvstore_hints_dropped_total", Help: "Hints dropped because of hints.max_bytes or hints.max_age. The comparison of replicas repairs these keys.", Value: float64(h.Dropped), Labels: []string{"node", to}})
 		}
 		states := map[string]int{"alive": 0, "suspect": 0, "dead": 0}
+		voters := maps.Clone(states)
 		for _, member := range n.Nodes() {
-			states[member.State]++
+			if states[member.State]++; member.Member.IsVoter() {
+				voters[member.State]++
+			}
 		}
 		for state, count := range states {
 			gauge("nodes", "Nodes by state, according to this node.", float64(count), "state", state)
+			gauge("voters", "The same without the members that count in no majority.", float64(voters[state]), "state", state)
 		}
 	}
 }

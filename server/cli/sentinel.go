@@ -27,7 +27,7 @@ func (c sentinelCluster) Outlook() (s sentinel.Outlook) {
 		if levels.W.IsNearby() && m.Member.DC != self.DC {
 			continue
 		}
-		if m.Member.State != ring.Removed {
+		if m.Member.IsVoter() || m.Connected || m.ID == self.ID {
 			s.Members++
 		}
 		if m.Connected && m.State != gossip.Dead.String() && m.ID != self.ID {

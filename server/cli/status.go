@@ -64,6 +64,7 @@ func runStatus(s *shell, args []string) error {
 
 // writeInSync prints that the next node may restart, or returns why it may not. word names the good state.
 func writeInSync(out io.Writer, list admin.NodeList, word string) error {
+	list.Nodes = slices.DeleteFunc(slices.Clone(list.Nodes), func(n admin.Node) bool { return n.Waits && n.State != "alive" })
 	if why := restartObstacle(list); why != "" {
 		return fmt.Errorf("not %s yet: %s", word, why)
 	}

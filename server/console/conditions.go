@@ -176,9 +176,10 @@ func memberFindings(v *View) (f findings) {
 		if m.Role == "removed" {
 			continue
 		}
-		all++
-		if m.State == dead {
-			lost++
+		if m.Role != "joining" {
+			if all++; m.State == dead {
+				lost++
+			}
 		}
 		f.addIf(m.State == dead, nodeDead, "%s is dead", m.Name)
 		f.addIf(m.Illness != "", nodeIll, "%s %s", m.Name, m.Illness)

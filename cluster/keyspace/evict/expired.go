@@ -133,12 +133,7 @@ func (e *Evictor) mayDropEarly(r *ring.Ring) bool {
 	if e.Policy() == NoEviction || !levels.W.IsMajority(r.EffectiveN()) {
 		return false
 	}
-	absent := 0
-	for _, m := range r.Members {
-		if m.ID != e.o.Self && m.State != ring.Removed && !e.o.Calls.Connected(m.ID) {
-			absent++
-		}
-	}
+	absent, _ := r.CountVoters(func(id ring.NodeID) bool { return id != e.o.Self && !e.o.Calls.Connected(id) })
 	return levels.Mode == op.Strict || absent == 1 && e.Policy() == AllKeysLRU
 }
 

@@ -57,10 +57,9 @@ func (r *Registry) attempt(edit Edit) (again bool, err error) {
 	if known == nil {
 		return false, op.ErrNotReady
 	}
-	members := slices.DeleteFunc(slices.Clone(known.Members), func(m ring.Member) bool { return m.State == ring.Removed })
-	answered := r.sendAll(members, nil)
-	if 2*len(answered) <= len(members) {
-		return false, fmt.Errorf("%w: a change of %s needs a majority, and %d of %d nodes can store it", op.ErrNoQuorum, r.o.What, len(answered), len(members))
+	answered, err := r.gather(known)
+	if err != nil {
+		return false, err
 	}
 	changed, err := r.propose(edit)
 	if err != nil || len(changed) == 0 {
@@ -73,10 +72,30 @@ func (r *Registry) attempt(edit Edit) (again bool, err error) {
 	if answer.flags&conflict != 0 {
 		return true, nil
 	}
-	if stored := len(r.sendAll(members, changed)); 2*stored <= len(members) {
-		return false, fmt.Errorf("%w: only %d of %d nodes have the change on disk", op.ErrTimeout, stored, len(members))
+	if stored := r.sendAll(known, changed); !stored.isMajority() {
+		return false, fmt.Errorf("%w: only %d of %d nodes have the change on disk", op.ErrTimeout, len(stored.ids), stored.voters)
 	}
 	return false, nil
+}
+
+// gather gives this node every change that has succeeded, and returns the voters that have answered.
+func (r *Registry) gather(known *ring.Ring) ([]ring.NodeID, error) {
+	answered := r.sendAll(known, nil)
+	if !answered.isMajority() {
+		return nil, fmt.Errorf("%w: a change of %s needs a majority, and %d of %d nodes can store it",
+			op.ErrNoQuorum, r.o.What, len(answered.ids), answered.voters)
+	}
+	return answered.ids, nil
+}
+
+// Spread gives every change that has succeeded to all members that answer. It comes before a member gets its vote,
+// because a majority with the new voter may lack all nodes that have stored a change.
+func (r *Registry) Spread(known *ring.Ring) error {
+	_, err := r.gather(known)
+	if all := r.state.Load().entries; err == nil && len(all) > 0 {
+		r.sendAll(known, all)
+	}
+	return err
 }
 
 // propose returns the entries that edit makes of this node's. An unchanged value gets a new version
@@ -99,12 +118,21 @@ func (r *Registry) propose(edit Edit) (entries, error) {
 	return changed, nil
 }
 
-// sendAll sends entries to the members, and returns those that have their copy on disk.
-func (r *Registry) sendAll(members []ring.Member, list entries) (saved []ring.NodeID) {
-	results := make(chan ring.NodeID, len(members)) // 0 for a failure
+// votes has the voters whose copy is on disk, and the number of all voters.
+type votes struct {
+	ids    []ring.NodeID
+	voters int
+}
+
+func (v votes) isMajority() bool { return 2*len(v.ids) > v.voters }
+
+// sendAll sends entries to all members, also to those without a vote.
+func (r *Registry) sendAll(known *ring.Ring, list entries) votes {
+	members := slices.DeleteFunc(slices.Clone(known.Members), func(m ring.Member) bool { return m.State == ring.Removed })
+	results := make(chan ring.NodeID, len(members)) // 0 for no vote
 	for _, m := range members {
 		started := r.o.Work.TryGo(func() {
-			if answer, err := r.send(m.ID, 0, list); err != nil || answer.flags&unsaved != 0 {
+			if answer, err := r.send(m.ID, 0, list); err != nil || answer.flags&unsaved != 0 || !m.IsVoter() {
 				m.ID = 0
 			}
 			results <- m.ID
@@ -113,17 +141,18 @@ func (r *Registry) sendAll(members []ring.Member, list entries) (saved []ring.No
 			results <- 0
 		}
 	}
+	saved := votes{voters: len(known.Voters())}
 	var enough <-chan time.Time
 	for range members {
 		select {
 		case id := <-results:
 			if id != 0 {
-				saved = append(saved, id)
+				saved.ids = append(saved.ids, id)
 			}
 		case <-enough:
 			return saved
 		}
-		if enough == nil && 2*len(saved) > len(members) {
+		if enough == nil && saved.isMajority() {
 			enough = time.After(stragglerWait)
 		}
 	}

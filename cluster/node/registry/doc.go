@@ -4,9 +4,9 @@
 //
 // # The life of a change
 //
-//  1. Registry.Change exchanges entries with all members. Without a majority it changes nothing.
+//  1. Registry.Change exchanges entries with all members. Without a majority of the voters it changes nothing.
 //  2. The caller's function computes the new values.
-//  3. The arbiter, the answering member with the lowest ID, takes them unless it has a newer version
+//  3. The arbiter, the answering voter with the lowest ID, takes them unless it has a newer version
 //     of one of them. In that case the change begins again.
 //  4. All members get the new entries. The change succeeds if a majority has them on disk.
 //
@@ -19,7 +19,8 @@
 // changes of one name build on each other if they have the same arbiter. Otherwise the later one wins.
 //
 // Two nodes make an Exchange before requests use their connection, and repeat it until both have the
-// same digest. A joining node copies the registry before it gets a ring.
+// same digest. A joining node copies the registry before it gets a ring, and Spread precedes the vote of one that has
+// waited without data.
 //
 // Any number of goroutines may use a Registry.
 package registry

@@ -252,6 +252,46 @@ func TestRefusals(t *testing.T) {
 	})
 }
 
+func TestMemberWithoutDataHasNoVote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 5, 1)
+		w.ring.Members[3].State, w.ring.Members[4].State = ring.Joining, ring.Joining
+		w.move(0, 1)
+		w.move(1, 1)
+		if err := w.add(0, "u", "x"); err != nil {
+			t.Errorf("with two of three voters: %v", err)
+		}
+		if err := w.add(3, "u", "y"); !errors.Is(err, op.ErrNoQuorum) {
+			t.Errorf("with one voter and two others: %v", err)
+		}
+	})
+}
+
+// Only the nodes 0 and 1 have a change. Node 3 takes the place of node 1, and then forms a majority with node 2.
+func TestNewVoterHasAllChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 4, 1)
+		setSides := func(sides ...int) { // without the exchanges of new connections
+			for i, side := range sides {
+				w.locked(func() { w.nodes[i].side = side })
+			}
+		}
+		w.ring.Members[3].State = ring.Joining
+		setSides(0, 0, 1, 1)
+		first := w.add(0, "u", "x")
+		setSides(0, 1, 0, 0)
+		spread := w.nodes[2].Spread(&w.ring)
+		w.ring.Members[1].State, w.ring.Members[3].State = ring.Removed, ring.Active
+		setSides(1, 1, 0, 0)
+		if err := errors.Join(first, spread); err != nil || w.seen(3, "u").Value != "x" {
+			t.Errorf("the new voter has %q: %v", w.seen(3, "u").Value, err)
+		}
+		if err := w.add(3, "u", "y"); err != nil || w.seen(2, "u").Value != "xy" {
+			t.Errorf("the value is %q: %v", w.seen(2, "u").Value, err)
+		}
+	})
+}
+
 func FuzzDecodeMessage(f *testing.F) {
 	whole := message{conditional, 7, entries{"u": {version{2, 1}, version{1, 1}, "on"}}}.encode()
 	f.Add(whole)

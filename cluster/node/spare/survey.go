@@ -196,7 +196,7 @@ func (s survey) sparesAny() error {
 func (s survey) allStop() bool {
 	all, together, earlier := 0, 0, 0
 	for _, m := range s.ring.Members {
-		if m.State == ring.Removed {
+		if !m.IsVoter() && s.members[m.ID] == nil {
 			continue
 		}
 		all++

@@ -54,6 +54,8 @@ tests:
       - {series: 'up{job="kvstore", instance="n1"}', values: 1+0x20}
       - {series: 'kvstore_nodes{job="kvstore", instance="n1", state="alive"}', values: 1+0x20}
       - {series: 'kvstore_nodes{job="kvstore", instance="n1", state="dead"}', values: 2+0x20}
+      - {series: 'kvstore_voters{job="kvstore", instance="n1", state="alive"}', values: 1+0x20}
+      - {series: 'kvstore_voters{job="kvstore", instance="n1", state="dead"}', values: 2+0x20}
       - {series: 'kvstore_memory_short{job="kvstore", instance="n1"}', values: 1+0x20}
       - {series: 'kvstore_cache_full{job="kvstore", instance="n1"}', values: 1+0x20}
     promql_expr_test:
