@@ -187,10 +187,15 @@ func (c *Config) Text(key string) string {
 }
 
 // Shared returns the values of the settings that should be the same at all nodes, by key.
-func (c *Config) Shared() map[string]string {
+func (c *Config) Shared() map[string]string { return c.values(func(f Field) bool { return f.Shared }) }
+
+// Scoped returns the values of the settings that CONFIG SET can change for all nodes, by key.
+func (c *Config) Scoped() map[string]string { return c.values(func(f Field) bool { return f.Scoped }) }
+
+func (c *Config) values(selects func(Field) bool) map[string]string {
 	values := map[string]string{}
 	for _, f := range Fields() {
-		if f.Shared {
+		if selects(f) {
 			values[f.Key] = f.at(c).String()
 		}
 	}

@@ -7,12 +7,20 @@ import (
 	"kvstore/storage/key"
 )
 
+// The bounds of server.output_limit and server.subscriber_limit.
+const (
+	MinBufferLimit     = 1 * MiB
+	MaxOutputLimit     = 64 * GiB
+	MaxSubscriberLimit = 1 * GiB
+)
+
 // Field describes a setting.
 type Field struct {
 	Key     string // section.key
 	Default string
 	Runtime bool // CONFIG SET may change it
-	Shared  bool // it governs the data of all nodes, so with server.scope CONFIG SET changes it everywhere
+	Scoped  bool // it has a name in Redis and is no path, so with server.scope CONFIG SET changes it everywhere
+	Shared  bool // it is Scoped, and governs the data of all nodes, so they should not differ in it
 	Secret  bool // the value is masked
 	// Readable marks a secret that CONFIG GET shows anyway, as Redis does.
 	Readable bool
@@ -114,7 +122,7 @@ func Fields() []Field {
 			Doc: "File with the password in its first line. It replaces server.requirepass. The second line may contain a second valid password. SIGHUP reads the file again.",
 			at:  func(c *Config) value { return filePath(&c.Server.RequirepassFile) }},
 		{Key: "server.users", Default: "", Secret: true,
-			Doc: "Users that the node sets at each start, one on each line, with the arguments of ACL SETUSER. If it does not have them yet, it refuses clients until a majority of the members has stored them. Removing a line deletes no user.",
+			Doc: "Users, one on each line, with the arguments of ACL SETUSER. A start sets those that are new or edited, and refuses clients until a majority of the members has stored them. Removing a line deletes no user.",
 			at:  func(c *Config) value { return userLines{&c.Server.Users} }},
 		{Key: "server.users_file", Default: "",
 			Doc: "File with further such users, in the format of the aclfile of Redis. ACL LOAD reads it again and deletes the users that it lacks. ACL SAVE writes it.",
@@ -122,16 +130,16 @@ func Fields() []Field {
 		{Key: "server.disabled_commands", Default: "",
 			Doc: "Commands that are unknown to the clients of this node, and to the scripts that it runs. Use the same list on all nodes.",
 			at:  func(c *Config) value { return optionalNames{names{&c.Server.DisabledCommands}} }},
-		{Key: "server.protected_mode", Default: "auto", Runtime: true,
+		{Key: "server.protected_mode", Default: "auto", Runtime: true, Scoped: true,
 			Doc: "yes rejects clients on other machines if there is no password, and nodes on other machines if there is no cluster.secret. On admin.listen it allows changes only from this machine and admin.allow. auto means yes, except in clusters created by a release without this setting.",
 			at:  func(c *Config) value { return choice{&c.Server.ProtectedMode, []string{"auto", "yes", "no"}} }},
 		{Key: "server.routing", Default: "proxy",
 			Doc: "Handling of a key that other nodes hold. proxy forwards the request. redirect replies MOVED, for clients of Redis Cluster; each node then counts and lists only its own keys.",
 			at:  func(c *Config) value { return choice{&c.Server.Routing, []string{"proxy", "redirect"}} }},
-		{Key: "server.maxclients", Default: "10000", Runtime: true,
+		{Key: "server.maxclients", Default: "10000", Runtime: true, Scoped: true,
 			Doc: "Maximum number of client connections. Further ones get an error and are closed. The node lowers the value at startup if its limit of open files (ulimit -Hn) is too low.",
 			at:  func(c *Config) value { return integer{p: &c.Server.Maxclients, min: 1, max: 1_000_000} }},
-		{Key: "server.timeout", Default: "0s", Runtime: true,
+		{Key: "server.timeout", Default: "0s", Runtime: true, Scoped: true,
 			Doc: "Close connections that are idle for this time. 0 disables the timeout.",
 			at:  func(c *Config) value { return duration{&c.Server.Timeout, 0, maxIdle} }},
 		{Key: "server.drain_timeout", Default: "10s",
@@ -149,16 +157,16 @@ func Fields() []Field {
 		{Key: "server.max_value", Default: "512MiB",
 			Doc: "Maximum size of an argument, and of a value that APPEND or SETRANGE creates on this node. Use the same value on all nodes.",
 			at:  func(c *Config) value { return size{&c.Server.MaxValue, 1 * KiB, 512 * MiB} }},
-		{Key: "server.output_limit", Default: "1GiB", Runtime: true,
+		{Key: "server.output_limit", Default: "1GiB", Runtime: true, Scoped: true,
 			Doc: "Maximum size of the unread replies of a client. Above it the connection is closed. A connection runs no new commands while 1 MiB of its replies is unread, so only large replies reach this limit. A single reply counts too, unless it is read from a collection page by page.",
-			at:  func(c *Config) value { return size{&c.Server.OutputLimit, 1 * MiB, 64 * GiB} }},
-		{Key: "server.subscriber_limit", Default: "32MiB", Runtime: true,
+			at:  func(c *Config) value { return size{&c.Server.OutputLimit, MinBufferLimit, MaxOutputLimit} }},
+		{Key: "server.subscriber_limit", Default: "32MiB", Runtime: true, Scoped: true,
 			Doc: "Maximum size of the messages and invalidations that wait for one client. Above it the connection is closed.",
-			at:  func(c *Config) value { return size{&c.Server.SubscriberLimit, 1 * MiB, 1 * GiB} }},
-		{Key: "server.notify_keyspace_events", Default: "", Runtime: true, Shared: true,
+			at:  func(c *Config) value { return size{&c.Server.SubscriberLimit, MinBufferLimit, MaxSubscriberLimit} }},
+		{Key: "server.notify_keyspace_events", Default: "", Runtime: true, Scoped: true, Shared: true,
 			Doc: "Keyspace events to publish, in the letters of Redis's notify-keyspace-events, such as Ex for expired keys. All nodes publish the events that any running node names.",
 			at:  func(c *Config) value { return eventLetters{&c.Server.NotifyKeyspaceEvents} }},
-		{Key: "server.tracking_max_keys", Default: "1000000", Runtime: true,
+		{Key: "server.tracking_max_keys", Default: "1000000", Runtime: true, Scoped: true,
 			Doc: "Maximum number of keys that this node remembers for CLIENT TRACKING. Further keys displace others, which are invalidated. 0 means no limit.",
 			at:  func(c *Config) value { return integer{p: &c.Server.TrackingMaxKeys, min: 0, max: 1_000_000_000} }},
 		{Key: "server.retry_codes", Default: "false", Runtime: true,
@@ -167,13 +175,13 @@ func Fields() []Field {
 		{Key: "server.ordered_pipelines", Default: "false", Runtime: true,
 			Doc: "The commands of a strict connection take effect in their order, as in Redis. Otherwise only commands on the same key do.",
 			at:  func(c *Config) value { return boolean{&c.Server.OrderedPipelines} }},
-		{Key: "server.slow_command", Default: "10ms", Runtime: true,
+		{Key: "server.slow_command", Default: "10ms", Runtime: true, Scoped: true,
 			Doc: "SLOWLOG records commands that take at least this long. 0 disables it. Below 1ms the node measures every command, which costs some performance.",
 			at:  func(c *Config) value { return duration{&c.Server.SlowCommand, 0, maxTimeout} }},
-		{Key: "server.slow_log", Default: "128", Runtime: true,
+		{Key: "server.slow_log", Default: "128", Runtime: true, Scoped: true,
 			Doc: "Number of entries that SLOWLOG keeps.",
 			at:  func(c *Config) value { return integer{p: &c.Server.SlowLog, min: 0, max: 1_000_000} }},
-		{Key: "server.acl_log", Default: "128", Runtime: true,
+		{Key: "server.acl_log", Default: "128", Runtime: true, Scoped: true,
 			Doc: "Number of entries that ACL LOG keeps.",
 			at:  func(c *Config) value { return integer{p: &c.Server.ACLLog, min: 0, max: 10000} }},
 		{Key: "server.loops", Default: "0",
@@ -185,13 +193,13 @@ func Fields() []Field {
 		{Key: "server.tls_key", Default: "", Runtime: true,
 			Doc: "PEM file with the private key of the certificate.",
 			at:  func(c *Config) value { return filePath(&c.Server.TLSKey) }},
-		{Key: "server.tls_auth_clients", Default: "no", Runtime: true,
+		{Key: "server.tls_auth_clients", Default: "no", Runtime: true, Scoped: true,
 			Doc: "Whether clients must show a certificate of server.tls_ca. With optional they need none, but one that they show must be valid. A certificate does not replace a password.",
 			at:  func(c *Config) value { return choice{&c.Server.TLSAuthClients, []string{"no", "optional", "yes"}} }},
 		{Key: "server.tls_ca", Default: "", Runtime: true,
 			Doc: "PEM file with the authorities that sign the certificates of clients, or a directory of such files.",
 			at:  func(c *Config) value { return filePath(&c.Server.TLSCA) }},
-		{Key: "server.tls_min_version", Default: "1.2", Runtime: true,
+		{Key: "server.tls_min_version", Default: "1.2", Runtime: true, Scoped: true,
 			Doc: "Lowest version of TLS for clients.",
 			at:  func(c *Config) value { return choice{&c.Server.TLSMinVersion, []string{"1.2", "1.3"}} }},
 
@@ -299,7 +307,7 @@ func Fields() []Field {
 		{Key: "replication.r", Default: "quorum", Runtime: true,
 			Doc: "Number of replicas that must answer a read. If R + W > N, a read returns the last acknowledged write.",
 			at:  func(c *Config) value { return level{&c.Replication.R} }},
-		{Key: "replication.w", Default: "quorum", Runtime: true,
+		{Key: "replication.w", Default: "quorum", Runtime: true, Scoped: true,
 			Doc: "Number of replicas that must store a write before it is acknowledged.",
 			at:  func(c *Config) value { return level{&c.Replication.W} }},
 		{Key: "replication.mode", Default: "sloppy", Runtime: true,
@@ -342,7 +350,7 @@ func Fields() []Field {
 			Doc: "Number of partitions that move to this node at the same time.",
 			at:  func(c *Config) value { return integer{p: &c.Transfer.Moves, min: 1, max: 128} }},
 
-		{Key: "script.time_limit", Default: "5s", Runtime: true, Shared: true,
+		{Key: "script.time_limit", Default: "5s", Runtime: true, Scoped: true, Shared: true,
 			Doc: "A script that runs longer is stopped, and none of its writes are stored.",
 			at:  func(c *Config) value { return duration{&c.Script.TimeLimit, time.Millisecond, time.Hour} }},
 		{Key: "script.memory_limit", Default: "256MiB", Runtime: true,
@@ -401,10 +409,10 @@ func Fields() []Field {
 			Doc: "Use the AWS role of the instance, task or pod instead of keys. Only then does kvstore ask a metadata address.",
 			at:  func(c *Config) value { return boolean{&c.Backup.S3UseRole} }},
 
-		{Key: "cache.max_size", Default: "0B", Runtime: true, Shared: true,
+		{Key: "cache.max_size", Default: "0B", Runtime: true, Scoped: true, Shared: true,
 			Doc: "Maximum size of the keys and values that this node holds on its disk, before compression: maxmemory of Redis. The disk must be twice as large. 0 means no limit.",
 			at:  func(c *Config) value { return size{&c.Cache.MaxSize, 0, 1024 * TiB} }},
-		{Key: "cache.policy", Default: "noeviction", Runtime: true, Shared: true,
+		{Key: "cache.policy", Default: "noeviction", Runtime: true, Scoped: true, Shared: true,
 			Doc: "What happens near cache.max_size: maxmemory-policy of Redis. allkeys-lru deletes the keys that were used longest ago, and volatile-lru only those with a TTL. If nothing can be deleted, writes that add data get OOM.",
 			at: func(c *Config) value {
 				return choice{&c.Cache.Policy, []string{"noeviction", "allkeys-lru", "volatile-lru"}}
@@ -436,7 +444,7 @@ func Fields() []Field {
 			Doc: "PEM file with the authorities that commands such as kvstore status trust. It makes them use TLS. If it is empty, they trust admin.tls_cert.",
 			at:  func(c *Config) value { return filePath(&c.Admin.TLSCA) }},
 
-		{Key: "log.level", Default: "info", Runtime: true,
+		{Key: "log.level", Default: "info", Runtime: true, Scoped: true,
 			Doc: "Minimum level of logged events.",
 			at:  func(c *Config) value { return choice{&c.Log.Level, []string{"debug", "info", "warn", "error"}} }},
 		{Key: "log.format", Default: "console",

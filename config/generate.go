@@ -71,7 +71,7 @@ func Reference() string {
 			if f.Runtime {
 				doc += " *Live.*"
 			}
-			if f.Shared {
+			if f.Scoped {
 				doc += " *[Shared](scope.md#settings).*"
 			}
 			fmt.Fprintf(&b, "| `%s` | `%s` | %s | %s |\n", f.Key, f.at(c).toml(), f.Allowed(), doc)

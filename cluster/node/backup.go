@@ -285,7 +285,8 @@ func (b *backups) describe(dir string, m *backup.Manifest, r *ring.Ring) error {
 	m.RingHash = fmt.Sprintf("%016x", r.Hash())
 	// The clock comes after the engine, so that its bound is beyond everything that the engine has.
 	to := datadir.Dir{FS: b.dir.FS, Path: dir}
-	err := errors.Join(b.dir.CopyClock(to), b.dir.CopyUsers(to), b.dir.CopyFunctions(to), b.dir.CopyKey(to), to.SaveRing(r), to.SaveIdentity(b.dir.WithFormat(*b.id)))
+	err := errors.Join(b.dir.CopyClock(to), b.dir.CopyUsers(to), b.dir.CopySettings(to), b.dir.CopyFunctions(to), b.dir.CopyKey(to),
+		to.SaveRing(r), to.SaveIdentity(b.dir.WithFormat(*b.id)))
 	if err == nil {
 		m.Files, err = backup.List(b.dir.FS, dir)
 	}

@@ -80,6 +80,8 @@ type Node struct {
 	scripts scriptRelay
 	clients atomic.Pointer[func(ring.NodeID, []byte) ([]byte, error)] // see ServeClients
 
+	differingMember atomic.Int32 // an index in the ring; see AllConfigure
+
 	// The ring.
 	ring      *member.View
 	member    *member.Member

@@ -2,6 +2,9 @@ package node
 
 import (
 	"context"
+	"errors"
+	"strings"
+	"time"
 
 	"kvstore/cluster/node/registry"
 	"kvstore/cluster/node/settings"
@@ -9,7 +12,7 @@ import (
 	"kvstore/cluster/rpc/call"
 )
 
-// Settings returns this node's copy of the overrides of Options.Shared. A change needs AllSpeak(settings.Protocol).
+// Settings returns this node's copy of the values that replace Options.Shared at all nodes.
 func (n *Node) Settings() *settings.Store { return n.settings }
 
 func (n *Node) openSettings() error {
@@ -19,25 +22,59 @@ func (n *Node) openSettings() error {
 	}
 	n.settings, err = settings.Open(registry.Options{
 		What: "shared settings", Self: n.id.Node, Ring: n.ring.Load, Save: n.dir.SaveSettings, Work: n.work, Logger: n.log,
-		Connected: n.sharesSettings, Outdated: func() {},
+		Connected: n.calls.Connected, Outdated: func() {},
 		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 			return n.calls.Ask(ctx, to, call.Settings, body)
 		},
 	}, saved, n.o.Shared)
 	if err == nil {
 		n.calls.Handle(call.Settings, n.settings.Serve)
+		n.calls.Handle(call.Configured, n.serveConfigured)
 	}
 	return err
 }
 
-func (n *Node) sharesSettings(id ring.NodeID) bool {
-	return n.calls.Connected(id) && n.calls.Speaks(id) >= settings.Protocol
-}
-
 // exchangeSettings comes before requests use a connection, so that a node that returns evicts nothing by an old policy.
 func (n *Node) exchangeSettings(id ring.NodeID) error {
-	if len(n.o.Shared) == 0 || !n.sharesSettings(id) {
+	if len(n.o.Shared) == 0 || !n.calls.Connected(id) {
 		return nil
 	}
 	return n.settings.Exchange(id)
+}
+
+// configuredWithin bounds the wait for a member that hangs. The caller of AllConfigure asks again.
+const configuredWithin = 2 * time.Second
+
+// AllConfigure reports whether all members have a value in their settings.Memory. It does without those that are
+// down and have no vote. The request is
+//
+//	name ‖ 0 ‖ value
+func (n *Node) AllConfigure(ctx context.Context, name, value string) bool {
+	r := n.ring.Load()
+	if r == nil {
+		return false
+	}
+	first := int(n.differingMember.Load()) // it is likely to differ still, and then no other one is asked
+	for i := range r.Members {
+		at := (first + i) % len(r.Members)
+		if m := &r.Members[at]; (m.IsVoter() || n.isConnected(m.ID)) && !n.configures(ctx, m.ID, name, value) {
+			n.differingMember.Store(int32(at))
+			return false
+		}
+	}
+	return true
+}
+
+func (n *Node) configures(ctx context.Context, id ring.NodeID, name, value string) bool {
+	ctx, cancel := context.WithTimeout(ctx, configuredWithin)
+	defer cancel()
+	_, err := n.calls.Ask(ctx, id, call.Configured, []byte(name+"\x00"+value))
+	return err == nil
+}
+
+func (n *Node) serveConfigured(_ context.Context, _ ring.NodeID, request []byte) ([]byte, error) {
+	if name, value, _ := strings.Cut(string(request), "\x00"); !n.settings.Configures(name, value) {
+		return nil, errors.New("the node has configured another value")
+	}
+	return nil, nil
 }

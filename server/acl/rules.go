@@ -34,6 +34,10 @@ func newDraft(name, stored string) *draft {
 	for rule := range strings.SplitSeq(stored, separator) {
 		if id, ok := strings.CutPrefix(rule, resetPrefix); ok {
 			d.reset = id
+		} else if id, ok := strings.CutPrefix(rule, rotationPrefix); ok {
+			d.rotation = id
+		} else if rule == configuredMark {
+			d.isConfigured = true
 		} else if h, ok := strings.CutPrefix(rule, revokedPrefix); ok {
 			d.revoked = append(d.revoked, h)
 		} else if d.apply(rule) != nil {

@@ -7,9 +7,6 @@ import (
 	"strings"
 )
 
-// DatabasesProtocol is the first protocol whose nodes know rules on databases. Earlier ones would give such a user no rights.
-const DatabasesProtocol = 13
-
 // LimitsDatabases reports whether the selector lacks the rule alldbs.
 func (s *Selector) LimitsDatabases() bool { return s.limitsDatabases }
 

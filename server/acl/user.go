@@ -30,11 +30,22 @@ type User struct {
 	skipSanitize        bool     // has no effect; clients expect to read it back
 	revoked             []string // hashes of configured passwords that rules have removed
 	reset               string   // names the last rule that removed all passwords; see revokeConfigured
+	rotation            string   // names the rotation that has begun last; see rotationTo
+	isConfigured        bool     // only configurations have changed the default user
 }
 
 func hash(password string) string {
 	sum := sha256.Sum256([]byte(password))
 	return hex.EncodeToString(sum[:])
+}
+
+// isPristine reports whether no command has changed the default user.
+func (u *User) isPristine() bool {
+	plain := *u
+	if plain.reset, plain.rotation, plain.isConfigured = "", "", false; u.isConfigured {
+		plain.Passwords, plain.noPassword, plain.revoked = nil, true, nil
+	}
+	return plain.encode() == initialDefault
 }
 
 // accepts checks the hash of a password in constant time.
@@ -88,8 +99,12 @@ func (u *User) String() string {
 const (
 	separator     = "\x00"
 	revokedPrefix = "^"
-	resetPrefix   = revokedPrefix + "*" // earlier releases keep it as a hash that matches nothing
 	storedBoth    = "%RW~"
+
+	// Earlier releases keep these as hashes that match nothing.
+	resetPrefix    = revokedPrefix + "*"
+	rotationPrefix = revokedPrefix + ">"
+	configuredMark = revokedPrefix + "="
 )
 
 // encode returns the stored form of the user.
@@ -97,6 +112,12 @@ func (u *User) encode() string {
 	rules := slices.Concat(u.Flags(), prefixed("#", u.Passwords), prefixed(revokedPrefix, u.revoked))
 	if u.reset != "" {
 		rules = append(rules, resetPrefix+u.reset)
+	}
+	if u.rotation != "" {
+		rules = append(rules, rotationPrefix+u.rotation)
+	}
+	if u.isConfigured {
+		rules = append(rules, configuredMark)
 	}
 	return strings.Join(append(rules, u.selectorRules(storedBoth)...), separator)
 }

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 
 	"kvstore/cluster/node/registry"
-	"kvstore/cluster/op"
 )
 
 // Store keeps the users of a cluster; see registry.Registry.
@@ -39,8 +38,6 @@ func (a *Account) User() *User { return a.user.Load() }
 type Users struct {
 	// Log records denied commands and logins.
 	Log Log
-	// AllSpeak reports whether the cluster may use a protocol. It is set before the first change; nil allows all.
-	AllSpeak func(protocol uint16) bool
 
 	catalog    *Catalog
 	store      Store
@@ -89,9 +86,7 @@ func (u *Users) update(updates []registry.Update) {
 		}
 		accounts[up.Name].user.Store(next)
 	}
-	initial := *accounts[Default].User()
-	initial.reset = ""
-	u.exist.Store(len(accounts) > 1 || initial.encode() != initialDefault)
+	u.exist.Store(len(accounts) > 1 || !accounts[Default].User().isPristine())
 	u.accounts.Store(&accounts)
 	if fn := u.changed.Load(); fn != nil && affectsClients {
 		(*fn)()
@@ -114,7 +109,7 @@ func (u *Users) revokeConfigured(user *User) {
 	user.revoked = including(user.revoked, hashes...)
 }
 
-// Exist reports whether a user was created, or the default user was changed.
+// Exist reports whether a user was created, or a command has changed the default user.
 func (u *Users) Exist() bool { return u.exist.Load() }
 
 // Names returns the names of all users in order.
@@ -212,10 +207,8 @@ func (u *Users) Set(ctx context.Context, name string, rules []string) error {
 		reset = rand.Text()
 	}
 	return u.change(ctx, func(current func(string) string) (map[string]string, error) {
-		next, err := u.catalog.edit(name, current(name), rules, u.configuredHashes(name), reset)
-		if u.AllSpeak != nil && newDraft(name, next).LimitsDatabases() && !u.AllSpeak(DatabasesProtocol) {
-			return nil, op.ErrOldMember
-		}
+		stored := strings.Replace(current(name), separator+configuredMark, "", 1)
+		next, err := u.catalog.edit(name, stored, rules, u.configuredHashes(name), reset)
 		return map[string]string{name: next}, err
 	})
 }
@@ -229,6 +222,12 @@ func (u *Users) Has(name string, rules []string) bool {
 	stored := a.User().encode()
 	next, err := u.catalog.edit(name, stored, rules, u.configuredHashes(name), a.User().reset)
 	return err == nil && next == stored
+}
+
+// Digest returns a text that is the same for all valid rules that make the same new user.
+func (u *Users) Digest(name string, rules []string) string {
+	stored, _ := u.catalog.edit(name, "", rules, nil, "")
+	return hash(newDraft(name, stored).String())
 }
 
 // Delete deletes users on all nodes, and returns how many of them existed.
@@ -271,7 +270,9 @@ func (u *Users) DropAdopted(ctx context.Context, password string) error {
 	if !isAdopted || slices.Contains(configured, former) {
 		return nil
 	}
-	return u.Set(ctx, Default, []string{"#" + former, "!" + former}) // another node may be removing it too
+	return u.changeDefault(ctx, func(d *draft) {
+		d.Passwords = slices.DeleteFunc(d.Passwords, func(h string) bool { return h == former })
+	})
 }
 
 func (u *Users) change(ctx context.Context, edit registry.Edit) error {

@@ -117,19 +117,6 @@ func TestSizeOfUserIsLimited(t *testing.T) {
 	}
 }
 
-func TestRulesOnDatabasesWaitForTheUpgrade(t *testing.T) {
-	u, _ := newUsers()
-	u.AllSpeak = func(uint16) bool { return false }
-	for rule, isTaken := range map[string]bool{"alldbs": true, "db=1": false, "resetdbs": false, "(db=1)": false} {
-		if err := u.Set(t.Context(), "app", []string{rule}); (err == nil) != isTaken {
-			t.Errorf("%s: %v", rule, err)
-		}
-	}
-	if stored := u.Get("app").encode(); strings.Contains(stored, "db") {
-		t.Errorf("the previous release cannot read %q", stored)
-	}
-}
-
 func TestRulesOfLaterRelease(t *testing.T) {
 	u, m := newUsers()
 	m.watch([]registry.Update{{Name: "command", Value: "on\x00nopass\x00+future"}, {Name: "rule", Value: "on\x00nopass\x00+@all\x00future=1"}})

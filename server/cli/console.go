@@ -25,6 +25,7 @@ type watched struct {
 	live         *config.Live
 	creds        *credentials
 	stopObstacle func() string
+	differences  func() []string
 }
 
 // View implements console.Source.
@@ -121,6 +122,7 @@ func (w watched) Sample() console.Sample {
 	s.Total.Transactions, s.Total.SpreadScripts, s.ToPrefer = m.Transactions.Load(), m.SpreadScripts.Load(), toPrefer(n.Ring())
 	_, levels := n.Replication()
 	s.Mode, s.Settings = levels.Mode.String(), w.live.Config().Shared()
+	s.Outdated = w.differences()
 	s.Clients, _ = w.env.Clients.Count()
 	for _, wait := range w.env.Waits() {
 		s.Total.Waited = append(s.Total.Waited, console.Waited{For: wait.For, Total: wait.Total})

@@ -27,6 +27,7 @@ import (
 	"kvstore/server/acl"
 	"kvstore/server/admin"
 	"kvstore/server/command"
+	"kvstore/server/configured"
 	"kvstore/server/console"
 	"kvstore/server/logging"
 	"kvstore/server/sentinel"
@@ -43,13 +44,12 @@ type node struct {
 	server            *server.Server
 	loops             *resp.Loops // event loops for clients and peers; nil if the system has none
 	monitor           *console.Monitor
-	admin             *admin.Server          // nil if admin.listen is empty
-	sentinel          *sentinel.Server       // nil if sentinel.listen is empty
-	awaitsUsers       atomic.Bool            // server.users is not stored yet
+	admin             *admin.Server    // nil if admin.listen is empty
+	sentinel          *sentinel.Server // nil if sentinel.listen is empty
+	configured        *configured.Keeper
 	running           atomic.Bool            // the start is over, so a signal begins server.stop_delay
 	leaving           atomic.Bool            // server.stop_delay has begun
 	waitsToStop       atomic.Pointer[string] // why server.stop_wait lasts; nil before and after it
-	stopUsers         context.CancelFunc     // ends storeUsers
 	stopBudget        func()                 // ends fileBudget.enforce
 	shutdownRequested chan struct{}          // receives a token from SHUTDOWN
 	openings          func() []string        // see warnings
@@ -91,7 +91,6 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	if n.cluster, err = cluster.Open(options); err != nil {
 		return nil, err
 	}
-	protect.users.AllSpeak = n.cluster.AllSpeak
 	shared := followSettings(n.cluster, live, log.Logger)
 	env := &command.Env{
 		Table: table, Cluster: n.cluster, Config: live, Shared: shared, Stats: command.NewStats(table), Shutdown: n.requestShutdown, SyncLog: n.cluster.SyncLog,
@@ -108,17 +107,17 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 		log.Info().Str("command", command).Int("db", key.DatabaseNumber(db)).Str("user", user).Str("client", addr).Msg("a client asks for a flush")
 	}
 	env.Memory = func() command.MemoryUses { return n.memoryUses(c, env) }
-	aclFile := &usersFile{c: c, users: protect.users}
+	n.stopBudget = files.enforce(n.cluster, live, log.Logger)
+	n.cluster.AwaitUsers()
+	n.configured = configured.Start(configured.Options{Node: n.cluster, Config: c, Live: live, Users: protect.users, Passwords: creds.Passwords, Logger: log.Logger}, users)
+	aclFile := &usersFile{c: c, users: protect.users, configured: n.configured}
 	if c.Server.UsersFile != "" {
 		env.UsersFile = aclFile
 	}
 	n.openings = n.warnings(c, protect, aclFile)
-	n.stopBudget = files.enforce(n.cluster, live, log.Logger)
-	n.cluster.AwaitUsers()
-	n.beginStoringUsers(users, protect.users)
 	defer func() {
 		if err != nil {
-			n.stopUsers()
+			n.configured.Stop()
 			n.stopBudget()
 			n.sentinel.Close()
 		}
@@ -126,7 +125,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	if err := n.serve(live, creds.Clients(), env, protect); err != nil {
 		return nil, errors.Join(err, n.cluster.Shutdown(context.Background()))
 	}
-	n.monitor = console.Start(watched{n.cluster, env, c.Cluster.Name, live, creds, n.stopObstacle})
+	n.monitor = console.Start(watched{n.cluster, env, c.Cluster.Name, live, creds, n.stopObstacle, n.configured.Differences})
 	n.cluster.ReportVitals(n.monitor.Report)
 	if err := n.administer(live, env, protect); err != nil {
 		n.monitor.Stop()
@@ -156,7 +155,7 @@ func (n *node) requestShutdown(bool) {
 func (n *node) serve(live *config.Live, secure *tls.Config, env *command.Env, protect *protection) error {
 	c := live.Config()
 	refuse := func(from net.Addr) string {
-		if n.awaitsUsers.Load() {
+		if n.configured.LacksUsers() {
 			return "LOADING kvstore is storing the users of its configuration"
 		}
 		return cmp.Or(refuseVersion(c.Server.IPVersion, from), protect.refuseClient(from, n.cluster.Protected()))
@@ -252,7 +251,7 @@ func clusterOptions(c *config.Config, table *command.Table, creds *credentials, 
 			ReadTimeout: c.Replication.ReadTimeout, WriteTimeout: c.Replication.WriteTimeout},
 		Repair:      cluster.Repair{Period: c.Repair.Period, Delay: c.Repair.TombstoneAge, Rate: int64(c.Repair.Rate)},
 		Transfer:    cluster.Transfer{Rate: int64(c.Transfer.Rate), Moves: c.Transfer.Moves},
-		RemoveAfter: c.Cluster.RemoveAfter, Cache: cacheLimit(c), Shared: c.Shared(),
+		RemoveAfter: c.Cluster.RemoveAfter, Cache: cacheLimit(c), Shared: c.Scoped(),
 		AdoptTLS:  c.Cluster.TLSMode == "adopt",
 		HintBytes: int64(c.Hints.MaxBytes), HintAge: c.Hints.MaxAge,
 		KeepFlushed: c.Storage.KeepFlushed,

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"os"
@@ -9,13 +8,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/rs/zerolog"
 
 	"kvstore/config"
 	"kvstore/resp/listen"
-	"kvstore/server/acl"
 	"kvstore/server/command"
 )
 
@@ -92,50 +89,6 @@ func (n *node) warnings(c *config.Config, protect *protection, file *usersFile) 
 		}
 		return slices.DeleteFunc(append(list, n.cluster.PlainText(), file.warning()), func(text string) bool { return text == "" })
 	}
-}
-
-// beginStoringUsers starts storeUsers. A node that has these users already serves at once. Any other one waits a
-// moment, so that its first clients are not refused if it has a majority.
-func (n *node) beginStoringUsers(list []config.User, users *acl.Users) {
-	ctx, cancel := context.WithCancel(context.Background())
-	stored := make(chan struct{})
-	n.stopUsers = func() {
-		cancel()
-		<-stored
-	}
-	lacksSome := slices.ContainsFunc(list, func(u config.User) bool { return !users.Has(u.Name, u.Rules) })
-	n.awaitsUsers.Store(lacksSome)
-	go func() {
-		defer close(stored)
-		n.storeUsers(ctx, list, users)
-	}()
-	if !lacksSome {
-		return
-	}
-	select {
-	case <-stored:
-	case <-time.After(time.Second):
-	}
-}
-
-// storeUsers sets the users of server.users once a majority can store them, and then admits clients.
-func (n *node) storeUsers(ctx context.Context, list []config.User, users *acl.Users) {
-	for failures := 0; len(list) > 0; {
-		err := users.Set(ctx, list[0].Name, list[0].Rules)
-		if err == nil {
-			list = list[1:]
-			continue
-		}
-		if failures++; failures%100 == 50 && n.awaitsUsers.Load() {
-			n.log.Warn().Err(err).Msg("clients are refused until a majority of the members has stored server.users")
-		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
-			return
-		}
-	}
-	n.awaitsUsers.Store(false)
 }
 
 // refuseVersion returns the error for a client that server.ip_version excludes, or "".

@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/node/settings"
 	"kvstore/config"
 	"kvstore/server/admin"
+	"kvstore/server/console"
 )
 
 // sharedSettings implements command.SharedSettings.
@@ -29,7 +30,7 @@ func followSettings(node *cluster.Node, live *config.Live, log zerolog.Logger) s
 			if err == nil {
 				return
 			}
-			log.Error().Err(err).Msg("this node cannot take a value that CONFIG SET has given all nodes; it keeps its own")
+			log.Error().Err(err).Msg("this node cannot take a value that holds for all nodes; it keeps its own")
 			changes = slices.Delete(changes, at, at+1)
 		}
 	})
@@ -42,7 +43,22 @@ func followSettings(node *cluster.Node, live *config.Live, log zerolog.Logger) s
 // writeOverrides prints the lines of kvstore status for the overrides.
 func writeOverrides(out io.Writer, overrides map[string]string) {
 	for _, key := range slices.Sorted(maps.Keys(overrides)) {
-		fmt.Fprintf(out, "CONFIG SET overrides the configuration of all nodes: %s = %q\n", key, overrides[key])
+		fmt.Fprintf(out, "an edit or CONFIG SET overrides the configuration of all nodes: %s = %q\n", key, overrides[key])
+	}
+}
+
+// writeOutdated prints the lines of kvstore status for the files that differ from what is in force.
+func writeOutdated(out io.Writer, members []console.Member) {
+	lines := ""
+	for _, m := range members {
+		if m.Figures != nil {
+			for _, text := range m.Figures.Outdated {
+				lines += fmt.Sprintf("at %s, %s\n", m.Name, text)
+			}
+		}
+	}
+	if lines != "" {
+		fmt.Fprint(out, "\n", lines)
 	}
 }
 

@@ -120,7 +120,7 @@ func (n *node) stop(e *shutdown) error {
 	clients, cancel := context.WithDeadline(context.Background(), e.clients())
 	defer cancel()
 	n.sentinel.Leave()
-	n.stopUsers()
+	n.configured.Stop()
 	n.stopBudget()
 	err := n.server.Shutdown(clients)
 	n.sentinel.Close()

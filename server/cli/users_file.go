@@ -12,14 +12,16 @@ import (
 
 	"kvstore/config"
 	"kvstore/server/acl"
+	"kvstore/server/configured"
 	"kvstore/storage/vfs"
 )
 
 // usersFile implements command.UsersFile for server.users_file.
 type usersFile struct {
-	c     *config.Config
-	users *acl.Users
-	mu    sync.Mutex // one Load or Save at a time
+	c          *config.Config
+	users      *acl.Users
+	configured *configured.Keeper
+	mu         sync.Mutex // one Load or Save at a time
 }
 
 // Load changes no user unless the whole file is valid.
@@ -35,6 +37,7 @@ func (f *usersFile) Load(ctx context.Context) error {
 			return err
 		}
 	}
+	f.configured.Adopt(list)
 	if others := f.others(list); len(others) > 0 {
 		_, err = f.users.Delete(ctx, others)
 	}
@@ -81,5 +84,9 @@ func (f *usersFile) Save(lines []string) error {
 	if err := os.Rename(next.Name(), path); err != nil {
 		return err
 	}
-	return vfs.OS{}.SyncDir(filepath.Dir(path))
+	list, err := configuredUsers(f.c)
+	if err == nil {
+		f.configured.Adopt(list)
+	}
+	return errors.Join(err, vfs.OS{}.SyncDir(filepath.Dir(path)))
 }

@@ -135,7 +135,7 @@ func runConfigSet(ctx context.Context, c *Ctx) {
 // applyChanges puts changes in force. After false it has replied.
 func (c *Ctx) applyChanges(ctx context.Context, changes []change) (ok bool) {
 	adoptsPassword := slices.ContainsFunc(changes, func(ch change) bool { return ch.key == passwordKey })
-	if c.sharesSettings() {
+	if c.coversCluster() {
 		if changes, ok = c.share(ctx, changes); !ok {
 			return false
 		}
@@ -175,6 +175,8 @@ func (c *Ctx) planChanges(name, value string) (changes []change, err error) {
 	case isOwn:
 		return []change{{asked: name, key: name, value: value}}, nil
 	case s == nil:
+	case name == bufferLimits:
+		return bufferLimitChanges(value)
 	case s.from != nil:
 		ours, why := s.from(value)
 		if why != "" {

@@ -1,8 +1,11 @@
 package command
 
 import (
+	"cmp"
+	"errors"
 	"math"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -55,7 +58,7 @@ func redisSettings() []redisOption {
 		{name: "acllog-max-len", key: "server.acl_log", get: func(c *Ctx) string { return c.ownSetting("server.acl_log") }},
 		{name: "notify-keyspace-events", key: "server.notify_keyspace_events", get: func(c *Ctx) string { return c.ownSetting("server.notify_keyspace_events") }},
 		{name: "tracking-table-max-keys", key: "server.tracking_max_keys", get: func(c *Ctx) string { return c.ownSetting("server.tracking_max_keys") }},
-		{name: "client-output-buffer-limit", get: func(c *Ctx) string {
+		{name: bufferLimits, get: func(c *Ctx) string {
 			return "normal " + bytesOf(c.ownSetting("server.output_limit")) + " 0 0 slave 0 0 0 pubsub " + bytesOf(c.ownSetting("server.subscriber_limit")) + " 0 0"
 		}},
 		{name: "slowlog-log-slower-than", key: "server.slow_command", get: func(c *Ctx) string { return microsOf(c.ownSetting("server.slow_command")) },
@@ -174,6 +177,39 @@ func fromMemory(value string) (ours, why string) {
 		return "", "argument must be a memory value"
 	}
 	return number + unit, ""
+}
+
+const bufferLimits = "client-output-buffer-limit"
+
+// bufferLimitChanges converts groups of a class of clients, a hard limit, a soft limit and its seconds. Only the hard
+// limits have an effect. Each becomes the nearest value that our setting allows, and 0 its largest.
+func bufferLimitChanges(value string) (changes []change, err error) {
+	words := strings.Fields(strings.ToLower(value))
+	if len(words)%4 != 0 {
+		return nil, errors.New("wrong number of arguments in buffer limit configuration")
+	}
+	for group := range slices.Chunk(words, 4) {
+		hard, hardWhy := fromMemory(group[1])
+		_, softWhy := fromMemory(group[2])
+		limit, isLimit := resp.ParseInt64([]byte(bytesOf(hard)))
+		if seconds, ok := resp.ParseInt64([]byte(group[3])); hardWhy+softWhy != "" || !isLimit || !ok || min(limit, seconds) < 0 {
+			return nil, errors.New("error in hard, soft or soft_seconds setting in buffer limit configuration")
+		}
+		set := func(key string, most config.ByteSize) {
+			size := min(max(cmp.Or(config.ByteSize(limit), most), config.MinBufferLimit), most)
+			changes = append(changes, change{asked: bufferLimits, key: key, value: size.String()})
+		}
+		switch group[0] {
+		case "normal":
+			set("server.output_limit", config.MaxOutputLimit)
+		case "pubsub":
+			set("server.subscriber_limit", config.MaxSubscriberLimit)
+		case "replica", "slave":
+		default:
+			return nil, errors.New("invalid client class specified in buffer limit configuration")
+		}
+	}
+	return changes, nil
 }
 
 // microsOf converts a duration to microseconds. Like Redis it uses -1 to disable the slow log.

@@ -20,10 +20,13 @@ type SharedSettings interface {
 
 const passwordKey = "server.requirepass"
 
-// sharesSettings reports whether the client's CONFIG SET applies to all nodes. A node without a ring cannot tell
+// scoped returns the values of the settings that CONFIG SET changes for all nodes. A node without a ring cannot tell
 // whether an upgrade is final, and must not take a setting for itself alone.
-func (c *Ctx) sharesSettings() bool {
-	return c.coversCluster() && (c.lacksRing() || c.Env.Cluster.AllSpeak(settings.Protocol))
+func (c *Ctx) scoped(of *config.Config) map[string]string {
+	if c.lacksRing() || c.Env.Cluster.AllSpeak(settings.EditsProtocol) {
+		return of.Scoped()
+	}
+	return of.Shared()
 }
 
 // share makes the changes that concern all nodes, and returns those that are left to this one. After false it has replied.
@@ -33,7 +36,7 @@ func (c *Ctx) share(ctx context.Context, changes []change) (local []change, ok b
 		c.configRefused(changes[at].asked, err.Error())
 		return nil, false
 	}
-	shared, overrides := next.Shared(), map[string]string{}
+	shared, overrides := c.scoped(next), map[string]string{}
 	for _, ch := range changes {
 		if value, isShared := shared[ch.key]; isShared && ch.asked != ch.key {
 			overrides[ch.key] = value
@@ -44,6 +47,9 @@ func (c *Ctx) share(ctx context.Context, changes []change) (local []change, ok b
 	if len(overrides) > 0 {
 		c.Err = c.Env.Shared.Override(ctx, overrides)
 	}
+	if len(local) > 0 {
+		local = append(local, c.notInForce(changes, overrides)...)
+	}
 	if c.Err == nil && replacesPassword(changes) {
 		rules := []string{"resetpass", ">" + next.Server.Requirepass}
 		if next.Server.Requirepass == "" {
@@ -52,6 +58,15 @@ func (c *Ctx) share(ctx context.Context, changes []change) (local []change, ok b
 		c.Err = c.Env.Users.Set(ctx, acl.Default, rules)
 	}
 	return local, c.Err == nil
+}
+
+// notInForce returns the overrides that this node could not take by themselves. tls-auth-clients, for one, needs the
+// path of the authority that comes with it.
+func (c *Ctx) notInForce(changes []change, overrides map[string]string) []change {
+	return slices.DeleteFunc(slices.Clone(changes), func(ch change) bool {
+		value, isOverride := overrides[ch.key]
+		return !isOverride || c.ownSetting(ch.key) == value
+	})
 }
 
 // replacesPassword reports whether the changes name a password only as Redis does. With a setting of kvstore beside it,

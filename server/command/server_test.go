@@ -1,6 +1,7 @@
 package command
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/config"
 )
 
 func TestServer(t *testing.T) {
@@ -83,6 +85,34 @@ func TestConfigGet(t *testing.T) {
 		config get save appendonly => %2 $10 appendonly $3 yes $4 save $0
 		config get nosuch => %0
 	`)
+}
+
+// With the scope cluster, OK must mean all nodes. Only paths and the password, which is the default user's, differ.
+func TestSettingsOfRedisAreScoped(t *testing.T) {
+	scoped := config.Default().Scoped()
+	for _, s := range redisSettings() {
+		_, is := scoped[s.key]
+		if isExempt := s.key == "" || s.key == passwordKey || strings.HasSuffix(s.name, "-file"); is == isExempt {
+			t.Errorf("%s is scoped: %v", s.name, is)
+		}
+	}
+}
+
+func TestBufferLimitsOfRedis(t *testing.T) {
+	for value, want := range map[string]string{
+		"normal 0 0 0 replica 1gb 0 0 PUBSUB 256mb 8mb 60": "[[server.output_limit 64GiB] [server.subscriber_limit 256MiB]] <nil>",
+		"normal 1 0 0 pubsub 5gb 0 0":                      "[[server.output_limit 1MiB] [server.subscriber_limit 1GiB]] <nil>",
+		"pubsub 1 0":                                       "[] wrong number",
+		"pubsub x 0 0":                                     "[] error in hard",
+		"pubsub 1 0 -1":                                    "[] error in hard",
+		"pubsub 9223372036854775807gb 0 0":                 "[] error in hard",
+		"master 1 0 0":                                     "[] invalid client class",
+	} {
+		changes, err := bufferLimitChanges(value)
+		if got := fmt.Sprint(pairsOf(changes), " ", err); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: %s, want %s", value, got, want)
+		}
+	}
 }
 
 func TestConfigSet(t *testing.T) {

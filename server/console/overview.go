@@ -141,6 +141,7 @@ type Figures struct {
 	Evicted      int64            `json:"evicted,omitempty"` // keys since the start
 
 	Settings map[string]string `json:"settings,omitempty"` // those that should be the same at all nodes
+	Outdated []string          `json:"outdated,omitempty"` // a sentence for each file that differs from what is in force
 	// Latency counts the commands of the last second by the time until their replies: element i has those of up to 2^i µs.
 	Latency []int64 `json:"latency,omitempty"`
 }

@@ -31,6 +31,11 @@ func TestConfigSetCoversTheCluster(t *testing.T) {
 	expectSetting(t, nodes[1:], policy, "allkeys-lru")
 	awaitStatus(t, nodes[1], `cache.policy is "volatile-lru" at n1, but "allkeys-lru" at n2`)
 
+	c.Do("CONFIG", "SET", "client-output-buffer-limit", "normal 2gb 0 0 pubsub 256mb 0 0", "min-replicas-to-write", "1", "timeout", "300")
+	for key, want := range map[string]string{"server.output_limit": "2GiB", "server.subscriber_limit": "256MiB", "replication.w": "2", "timeout": "300"} {
+		expectSetting(t, nodes, key, want)
+	}
+
 	nodes[2].Kill()
 	c.Do("CONFIG", "SET", policy, "noeviction", events, "")
 	expectSetting(t, nodes[:2], policy, "noeviction")
@@ -50,6 +55,25 @@ func TestConfigSetCoversTheCluster(t *testing.T) {
 	restart(nodes[1], "cache.policy=allkeys-lru")
 	expectSetting(t, nodes, policy, "allkeys-lru")
 	expectSetting(t, nodes, events, "")
+}
+
+// Nodes may differ in a setting that governs no data, once all have configured what CONFIG SET has given them.
+func TestOverrideEndsOnceAllHaveConfiguredIt(t *testing.T) {
+	t.Parallel()
+	nodes := process.Cluster(t, 2, oneServer...)
+	restart := func(n *process.Node, timeout string) {
+		n.Kill()
+		n.Settings = slices.Concat(n.Settings, []string{"server.timeout=" + timeout})
+		n.Start()
+	}
+	process.Dial(t, nodes[0].Client).Expect("CONFIG SET timeout 300", "OK")
+	restart(nodes[0], "400s")
+	awaitReply(t, process.Dial(t, nodes[1].Client), "CONFIG GET timeout", "400")
+	restart(nodes[1], "400s")
+	awaitWarning(t, nodes[0], "overrides the configuration", false)
+	restart(nodes[0], "500s")
+	expectSetting(t, nodes[:1], "timeout", "500")
+	expectSetting(t, nodes[1:], "timeout", "400")
 }
 
 func TestRequirepassCoversTheCluster(t *testing.T) {

@@ -40,10 +40,19 @@ func (r *Registry) Change(ctx context.Context, edit Edit) error {
 	return fmt.Errorf("%w: too many changes of %s at a time", op.ErrOverloaded, r.o.What)
 }
 
-// Assert gives a value to a name that only this node writes. It needs no other node; Run tells them.
-func (r *Registry) Assert(name, value string) {
-	if old := r.state.Load().entries[name]; old.value != value {
-		r.merge(message{entries: entries{name: r.successor(old, value)}})
+// Assert gives a value to a name whose changes do not build on each other. It needs no other node; Run tells them.
+func (r *Registry) Assert(name, value string) { r.AssertAll(map[string]string{name: value}) }
+
+// AssertAll is Assert for several names.
+func (r *Registry) AssertAll(values map[string]string) {
+	own, changed := r.state.Load().entries, entries{}
+	for name, value := range values {
+		if own[name].value != value {
+			changed[name] = r.successor(own[name], value)
+		}
+	}
+	if len(changed) > 0 {
+		r.merge(message{entries: changed})
 	}
 }
 
@@ -78,7 +87,17 @@ func (r *Registry) attempt(edit Edit) (again bool, err error) {
 	return false, nil
 }
 
-// gather gives this node every change that has succeeded, and returns the voters that have answered.
+// Refresh gives this node every change that has succeeded. It needs a majority.
+func (r *Registry) Refresh() error {
+	known := r.o.Ring()
+	if known == nil {
+		return op.ErrNotReady
+	}
+	_, err := r.gather(known)
+	return err
+}
+
+// gather is Refresh that returns the voters that have answered.
 func (r *Registry) gather(known *ring.Ring) ([]ring.NodeID, error) {
 	answered := r.sendAll(known, nil)
 	if !answered.isMajority() {

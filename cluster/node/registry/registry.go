@@ -88,6 +88,17 @@ func (r *Registry) InUse() bool { return r.state.Load().size() > 0 }
 // Digest returns a number that changes with each entry.
 func (r *Registry) Digest() uint64 { return r.state.Load().digest }
 
+// Get returns the value of a name, or "".
+func (r *Registry) Get(name string) string { return r.state.Load().entries[name].value }
+
+// ChangedAt returns the time of the last change of a name, which may be its deletion. It is zero if there has been none.
+func (r *Registry) ChangedAt(name string) time.Time {
+	if e, ok := r.state.Load().entries[name]; ok {
+		return time.Unix(0, e.time)
+	}
+	return time.Time{}
+}
+
 // Values returns a copy of all values by name.
 func (r *Registry) Values() map[string]string {
 	values := map[string]string{}

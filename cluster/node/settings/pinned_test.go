@@ -24,8 +24,8 @@ func TestPinned060File(t *testing.T) {
 	}
 	saved = pinned.File(t, "settings.json", func() []byte {
 		s := open()
-		s.Assert("limit", mark+"2")
-		s.Assert("events", mark)
+		s.Assert("limit", overrideMark+"2")
+		s.Assert("events", overrideMark)
 		return saved
 	})
 	pinned.Open(t).Check("overrides", fmt.Append(nil, open().Overrides()))

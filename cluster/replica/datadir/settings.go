@@ -9,3 +9,12 @@ func (d Dir) Settings() ([]byte, error) { return d.registry(settingsName) }
 
 // SaveSettings keeps the shared settings of the cluster.
 func (d Dir) SaveSettings(entries []byte) error { return d.saveRegistry(settingsName, entries) }
+
+// CopySettings copies the settings, if there are any, to another directory.
+func (d Dir) CopySettings(to Dir) error {
+	entries, err := d.Settings()
+	if len(entries) == 0 {
+		return err
+	}
+	return to.SaveSettings(entries)
+}

@@ -128,6 +128,8 @@ const (
 	Clients Method = 190
 	// Settings is Users for the settings that all nodes share. Since protocol 13.
 	Settings Method = 191
+	// Configured asks whether the callee has configured a value; see Node.AllConfigure. Since protocol 14.
+	Configured Method = 192
 	// Spans asks how far apart the keys of recent transactions lie; see package span. Since protocol 13.
 	Spans Method = 220
 	// Sideline finds and disconnects the member that blocks a full cache; see package sideline. Since protocol 13.

@@ -1,0 +1,229 @@
+package operating
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"kvstore/tests/process"
+)
+
+// A generation is a number from 1 to lastGeneration. It stands for a password of the user shop, one of the default user, and a
+// limit of the cache. Only the first one has the user intern.
+const lastGeneration = 3
+
+func limitOf(generation int) string { return fmt.Sprint(generation << 26) }
+
+// writeGeneration writes a node's files.
+func writeGeneration(t *testing.T, n *process.Node, generation int) {
+	users := fmt.Sprintf("user shop on >shop%d ~* +@all\nuser intern on >intern1 ~* +@all\n", generation)
+	writeText(t, filepath.Join(n.Dir, "kvstore.toml"), fmt.Sprintf("[server]\nrequirepass = \"default%d\"\nusers_file = %q\n[cache]\nmax_size = \"%sB\"\n",
+		generation, writeText(t, filepath.Join(n.Dir, "users.acl"), users), limitOf(generation)))
+}
+
+func setGeneration(c *process.Conn, generation int) {
+	c.Expect(fmt.Sprintf("ACL SETUSER shop resetpass >shop%d", generation), "OK")
+	c.Expect(fmt.Sprintf("CONFIG SET requirepass default%d maxmemory %s", generation, limitOf(generation)), "OK")
+}
+
+// inForce returns the passwords that a node accepts, and its limit.
+func inForce(t *testing.T, n *process.Node) string {
+	c := process.Dial(t, n.Client)
+	defer c.Close()
+	var found []string
+	for _, user := range []string{"intern", "shop", "default"} {
+		for generation := 1; generation <= lastGeneration; generation++ {
+			if reply, _ := c.Try("AUTH", user, fmt.Sprint(user, generation)); reply == "OK" {
+				found = append(found, fmt.Sprint(user, generation))
+			}
+		}
+	}
+	limit, _ := c.Try("CONFIG", "GET", "maxmemory")
+	return strings.Join(append(found, limit), " ")
+}
+
+// generations is a cluster whose nodes begin with the files of the first generation.
+type generations struct {
+	t     *testing.T
+	nodes []*process.Node
+}
+
+func (g *generations) add() *process.Node {
+	n := process.New(g.t, fmt.Sprint("n", len(g.nodes)+1), slices.Concat(fewPartitions,
+		[]string{"server.scope=cluster", "server.appear=single", "cluster.secret=b2xkIHNlY3JldCBvZiAxNg=="})...)
+	n.Settings = append(n.Settings, "config="+filepath.Join(n.Dir, "kvstore.toml"))
+	if g.nodes = append(g.nodes, n); len(g.nodes) > 1 {
+		n.Settings = append(n.Settings, "cluster.join="+g.nodes[0].Gossip)
+	}
+	writeGeneration(g.t, n, 1)
+	return n.Start()
+}
+
+func (g *generations) restart(n *process.Node) { n.Stop(); n.Start() }
+
+func (g *generations) edit(n *process.Node, generation int) {
+	writeGeneration(g.t, n, generation)
+	g.restart(n)
+}
+
+// await waits until some nodes have the same passwords and limit.
+func (g *generations) await(step string, nodes []*process.Node, passwords string, generation int) {
+	g.t.Helper()
+	for _, n := range nodes {
+		got, want := "", passwords+" [maxmemory "+limitOf(generation)+"]"
+		process.Await(g.t, func() bool { got = inForce(g.t, n); return got == want },
+			func() string { return fmt.Sprintf("after %s, %s has %s, want %s", step, n.Name, got, want) })
+	}
+}
+
+func (g *generations) awaitStatus(generation int, want string, isThere bool) {
+	g.t.Helper()
+	said := ""
+	process.Await(g.t, func() bool {
+		said, _ = kvstore(g.t, "status", "--admin.listen="+g.nodes[0].Admin, fmt.Sprint("--server.requirepass=default", generation))
+		return strings.Contains(said, "ring epoch") && strings.Contains(said, want) == isThere
+	}, func() string { return fmt.Sprintf("%q in the status, want %v: %s", want, isThere, said) })
+}
+
+// No routine step brings back an older user, password or limit, however they have changed.
+func TestNewestChangeWins(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		change func(*generations, *process.Conn)
+		want   int // the generation in force
+		files  int // the generation of the files afterwards
+	}{
+		"by command": {want: 2, files: 1, change: func(g *generations, c *process.Conn) {
+			setGeneration(c, 2)
+			g.awaitStatus(2, "at n3, "+filepath.Join(g.nodes[2].Dir, "users.acl")+` differs from what is in force: the user "shop", the user "intern"`, true)
+			g.awaitStatus(2, "kvstore.toml differs from what is in force: cache.max_size, the password", true)
+		}},
+		"by file": {want: 2, files: 2, change: func(g *generations, _ *process.Conn) {
+			g.edit(g.nodes[0], 2)
+			g.await("the first edit", g.nodes[1:], "shop2 default1 default2", 2)
+			g.awaitStatus(2, "overrides the configuration", true)
+			g.edit(g.nodes[1], 2)
+			g.edit(g.nodes[2], 2)
+			g.awaitStatus(2, "overrides the configuration", false)
+			g.awaitStatus(2, "kvstore.toml differs", false)
+		}},
+		"by command, while the files change": {want: 3, files: 2, change: func(g *generations, _ *process.Conn) {
+			g.edit(g.nodes[0], 2)
+			g.await("the first edit", g.nodes[1:], "shop2 default1 default2", 2)
+			setGeneration(login(g.t, g.nodes[1], "default2"), 3)
+			g.edit(g.nodes[1], 2)
+			g.edit(g.nodes[2], 2)
+		}},
+		"by file, after a command": {want: 3, files: 3, change: func(g *generations, c *process.Conn) {
+			setGeneration(c, 2)
+			g.edit(g.nodes[0], 3)
+			g.await("the first edit", g.nodes, "shop3 default2 default3", 3)
+			g.edit(g.nodes[1], 3)
+			g.edit(g.nodes[2], 3)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g := &generations{t: t}
+			for range 3 {
+				g.add()
+			}
+			check := func(step string) {
+				t.Helper()
+				g.await(step, g.nodes, fmt.Sprintf("shop%d default%[1]d", c.want), c.want)
+			}
+			g.await("the start", g.nodes, "intern1 shop1 default1", 1)
+			client := login(t, g.nodes[0], "default1")
+			client.Expect("ACL DELUSER intern", "1")
+			c.change(g, client)
+			check("the change")
+			g.restart(g.nodes[2])
+			check("a restart")
+
+			var backups []string
+			for _, n := range g.nodes {
+				backups = append(backups, filepath.Join(t.TempDir(), "backup"))
+				mustRun(t, "backup", backups[len(backups)-1], "--admin.listen="+n.Admin, fmt.Sprint("--server.requirepass=default", c.want))
+			}
+			destroy(t, g.nodes[1])
+			writeGeneration(t, g.nodes[1], 1)
+			g.nodes[1].Start()
+			check("a new disk with old files")
+			fourth := g.add()
+			check("a fourth node with old files")
+
+			fourth.Kill()
+			g.nodes = g.nodes[:3]
+			for _, n := range g.nodes {
+				destroy(t, n)
+			}
+			for i, n := range g.nodes {
+				writeGeneration(t, n, c.files)
+				mustRun(t, "restore", backups[i], "--all=again", "--storage.dir="+n.Data())
+				n.Launch()
+			}
+			for _, n := range g.nodes {
+				process.Await(t, func() bool { return isListening(t, n) }, n.Output)
+			}
+			check("a restore")
+		})
+	}
+}
+
+func isListening(t *testing.T, n *process.Node) bool {
+	c, err := process.TryDial(t, n.Client)
+	if err == nil {
+		c.Close()
+	}
+	return err == nil
+}
+
+// A file has changed since the last start, and is older than a command all the same.
+func TestChangedFileIsNotAlwaysNewer(t *testing.T) {
+	t.Parallel()
+	g := &generations{t: t}
+	n := g.add()
+	c := login(t, n, "default1")
+	c.Expect("ACL SETUSER intern +get", "OK")
+	writeGeneration(t, n, 2)
+	time.Sleep(2100 * time.Millisecond) // a node takes times that are closer for equal
+	setGeneration(c, 3)
+	g.restart(n)
+	g.await("an edit and a command", g.nodes, "intern1 shop3 default3", 3)
+
+	c = login(t, n, "default3")
+	for _, command := range []string{"ACL SETUSER saved on >p", "ACL SAVE"} {
+		c.Expect(command, "OK")
+	}
+	c.Expect("ACL DELUSER intern saved", "2")
+	g.restart(n)
+	login(t, n, "default3").Expect("ACL USERS", "[default shop]")
+
+	n.Stop() // the way back in for an operator who is locked out
+	if err := os.Remove(filepath.Join(n.Data(), "users")); err != nil {
+		t.Fatal(err)
+	}
+	login(t, n.Start(), "saved p")
+}
+
+// The passwords of a file change without a restart, and the admin port needs no login because of them.
+func TestPasswordFileReplacesAStoredPassword(t *testing.T) {
+	t.Parallel()
+	file := writeText(t, filepath.Join(t.TempDir(), "password"), "first\n")
+	n := process.Single(t, slices.Concat(oneServer, []string{"server.requirepass_file=" + file})...)
+	rotate := func(from, to string) {
+		writeText(t, file, to+"\n")
+		n.Signal(syscall.SIGHUP)
+		awaitReply(t, login(t, n, to), "AUTH "+from, "WRONGPASS")
+	}
+	rotate("first", "second")
+	process.Await(t, func() bool { return strings.Contains(n.Output(), "all nodes have configured") }, n.Output)
+	awaitStatus(t, n, "ring epoch")
+	login(t, n, "second").Expect("ACL SETUSER default resetpass >leaked", "OK")
+	rotate("leaked", "first")
+}
