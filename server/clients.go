@@ -35,6 +35,14 @@ func (s *Server) LargestBuffers() (input, output int) {
 	return input, output
 }
 
+// OldestRequest implements command.Clients.
+func (s *Server) OldestRequest() (age time.Duration) {
+	for _, n := range s.allSessions() {
+		age = max(age, n.latency.age())
+	}
+	return age
+}
+
 // killTime is how long a killed client has to read its last replies.
 const killTime = 5 * time.Second
 

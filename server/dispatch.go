@@ -192,7 +192,9 @@ func (s *session) skipsReply() bool {
 // runLocal runs a Local command. Its reply goes to the output, or into a slot if earlier commands
 // are parked.
 func (s *session) runLocal(cmd *command.Command, args [][]byte, levels op.Levels) {
-	s.countStarted(cmd)
+	if s.countStarted(cmd); cmd.Has(command.ChecksHealth) {
+		s.latency.leaveOut()
+	}
 	began := time.Now()
 	parked := s.pipeline.len() > 0
 	var dst *buffer

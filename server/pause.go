@@ -66,7 +66,7 @@ func (w *unpauseWork) Run() {
 	s.resume()
 }
 
-// postpones reports whether a command must wait for the end of a pause. CLIENT UNPAUSE never waits.
+// postpones reports whether a command must wait for the end of a pause. CLIENT UNPAUSE and health checks never wait.
 func (s *session) postpones(cmd *command.Command, args [][]byte) (waits bool) {
 	switch s.server.paused.state.Load() {
 	case pausedWrites:

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"sync/atomic"
 	"time"
 
 	"kvstore/server/command"
@@ -14,8 +15,13 @@ type latencyProbe struct {
 	arrived time.Time
 	end     uint64 // of the input, among all bytes of the connection
 	tail    uint64 // of the pipeline, once all commands of the input have started
-	counted uint64 // the commands of the session up to the last result
+	counted uint64 // the commands of the session up to the last result, and those that are left out
+	// unanswered is arrived as a time since probeEpoch, or 0 while the probe is idle. Any goroutine may read it.
+	unanswered atomic.Int64
 }
+
+// probeEpoch lets a number stand for a time of the monotonic clock.
+var probeEpoch = time.Now()
 
 type probeStage uint8
 
@@ -30,13 +36,31 @@ const (
 func (p *latencyProbe) arrive(now time.Time, end uint64) {
 	if p.stage == probeIdle {
 		p.stage, p.arrived, p.end = probeStarting, now, end
+		p.unanswered.Store(int64(now.Sub(probeEpoch)))
 	}
+}
+
+// leaveOut keeps the command that has just started from counting.
+func (p *latencyProbe) leaveOut() { p.counted++ }
+
+// rest makes the probe idle. started counts all commands of the session.
+func (p *latencyProbe) rest(started uint64) {
+	p.stage, p.counted = probeIdle, started
+	p.unanswered.Store(0)
+}
+
+// age returns for how long the input that the probe follows has waited for its replies. Any goroutine may call it.
+func (p *latencyProbe) age() time.Duration {
+	if arrived := p.unanswered.Load(); arrived != 0 {
+		return time.Since(probeEpoch) - time.Duration(arrived)
+	}
+	return 0
 }
 
 // advance notes how far the session is at the end of a turn. A wait for elements is no latency.
 func (p *latencyProbe) advance(s *session) {
 	if s.blocking.isWaiting() {
-		p.stage, p.counted = probeIdle, s.counters.started
+		p.rest(s.counters.started)
 	}
 	if p.stage == probeStarting && (!s.flow.stalled || s.input.received-uint64(s.input.pending()) >= p.end) {
 		p.stage, p.tail = probeRunning, s.pipeline.tail
@@ -50,6 +74,6 @@ func (p *latencyProbe) advance(s *session) {
 func (p *latencyProbe) flush(started uint64, to *command.Timings) {
 	if p.stage == probeAnswered {
 		to.Time(time.Since(p.arrived), int64(started-p.counted))
-		p.stage, p.counted = probeIdle, started
+		p.rest(started)
 	}
 }

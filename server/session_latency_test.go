@@ -1,6 +1,8 @@
 package server
 
 import (
+	"bytes"
+	"io"
 	"testing"
 	"time"
 
@@ -28,4 +30,41 @@ func TestLatencyIncludesTheWaitBehindEarlierCommands(t *testing.T) {
 			t.Errorf("three commands have waited, and the histogram is %v", counts)
 		}
 	})
+}
+
+func TestHealthChecksOutlastAPauseAndHideNoStall(t *testing.T) {
+	both(t, func(t *testing.T, o Options) {
+		const stall = 20 * time.Millisecond
+		o.Env = new(command.Env)
+		s := serve(t, newFake(), o)
+		operator, held, check := dial(t, s), dial(t, s), dial(t, s)
+		operator.ask(cmd("CLIENT", "PAUSE", "600000"), "+OK\r\n")
+		held.send(cmd("PING"))
+		for _, blocked := o.Env.Clients.Count(); blocked == 0; _, blocked = o.Env.Clients.Count() {
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(stall)
+		check.send(cmd("HEALTH") + cmd("HEALTH") + cmd("QUIT"))
+		if replies, err := io.ReadAll(check.r); !bytes.HasSuffix(replies, []byte("+OK\r\n")) {
+			t.Fatalf("the check has got %q, %v", replies, err)
+		}
+		if counts := o.Env.Stats.Latency.Counts(); sumOf(counts) != 1 {
+			t.Errorf("one command of a client has its reply, and the histogram is %v", counts)
+		}
+		if age := o.Env.Clients.OldestRequest(); age < stall {
+			t.Errorf("the oldest request is %v old", age)
+		}
+		operator.ask(cmd("CLIENT", "UNPAUSE"), "+OK\r\n")
+		held.expect("+PONG\r\n")
+		if age := o.Env.Clients.OldestRequest(); age != 0 {
+			t.Errorf("all requests have their replies, and the oldest is %v old", age)
+		}
+	})
+}
+
+func sumOf(counts []int64) (sum int64) {
+	for _, n := range counts {
+		sum += n
+	}
+	return sum
 }

@@ -124,6 +124,7 @@ func (w watched) Sample() console.Sample {
 	s.Mode, s.Settings = levels.Mode.String(), w.live.Config().Shared()
 	s.Outdated = w.differences()
 	s.Clients, _ = w.env.Clients.Count()
+	s.OldestRequest = w.env.Clients.OldestRequest().Seconds()
 	for _, wait := range w.env.Waits() {
 		s.Total.Waited = append(s.Total.Waited, console.Waited{For: wait.For, Total: wait.Total})
 	}

@@ -121,6 +121,8 @@ func serverSampler(table *command.Table, stats *command.Stats, clients command.C
 		connected, blocked := clients.Count()
 		emit(admin.Sample{Name: "kvstore_clients", Help: "Client connections.", Kind: admin.Gauge, Value: float64(connected)})
 		emit(admin.Sample{Name: "kvstore_clients_blocked", Help: "Clients that wait for a blocking command, or for the end of CLIENT PAUSE.", Kind: admin.Gauge, Value: float64(blocked)})
+		emit(admin.Sample{Name: "kvstore_oldest_request_seconds", Help: "Age of the oldest request of a client that has no reply yet. A wait for elements does not count.",
+			Kind: admin.Gauge, Value: clients.OldestRequest().Seconds()})
 		counter("connections_total", "Connections accepted.", float64(stats.Connections.Load()))
 		counter("connections_rejected_total", "Connections refused because of server.maxclients.", float64(stats.Rejected.Load()))
 		counter("slow_readers_total", "Connections closed because the client did not read its replies.", float64(slowReaders()))

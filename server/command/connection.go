@@ -57,7 +57,7 @@ func connectionCommands() []*Command {
 			Local:   runSelect,
 		},
 		{
-			Name: "quit", Traits: Unqueued | WhileSubscribed, Arity: -1, Flags: early, Since: "1.0.0", Complexity: "O(1)",
+			Name: "quit", Traits: Unqueued | WhileSubscribed | Unpauses | ChecksHealth, Arity: -1, Flags: early, Since: "1.0.0", Complexity: "O(1)",
 			Deprecated: "7.2.0", ReplacedBy: "just closing the connection",
 			Summary: "Closes the connection after replying OK.",
 			Local:   func(c *Ctx) { c.OK(); c.Session.Close = true },

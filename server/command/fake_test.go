@@ -218,6 +218,7 @@ func both(t *testing.T, resp2, resp3 string) {
 
 func (*fakeCluster) EndTurn() bool { return true }
 
-func (*fakeClients) LargestBuffers() (int, int)  { return 0, 0 }
-func (*fakeClients) Unblock(uint64, bool) bool   { return false }
-func (*fakeClients) Take(c *Ctx, pop func(*Ctx)) { pop(c) }
+func (*fakeClients) OldestRequest() time.Duration { return 0 }
+func (*fakeClients) LargestBuffers() (int, int)   { return 0, 0 }
+func (*fakeClients) Unblock(uint64, bool) bool    { return false }
+func (*fakeClients) Take(c *Ctx, pop func(*Ctx))  { pop(c) }

@@ -32,7 +32,7 @@ var flagNames = [...]string{"write", "readonly", "denyoom", "module", "admin", "
 	"no_async_loading", "no_multi", "movablekeys", "allow_busy"}
 
 // Traits are properties of a command that only the server asks about. Clients never see them.
-type Traits uint16
+type Traits uint32
 
 // The traits.
 const (
@@ -41,6 +41,7 @@ const (
 	Watches                            // WATCH
 	Selects                            // SELECT
 	Unpauses                           // runs while all clients are paused
+	ChecksHealth                       // load balancers send it all the time, so it is no part of the latency of clients
 	WhileSubscribed                    // runs while a client of RESP2 has subscriptions, and changes none
 	Pushes                             // producers fill a queue with it
 	ReadsClock                         // has no key, and no effect on a script's transaction

@@ -4,7 +4,7 @@ package command
 // waits for CLIENT PAUSE does so too. The reply tells no more than /readyz, which needs no login either.
 func healthCommand() *Command {
 	return &Command{
-		Name: "health", Traits: Unpauses | Inert, Arity: 1, Flags: NoAuth | NoScript | Loading | Stale | Fast, Since: "0.6.0",
+		Name: "health", Traits: Unpauses | ChecksHealth | Inert, Arity: 1, Flags: NoAuth | NoScript | Loading | Stale | Fast, Since: "0.6.0",
 		Group: GroupKvstore, Categories: CatConnection, Complexity: "O(1)",
 		Summary: "Tells a load balancer whether the node takes clients: `serving`, `stopping` or `unavailable`. It needs no login, and runs during CLIENT PAUSE.",
 		Local:   runHealth,

@@ -89,6 +89,8 @@ type Clients interface {
 	Count() (connected, blocked int)
 	// LargestBuffers returns the most input and the most output that any client has waiting, in bytes.
 	LargestBuffers() (input, output int)
+	// OldestRequest returns for how long the oldest request has waited for its reply. A wait for elements does not count.
+	OldestRequest() time.Duration
 	// Unblock ends the wait of a blocking command, and reports whether the client was waiting.
 	Unblock(id uint64, withError bool) bool
 	// Take is one run of the transaction of a blocking command. pop removes the elements and replies.

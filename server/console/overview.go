@@ -144,6 +144,8 @@ type Figures struct {
 	Outdated []string          `json:"outdated,omitempty"` // a sentence for each file that differs from what is in force
 	// Latency counts the commands of the last second by the time until their replies: element i has those of up to 2^i µs.
 	Latency []int64 `json:"latency,omitempty"`
+	// OldestRequest is the age of the oldest request without a reply. It shows a stall, in which Latency counts nothing.
+	OldestRequest float64 `json:"oldest_request_seconds,omitempty"`
 }
 
 // Vitals is the report of a node to other nodes. It travels as JSON, so releases may add fields.

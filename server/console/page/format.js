@@ -23,6 +23,13 @@ export function latency(members, part) {
   return 0;
 }
 
+// The age of the oldest request that has no reply at some members, or '' unless that is long enough to be a stall.
+export function stall(members) {
+  const least = 0.1; // seconds
+  const age = Math.max(0, ...members.map((m) => m.figures?.oldest_request_seconds ?? 0));
+  return age < least ? '' : duration(age);
+}
+
 export const delay = (seconds) => (seconds === 0 ? '–' : seconds < 0.001 ? `${count(1e6 * seconds)} µs` : duration(seconds));
 
 // Orders names so that n2 comes before n10.

@@ -1,7 +1,7 @@
 // The lists of the page. Each is a function of the overview.
 
 import { bar, html, table } from './dom.js';
-import { clock, count, delay, duration, latency, percent, plural, requests, size, sum } from './format.js';
+import { clock, count, delay, duration, latency, percent, plural, requests, size, stall, sum } from './format.js';
 import { guideLink } from './guide.js';
 
 const note = (text) => html('li', { class: 'muted' }, text);
@@ -63,7 +63,7 @@ export function nodes(o, filter, selected) {
     [m.dc, html('small', {}, m.rack)],
     [percent(m.share), bar(m.share / largest)],
     f ? [count(requests(f)), bar(requests(f) / busiest)] : html('span', { class: 'muted' }, 'no answer'),
-    delay(latency([m], 0.99)),
+    [delay(latency([m], 0.99)), stall([m]) && html('small', {}, `no reply for ${stall([m])}`)],
     f ? count(f.clients) : '–',
     f?.memory ? memory(f) : '–',
     f ? [size(f.disk_stored), html('small', {}, `${size(f.disk_free)} free`),

@@ -1,7 +1,7 @@
 // The totals of the cluster, with their course over the last minute.
 
 import { html, svg } from './dom.js';
-import { count, delay, latency, percent, plural, size, sum } from './format.js';
+import { count, delay, latency, percent, plural, size, stall, sum } from './format.js';
 
 const period = 60_000; // milliseconds
 let history = [];
@@ -41,13 +41,15 @@ export function tiles(o) {
   const short = o.table.filter((replicas) => replicas.some(down)).length;
   const lost = o.table.filter((replicas) => replicas.every(down)).length;
   const owed = o.members.filter((m) => m.owed > 0).length;
+  const waited = stall(o.members);
   let replicas = ['good', `of ${plural(o.partitions, 'partition')}`];
   if (short) replicas = ['warning', `fewer in ${plural(short, 'partition')}`];
   if (lost) replicas = ['critical', `none in ${plural(lost, 'partition')}`];
   return [
     tile('requests', 'Requests a second', count, 'c0', `${count(total(o, 'reads_a_second'))} reads · ${count(total(o, 'writes_a_second'))} writes`),
     tile('p50', 'Latency, p50', delay, 'c3', 'as clients see it'),
-    tile('p99', 'Latency, p99', delay, 'c4', html('a', { href: '#', 'data-guide': 'slow.md#when-it-is-slow' }, 'Find the cause')),
+    tile('p99', 'Latency, p99', delay, waited ? 'warning' : 'c4',
+      html('a', { href: '#', 'data-guide': 'slow.md#when-it-is-slow' }, waited ? `No reply for ${waited}` : 'Find the cause')),
     tile('living', 'Replicas alive', percent, ...replicas),
     tile('hints', 'Hints', count, owed ? 'warning' : 'c1', owed ? `missed writes of ${plural(owed, 'node')}` : 'no missed write is waiting'),
     tile('stored', 'On disk', size, 'c2', `${size(total(o, 'disk_free'))} free`),
