@@ -63,7 +63,7 @@ func (g *series) account(n int) {
 		if s.counters.time(m.cmd, part.took()); m.txn != nil && m.txn.multi != nil {
 			m.txn.accountInner(part)
 		} else if isSlow && s.slowLog.takes(part) {
-			s.slowLog.add(m.cmd, g.argsOf(g.next+i), part.took())
+			s.slowLog.addCharged(m.cmd, g.argsOf(g.next+i), part)
 		}
 	}
 	g.accounted = now
@@ -76,6 +76,7 @@ func (t *transaction) account() time.Duration {
 	if t.session.counters.time(t.cmd, took); t.multi != nil {
 		t.accountInner(charge{wait: took - t.outerTime, hasWait: true})
 	} else {
+		t.slowInfo.ran = t.times.sum
 		t.session.slowLog.addParked(t.cmd, &t.slowInfo)
 	}
 	return took
@@ -90,7 +91,7 @@ func (t *transaction) accountInner(whole charge) {
 			s.counters.time(cmd, part.took())
 		}
 		if s.slowLog.takes(part) {
-			s.slowLog.add(cmd, args, part.took())
+			s.slowLog.addCharged(cmd, args, part)
 		}
 	})
 }

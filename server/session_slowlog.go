@@ -18,12 +18,13 @@ type slowLog struct {
 // slowInfo is the slow log's information about a parked command. The arguments are no longer
 // available when the command completes, and copying them would slow down every command.
 type slowInfo struct {
-	since  time.Time // zero for a command that was not parked
-	key    [48]byte  // the first bytes of the first key
-	size   int       // length of the whole key
-	args   int       // number of arguments of the whole command
-	all    [][]byte  // a copy of these, or nil; see slowLog.keep
-	script []byte    // see setScript
+	since  time.Time     // zero for a command that was not parked
+	key    [48]byte      // the first bytes of the first key
+	ran    time.Duration // as far as the node that has run the command has reported it
+	size   int           // length of the whole key
+	args   int           // number of arguments of the whole command
+	all    [][]byte      // a copy of these, or nil; see slowLog.keep
+	script []byte        // see setScript
 	keys   []byte
 }
 
@@ -31,7 +32,7 @@ type slowInfo struct {
 const maxSlowCopy = 16 << 10
 
 func (b *slowInfo) set(now time.Time, key []byte, args int) {
-	b.since, b.size, b.args, b.all = now, len(key), args, nil
+	b.since, b.ran, b.size, b.args, b.all = now, 0, len(key), args, nil
 	copy(b.key[:], key)
 }
 
@@ -48,8 +49,8 @@ func (l *slowLog) keep(b *slowInfo, key []byte, args [][]byte, size int) {
 }
 
 // addParked adds a parked command to the slow log if it was slow. Commands of a connection that
-// waited from the same turn to the same turn get one entry, unless every command is timed. An entry costs
-// as much as a command, and a busy node would otherwise make one for each.
+// waited from the same turn to the same turn get one entry, unless their own runs were slow or every command is timed.
+// An entry costs as much as a command, and a busy node would otherwise make one for each.
 func (l *slowLog) addParked(cmd *command.Command, b *slowInfo) {
 	if b.since != (time.Time{}) { // unlike IsZero, this lets the compiler inline the method
 		l.addIfSlow(cmd, b)
@@ -59,9 +60,9 @@ func (l *slowLog) addParked(cmd *command.Command, b *slowInfo) {
 // addIfSlow is addParked for a command that is known to have been parked. It returns the command's time.
 func (l *slowLog) addIfSlow(cmd *command.Command, b *slowInfo) time.Duration {
 	took := l.clock.now().Sub(b.since)
-	if l.log.Slow(took) && (took != l.last || l.timesLocal()) {
+	if l.log.Slow(took) && (took != l.last || l.log.Slow(b.ran) || l.timesLocal()) {
 		args := b.knownArgs(cmd)
-		l.log.Add(cmd, l.client, args, b.args-len(args), took)
+		l.log.Add(cmd, l.client, args, b.args-len(args), took, b.ran)
 		l.last = took
 	}
 	return took
@@ -89,10 +90,15 @@ func (l *slowLog) takes(c charge) bool {
 	return l.log.Slow(c.run)
 }
 
-// add adds a command to the slow log if it was slow. args are still valid.
+// add adds a command that has run without waiting to the slow log if it was slow. args are still valid.
 func (l *slowLog) add(cmd *command.Command, args [][]byte, took time.Duration) {
-	if l.log.Slow(took) {
-		l.log.Add(cmd, l.client, args, 0, took)
+	l.addCharged(cmd, args, charge{run: took})
+}
+
+// addCharged is add for a command that may have waited.
+func (l *slowLog) addCharged(cmd *command.Command, args [][]byte, c charge) {
+	if l.log.Slow(c.took()) {
+		l.log.Add(cmd, l.client, args, 0, c.took(), c.run)
 	}
 }
 

@@ -391,7 +391,7 @@ func (w *waiter) finish(reply []byte) {
 	if w.place == nil {
 		took = time.Since(w.began)
 	}
-	s.slowLog.add(w.cmd, w.args, max(took, time.Microsecond))
+	s.slowLog.addCharged(w.cmd, w.args, charge{wait: max(took, time.Microsecond)})
 	if s.counters.complete(w.cmd, reply, took); w.place != nil {
 		w.timer.Stop()
 		s.server.hub.Leave(w.place)

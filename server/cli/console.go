@@ -192,11 +192,11 @@ func (w watched) Activity() (work []console.Work, hot []console.HotKey, slow []c
 		}
 		hot = append(hot, console.HotKey{Token: uint64(k.Token), Key: text, Database: key.DatabaseNumber(k.DB), Reads: k.Reads, Writes: k.Writes})
 	}
-	for _, e := range w.env.Slow.Last(console.MaxSlow) {
-		slow = append(slow, console.SlowCommand{At: e.At, Node: name, Seconds: e.Took.Seconds(), Command: e.Command,
+	for _, e := range w.env.Slow.Last() {
+		slow = append(slow, console.SlowCommand{At: e.At, Node: name, Seconds: e.Took.Seconds(), Ran: e.Ran.Seconds(), Command: e.Command,
 			Key: escaped([]byte(e.Key)), Client: cmp.Or(e.Name, e.Addr)})
 	}
-	return w.work(name), hot, slow
+	return w.work(name), hot, console.RankSlow(slow)
 }
 
 // work returns the background jobs of the node.

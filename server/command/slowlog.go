@@ -25,7 +25,7 @@ type SlowLog struct {
 type slowCommand struct {
 	id         int64
 	at         time.Time
-	took       time.Duration
+	took, ran  time.Duration
 	command    *Command
 	key        string // the first one, the name of a script, or ""
 	args       []string
@@ -51,12 +51,13 @@ func (l *SlowLog) Slow(took time.Duration) bool {
 	return limit > 0 && int64(took) >= limit
 }
 
-// Add adds an entry. more is the number of further arguments that args omits.
-func (l *SlowLog) Add(c *Command, s *Session, args [][]byte, more int, took time.Duration) {
+// Add adds an entry. more is the number of further arguments that args omits. ran is the part of took in which the
+// command is known to have run, and not waited.
+func (l *SlowLog) Add(c *Command, s *Session, args [][]byte, more int, took, ran time.Duration) {
 	if c.Flags&SkipSlowlog != 0 {
 		return
 	}
-	e := slowCommand{at: time.Now(), took: took, addr: s.Addr, name: s.Name, command: c}
+	e := slowCommand{at: time.Now(), took: took, ran: min(ran, took), addr: s.Addr, name: s.Name, command: c}
 	if c.RunsScript() {
 		e.key = c.scriptName(args[1])
 	} else if c.FirstKey > 0 && c.FirstKey < len(args) {
@@ -114,17 +115,17 @@ func (l *SlowLog) trim() {
 // SlowEntry is an entry of the log without the values of its command.
 type SlowEntry struct {
 	At           time.Time
-	Took         time.Duration
+	Took, Ran    time.Duration // see Add
 	Command, Key string
 	Addr, Name   string // of the client
 }
 
-// Last returns the last n entries, oldest first.
-func (l *SlowLog) Last(n int) (list []SlowEntry) {
+// Last returns the last entries, oldest first: as many as a log of the default size has.
+func (l *SlowLog) Last() (list []SlowEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, e := range l.entries[max(0, len(l.entries)-n):] {
-		list = append(list, SlowEntry{e.at, e.took, e.command.title(), e.key, e.addr, cutArgument([]byte(e.name), len(e.name))})
+	for _, e := range l.entries[max(0, len(l.entries)-maxSlowEntries):] {
+		list = append(list, SlowEntry{e.at, e.took, e.ran, e.command.title(), e.key, e.addr, cutArgument([]byte(e.name), len(e.name))})
 	}
 	return list
 }

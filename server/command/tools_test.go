@@ -88,7 +88,7 @@ func TestSlowlog(t *testing.T) {
 			words[i] = []byte(a)
 		}
 		c, _ := f.env.Table.Resolve(nil, words)
-		log.Add(c, f.session, words, more, 1500*time.Microsecond)
+		log.Add(c, f.session, words, more, 1500*time.Microsecond, 0)
 	}
 	add(0, "AUTH", "secret")
 	add(0, "CONFIG", "SET", "requirepass", "secret", "timeout", "5")

@@ -109,7 +109,7 @@ func (p *Programs) runCommand(run op.Tx, levels op.Levels, args [][]byte, out []
 	}
 	from := len(out)
 	var began time.Time
-	if _, inSeries := run.(*shortRun); inSeries && !cmd.Has(Executes) {
+	if _, inSeries := run.(*shortRun); inSeries && !cmd.Has(Executes) || cmd.RunsScript() {
 		began = time.Now()
 	}
 	var err error

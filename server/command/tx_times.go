@@ -11,7 +11,7 @@ import (
 // slow. It reports each that took op.LongRun or more among the Messages. Earlier releases skip that kind.
 const runTimeKind = 14
 
-// noteRunTime reports the run time of the next inner command of EXEC, or of a call of a series.
+// noteRunTime reports the run time of a script, of the next inner command of EXEC, or of a call of a series.
 func (t *Tx) noteRunTime(took time.Duration) {
 	if took >= op.LongRun {
 		t.messages = t.messages.addRunTime(t.finished, took)

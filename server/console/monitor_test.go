@@ -216,3 +216,13 @@ func TestFailoversAndLatency(t *testing.T) {
 		}
 	})
 }
+
+func TestSlowCommandsComeByTheirRunTimes(t *testing.T) {
+	now := time.Now()
+	all := []SlowCommand{{Command: "of yesterday", At: now.Add(-24 * time.Hour), Ran: 9}, {Command: "cause", At: now.Add(-time.Second), Ran: 2}}
+	for i := range 2 * MaxSlow {
+		all = append(all, SlowCommand{Command: fmt.Sprint("victim ", i), At: now.Add(time.Duration(i)), Seconds: 3})
+	}
+	ranked := RankSlow(all)
+	equal(t, []string{ranked[0].Command, ranked[1].Command, ranked[MaxSlow-1].Command}, "cause", "victim 19", "victim 11")
+}

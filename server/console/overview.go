@@ -30,7 +30,7 @@ type Overview struct {
 	Problems []Problem     `json:"problems"` // the most severe first
 	Work     []Work        `json:"work"`
 	Hot      []HotKey      `json:"hot"`    // busiest first
-	Slow     []SlowCommand `json:"slow"`   // newest first
+	Slow     []SlowCommand `json:"slow"`   // see RankSlow
 	Events   []Event       `json:"events"` // newest first
 	// Withheld says that Hot and Slow are empty because the user may not see the names of keys.
 	Withheld bool `json:"withheld,omitempty"`
@@ -182,9 +182,27 @@ type SlowCommand struct {
 	At      time.Time `json:"at"`
 	Node    string    `json:"node"`
 	Seconds float64   `json:"seconds"`
+	Ran     float64   `json:"run_seconds,omitempty"` // of Seconds; for the rest the command has waited
 	Command string    `json:"command"`
 	Key     string    `json:"key"`
 	Client  string    `json:"client"` // its name, or its address
+}
+
+// RankSlow returns the MaxSlow entries that say most about the latest trouble. One command that runs long makes many
+// others wait, so those of the last minute of the list come by their run times, in milliseconds. Otherwise the newest
+// is first.
+func RankSlow(all []SlowCommand) []SlowCommand {
+	if len(all) == 0 {
+		return all
+	}
+	recent := slices.MaxFunc(all, func(a, b SlowCommand) int { return a.At.Compare(b.At) }).At.Add(-time.Minute)
+	weight := func(c SlowCommand) int {
+		if c.At.Before(recent) {
+			return 0
+		}
+		return int(1000 * c.Ran)
+	}
+	return top(all, MaxSlow, func(a, b SlowCommand) int { return cmp.Or(cmp.Compare(weight(b), weight(a)), b.At.Compare(a.At)) })
 }
 
 // add adds the vitals of one node.
@@ -225,7 +243,7 @@ func (o *Overview) rank() {
 	o.Hot = top(slices.Collect(maps.Values(keys)), MaxHotKeys, func(a, b HotKey) int {
 		return cmp.Or(cmp.Compare(b.Reads+b.Writes, a.Reads+a.Writes), cmp.Compare(a.Token, b.Token))
 	})
-	o.Slow = top(o.Slow, MaxSlow, func(a, b SlowCommand) int { return b.At.Compare(a.At) })
+	o.Slow = RankSlow(o.Slow)
 	slices.Reverse(o.Events) // events of one sample have the same time
 	o.Events = top(o.Events, maxEvents, func(a, b Event) int { return b.At.Compare(a.At) })
 	o.Work = top(o.Work, len(o.Work), func(a, b Work) int { return cmp.Compare(a.Title, b.Title) })

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"kvstore/server/admin"
+	"kvstore/server/console"
 	"kvstore/tests/process"
 )
 
@@ -44,6 +45,7 @@ func TestEachCommandIsAccountedFor(t *testing.T) {
 			pipe(t, process.Dial(t, nodes[0].Client), slices.Repeat([]string{"RPUSH long" + strings.Repeat(" item", 10_000)}, 15)...)
 			for _, n := range nodes {
 				checkSlowLog(t, process.Dial(t, n.Client), settings != nil)
+				checkRunTime(t, n)
 			}
 			checkTimes(t, nodes[1])
 		})
@@ -72,6 +74,19 @@ func checkSlowLog(t *testing.T, c *process.Conn, isOrdered bool) {
 			t.Errorf("after %q the slow log lacks %q: %s", test[1:], test[0], log)
 		}
 	}
+}
+
+// checkRunTime expects that the console tells the run of a script from its wait, whichever node runs it.
+func checkRunTime(t *testing.T, n *process.Node) {
+	const script = "return(redis.call('LPOS',KEYS[1],'no'))"
+	sha := fmt.Sprintf("%x", sha1.Sum([]byte(script)))
+	pipe(t, process.Dial(t, n.Client), "SLOWLOG RESET")
+	pipe(t, process.Dial(t, n.Client), "EVAL "+script+" 1 long")
+	var o console.Overview
+	process.Await(t, func() bool {
+		getJSON(t, n, "/v1/overview", &o)
+		return slices.ContainsFunc(o.Slow, func(c console.SlowCommand) bool { return c.Node == n.Name && c.Key == sha && c.Ran > 0 })
+	}, func() string { return fmt.Sprintf("the slow commands are %+v", o.Slow) })
 }
 
 func checkHotKey(t *testing.T, n *process.Node) {

@@ -87,5 +87,6 @@ export function slowCommands(o) {
   if (o.slow.length === 0) return note(o.withheld ? withheld(o) : 'No command took longer than server.slow_command.');
   return o.slow.map((s) => html('li', {},
     html('code', {}, `${s.command} ${s.key}`), html('b', {}, duration(s.seconds)),
-    html('small', {}, `${clock(s.at)} · on ${s.node} · from ${s.client}`)));
+    html('small', {}, s.run_seconds > 0 && `ran ${duration(s.run_seconds)}, waited ${duration(s.seconds - s.run_seconds)} · `,
+      `${clock(s.at)} · on ${s.node} · from ${s.client}`)));
 }
