@@ -46,11 +46,13 @@ func (s *session) inquire(cmd *command.Command, args [][]byte, resume func()) *i
 	q := &inquiry{command: s.counters.started, resume: resume}
 	go func() {
 		for from, body := range s.server.clientRelay.AskClients(s.server.workers.ctx, request) {
-			if len(body) == 0 {
-				continue
-			}
-			if q.answers = append(q.answers, command.Answer{From: from, Body: body}); isForOne {
+			answer := command.Answer{From: from, Body: body}
+			if len(body) > 0 && isForOne {
+				q.answers = []command.Answer{answer}
 				break
+			}
+			if len(body) > 0 || body == nil && cmd.Spread.NeedsAll {
+				q.answers = append(q.answers, answer)
 			}
 		}
 		s.conn.Post(q)

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"iter"
 	"time"
 
@@ -27,11 +26,12 @@ func (n *Node) serveClients(_ context.Context, from ring.NodeID, request []byte)
 	if serve := n.clients.Load(); serve != nil {
 		return (*serve)(from, request)
 	}
-	return nil, errors.New("the node is starting")
+	return nil, nil // a node that is starting has no clients
 }
 
 // AskClients sends a request about their clients to all other members, and yields the answers as they arrive.
-// Members that are down or run an earlier release have no answer.
+// A member that is not down and gives no answer has nil; an empty answer is not nil. Members that are down or run an
+// earlier release are left out.
 func (n *Node) AskClients(ctx context.Context, request []byte) iter.Seq2[ring.NodeID, []byte] {
 	return n.askOthers(ctx, func(ctx context.Context, id ring.NodeID) ([]byte, bool) {
 		ctx, cancel := context.WithTimeout(ctx, clientsWithin)
@@ -40,6 +40,9 @@ func (n *Node) AskClients(ctx context.Context, request []byte) iter.Seq2[ring.No
 			return nil, false
 		}
 		answer, err := n.calls.Ask(ctx, id, call.Clients, request)
-		return answer, err == nil
+		if err != nil {
+			return nil, n.state.ReachOf(id) > quorum.Down
+		}
+		return append([]byte{}, answer...), true
 	})
 }

@@ -26,7 +26,7 @@ func allClientsCommands() []*Command {
 			Summary: "Lists the connections within `server.scope`, or those with some IDs at any node.",
 			Args:    []Arg{clientType.since("5.0.0").optional(), integerArg("client-id").after("ID").since("6.2.0").optional().multiple()},
 			Local:   runClientList,
-			Spread:  &Spread{Names: listedIDs, Serve: serveClientList},
+			Spread:  &Spread{Names: listedIDs, NeedsAll: true, Serve: serveClientList},
 		},
 		{
 			Name: "kill", Arity: -3, Flags: flags, Since: "2.4.0",
@@ -155,6 +155,10 @@ func runClientList(c *Ctx) {
 	}
 	lists := []string{string(f.list(c))}
 	for _, a := range c.Answers {
+		if a.Body == nil {
+			c.Error("TIMEOUT the node " + c.nameOf(a.From) + " has not listed its clients, and is not down; try again")
+			return
+		}
 		lists = append(lists, string(a.Body))
 	}
 	slices.Sort(lists) // by ID, because each node has a range of them, and all have the same length

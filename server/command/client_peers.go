@@ -16,11 +16,13 @@ type Spread struct {
 	Names func(c *Ctx) (ids []uint64)
 	// OnlyNamed says that a call without an ID stays at its node in any scope.
 	OnlyNamed bool
+	// NeedsAll says that Ctx.Answers also has the nodes that have not answered although they are not down.
+	NeedsAll bool
 	// Serve runs the call at another node. The answer is empty if that has no such client.
 	Serve func(c *Ctx, from ring.NodeID) (answer []byte)
 }
 
-// Answer is a result of Spread.Serve that is not empty.
+// Answer is a result of Spread.Serve that is not empty. Body is nil for a node without an answer; see Spread.NeedsAll.
 type Answer struct {
 	From ring.NodeID
 	Body []byte
@@ -64,6 +66,14 @@ func serveBy(run func(*Ctx)) func(*Ctx, ring.NodeID) []byte {
 		}
 		return c.Out
 	}
+}
+
+// nameOf returns the name of a member, or its ID if it has left.
+func (c *Ctx) nameOf(id ring.NodeID) string {
+	if m := c.Env.Cluster.Ring().Member(id); m != nil {
+		return m.Name
+	}
+	return id.String()
 }
 
 // countElsewhere adds up the answers of serveBy. OK counts as one.

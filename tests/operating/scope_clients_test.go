@@ -91,6 +91,7 @@ func checkClientsOf(t *testing.T, nodes []*process.Node, user string) {
 		worker = process.Dial(t, n.Client)
 		worker.Expect("AUTH "+user+" any", "OK")
 	}
+	awaitReply(t, c, "CLIENT LIST", " user=") // it fails until a node that hangs counts as down
 	if list := c.Do("CLIENT", "LIST"); strings.Count(list, " user="+user) != len(nodes) {
 		t.Errorf("want %d clients of %s in %s", len(nodes), user, list)
 	}
