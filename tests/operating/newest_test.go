@@ -49,8 +49,9 @@ func inForce(t *testing.T, n *process.Node) string {
 
 // generations is a cluster whose nodes begin with the files of the first generation.
 type generations struct {
-	t     *testing.T
-	nodes []*process.Node
+	t       *testing.T
+	nodes   []*process.Node
+	program string // of new nodes; see process.Node.Program
 }
 
 func (g *generations) add() *process.Node {
@@ -60,6 +61,7 @@ func (g *generations) add() *process.Node {
 	if g.nodes = append(g.nodes, n); len(g.nodes) > 1 {
 		n.Settings = append(n.Settings, "cluster.join="+g.nodes[0].Gossip)
 	}
+	n.Program = g.program
 	writeGeneration(g.t, n, 1)
 	return n.Start()
 }
@@ -226,4 +228,26 @@ func TestPasswordFileReplacesAStoredPassword(t *testing.T) {
 	awaitStatus(t, n, "ring epoch")
 	login(t, n, "second").Expect("ACL SETUSER default resetpass >leaked", "OK")
 	rotate("leaked", "first")
+}
+
+// The previous release remembers its configured settings, but no users. It also opens what this one has stored.
+func TestUpgradeBringsNoUserBack(t *testing.T) {
+	t.Parallel()
+	g := &generations{t: t, program: buildReleased(t, previous)}
+	n := g.add()
+	c := login(t, n, "default1")
+	c.Expect("ACL DELUSER intern", "1")
+	setGeneration(c, 2)
+	n.Program = ""
+	g.restart(n)
+	g.await("the upgrade", g.nodes, "shop2 default2", 2)
+	g.edit(n, 3)
+	g.await("an edit", g.nodes, "shop3 default2 default3", 3)
+	n.Program = g.program
+	g.restart(n)
+	g.await("the way back", g.nodes, "intern1 shop3 default2 default3", 3)
+	n.Program = ""
+	g.restart(n)
+	mustRun(t, "cluster", "finalize", "--admin.listen="+n.Admin, "--server.requirepass=default3")
+	g.await("the final upgrade", g.nodes, "intern1 shop3 default3", 3)
 }
