@@ -45,7 +45,7 @@ func (k *Keyspace) readRange(ctx context.Context, r *ring.Ring, q Query, lo, hi 
 
 // mayTakeOutrun reports whether a scan that lacks whole copies may set scanRequest.takesOutrun.
 func (k *Keyspace) mayTakeOutrun(l op.Level) bool {
-	return l.IsNearby() && k.o.Requests.EvictsAnyKey() && k.o.Requests.AllSpeak(outrunProtocol)
+	return l.IsNearby() && k.o.Requests.EvictsAnyKey()
 }
 
 // mergeLists returns the living keys of a range that ends at hi, as far as all lists reach. disputed is those of

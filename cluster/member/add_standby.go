@@ -55,14 +55,13 @@ func (a *adder) isAddition(ctx context.Context, m ring.Member) (bool, error) {
 	return true, nil
 }
 
-// addStandby adds m as a standby, unless there is a place for it by now. Until an upgrade is final, the ring cannot
-// mark a standby. The node then waits for an operator to name it.
+// addStandby adds m as a standby, unless there is a place for it by now.
 func (a *adder) addStandby(ctx context.Context, m ring.Member) (*ring.Ring, error) {
 	return a.change(ctx, func(r *ring.Ring) (*ring.Ring, error) {
 		next, err := ring.Join(r, m, true)
 		if errors.Is(err, ring.ErrOutgrown) {
 			standby := m
-			standby.Standby = a.o.Allows(ring.StandbyProtocol) == nil
+			standby.Standby = true
 			next, err = ring.Join(r, standby, false)
 		}
 		return refuse(next, err)

@@ -34,8 +34,6 @@ type Options struct {
 	Prepare func(context.Context, gossip.Meta, *ring.Ring) error
 	// Founding comes before the first ring of a cluster that this node founds.
 	Founding func() error
-	// Allows returns an error unless the cluster may use a protocol version.
-	Allows func(protocol uint16) error
 	// CatchUp comes before a member of a ring gets its vote. It gives the members what a majority has stored.
 	CatchUp func(*ring.Ring) error
 	// Grow doubles the partitions until there are q; see ring.Outgrown.

@@ -108,7 +108,7 @@ func (g *register) change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, e
 	r, err := g.proposer.Change(ctx, func(r *ring.Ring) (*ring.Ring, error) {
 		next, err := f(r)
 		if err == nil {
-			err = g.prepare(r, next)
+			err = g.catchUp(r, next)
 		}
 		return next, err
 	})
@@ -118,13 +118,8 @@ func (g *register) change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, e
 	return r, err
 }
 
-// prepare does what has to precede the proposal of the next ring.
-func (g *register) prepare(r, next *ring.Ring) error {
-	if len(next.Members) > max(len(r.Members), ring.FormerMaxMembers) {
-		if err := g.o.Allows(ring.ManyMembersProtocol); err != nil {
-			return fmt.Errorf("a ring of more than %d members: %w", ring.FormerMaxMembers, err)
-		}
-	}
+// catchUp precedes the proposal of the next ring. It brings the members up to date that get their vote by it.
+func (g *register) catchUp(r, next *ring.Ring) error {
 	hasWaited := func(id ring.NodeID) bool { return r.Member(id) != nil && r.Member(id).State == ring.Joining }
 	if newVoters, _ := next.CountVoters(hasWaited); newVoters > 0 {
 		if err := g.o.CatchUp(r); err != nil {

@@ -50,7 +50,7 @@ func (n *Node) openSideline() (appeal func()) {
 	})
 	return func() {
 		keepsMajority := n.ring.Load().EffectiveN() >= 3
-		if keepsMajority && (backlog{n}).MayAbandon(1) && n.state.AllSpeak(sideline.Protocol) {
+		if keepsMajority && (backlog{n}).MayAbandon(1) {
 			referee.Appeal(n.work.Context())
 		}
 	}

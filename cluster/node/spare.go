@@ -9,17 +9,11 @@ import (
 	"kvstore/cluster/rpc/call"
 )
 
-// stopWordsProtocol is the first version whose call.Standing has a request.
-const stopWordsProtocol = 13
-
 func (n *Node) openSpare() {
 	n.spare = spare.New(spare.Options{
 		Self: n.id.Node, Ring: n.ring.Load, Reliable: n.reliableCopies, Usable: n.reach.Usable,
 		Refuses: func() bool { return n.db.WriteError() != nil },
 		Ask: func(ctx context.Context, id ring.NodeID, request []byte) ([]byte, error) {
-			if n.calls.Speaks(id) < stopWordsProtocol {
-				request = nil
-			}
 			return n.calls.Ask(ctx, id, call.Standing, request)
 		},
 	})

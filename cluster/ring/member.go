@@ -71,8 +71,6 @@ func (m *Member) holds() bool { return m.State == Active && m.Weight > 0 }
 const (
 	// MaxMembers bounds a ring. With MaxPartitions, each of them still gets more than FewReplicas.
 	MaxMembers = 4096
-	// FormerMaxMembers is the bound of the nodes before ManyMembersProtocol.
-	FormerMaxMembers, ManyMembersProtocol = 1024, 13
 	// FewMembers is the size up to which a node can afford to talk to all others often.
 	FewMembers = 10
 	// MaxText bounds the length of the cluster's name and of each text field of a member.

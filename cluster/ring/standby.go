@@ -9,9 +9,6 @@ import (
 // member has probably been started by mistake. Neither may cause a doubling, which is for good. So such a node becomes
 // a standby: a Joining member that also takes the place of the next member to go.
 
-// StandbyProtocol is the first protocol whose nodes can read a ring with a standby.
-const StandbyProtocol = 13
-
 // HadMember reports whether a member of a name has left or was removed.
 func (r *Ring) HadMember(name string) bool {
 	return slices.ContainsFunc(r.Gone, func(g Gone) bool { return g.Name == name }) ||

@@ -82,7 +82,7 @@ func (r *run) planRounds() int {
 	case time.Since(r.since) > staleAfter:
 		r.forgetAnswers()
 		r.since = time.Now()
-	case r.asksForOneMoment():
+	case r.inOneBatch:
 		if !r.keptLocks {
 			r.forgetAnswers() // so that this node reads twice
 		}
@@ -90,9 +90,6 @@ func (r *run) planRounds() int {
 	}
 	return 2
 }
-
-// asksForOneMoment reports whether the questions have the bit oneMoment.
-func (r *run) asksForOneMoment() bool { return r.inOneBatch && r.knowsOneMoment }
 
 // sharesBatch reports whether a replica stores the writes of a transaction to two keys in one batch. While the
 // partitions double, a node with the old ring may get the halves one by one, unless they pass a journal.

@@ -179,7 +179,7 @@ func (d *round) add(s entry, pos int) *question {
 		at = len(d.questions) - d.sent
 		q := inflight.AppendReused(&d.questions)
 		*q = question{to: to, body: binary.AppendUvarint(append(q.body[:0], byte(r.level)), uint64(r.now)), about: q.about[:0]}
-		if r.asksForOneMoment() {
+		if r.inOneBatch {
 			q.body[0] |= oneMoment
 		}
 	}

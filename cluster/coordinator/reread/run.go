@@ -51,10 +51,9 @@ type runState struct {
 	err     error
 	aborted bool
 
-	knowsOneMoment bool // all members do
-	keptLocks      bool // see copyReader.keepsLocks
-	roundsLeft     int  // on an event loop
-	atOneMoment    int  // a quorum has had the versions of so many keys at one moment
+	keptLocks   bool // see copyReader.keepsLocks
+	roundsLeft  int  // on an event loop
+	atOneMoment int  // a quorum has had the versions of so many keys at one moment
 
 	keys      []key
 	index     map[ring.Token]int // of keys, if there are many
@@ -87,7 +86,7 @@ func (r *run) runOnce(out []byte) []byte {
 	node, now := r.c.node, time.Now()
 	r.runState = runState{began: now, since: now, checkAt: staleAfter, holds: node.Options.Replica.Holds().Mark(), keys: r.keys[:0], names: r.names[:0]}
 	r.query = query{v: node.View(), now: node.Millis(now), mayBlock: r.mayBlock, inOneBatch: r.readOnly}
-	r.isAnyCopy, r.knowsOneMoment = r.levels.W == op.One || r.levels.W == op.LocalOne, node.AllSpeak(oneMomentProtocol)
+	r.isAnyCopy = r.levels.W == op.One || r.levels.W == op.LocalOne
 	if n := r.v.Ring.EffectiveN(); r.levels.W.IsMajority(n) {
 		if r.level = atMajority; r.levels.Mode == op.Strict {
 			r.level = linearizable
@@ -153,7 +152,7 @@ func (r *run) read(steps []op.Step) (err error) {
 		return errWouldWait
 	default:
 		hasAllKeys := r.calls == 1 && len(away) == len(steps)
-		if err = r.askAndWait(away); hasAllKeys && r.asksForOneMoment() {
+		if err = r.askAndWait(away); hasAllKeys && r.inOneBatch {
 			r.atOneMoment = len(r.keys)
 		}
 	}

@@ -21,9 +21,9 @@ import (
 //
 // The object of an entry is a step, or empty. Any status but OK says that the replica cannot confirm some key.
 
-// oneMoment is a bit beside the level of a question, from oneMomentProtocol on. It says that query.inOneBatch holds,
+// oneMoment is a bit beside the level of a question. It says that query.inOneBatch holds,
 // and asks for versions that the replica had at one moment.
-const oneMoment, oneMomentProtocol = 0x80, 13
+const oneMoment = 0x80
 
 type keyVersion struct {
 	replica.Key

@@ -12,12 +12,8 @@ import (
 // client's node sees the close. So it withdraws the writes that it has forwarded, and their soft primaries drop them as
 // they drop those of their own clients. A write that has begun to commit is answered as usual.
 
-const (
-	// WithdrawMethod is the method of wire.Branch that withdraws the write with the message's ID. It has no answer.
-	WithdrawMethod = 33
-	// withdrawProtocol is the first protocol version with WithdrawMethod.
-	withdrawProtocol = 13
-)
+// WithdrawMethod is the method of wire.Branch that withdraws the write with the message's ID. It has no answer.
+const WithdrawMethod = 33
 
 // WithdrawGivenUp withdraws the forwarded writes whose clients have given up. It looks at all waiting requests.
 func (c *Coordinator) WithdrawGivenUp() {
@@ -36,9 +32,9 @@ func (c *Coordinator) WithdrawGivenUp() {
 
 // withdrawIfGivenUp is also the answer to a sign. The caller holds mu.
 func (f *forwardOp) withdrawIfGivenUp(now time.Time) {
-	if n := f.c.node; f.state == forwardSent && f.hasLostClient(now) && n.AllSpeak(withdrawProtocol) {
+	if f.state == forwardSent && f.hasLostClient(now) {
 		f.isWithdrawn = true
-		_ = n.Send(f.to, f.way.v, &wire.Message{Kind: wire.Branch, Method: WithdrawMethod, ID: f.id}) // a lost connection ends the write too
+		_ = f.c.node.Send(f.to, f.way.v, &wire.Message{Kind: wire.Branch, Method: WithdrawMethod, ID: f.id}) // a lost connection ends the write too
 	}
 }
 

@@ -26,9 +26,6 @@ import (
 	"kvstore/cluster/rpc/call"
 )
 
-// Protocol is the first protocol version with call.Sideline.
-const Protocol = 13
-
 // The requests of call.Sideline. Only askCondition has an answer, a condition in JSON.
 const askReview, askCondition, askDisconnect = "review", "condition", "disconnect"
 

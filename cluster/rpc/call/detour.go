@@ -14,12 +14,8 @@ import (
 // A detour is a call by way of a third node, for two nodes that have no connection. The callee takes the third node
 // for the caller.
 
-const (
-	// detourProtocol is the first protocol version with detours.
-	detourProtocol = 13
-	// findWithin bounds the search for detours.
-	findWithin = time.Second
-)
+// findWithin bounds the search for detours.
+const findWithin = time.Second
 
 // Detours has, for some nodes, a third node that reaches them.
 type Detours map[ring.NodeID]ring.NodeID
@@ -53,7 +49,7 @@ func (c *Calls) FindDetours(ctx context.Context, wanted, thirds []ring.NodeID) D
 	answers := make([][]byte, len(thirds))
 	var asking sync.WaitGroup
 	for i, id := range thirds {
-		if id != c.o.Self && c.Speaks(id) >= detourProtocol {
+		if id != c.o.Self {
 			asking.Go(func() { answers[i], _ = c.Ask(ctx, id, Reaches, encodeIDs(wanted)) }) // without an answer it is no detour
 		}
 	}
