@@ -37,7 +37,7 @@ func (r *fromRedis) connect(ctx context.Context) error {
 		return onDisk(err)
 	}
 	for i, t := range r.links {
-		hasNoID := t.process == t.shard.host
+		hasNoID := t.run == ""
 		if now = append(now, t.process); i < len(before) && (before[i] != t.process || hasNoID) {
 			if err := r.admitProcess(t); err != nil {
 				return err

@@ -6,7 +6,9 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
@@ -14,34 +16,82 @@ import (
 	"kvstore/server/migrate/group"
 )
 
-// members is an address of each node of a cluster.
-type members []client.Address
+// member is a node of a cluster.
+type member struct {
+	id, name string
+	address  client.Address
+	// isBalanced says that the address is the given one, and not the node's own. It may lead to other nodes too.
+	isBalanced bool
+}
+
+func (m member) dial(ctx context.Context) (*client.Conn, error) {
+	if m.isBalanced {
+		return dialServer(ctx, m.address, "node_id", m.id)
+	}
+	return client.Dial(ctx, m.address)
+}
+
+func (m member) ask(ctx context.Context, args ...string) (client.Reply, error) {
+	c, err := m.dial(ctx)
+	if err != nil {
+		return client.Reply{}, err
+	}
+	defer c.Close()
+	return c.Do(args...)
+}
+
+// hasStopped reports whether an error of ask shows that clients no longer reach the node. A load balancer without
+// servers accepts a connection, and closes it.
+func (m member) hasStopped(err error) bool {
+	signs := []error{syscall.ECONNREFUSED, syscall.ENOENT}
+	if m.isBalanced {
+		signs = append(signs, errOtherServer, io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET)
+	}
+	return slices.ContainsFunc(signs, func(sign error) bool { return errors.Is(err, sign) })
+}
+
+// members are all nodes of a cluster.
+type members []member
 
 // findMembers returns the members of which a node knows. Each must answer at its own address, or at the given one.
 func (t *target) findMembers(ctx context.Context, c *client.Conn) (all members, err error) {
 	info, err := c.Info("ring")
-	for _, node := range membersOf(info) {
-		candidates, why := members{t.address.At(property(node, "addr")), t.address}, error(nil)
-		at := slices.IndexFunc(candidates, func(a client.Address) bool {
-			info, err := infoOf(ctx, a, "server")
-			why = cmp.Or(why, err)
-			return info["node_id"] == property(node, "id")
-		})
-		if at < 0 {
-			return nil, waitingFor(fmt.Sprintf("%s to answer at %s: %v", property(node, "name"), candidates[0], cmp.Or(why, errors.New("another server does"))))
-		}
-		all = append(all, candidates[at])
+	if err != nil {
+		return nil, err
 	}
-	return all, err
+	nodes := membersOf(info)
+	all, errs := make(members, len(nodes)), make([]error, len(nodes))
+	var looking sync.WaitGroup
+	for i, node := range nodes { // an address that cannot be reached takes seconds
+		all[i] = member{id: property(node, "id"), name: property(node, "name"), address: t.address.At(property(node, "addr"))}
+		looking.Go(func() {
+			r, err := all[i].ask(ctx, "INFO", "server")
+			if r.Fields()["node_id"] != all[i].id {
+				errs[i] = cmp.Or(err, errOtherServer)
+			}
+		})
+	}
+	looking.Wait()
+	for i, m := range all {
+		if errs[i] == nil {
+			continue
+		}
+		all[i].address, all[i].isBalanced = t.address, true
+		if _, err := all[i].ask(ctx, "INFO", "server"); err != nil {
+			return nil, waitingFor(fmt.Sprintf("%s to answer at %s: %v", m.name, m.address, errs[i]))
+		}
+	}
+	return all, nil
 }
 
 // pause holds the writes of all clients. The caller must release the pause after an error too.
 func (all members) pause(ctx context.Context, p *group.Pause) error {
 	var nodes []group.Survey
-	for _, a := range all {
-		nodes = append(nodes, group.Survey{Master: group.Server{Host: a.Host}})
+	byName := map[string]member{}
+	for _, m := range all {
+		nodes, byName[m.name] = append(nodes, group.Survey{Master: group.Server{Host: m.name}}), m
 	}
-	return p.Begin(ctx, all[0], nodes, false)
+	return p.Begin(ctx, func(ctx context.Context, name string) (*client.Conn, error) { return byName[name].dial(ctx) }, nodes, false)
 }
 
 // poll repeats a question until its answer is yes.
@@ -63,9 +113,9 @@ func waitingFor(what string) error { return client.Error("TRYAGAIN waiting for "
 // awaitScripts waits until each node has been without a running script. A pause does not stop those.
 func (all members) awaitScripts(ctx context.Context) (err error) {
 	for i := 0; i < len(all) && err == nil; i++ {
-		err = poll(ctx, "the end of the scripts at "+all[i].Host, func() (bool, error) {
-			info, err := infoOf(ctx, all[i], "stats")
-			return info["running_scripts"] == "0", err
+		err = poll(ctx, "the end of the scripts at "+all[i].name, func() (bool, error) {
+			r, err := all[i].ask(ctx, "INFO", "stats")
+			return r.Fields()["running_scripts"] == "0", err
 		})
 	}
 	return err
@@ -76,8 +126,8 @@ func (all members) awaitScripts(ctx context.Context) (err error) {
 // not wait for a slow node.
 func (all members) awaitNotices(ctx context.Context, t *tracker) error {
 	channel := "kvstore:export:" + rand.Text()
-	for _, a := range all {
-		c, err := client.Dial(ctx, a)
+	for _, m := range all {
+		c, err := m.dial(ctx)
 		if err != nil {
 			return err
 		}
@@ -98,16 +148,10 @@ func (all members) awaitNotices(ctx context.Context, t *tracker) error {
 
 // statistics returns the calls that the running nodes have counted.
 func (all members) statistics(ctx context.Context) (nodes []statistics, failed error) {
-	for _, a := range all {
-		c, err := client.Dial(ctx, a)
-		if err == nil {
-			var r client.Reply
-			if r, err = c.Do("INFO", "server", "commandstats"); err == nil {
-				nodes = append(nodes, statistics{r.Fields()["run_id"], callsOf(r)})
-			}
-			c.Close()
-		}
-		if !errors.Is(err, syscall.ECONNREFUSED) && !errors.Is(err, syscall.ENOENT) {
+	for _, m := range all {
+		if r, err := m.ask(ctx, "INFO", "server", "commandstats"); err == nil {
+			nodes = append(nodes, statistics{r.Fields()["run_id"], callsOf(r)})
+		} else if !m.hasStopped(err) {
 			failed = cmp.Or(failed, err)
 		}
 	}

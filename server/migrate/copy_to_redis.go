@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// ownCommands are those that this package sends to kvstore, and that a Redis may lack.
-var ownCommands = strings.Fields("quorum|set dump-valkey ximport xexport pexpiretime hpexpiretime")
+// ownCommands are those that this package or a load balancer sends to kvstore, and that a Redis may lack.
+var ownCommands = strings.Fields("health quit quorum|set dump-valkey ximport xexport pexpiretime hpexpiretime")
 
 // toRedis is the destination of an export.
 type toRedis struct {

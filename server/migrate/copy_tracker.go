@@ -82,7 +82,8 @@ type tracker struct {
 	databases int // that it can select
 	maxValue  int // 0 if it is unknown
 	shard     *shard
-	process   string // the ID of the server's process
+	run       string // the ID of the server's process, or "" if it shows none
+	process   string // that ID, or else the address
 	// untracked is the reply with which the server has refused tracking, or errUnasked. There is no listener then.
 	untracked  error
 	calls      counts // at the last survey of an origin
@@ -135,7 +136,7 @@ func (t *tracker) describe(a client.Address) error {
 	}
 	limit, _ := t.Do("CONFIG", "GET", "proto-max-bulk-len") // a user may lack the right
 	t.maxValue, _ = strconv.Atoi(string(limit.Item(1).Text))
-	t.process, t.valkey = cmp.Or(info["run_id"], a.Host), info["valkey_version"] != ""
+	t.run, t.process, t.valkey = info["run_id"], cmp.Or(info["run_id"], a.Host), info["valkey_version"] != ""
 	if t.isNode = info["kvstore_version"] != ""; !dumpsExactly(info) {
 		t.dump, t.items = "", listedItems
 	}
@@ -144,16 +145,14 @@ func (t *tracker) describe(a client.Address) error {
 }
 
 func (t *tracker) track(ctx context.Context, a client.Address) (err error) {
-	if t.listener, err = client.Dial(ctx, a); err != nil {
+	if t.listener, err = dialServer(ctx, a, "run_id", t.run); err == errOtherServer {
+		return fmt.Errorf("two connections have reached different servers: %w", errNotNow)
+	} else if err != nil {
 		return err
 	}
-	there, thereErr := t.listener.Info("server")
 	id, err := t.listener.Do("CLIENT", "ID")
-	switch err := cmp.Or(thereErr, err); {
-	case err != nil:
+	if err != nil {
 		return err
-	case cmp.Or(there["run_id"], a.Host) != t.process:
-		return fmt.Errorf("two connections have reached different servers: %w", errNotNow)
 	}
 	if _, err := t.listener.Do("SUBSCRIBE", "__redis__:invalidate"); err != nil {
 		return err

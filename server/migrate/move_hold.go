@@ -64,7 +64,7 @@ func (h *hold) begin(ctx context.Context) error {
 	if err := h.survey(ctx); err != nil || h.length == 0 {
 		return err
 	}
-	if err := h.pause.Begin(ctx, h.from.address, h.groups, h.watched); err != nil {
+	if err := h.pause.Begin(ctx, group.Login(h.from.address), h.groups, h.watched); err != nil {
 		return fatal{fmt.Errorf("cannot pause the source; stop its writers and use --pause 0: %w", err)}
 	}
 	return nil

@@ -75,33 +75,41 @@ func properties(line, separator string) map[string]string {
 	return all
 }
 
+// Dialer connects to the server with some Host.
+type Dialer func(ctx context.Context, host string) (*client.Conn, error)
+
+// Login returns the Dialer for servers that have one login, and addresses of their own.
+func Login(login client.Address) Dialer {
+	return func(ctx context.Context, host string) (*client.Conn, error) { return client.Dial(ctx, login.At(host)) }
+}
+
 // talk runs fn with a connection of its own, for a limited time.
-func talk(ctx context.Context, a client.Address, fn func(*client.Conn) error) error {
+func (dial Dialer) talk(ctx context.Context, host string, fn func(*client.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	c, err := client.Dial(ctx, a)
+	c, err := dial(ctx, host)
 	if err == nil {
 		defer c.Close()
 		err = fn(c)
 	}
 	if err != nil && ctx.Err() != nil {
-		return fmt.Errorf("%s does not answer", a)
+		return fmt.Errorf("%s does not answer", host)
 	}
 	return err
 }
 
-func ask(ctx context.Context, a client.Address, args ...string) (r client.Reply, err error) {
-	err = talk(ctx, a, func(c *client.Conn) (err error) {
+func (dial Dialer) ask(ctx context.Context, host string, args ...string) (r client.Reply, err error) {
+	err = dial.talk(ctx, host, func(c *client.Conn) (err error) {
 		r, err = c.Do(args...)
 		return err
 	})
 	return r, err
 }
 
-func look(ctx context.Context, a client.Address) Server {
-	r, err := ask(ctx, a, "INFO")
+func (dial Dialer) look(ctx context.Context, host string) Server {
+	r, err := dial.ask(ctx, host, "INFO")
 	s := Describe(r.Fields())
-	s.Host, s.Err = a.Host, err
+	s.Host, s.Err = host, err
 	return s
 }
 
@@ -114,7 +122,7 @@ type member struct {
 
 // Group is a master and the servers that can take its place.
 type Group struct {
-	login     client.Address
+	dial      Dialer
 	sentinels *Sentinels // may be nil
 
 	mu        sync.Mutex
@@ -127,7 +135,7 @@ type Group struct {
 
 // New returns the group of a master. sentinels may be nil.
 func New(master client.Address, sentinels *Sentinels) *Group {
-	return &Group{login: master, sentinels: sentinels, master: Server{Host: master.Host},
+	return &Group{dial: Login(master), sentinels: sentinels, master: Server{Host: master.Host},
 		members: map[string]*member{}, histories: map[string]bool{}, followed: map[string]string{}}
 }
 
@@ -180,7 +188,7 @@ func (g *Group) lookAround(ctx context.Context, except string) []Server {
 			within = short
 		}
 		all.Go(func() {
-			servers[i] = look(within, g.login.At(host))
+			servers[i] = g.dial.look(within, host)
 			g.mu.Lock()
 			defer g.mu.Unlock()
 			g.note(servers[i])
@@ -203,12 +211,12 @@ func (g *Group) Master(ctx context.Context) (string, error) {
 	g.mu.Lock()
 	named = cmp.Or(named, g.master.Host)
 	g.mu.Unlock()
-	last := look(ctx, g.login.At(named))
+	last := g.dial.look(ctx, named)
 	err := g.adopt(last)
 	if err == nil {
 		return named, nil
 	}
-	if last.follows != "" && g.adopt(look(ctx, g.login.At(last.follows))) == nil {
+	if last.follows != "" && g.adopt(g.dial.look(ctx, last.follows)) == nil {
 		return last.follows, nil
 	}
 	for _, s := range g.lookAround(ctx, named) {
@@ -244,7 +252,7 @@ type Survey struct {
 
 // Survey asks the present master and all other members.
 func (g *Group) Survey(ctx context.Context, master string) (Survey, error) {
-	s := look(ctx, g.login.At(master))
+	s := g.dial.look(ctx, master)
 	if err := g.adopt(s); err != nil {
 		return Survey{}, err
 	}

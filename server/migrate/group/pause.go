@@ -21,7 +21,7 @@ const (
 // Pause holds the writes of masters and of their replicas. A replica stays paused when it is promoted, so no
 // failover opens a way for writes. It changes no setting of a server or Sentinel. The zero Pause holds nothing.
 type Pause struct {
-	login   client.Address
+	dial    Dialer
 	servers []Server
 	watched bool // by Sentinels
 	stop    context.CancelFunc
@@ -29,8 +29,8 @@ type Pause struct {
 }
 
 // Begin holds the writes until Keep or Release. The caller must call Release after an error too.
-func (p *Pause) Begin(ctx context.Context, login client.Address, groups []Survey, watched bool) error {
-	p.login, p.watched = login, watched
+func (p *Pause) Begin(ctx context.Context, dial Dialer, groups []Survey, watched bool) error {
+	p.dial, p.watched = dial, watched
 	for _, v := range groups {
 		p.servers = append(p.servers, v.Master)
 	}
@@ -40,10 +40,10 @@ func (p *Pause) Begin(ctx context.Context, login client.Address, groups []Survey
 	catchingUp, cancel := context.WithTimeout(ctx, lease/3)
 	defer cancel()
 	for _, v := range groups { // a paused replica applies nothing, so its readers would miss the last writes
-		end := look(catchingUp, login.At(v.Master.Host)).Offset
+		end := dial.look(catchingUp, v.Master.Host).Offset
 		for _, r := range v.Replicas {
 			for r.linked && r.Offset < end && wait(catchingUp, renewal/50) {
-				r = look(catchingUp, login.At(r.Host))
+				r = dial.look(catchingUp, r.Host)
 			}
 		}
 		p.servers = append(p.servers, v.Replicas...)
@@ -80,7 +80,7 @@ func (p *Pause) atAll(ctx context.Context, fn func(*client.Conn) error) error {
 	var all sync.WaitGroup
 	for i, s := range p.servers {
 		all.Go(func() {
-			if err := talk(ctx, p.login.At(s.Host), fn); err != nil {
+			if err := p.dial.talk(ctx, s.Host, fn); err != nil {
 				errs[i] = fmt.Errorf("%s: %w", s.Host, err)
 			}
 		})

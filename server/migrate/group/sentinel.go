@@ -18,8 +18,8 @@ const helloChannel = "__sentinel__:hello"
 
 // Sentinels are the Sentinels of one master.
 type Sentinels struct {
-	Name  string // of the master
-	login client.Address
+	Name string // of the master
+	dial Dialer
 
 	mu    sync.Mutex
 	hosts []string // first the one that has answered last
@@ -27,7 +27,8 @@ type Sentinels struct {
 
 // OpenSentinels asks a Sentinel for the others. name may be "" if it watches one master.
 func OpenSentinels(ctx context.Context, a client.Address, name string) (*Sentinels, error) {
-	masters, err := ask(ctx, a, "SENTINEL", "MASTERS")
+	dial := Login(a)
+	masters, err := dial.ask(ctx, a.Host, "SENTINEL", "MASTERS")
 	var names []string
 	for _, m := range masters.Items {
 		names = append(names, string(m.Field("name").Text))
@@ -42,8 +43,8 @@ func OpenSentinels(ctx context.Context, a client.Address, name string) (*Sentine
 	case !slices.Contains(names, name):
 		return nil, fmt.Errorf("this Sentinel watches %s; name one with --master", strings.Join(names, ", "))
 	}
-	s := &Sentinels{Name: name, login: a, hosts: []string{a.Host}}
-	others, _ := ask(ctx, a, "SENTINEL", "SENTINELS", name) // one is enough
+	s := &Sentinels{Name: name, dial: dial, hosts: []string{a.Host}}
+	others, _ := dial.ask(ctx, a.Host, "SENTINEL", "SENTINELS", name) // one is enough
 	for _, other := range others.Items {
 		s.hosts = append(s.hosts, net.JoinHostPort(string(other.Field("ip").Text), string(other.Field("port").Text)))
 	}
@@ -59,7 +60,7 @@ func (s *Sentinels) Master(ctx context.Context) string {
 	hosts := s.hosts
 	s.mu.Unlock()
 	for i, host := range hosts {
-		if r, _ := ask(ctx, s.login.At(host), "SENTINEL", "GET-MASTER-ADDR-BY-NAME", s.Name); len(r.Items) == 2 {
+		if r, _ := s.dial.ask(ctx, host, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", s.Name); len(r.Items) == 2 {
 			s.mu.Lock()
 			s.hosts = slices.Concat(hosts[i:], hosts[:i])
 			s.mu.Unlock()
@@ -71,7 +72,7 @@ func (s *Sentinels) Master(ctx context.Context) string {
 
 // hasSentinel reports whether a Sentinel is connected to the master, and remembers that.
 func (g *Group) hasSentinel(ctx context.Context, master string) bool {
-	if r, _ := ask(ctx, g.login.At(master), "PUBSUB", "NUMSUB", helloChannel); r.Item(1).Int == 0 {
+	if r, _ := g.dial.ask(ctx, master, "PUBSUB", "NUMSUB", helloChannel); r.Item(1).Int == 0 {
 		return false
 	}
 	g.mu.Lock()
@@ -91,7 +92,7 @@ func (g *Group) NoticeSentinels(ctx context.Context, master string) bool {
 		defer g.mu.Unlock()
 		return time.Since(g.watchedAt) < 2*patience
 	}
-	_ = talk(ctx, g.login.At(master), func(c *client.Conn) error { // without this right the known members count
+	_ = g.dial.talk(ctx, master, func(c *client.Conn) error { // without this right the known members count
 		r, err := c.Do("SUBSCRIBE", helloChannel)
 		if err == nil {
 			r, err = c.Reply()
