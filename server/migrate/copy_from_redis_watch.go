@@ -62,6 +62,9 @@ func (h *redisHandover) watch(ctx context.Context) (bool, error) {
 // countRunning collects the last notices, and returns the number of shards that still have a server.
 func (h *redisHandover) countRunning(ctx context.Context, endings []ending) (running int, _ error) {
 	_ = h.origin.noticeSilentChanges() // a Redis Cluster refuses keys once a master has stopped
+	if err := h.checkMasters(ctx); err != nil {
+		return 0, err
+	}
 	for i, t := range h.origin.links {
 		_, lost := t.Do("PING") // tracking ends with this connection
 		if isReply(lost) {

@@ -53,6 +53,7 @@ type mover struct {
 	record    record
 	hasCopy   atomic.Bool // the target may have keys of the source
 	switched  atomic.Bool // the cut-over is complete
+	held      *hold       // by that cut-over; valid once switched is set
 }
 
 // Move follows a running server until ctx ends, or until the source stops after Finish.
@@ -130,6 +131,7 @@ func (m *mover) copy(ctx context.Context, resumes bool) error {
 	} else {
 		c.from = &fromRedis{redisSide: redisSide{c: c, servers: m.from}, target: m.to, dir: m.Dir, file: m.memory(processesFile, resumes)}
 		c.expiring = newExpiringNames()
+		m.helpers.Go(func() { m.from.seekReplicas(ctx) })
 		m.helpers.Go(func() {
 			for ; ctx.Err() == nil; _ = sleep(ctx, time.Second) {
 				_, _ = m.from.survey(ctx) // the groups learn which replicas may take over

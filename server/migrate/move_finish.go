@@ -77,6 +77,7 @@ func (m *mover) cutOver(ctx context.Context, r request, result *answer, publish 
 	if err := cmp.Or(onDisk(writeJSON(m.path(recordFile), m.record, true)), m.onAll(ctx, (*applier).watch)); err != nil {
 		return afterRecord{fmt.Errorf("the last step of the cut-over has failed; do not switch, delete %s, and begin again with --replace: %w", m.Dir, err)}
 	}
+	m.held = hold
 	m.switched.Store(true)
 	m.helpers.Go(func() { hold.pause.Attend(ctx, r.Pause) })
 	return nil

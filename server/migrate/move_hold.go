@@ -83,7 +83,31 @@ func (h *hold) keep(ctx context.Context) error {
 	return h.pause.Keep(ctx, h.length)
 }
 
-// nextStep returns the line that comes before "safe to switch".
+// checkMasters returns an error if a hidden replica, which is not paused, may have taken the place of a master.
+func (h *hold) checkMasters(ctx context.Context) error {
+	for i, v := range h.groups {
+		if len(v.Hidden) == 0 {
+			continue
+		}
+		if err := h.from.groups[i].Replaced(ctx, v.Master); err != nil {
+			return lostSight(err)
+		}
+	}
+	return nil
+}
+
+// warnOfHidden returns a warning for each replica that the hold leaves out.
+func (h *hold) warnOfHidden() (warnings string) {
+	for _, v := range h.groups {
+		for _, replica := range v.Hidden {
+			warnings += fmt.Sprintf("warning: the move cannot reach the replica %s, and neither pauses nor watches it; "+
+				"allow no failover after finish, and stop that replica with its master\n", replica.Host)
+		}
+	}
+	return warnings
+}
+
+// nextStep returns the lines that come before "safe to switch".
 func (h *hold) nextStep() string {
 	what := "the source"
 	if slices.ContainsFunc(h.groups, func(v group.Survey) bool { return len(v.Replicas) > 0 }) {
@@ -93,7 +117,7 @@ func (h *hold) nextStep() string {
 		what = "the Sentinels, then " + what
 	}
 	if h.length == 0 {
-		return ""
+		return h.warnOfHidden()
 	}
-	return fmt.Sprintf("the source holds all writes for %v: point the application at kvstore, then stop %s\n", h.length, what)
+	return h.warnOfHidden() + fmt.Sprintf("the source holds all writes for %v: point the application at kvstore, then stop %s\n", h.length, what)
 }

@@ -127,6 +127,7 @@ func (p *printer) print(s Status) {
 func (m *mover) supervise(ctx context.Context, stop func(error)) {
 	defer m.helpers.Wait()
 	m.helpers.Go(func() { m.trackServers(ctx, stop) })
+	m.helpers.Go(func() { m.from.seekReplicas(ctx) })
 	m.helpers.Go(func() { m.followUsers(ctx, m.present) })
 	arrivals := make([][]arrival, len(m.followers))
 	earlier, earlierAt := Status{}, time.Now()
@@ -157,6 +158,11 @@ func (m *mover) followUsers(ctx context.Context, status func() Status) {
 func (m *mover) trackServers(ctx context.Context, stop func(error)) {
 	for ; ctx.Err() == nil; _ = sleep(ctx, time.Second) {
 		switched := m.switched.Load()
+		if switched {
+			if err := m.held.checkMasters(ctx); err != nil {
+				stop(err)
+			}
+		}
 		surveys, err := m.from.survey(ctx)
 		if err == errSlotsMove && !switched {
 			stop(err)

@@ -26,6 +26,7 @@ const (
 type trial struct {
 	stream, notices, pause error
 	hidesSwaps             bool
+	hidden                 string // warnings of replicas
 	sampled                int64
 	refused                refusals // among the sampled keys
 }
@@ -84,7 +85,7 @@ func (m *mover) explain(t trial, out io.Writer) (w way) {
 	if w == byNotices && t.hidesSwaps {
 		fmt.Fprintln(out, "warning: without INFO commandstats the move cannot see SWAPDB, so finish may have to compare all keys during its pause")
 	}
-	if t.pause != nil {
+	if fmt.Fprint(out, t.hidden); t.pause != nil {
 		fmt.Fprintf(out, "warning: the move cannot pause the source (%v); to finish safely, stop all writers, and then run kvstore move finish --pause 0\n", t.pause)
 	}
 	return w
@@ -99,9 +100,11 @@ func (m *mover) try(ctx context.Context) (t trial, err error) {
 		}
 	}
 	if m.Check && !m.Scan && m.old == nil { // a replica that cannot be reached takes seconds
-		if err := (&hold{from: m.from, length: time.Minute}).survey(ctx); isFatal(err) {
+		h := &hold{from: m.from, length: time.Minute}
+		if err := h.survey(ctx); isFatal(err) {
 			t.pause = cmp.Or(t.pause, err)
 		}
+		t.hidden = h.warnOfHidden()
 	}
 	return t, nil
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"kvstore/cluster/ring"
 	"kvstore/resp/client"
@@ -204,6 +205,15 @@ func (s *source) survey(ctx context.Context) ([]group.Survey, error) {
 	}
 	all.Wait()
 	return surveys, cmp.Or(errs...)
+}
+
+// seekReplicas keeps asking the replicas that have never answered, until ctx ends.
+func (s *source) seekReplicas(ctx context.Context) {
+	for sleep(ctx, time.Second) == nil {
+		for _, g := range s.groups {
+			g.Seek(ctx)
+		}
+	}
 }
 
 // dial connects to the present master of a shard.

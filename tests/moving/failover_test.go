@@ -2,6 +2,7 @@ package moving
 
 import (
 	"fmt"
+	"net"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -144,4 +145,38 @@ func TestFinishHoldsAllServers(t *testing.T) {
 		replica.Kill()
 		s.finish().expect(s, 0)
 	}})
+}
+
+// addHiddenReplica starts a replica that the source lists at a port where nothing answers, as a managed service does.
+func (s *scene) addHiddenReplica() (replica *redis, listed string) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		s.Fatal(err)
+	}
+	s.Cleanup(func() { silent.Close() })
+	_, port, _ := net.SplitHostPort(silent.Addr().String())
+	return s.addReplica("--replica-announce-port", port), silent.Addr().String()
+}
+
+func TestReplicaOutOfReach(t *testing.T) {
+	t.Parallel()
+	failsOver := func(rights string) func(*scene) {
+		return func(s *scene) {
+			replica, _ := s.addHiddenReplica()
+			s.source.do("ACL", "SETUSER", "mover", "on", ">p", "~*", "&*", "+@all", rights)
+			s.follow("--from", "redis://mover:p@"+s.source.address)
+			s.finish().expect(s, 0, "safe to switch")
+			replica.do("REPLICAOF", "NO", "ONE")
+			_, outOfReach := freeAddress(s)
+			s.source.do("REPLICAOF", "127.0.0.1", outOfReach)
+			s.move.expect(s, 1, "writes that the move cannot see", "has failed over")
+		}
+	}
+	play(t, scenes{"the move ends": func(s *scene) {
+		_, listed := s.addHiddenReplica()
+		s.follow()
+		s.finish().expect(s, 0, "cannot reach the replica "+listed, "holds all writes", "safe to switch")
+		s.source.Kill()
+		s.move.expect(s, 0, "the move is complete")
+	}, "a failover after the verdict": failsOver("+psync")}, scenes{"the same without PSYNC": failsOver("-psync")})
 }

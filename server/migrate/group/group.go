@@ -23,8 +23,12 @@ import (
 	"kvstore/resp/client"
 )
 
-// patience is how long a server has for an answer.
-const patience = 5 * time.Second
+const (
+	// patience is how long a server has for an answer.
+	patience = 5 * time.Second
+	// glance is that time for a server that is not expected to answer.
+	glance = patience / 10
+)
 
 // Server is what INFO says of a server.
 type Server struct {
@@ -65,6 +69,8 @@ func Describe(info map[string]string) Server {
 	}
 	return s
 }
+
+func (s Server) isJoining() bool { return s.follows != "" && !s.linked }
 
 func properties(line, separator string) map[string]string {
 	all := map[string]string{}
@@ -118,6 +124,10 @@ type member struct {
 	related bool // it has shown a history of the master
 	apart   bool // it has been a master beside the master, so it may be far behind
 	silent  bool // it has not answered the last question
+	// answered says that something has answered there that may be a replica: with that history, without one yet, or
+	// with an error.
+	answered bool
+	since    time.Time // when the group has learnt of it
 }
 
 // Group is a master and the servers that can take its place.
@@ -142,7 +152,7 @@ func New(master client.Address, sentinels *Sentinels) *Group {
 // member returns the entry of an address, which may be new. The caller holds mu.
 func (g *Group) member(host string) *member {
 	if g.members[host] == nil {
-		g.members[host] = new(member)
+		g.members[host] = &member{since: time.Now()}
 	}
 	return g.members[host]
 }
@@ -150,8 +160,10 @@ func (g *Group) member(host string) *member {
 // note remembers what a server has said. The caller holds mu.
 func (g *Group) note(s Server) {
 	m := g.member(s.Host)
-	m.silent = s.Err != nil
-	if !g.histories[s.History] && !g.histories[s.Former] {
+	_, isReply := errors.AsType[client.Error](s.Err)
+	isRelated := g.histories[s.History] || g.histories[s.Former]
+	m.silent, m.answered = s.Err != nil, m.answered || isRelated || isReply || s.isJoining()
+	if !isRelated {
 		return
 	}
 	if m.related = true; s.linked {
@@ -174,27 +186,63 @@ func (g *Group) adopt(s Server) error {
 	return nil
 }
 
-// lookAround asks all known addresses. One that is not in use and was silent gets little time.
+// isHidden reports whether an address is taken to be out of this program's reach, as those are under which a managed
+// service lists its replicas. Sentinels would promote such a replica for a mere pause, so beside them none is. The
+// caller holds mu.
+func (g *Group) isHidden(host string) bool {
+	return !g.members[host].answered && g.sentinels == nil && !g.wasWatched()
+}
+
+// timeFor returns how long an address has for an answer. One that is not in use and was silent gets little time. The
+// caller holds mu.
+func (g *Group) timeFor(host string) time.Duration {
+	if g.members[host].silent && !g.inUse(host) {
+		return glance
+	}
+	return patience
+}
+
+// lookAround asks all known addresses. It waits for a hidden one only while that is new.
 func (g *Group) lookAround(ctx context.Context, except string) []Server {
-	short, cancel := context.WithTimeout(ctx, patience/10)
-	defer cancel()
 	g.mu.Lock()
-	hosts := slices.DeleteFunc(slices.Sorted(maps.Keys(g.members)), func(host string) bool { return host == except })
-	servers := make([]Server, len(hosts))
-	var all sync.WaitGroup
-	for i, host := range hosts {
-		within := ctx
-		if g.members[host].silent && !g.inUse(host) {
-			within = short
+	times := map[string]time.Duration{}
+	for host, m := range g.members {
+		if times[host] = g.timeFor(host); g.isHidden(host) {
+			times[host] = glance - time.Since(m.since)
 		}
+	}
+	g.mu.Unlock()
+	delete(times, except)
+	return g.lookAt(ctx, times)
+}
+
+// Seek asks the hidden addresses, for which the other methods do not wait. It can take seconds.
+func (g *Group) Seek(ctx context.Context) {
+	g.mu.Lock()
+	times := map[string]time.Duration{}
+	for host := range g.members {
+		if g.isHidden(host) {
+			times[host] = g.timeFor(host)
+		}
+	}
+	g.mu.Unlock()
+	g.lookAt(ctx, times)
+}
+
+// lookAt asks some addresses, and gives each its time.
+func (g *Group) lookAt(ctx context.Context, times map[string]time.Duration) []Server {
+	servers := make([]Server, len(times))
+	var all sync.WaitGroup
+	for i, host := range slices.Sorted(maps.Keys(times)) {
 		all.Go(func() {
+			within, cancel := context.WithTimeout(ctx, times[host])
+			defer cancel()
 			servers[i] = g.dial.look(within, host)
 			g.mu.Lock()
 			defer g.mu.Unlock()
 			g.note(servers[i])
 		})
 	}
-	g.mu.Unlock()
 	all.Wait()
 	return servers
 }
@@ -247,6 +295,7 @@ type Survey struct {
 	Replicas    []Server
 	Joining     []Server // replicas that still get their first copy
 	Unreachable []Server // replicas that the master lists; each has an Err
+	Hidden      []Server // replicas that the master lists, that have never answered, and that no Sentinel watches
 	Rivals      []Server // members that are masters too
 }
 
@@ -276,8 +325,10 @@ func (g *Group) classify(master Server, others []Server) Survey {
 		case s.IsMaster && m.related && s.Run != master.Run:
 			v.Rivals, m.apart = append(v.Rivals, s), true
 		case !listed:
-		case s.follows != "" && !s.linked:
+		case s.isJoining():
 			v.Joining = append(v.Joining, s)
+		case g.isHidden(s.Host):
+			v.Hidden = append(v.Hidden, s)
 		default:
 			s.Err = cmp.Or(s.Err, errors.New("another server answers at its address"))
 			v.Unreachable = append(v.Unreachable, s)
@@ -287,14 +338,14 @@ func (g *Group) classify(master Server, others []Server) Survey {
 }
 
 // Remaining returns the replicas that still run. Its error names a server that may take writes: a master, or
-// one that does not answer. Only a refused connection proves that a server has stopped.
+// one that does not answer. Only a refused connection proves that a server has stopped. Hidden replicas do not count.
 func (g *Group) Remaining(ctx context.Context) (replicas []string, err error) {
 	servers := g.lookAround(ctx, "")
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, s := range servers {
 		switch {
-		case errors.Is(s.Err, syscall.ECONNREFUSED), errors.Is(s.Err, fs.ErrNotExist):
+		case errors.Is(s.Err, syscall.ECONNREFUSED), errors.Is(s.Err, fs.ErrNotExist), g.isHidden(s.Host):
 		case s.Err != nil && g.inUse(s.Host):
 			err = s.Err
 		case s.Err != nil, !g.members[s.Host].related:
@@ -305,4 +356,12 @@ func (g *Group) Remaining(ctx context.Context) (replicas []string, err error) {
 		}
 	}
 	return replicas, cmp.Or(context.Cause(ctx), err)
+}
+
+// Replaced returns an error if the address of a former master now leads to another process, or to a replica.
+func (g *Group) Replaced(ctx context.Context, master Server) error {
+	if now := g.dial.look(ctx, master.Host); now.Err == nil && (now.Run != master.Run || !now.IsMaster) {
+		return fmt.Errorf("%s has failed over or restarted", master.Host)
+	}
+	return nil
 }

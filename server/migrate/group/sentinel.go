@@ -81,6 +81,9 @@ func (g *Group) hasSentinel(ctx context.Context, master string) bool {
 	return true
 }
 
+// wasWatched reports whether a Sentinel was at the master a short time ago. The caller holds mu.
+func (g *Group) wasWatched() bool { return time.Since(g.watchedAt) < 2*patience }
+
 // NoticeSentinels reports whether Sentinels watch a master. It listens to one, so that the next Survey includes
 // a replica that they have promoted before the group knew it.
 func (g *Group) NoticeSentinels(ctx context.Context, master string) bool {
@@ -90,7 +93,7 @@ func (g *Group) NoticeSentinels(ctx context.Context, master string) bool {
 	if !g.hasSentinel(ctx, master) { // they leave it for a moment in a failover
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		return time.Since(g.watchedAt) < 2*patience
+		return g.wasWatched()
 	}
 	_ = g.dial.talk(ctx, master, func(c *client.Conn) error { // without this right the known members count
 		r, err := c.Do("SUBSCRIBE", helloChannel)
