@@ -63,7 +63,7 @@ func Parse(text string, secure *tls.Config) (a Address, err error) {
 		return a, errAddress
 	}
 	if db := strings.Trim(u.Path, "/"); db != "" && db != "0" {
-		return a, errors.New("the address names a database, but all databases move together")
+		return a, errors.New("the address names a database, but all databases move together unless --db chooses one")
 	}
 	a.Host = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "6379"))
 	return a, nil

@@ -44,6 +44,7 @@ Common settings; kvstore help config lists all of them:
 		return `PATH is an RDB file, an append-only file, or the directory appendonlydir, of
 Redis 6 to 8.8 or Valkey 9.1. The command reads all of it before it writes.
   --check        only reads, and lists the keys and what kvstore cannot take
+  --db FROM[:TO] loads only database FROM, as TO, and touches no other
   --replace      accepts a target with keys, and overwrites those of the file
   --skip         leaves out what kvstore cannot take
   --any-version  tries to read a newer format
@@ -58,6 +59,9 @@ Sentinel.
                    lists the commands and options in use that kvstore lacks
   --ignore A,B     starts or finishes although kvstore lacks these commands, or
                    some of their options
+  --db FROM[:TO]   moves only database FROM, as TO, and touches no other. Users
+                   and libraries are only added. finish still pauses all
+                   databases of the source
   --replace        accepts a target with keys, and deletes them
   --skip           leaves out the keys that kvstore cannot take
   --scan           copies once, and ends; the writers must be stopped
@@ -82,7 +86,8 @@ kvstore move.
   --replace        accepts a target with keys, and overwrites or deletes them.
                    A later write of another client there ends the export
   --skip           leaves out the keys that the target cannot take
---master, --ignore, --dir and --json are those of kvstore move.
+--db, --master, --ignore, --dir and --json are those of kvstore move. --db
+applies to a file too.
 ` + addressHelp + `For Redis these are KVSTORE_TO_USER and KVSTORE_TO_PASSWORD, and for a Sentinel
 KVSTORE_TO_SENTINEL_USER and KVSTORE_TO_SENTINEL_PASSWORD.
 `

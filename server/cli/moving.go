@@ -92,6 +92,7 @@ func runImport(s *shell, args []string) error {
 	v.BoolVar(&o.Replace, "replace", false, "")
 	v.BoolVar(&o.Skip, "skip", false, "")
 	v.BoolVar(&o.AnyVersion, "any-version", false, "")
+	v.Var(&o.Databases, "db", "")
 	if err := v.parseUpTo(s, args, 1); err != nil {
 		return err
 	}
@@ -153,7 +154,7 @@ func runExport(s *shell, args []string) error {
 	a.Password = cmp.Or(a.Password, password)
 	if !toRedis {
 		return s.runClient(v, func(ctx context.Context, out migrate.Output) error {
-			return migrate.Export(ctx, a, v.Arg(0), *valkey, out)
+			return migrate.Export(ctx, a, v.Arg(0), o.Databases, *valkey, out)
 		})
 	}
 	if o.To, err = to.address(s, "KVSTORE_TO_"); err != nil {
@@ -168,6 +169,7 @@ func runExport(s *shell, args []string) error {
 // moveOptions declares the flags of both directions of a move. prefix begins the variables for the login at Redis.
 func (v *invocation) moveOptions(s *shell, prefix string) *migrate.MoveOptions {
 	o := &migrate.MoveOptions{SentinelUser: s.getenv(prefix + "SENTINEL_USER"), SentinelPassword: s.getenv(prefix + "SENTINEL_PASSWORD")}
+	v.Var(&o.Databases, "db", "")
 	v.StringVar(&o.Master, "master", "", "")
 	v.StringVar(&o.Dir, "dir", defaultMoveDir, "")
 	v.BoolVar(&o.Replace, "replace", false, "")

@@ -7,11 +7,11 @@ import (
 // Back makes the Redis at o.To equal to the cluster at o.From. With o.Scan it then ends. Otherwise it keeps
 // Redis equal until ctx ends, or until the nodes stop after Finish. If o.To is kvstore, it is Move.
 func Back(ctx context.Context, o MoveOptions) error {
-	cluster, err := openTarget(ctx, o.From)
+	cluster, err := openTarget(ctx, o.From, o.Databases)
 	if err != nil {
 		return err
 	}
-	servers, err := openSource(ctx, "Redis", o.To, o)
+	servers, err := openSource(ctx, "Redis", o.To, o.Databases.atDestination(), o)
 	if err != nil {
 		return err
 	} else if servers.isKvstore {
@@ -21,7 +21,7 @@ func Back(ctx context.Context, o MoveOptions) error {
 	from := &fromCluster{clusterSide: clusterSide{c: c, cluster: cluster, name: "kvstore"}}
 	to := &toRedis{redisSide: redisSide{c: c, servers: servers}, from: from, replace: o.Replace}
 	c.from, c.to = from, to
-	b := newCopying("export", o, c, record{From: "the cluster " + cluster.id, To: o.To.Host, Master: servers.name})
+	b := newCopying("export", o, c, record{From: "the cluster " + cluster.id, To: o.To.Host, Master: servers.name, Databases: o.Databases.String()})
 	ledger, resumes := "", false
 	if !o.Scan {
 		lock, err := b.lock()

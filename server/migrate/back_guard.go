@@ -196,7 +196,7 @@ func (g *guard) check(t *tracker) error {
 	case g.isNew:
 		a.Calls = calls
 	case !known:
-		dbs, _, err := usedDatabases(t.Conn, t.databases)
+		dbs, _, err := t.dbs.used(t.Conn)
 		if err != nil {
 			return err
 		}

@@ -20,6 +20,7 @@ const maxKey = 64 << 10
 
 var (
 	errLibraries = errors.New("libraries of functions")
+	errNameTaken = errors.New("libraries whose names the target has with other code, which --db leaves alone")
 	errLongKey   = errors.New("keys longer than 64 KiB")
 	errLongValue = errors.New("strings or elements too large for server.memory_budget or server.max_value")
 )
@@ -130,6 +131,17 @@ func (l library) String() string {
 	return fmt.Sprintf("%.80q", first)
 }
 
+// name returns the name in the first line.
+func (l library) name() string {
+	first, _, _ := strings.Cut(string(l), "\n")
+	for word := range strings.FieldsSeq(first) {
+		if option, value, _ := strings.Cut(word, "="); strings.EqualFold(option, "name") {
+			return strings.Trim(value, `"'`)
+		}
+	}
+	return ""
+}
+
 // loadLibrary returns the command that loads a library.
 func loadLibrary(l library) []string { return []string{"FUNCTION", "LOAD", "REPLACE", string(l)} }
 
@@ -150,6 +162,7 @@ type snapshot struct {
 	file       io.ReaderAt
 	size       int64
 	anyVersion bool
+	selection  Selection
 	limits     // of the target
 }
 
@@ -172,6 +185,9 @@ func (s snapshot) count(c *census, bar *bar, refused func(key, error)) error {
 		}
 		if r.Library != nil {
 			c.libraries = append(c.libraries, library(r.Library))
+			continue
+		}
+		if !s.selection.takes(&r) {
 			continue
 		}
 		seen = inspection{}

@@ -140,7 +140,7 @@ func (c *copier) beginPass() {
 
 func (c *copier) addToPass(db int) {
 	for _, t := range c.trackers() {
-		if db < t.databases {
+		if t.dbs.has(db) {
 			c.pass = append(c.pass, scan{t, db, "0", slices.Contains(c.from.trackers(), t)})
 		}
 	}
@@ -220,7 +220,7 @@ func (c *copier) continuePass(ctx context.Context) (err error) {
 // copyPage copies the next page of a scan, and returns its length. Of the keys of the destination it takes only those
 // that the origin lacks.
 func (c *copier) copyPage(ctx context.Context, s *scan) (keys int, err error) {
-	names, next, err := scanPage(s.at.Conn, s.db, s.cursor)
+	names, next, err := scanPage(s.at.Conn, s.at.dbs.own(s.db), s.cursor)
 	if keys = len(names); err == nil && !s.ofOrigin {
 		names, err = c.lacking(s.db, names)
 	}

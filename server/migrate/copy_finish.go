@@ -57,6 +57,9 @@ func (b *copying) conclude(ctx context.Context, r request, result *answer, publi
 		return err
 	}
 	result.Advice = warnings + c.to.reviewUsers(ctx) + h.nextStep()
+	if b.Databases.isOne && !b.Scan {
+		result.Advice = fmt.Sprintf("warning: this %s cannot tell later writes to its database from those to others, and does not watch for them; end it with Ctrl-C\n", b.noun) + result.Advice
+	}
 	if err := h.keep(ctx); err != nil {
 		return err
 	}
@@ -168,7 +171,7 @@ func (c *copier) haveSameCounts() (bool, error) {
 			return false, err
 		}
 		for _, db := range c.dbs {
-			line := info["db"+strconv.Itoa(db)]
+			line := info["db"+strconv.Itoa(t.dbs.own(db))]
 			keys, _ := strconv.ParseInt(property(line, "keys"), 10, 64)
 			expiring, _ := strconv.ParseInt(property(line, "expires"), 10, 64)
 			fields, _ := strconv.ParseInt(cmp.Or(property(line, "subexpiry"), property(line, "keys_with_volatile_items")), 10, 64)

@@ -26,6 +26,14 @@ func (k *fromCluster) connect(ctx context.Context) error {
 	return err
 }
 
+func (k *fromCluster) survey(ctx context.Context) (stock, error) {
+	s, err := k.clusterSide.survey(ctx)
+	if err != nil {
+		return s, err
+	}
+	return s, k.node().dbs.checkReach(k.node().Conn, k.name, s.keys > 0)
+}
+
 func (k *fromCluster) awaitNotices(ctx context.Context) error {
 	return k.all.awaitNotices(ctx, k.node())
 }
@@ -54,11 +62,16 @@ func (h *clusterHandover) begin(ctx context.Context) error {
 	return cmp.Or(h.from.all.awaitScripts(ctx), sleep(ctx, h.from.cluster.settle))
 }
 
+func (h *clusterHandover) attend(context.Context) {}
+
 func (h *clusterHandover) release(ctx context.Context) { h.pause.Release(ctx) }
 
 func (h *clusterHandover) nextStep() string {
 	if h.length == 0 {
 		return ""
+	}
+	if s := h.from.cluster.dbs; s.isOne {
+		return s.nextStep(h.from.String(), h.from.c.to.String(), h.length)
 	}
 	return fmt.Sprintf("%s holds all writes for %v: point the application at %s, then stop the nodes\n", h.from, h.length, h.from.c.to)
 }

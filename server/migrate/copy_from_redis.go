@@ -51,7 +51,7 @@ func (r *fromRedis) connect(ctx context.Context) error {
 // keys again, so it asks for most of a sample of the copy.
 func (r *fromRedis) admitProcess(t *tracker) error {
 	node, sampled, lost := r.c.to.trackers()[0], 0, 0
-	for db := range node.databases {
+	for _, db := range node.dbs.all() {
 		for cursor, enough := "", sampled+batchKeys; cursor != "0" && sampled < enough; {
 			names, next, err := scanPage(node.Conn, db, cmp.Or(cursor, "0"))
 			if err != nil {
@@ -97,8 +97,8 @@ func (r *fromRedis) survey(ctx context.Context) (stock, error) {
 		return stock{}, err
 	}
 	s, err := r.takeStock()
-	if last := slices.Max(append(s.dbs, 0)); last >= r.links[0].databases {
-		return s, fatal{fmt.Errorf("the source has keys in database %d, which the move cannot select", last)}
+	for _, t := range r.links {
+		err = cmp.Or(err, t.dbs.checkReach(t.Conn, r.String(), len(s.dbs) > 0))
 	}
 	return s, err
 }
@@ -144,9 +144,9 @@ func (r *fromRedis) noticeSwaps(t *tracker) error {
 // doubt covers SWAPDB at a source without statistics. While only one database is in use, a swap shows as a second one.
 func (r *fromRedis) doubt() (string, error) {
 	switch {
-	case !slices.ContainsFunc(r.links, func(t *tracker) bool { return t.hidesCalls && t.databases > 1 }):
+	case !slices.ContainsFunc(r.links, func(t *tracker) bool { return t.hidesCalls && t.dbs.mayBeSwapped() }):
 		return "", nil
-	case len(r.c.dbs) > 1:
+	case len(r.c.dbs) > 1, r.servers.selection.isOne:
 		return "the source does not show whether SWAPDB has run", nil
 	}
 	return r.c.doubtByCounts()

@@ -31,6 +31,8 @@ func (h *redisHandover) begin(ctx context.Context) error {
 	return sleep(ctx, quietFor)
 }
 
+func (h *redisHandover) attend(ctx context.Context) { h.pause.Attend(ctx, h.length) }
+
 func (h *redisHandover) release(ctx context.Context) { h.pause.Release(ctx) }
 
 func (h *redisHandover) keep(ctx context.Context) error {
@@ -45,7 +47,7 @@ func (h *redisHandover) watch(ctx context.Context) (bool, error) {
 	defer attendant.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	attendant.Go(func() { h.pause.Attend(ctx, h.length) })
+	attendant.Go(func() { h.attend(ctx) })
 	for endings := make([]ending, len(h.writes)); ; {
 		_ = sleep(ctx, 2*statusInterval)
 		running, blind := h.countRunning(ctx, endings)

@@ -116,6 +116,12 @@ func (b *copying) follow(outer context.Context) (err error) {
 
 // watch looks for writes to the origin after the cut-over.
 func (b *copying) watch(ctx context.Context) error {
+	if b.Databases.isOne { // neither notices nor statistics name a database
+		b.switched.attend(ctx)
+		<-ctx.Done()
+		fmt.Fprintf(b.Progress, "%s, then delete %s\n", b.Databases.lastStep(b.copier.from.String()), b.Dir)
+		return nil
+	}
 	switch haveStopped, err := b.switched.watch(ctx); {
 	case err != nil:
 		return err

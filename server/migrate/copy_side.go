@@ -50,6 +50,8 @@ type handover interface {
 	keep(ctx context.Context) error
 	// watch returns nil when ctx has ended or all servers have stopped, and an error after a write.
 	watch(ctx context.Context) (haveStopped bool, err error)
+	// attend takes the place of watch. It only does what the pause needs, and returns when that needs nothing more.
+	attend(ctx context.Context)
 	// release takes the place of the remaining steps after an error.
 	release(ctx context.Context)
 }
@@ -119,12 +121,12 @@ func (s *source) track(ctx context.Context, of *shard, to *notices) (*tracker, e
 	if err != nil {
 		return nil, err
 	}
-	return openTracker(ctx, conn, a, of, to)
+	return openTracker(ctx, conn, a, of, s.selection, to)
 }
 
 func (r *redisSide) takeStock() (s stock, err error) {
 	for _, t := range r.links {
-		dbs, keys, failed := usedDatabases(t.Conn, t.databases)
+		dbs, keys, failed := t.dbs.used(t.Conn)
 		s.dbs, s.keys, err = append(s.dbs, dbs...), s.keys+keys, cmp.Or(err, failed)
 	}
 	return s, err
@@ -160,7 +162,7 @@ func (t *target) track(ctx context.Context, to *notices) (*tracker, error) {
 	if err != nil {
 		return nil, err
 	}
-	return openTracker(ctx, conn, t.address.At(host), oneShard(host)[0], to)
+	return openTracker(ctx, conn, t.address.At(host), oneShard(host)[0], t.dbs.Selection, to)
 }
 
 // surveyMembers chooses the level of reads. They ask all replicas, because a write can be reported before a majority
@@ -190,6 +192,6 @@ func (k *clusterSide) survey(context.Context) (stock, error) {
 	if err := k.surveyMembers(); err != nil {
 		return stock{}, err
 	}
-	dbs, keys, err := countKeys(k.node().Conn, k.node().databases)
+	dbs, keys, err := k.node().dbs.counted(k.node().Conn)
 	return stock{dbs, keys, k.absent}, err
 }

@@ -75,7 +75,7 @@ func (marks streamMarks) noticeChanges(t *tracker, to *notices) (failed error) {
 	for keys := range slices.Chunk(own, verifyKeys) {
 		var commands client.Commands
 		for _, k := range keys { // one more entry shows that more are pending
-			commands.Begin("SELECT", 1).Int(int64(k.db)).Begin("XINFO", 5).Word("STREAM").Word(k.name).Word("FULL").Word("COUNT").Int(marks[k].pending + 1)
+			commands.Begin("SELECT", 1).Int(int64(t.dbs.own(k.db))).Begin("XINFO", 5).Word("STREAM").Word(k.name).Word("FULL").Word("COUNT").Int(marks[k].pending + 1)
 		}
 		err := t.Exchange(&commands, func(i int, r client.Reply) {
 			if k := keys[i/2]; r.Kind == '*' && describedMark(r) != marks[k] {

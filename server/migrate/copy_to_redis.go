@@ -37,12 +37,12 @@ func (r *toRedis) admit(ctx context.Context, resumes bool) error {
 	want, err := r.from.node().libraries()
 	keys, hasKeys, warnings := int64(0), false, map[string]bool{}
 	for _, redis := range r.links {
-		dbs, n, countErr := usedDatabases(redis.Conn, redis.databases)
+		dbs, n, countErr := redis.dbs.used(redis.Conn)
 		have, listErr := redis.libraries()
 		memory, infoErr := redis.Info("memory")
 		keys, hasKeys, err = keys+n, hasKeys || len(dbs) > 0, cmp.Or(err, countErr, listErr, infoErr)
 		for name := range have {
-			if want[name] == "" {
+			if want[name] == "" && !redis.dbs.isOne {
 				warnings[fmt.Sprintf("only Redis has the library %q, so the export deletes it; load it into kvstore to keep it", name)] = true
 			}
 		}
@@ -61,7 +61,7 @@ func (r *toRedis) admit(ctx context.Context, resumes bool) error {
 		if keys > 0 {
 			amount = counted(keys, "key")
 		}
-		return fmt.Errorf("the Redis at %s has %s; with --replace, they are overwritten or deleted", r.servers.address, amount)
+		return fmt.Errorf("%s at %s has %s; with --replace, they are overwritten or deleted", r.servers.selection.place("the Redis"), r.servers.address, amount)
 	}
 	if _, err := r.from.cluster.findMembers(ctx, r.from.node().Conn); err != nil {
 		warnings[fmt.Sprint("the export cannot finish until it reaches all nodes: ", err)] = true
@@ -97,7 +97,7 @@ func (r *toRedis) survey(context.Context) (stock, error) {
 		return stock{}, err
 	}
 	s, err := r.takeStock()
-	s.dbs = slices.DeleteFunc(s.dbs, func(db int) bool { return db >= r.from.node().databases })
+	s.dbs = slices.DeleteFunc(s.dbs, func(db int) bool { return !r.from.node().dbs.has(db) })
 	return s, err
 }
 
@@ -121,7 +121,7 @@ func (r *toRedis) equalize(_ context.Context, db int, keys []dumped) error {
 
 // copyTo writes the keys that differ at a master, and reads them back.
 func (r *toRedis) copyTo(redis *tracker, db int, keys []dumped) error {
-	if db >= redis.databases {
+	if !redis.dbs.has(db) {
 		for _, d := range keys {
 			if d.exists() {
 				d.refused = errNoDatabase
@@ -191,7 +191,7 @@ func (r *toRedis) copyLibraries(_ context.Context, refused refusals) error {
 		if err != nil {
 			return err
 		}
-		for _, command := range libraryChanges(have, want) {
+		for _, command := range redis.dbs.libraryChanges(have, want, refused) {
 			if _, err := redis.Do(command...); isRejection(err) {
 				refused.add(errLibraries, library(command[len(command)-1]))
 			} else if err != nil {

@@ -77,13 +77,13 @@ type tracker struct {
 	items   itemReader
 	longest int // of the elements that the other side takes, or 0
 
-	isNode    bool // of kvstore
-	valkey    bool
-	databases int // that it can select
-	maxValue  int // 0 if it is unknown
-	shard     *shard
-	run       string // the ID of the server's process, or "" if it shows none
-	process   string // that ID, or else the address
+	isNode   bool // of kvstore
+	valkey   bool
+	dbs      databases
+	maxValue int // 0 if it is unknown
+	shard    *shard
+	run      string // the ID of the server's process, or "" if it shows none
+	process  string // that ID, or else the address
 	// untracked is the reply with which the server has refused tracking, or errUnasked. There is no listener then.
 	untracked  error
 	calls      counts // at the last survey of an origin
@@ -99,9 +99,9 @@ var errUnasked = errors.New("no notices were asked for")
 
 // openTracker turns a connection to an address into a tracker. After an error it closes the connection. A server
 // may refuse tracking; see untracked. With nil for to, it is not asked.
-func openTracker(ctx context.Context, c *client.Conn, a client.Address, of *shard, to *notices) (*tracker, error) {
+func openTracker(ctx context.Context, c *client.Conn, a client.Address, of *shard, s Selection, to *notices) (*tracker, error) {
 	t := &tracker{Conn: c, shard: of, deadlines: deadlinesOf(c), dump: "DUMP", pongs: make(chan struct{}, 1), deaf: make(chan struct{})}
-	err := t.describe(a)
+	err := t.describe(a, s)
 	if err == nil && to == nil {
 		t.untracked = errUnasked
 		return t, nil
@@ -129,7 +129,7 @@ func isDenial(err error) bool {
 }
 
 // describe learns what kind of server it is.
-func (t *tracker) describe(a client.Address) error {
+func (t *tracker) describe(a client.Address, s Selection) error {
 	info, err := t.Info("server")
 	if err != nil {
 		return err
@@ -140,7 +140,7 @@ func (t *tracker) describe(a client.Address) error {
 	if t.isNode = info["kvstore_version"] != ""; !dumpsExactly(info) {
 		t.dump, t.items = "", listedItems
 	}
-	t.databases, err = countDatabases(t.Conn)
+	t.dbs, err = openDatabases(t.Conn, s)
 	return err
 }
 
@@ -162,7 +162,7 @@ func (t *tracker) track(ctx context.Context, a client.Address) (err error) {
 }
 
 func (t *tracker) use(db int) error {
-	_, err := t.Do("SELECT", strconv.Itoa(db))
+	_, err := t.Do("SELECT", strconv.Itoa(t.dbs.own(db)))
 	return err
 }
 

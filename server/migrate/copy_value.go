@@ -27,10 +27,10 @@ type dumped struct {
 
 // readSome reads the first of some keys.
 func (t *tracker) readSome(db int, names [][]byte) ([]dumped, error) {
-	if db >= t.databases {
+	if !t.dbs.has(db) {
 		return missingKeys(names), nil
 	}
-	probes, err := choose(t.Conn, db, names[:min(len(names), verifyKeys)])
+	probes, err := choose(t.Conn, t.dbs.own(db), names[:min(len(names), verifyKeys)])
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +126,7 @@ func missingKeys(names [][]byte) []dumped {
 
 // lacking returns the names that have no key in a database.
 func (t *tracker) lacking(db int, names [][]byte) (lacking [][]byte, failed error) {
-	if db >= t.databases {
+	if !t.dbs.has(db) {
 		return names, nil
 	}
 	var commands client.Commands

@@ -33,9 +33,10 @@ const (
 
 // record names the move to which a directory belongs. It is written before the first write.
 type record struct {
-	From, To string
-	Master   string `json:",omitempty"` // its name, if From is a Sentinel
-	Slots    uint64 // a hash of the source's shards
+	From, To  string
+	Master    string `json:",omitempty"` // its name, if From is a Sentinel
+	Databases string `json:",omitempty"` // see Selection.String
+	Slots     uint64 // a hash of the source's shards
 	// ByNotices says that a move runs a copier. It keeps its way when it resumes.
 	ByNotices bool `json:",omitempty"`
 	Finished  bool

@@ -9,6 +9,11 @@
 // Writing a value begins with DEL or is a SET, so any failed write is repaired by writing the
 // value again. Two values are compared by their digests, so no collection has to fit in memory.
 //
+// # Databases
+//
+// A Selection limits a move to one database. Files, logs and the connections to the origin translate its number, so all
+// other code sees the keys where they will be (selection.go, databases.go).
+//
 // # Commands
 //
 // An append-only file and a replication stream are logs of commands. A log yields units: a command, or

@@ -10,23 +10,23 @@ import (
 	"path/filepath"
 
 	"kvstore/resp/client"
+	"kvstore/server/rdb"
 )
 
-// Export writes all keys of a cluster to an RDB file. The file gets its name only once it is whole.
-func Export(ctx context.Context, from client.Address, path string, forValkey bool, out Output) error {
+// Export writes the keys of a cluster to an RDB file. The file gets its name only once it is whole.
+func Export(ctx context.Context, from client.Address, path string, selection Selection, forValkey bool, out Output) error {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return fmt.Errorf("%s is not a regular file; name the file to write, such as dump.rdb", path)
 	}
-	t, err := openTarget(ctx, from)
+	t, err := openTarget(ctx, from, Selection{})
 	if err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.part")
+	f, err := createPart(path)
 	if err != nil {
 		return err
 	}
-	defer os.Remove(f.Name())
-	defer f.Close()
+	defer discard(f)
 	s := t.session(ctx)
 	defer s.close()
 	var size int64
@@ -45,6 +45,16 @@ func Export(ctx context.Context, from client.Address, path string, forValkey boo
 	if err != nil {
 		return fmt.Errorf("export from %s: %w", from, cmp.Or(context.Cause(ctx), err))
 	}
+	if selection.isOne { // a node sends only whole snapshots
+		whole := f
+		if f, err = createPart(path); err != nil {
+			return err
+		}
+		defer discard(f)
+		if size, err = rdb.CopyDatabase(f, whole, size, selection.from, selection.to); err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+	}
 	var c census
 	bar := out.bar("checking", size)
 	if err := bar.end(snapshot{name: path, file: f, size: size}.count(&c, bar, func(key, error) {})); err != nil {
@@ -55,6 +65,17 @@ func Export(ctx context.Context, from client.Address, path string, forValkey boo
 	}
 	c.print(out.Text)
 	return os.Rename(f.Name(), path)
+}
+
+// createPart creates a file that may get a path later.
+func createPart(path string) (*os.File, error) {
+	return os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.part")
+}
+
+// discard closes a file of createPart, and deletes it unless it has got its path.
+func discard(part *os.File) {
+	part.Close()
+	os.Remove(part.Name())
 }
 
 // download replaces the content of a file by what redis-cli --rdb would get.

@@ -108,7 +108,7 @@ func (f *follower) handshake(ctx context.Context) (l link, err error) {
 	server := group.Describe(info)
 	if err == nil && !server.HasKeys && f.hasCopy.Load() {
 		var dbs []int
-		dbs, _, err = findDatabases(l.Conn)
+		dbs, _, err = findDatabases(l.Conn, f.Databases)
 		server.HasKeys = len(dbs) > 0
 	}
 	if err == nil {
@@ -301,9 +301,11 @@ func (f *follower) loadSnapshot(s *session, found losses) error {
 	if err != nil {
 		return onDisk(err)
 	}
-	from, c := snapshot{"the snapshot of the source", file, info.Size(), f.AnyVersion, f.to.limits}, census{refused: refusals{}, losses: found}
+	from, c := snapshot{"the snapshot of the source", file, info.Size(), f.AnyVersion, f.Databases, f.to.limits}, census{refused: refusals{}, losses: found}
 	err = from.count(&c, nil, func(k key, why error) { c.refused.add(why, k) })
-	c.refuseLibraries(f.to)
+	if c.refuseLibraries(f.to); f.Databases.isOne {
+		c.libraries = nil // the cut-over adds them
+	}
 	if err == nil {
 		fmt.Fprint(f.notes, found)
 		err = c.refused.check(f.notes, f.Skip)
@@ -330,8 +332,8 @@ func (f *follower) loadSnapshot(s *session, found losses) error {
 
 // purge deletes the shard's keys in a database of the target, or in all if only is negative.
 func (f *follower) purge(s *session, only int) (err error) {
-	for db := 0; db < s.databases && err == nil; db++ {
-		if only >= 0 && db != only {
+	for _, db := range s.dbs.all() {
+		if err != nil || only >= 0 && db != only {
 			continue
 		}
 		err = s.eachPage(db, func(c *client.Conn, keys [][]byte) error {

@@ -68,7 +68,9 @@ func (f *follower) apply(ctx context.Context) error {
 	}
 	stream := &spoolReader{spool: f.spool, at: p.Applied}
 	defer func() { stream.file.Close() }()
-	a.log = newLog(client.Reader{From: stream, Offset: p.Applied}, p.DB, f.to.abilities())
+	takes := f.to.abilities()
+	takes.selection = f.Databases
+	a.log = newLog(client.Reader{From: stream, Offset: p.Applied}, p.DB, takes)
 	var err error
 	for err == nil {
 		err = a.step()
@@ -189,6 +191,9 @@ func (a *applier) take(unit []command) error {
 	for _, c := range unit {
 		if a.from.clustered && len(c.keys) > 0 && !a.from.shards[a.shard].has([]byte(c.keys[0].name)) {
 			return errSlotsMove
+		}
+		if c.reach == functions && a.Databases.isOne { // the cut-over adds them
+			continue
 		}
 		if a.counting || a.watching.Load() {
 			a.count(c)

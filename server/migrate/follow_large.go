@@ -29,7 +29,7 @@ func (a *applier) verifyLarge(k key) error {
 	v, kind := value{name: names[0], deadline: probes[0].deadline}, probes[0].kind
 	v.each = func(fn func(rdb.Element)) error {
 		return a.atSource(func(c *client.Conn) error {
-			if _, err := c.Do("SELECT", strconv.Itoa(k.db)); err != nil {
+			if _, err := c.Do("SELECT", strconv.Itoa(a.Databases.own(k.db))); err != nil {
 				return err
 			}
 			if kind == rdb.Stream && !a.from.dumpsExactly {

@@ -84,24 +84,25 @@ func (a *applier) continuePass() (err error) {
 	p := &a.pass
 	if !p.begun {
 		return a.atSource(func(c *client.Conn) error {
-			dbs, keys, err := findDatabases(c)
+			dbs, keys, err := findDatabases(c, a.Databases)
 			*p = pass{begun: err == nil, cursor: "0", total: keys}
 			for _, db := range dbs {
 				p.steps = append(p.steps, passStep{db: db})
 			}
-			for db := range a.to.databases {
+			for _, db := range a.to.dbs.all() {
 				p.steps = append(p.steps, passStep{db, true})
 			}
 			return err
 		})
 	}
 	for keys := [][]byte(nil); !p.done && len(keys) == 0; {
-		step, next, at := p.steps[0], "", a.atSource
+		step, next := p.steps[0], ""
+		at, db := a.atSource, a.Databases.own(step.db)
 		if step.ofTarget {
-			at = a.writer.once
+			at, db = a.writer.once, step.db
 		}
 		if err := at(func(c *client.Conn) (err error) {
-			keys, next, err = scanPage(c, step.db, p.cursor)
+			keys, next, err = scanPage(c, db, p.cursor)
 			return err
 		}); err != nil {
 			return err
@@ -200,7 +201,7 @@ func (a *applier) cross(db int, probes []probe, at stretch) (still []probe, writ
 // probe reads the first of some keys from the source.
 func (a *applier) probe(db int, names [][]byte) (probes []probe, at stretch, err error) {
 	err = a.atSource(func(c *client.Conn) (err error) {
-		if probes, err = choose(c, db, names[:min(len(names), verifyKeys)]); err == nil {
+		if probes, err = choose(c, a.Databases.own(db), names[:min(len(names), verifyKeys)]); err == nil {
 			at, err = a.read(c, probes)
 		}
 		return err

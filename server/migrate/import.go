@@ -16,6 +16,7 @@ type ImportOptions struct {
 	Replace    bool            // the target may have keys
 	Skip       bool            // leave out what kvstore cannot take
 	AnyVersion bool
+	Databases  Selection
 	// Has reports whether this program has a command. It stands for the target if To is nil.
 	Has func(command string) bool
 	// Parse returns the error with which this program refuses the arguments of a call, or nil.
@@ -31,10 +32,10 @@ func Import(ctx context.Context, o ImportOptions) (err error) {
 		return err
 	}
 	defer in.close()
-	in.takes = abilities{has: o.Has, parse: o.Parse}
+	in.takes = abilities{has: o.Has, selection: o.Databases, parse: o.Parse}
 	var t *target
 	if o.To != nil {
-		if t, err = openTarget(ctx, *o.To); err != nil {
+		if t, err = openTarget(ctx, *o.To, o.Databases.atDestination()); err != nil {
 			return err
 		}
 		t.finishes = true
@@ -45,12 +46,21 @@ func Import(ctx context.Context, o ImportOptions) (err error) {
 		return err
 	}
 	in.print(o.Text)
+	s := t.session(ctx)
+	defer s.close()
+	var additions [][]string
+	if t != nil && o.Databases.isOne {
+		if additions, err = in.takeLibraries(s); err != nil {
+			return err
+		}
+	}
 	if err := in.refused.check(o.Text, o.Skip); err != nil || o.Check {
 		return err
 	}
-	s := t.session(ctx)
-	defer s.close()
 	empty, err := s.requireEmpty(o.Replace, "the file's keys overwrite those with the same names, and the others stay")
+	if err == nil {
+		err = s.doAll(additions)
+	}
 	switch {
 	case err != nil:
 		return err

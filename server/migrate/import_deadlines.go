@@ -203,7 +203,10 @@ func (p *postponement) apply(c *command) {
 func (p *postponement) restore(s *session) (err error) {
 	writer := s.target.session(s.ctx)
 	defer writer.close()
-	for db := 0; db < s.databases && err == nil && len(p.names) > 0; db++ {
+	for _, db := range s.dbs.all() {
+		if err != nil || len(p.names) == 0 {
+			break
+		}
 		err = s.eachPage(db, func(c *client.Conn, keys [][]byte) error {
 			keys = slices.DeleteFunc(keys, func(k []byte) bool {
 				done, has := p.names[xxhash.Sum64(k)]

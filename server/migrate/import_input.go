@@ -3,6 +3,7 @@ package migrate
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -67,7 +68,7 @@ func (in *input) open(name string, alone, anyVersion bool) error {
 	case !info.Mode().IsRegular():
 		return fmt.Errorf("%s is not a regular file; the import reads it several times", name)
 	case len(in.files) == 1 && rdb.IsFile(f):
-		in.base = &snapshot{name, f, info.Size(), anyVersion, limits{}}
+		in.base = &snapshot{name, f, info.Size(), anyVersion, Selection{}, limits{}}
 	case alone && first[0] != '*' && first[0] != '#':
 		return fmt.Errorf("%s: at offset 0: neither an RDB file nor an append-only file", name)
 	}
@@ -158,7 +159,7 @@ func (in *input) count(t *target, bar *bar) error {
 		in.takes.has, in.takes.limits = t.abilities().has, t.limits
 	}
 	if in.base != nil {
-		in.base.limits = in.takes.limits
+		in.base.selection, in.base.limits = in.takes.selection, in.takes.limits
 		if err := in.base.count(&in.census, bar, func(k key, why error) { in.leftFirst[k] = why }); err != nil {
 			return err
 		}
@@ -168,7 +169,9 @@ func (in *input) count(t *target, bar *bar) error {
 	left, allFit := maps.Clone(in.leftFirst), true
 	err := in.eachUnit(bar, func(unit []command) error {
 		for _, c := range unit {
-			in.commands++
+			if in.commands++; c.reach == functions && in.takes.selection.isOne {
+				c.refused = cmp.Or(c.refused, in.followLibraries(c))
+			}
 			in.losses.follow(c)
 			allFit = allFit && c.refused == nil
 			in.flushes = in.flushes || c.reach == flushes

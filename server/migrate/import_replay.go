@@ -122,8 +122,7 @@ func (in *input) clear(s *session, empty bool, attempt int) error {
 		return nil
 	}
 	if empty {
-		_, err := s.do("FLUSHALL")
-		return err
+		return s.flush()
 	}
 	var b batch
 	err := in.eachUnit(nil, func(unit []command) error {
@@ -181,6 +180,9 @@ func (in *input) runCommands(s *session, bar *bar, p *postponement) error {
 			}
 		}
 		for i := range unit {
+			if unit[i].reach == functions && in.takes.selection.isOne { // see takeLibraries
+				continue
+			}
 			p.apply(&unit[i])
 			r.add(unit[i : i+1]) // no client sees the target yet, so transactions need not stay whole
 		}

@@ -79,7 +79,7 @@ func (s snapshot) batches(yield func(batch) bool) error {
 		seen.look(e)
 	}
 	for err == nil {
-		if r, err = f.Next(); err != nil || r.Library != nil {
+		if r, err = f.Next(); err != nil || r.Library != nil || !s.selection.takes(&r) {
 			continue
 		}
 		v, seen = value{name: r.Key, deadline: r.Deadline}, inspection{}

@@ -49,7 +49,8 @@ func (c command) subject() key {
 type abilities struct {
 	has func(command string) bool
 	limits
-	parse func(args [][]byte) error // nil leaves the options to the target
+	selection Selection
+	parse     func(args [][]byte) error // nil leaves the options to the target
 }
 
 // commandLog reads an append-only file or a replication stream.
@@ -94,8 +95,12 @@ func (l *commandLog) next() (unit []command, err error) {
 		default:
 			from := len(l.unit)
 			l.unit = translate(l.unit, command{name: name, db: l.db, args: args})
-			for i := range l.unit[from:] {
-				l.check(&l.unit[from+i])
+			for i := len(l.unit) - 1; i >= from; i-- {
+				if l.selection.narrow(&l.unit[i]) {
+					l.check(&l.unit[i])
+				} else {
+					l.unit = slices.Delete(l.unit, i, i+1)
+				}
 			}
 		}
 		if !l.open {

@@ -30,6 +30,7 @@ type MoveOptions struct {
 	Replace    bool     // the target may have keys
 	Skip       bool     // leave out what kvstore cannot take
 	AnyVersion bool
+	Databases  Selection
 	JSON       bool // print each Status as JSON
 	// If the address of Redis is a Sentinel: the name of the master, and a login for a Sentinel that refuses the master's.
 	Master, SentinelUser, SentinelPassword string
@@ -59,10 +60,10 @@ type mover struct {
 // Move follows a running server until ctx ends, or until the source stops after Finish.
 func Move(ctx context.Context, o MoveOptions) (err error) {
 	m := &mover{MoveOptions: o, directory: directory(o.Dir), notes: o.Progress}
-	if m.to, err = openTarget(ctx, o.To); err != nil {
+	if m.to, err = openTarget(ctx, o.To, o.Databases.atDestination()); err != nil {
 		return err
 	}
-	if m.from, err = openSource(ctx, "the source", o.From, o); err != nil {
+	if m.from, err = openSource(ctx, "the source", o.From, o.Databases, o); err != nil {
 		return err
 	}
 	if err := m.openOld(ctx); err != nil {
@@ -113,7 +114,7 @@ func (m *mover) openOld(ctx context.Context) (err error) {
 	if !m.from.isKvstore {
 		return nil
 	}
-	if m.old, err = openTarget(ctx, m.from.address); err == nil && m.old.id == m.to.id {
+	if m.old, err = openTarget(ctx, m.from.address, m.Databases); err == nil && m.old.id == m.to.id {
 		err = fmt.Errorf("%s and %s are the same cluster, which cannot move to itself", m.From, m.To)
 	}
 	return err
@@ -182,11 +183,13 @@ func (m *mover) readRecord() (resumes bool, err error) {
 	for _, s := range m.from.shards {
 		fmt.Fprint(slots, s.slots)
 	}
-	m.record = record{From: m.From.Host, To: m.to.id, Master: m.from.name, Slots: slots.Sum64()}
+	m.record = record{From: m.From.Host, To: m.to.id, Master: m.from.name, Databases: m.Databases.String(), Slots: slots.Sum64()}
 	if m.old != nil {
 		m.record.From = "the cluster " + m.old.id
 	}
-	old, resumes, err := m.resumes(func(old record) bool { return old.To == m.record.To && m.hasSourceOf(old) })
+	old, resumes, err := m.resumes(func(old record) bool {
+		return old.To == m.record.To && old.Databases == m.record.Databases && m.hasSourceOf(old)
+	})
 	if resumes && old.Slots != m.record.Slots {
 		return false, errSlotsMove
 	}
@@ -255,7 +258,7 @@ func (m *mover) follow(outer context.Context, resumes bool) error {
 		fmt.Fprintf(m.notes, "the move is complete; %s can be deleted\n", m.Dir)
 		return nil
 	case m.switched.Load() && outer.Err() != nil:
-		fmt.Fprintf(m.notes, "the move has seen no write since the cut-over, and watches no longer; stop all servers of the source, then delete %s\n", m.Dir)
+		fmt.Fprintf(m.notes, "the move has seen no write since the cut-over, and watches no longer; %s, then delete %s\n", m.Databases.lastStep("the source"), m.Dir)
 		return nil
 	case outer.Err() != nil:
 		return errors.New("interrupted; the same command continues the move")
@@ -306,7 +309,7 @@ func (m *mover) scan(s *session) error {
 	}
 	advice := ""
 	if !isAsked { // nobody has said that the writers are stopped
-		if writes := surplus(m.countWrites(s.ctx), before, nil, noWritesOfKeys); writes != "" {
+		if writes := surplus(m.countWrites(s.ctx), before, nil, noWritesOfKeys); writes != "" && !m.Databases.isOne { // statistics cover all databases
 			return fmt.Errorf("the source has run %s during the copy; stop its writers, and repeat the command with --replace\n%s", writes, compared(keys))
 		}
 		advice = "the source is neither paused nor watched: switch only if its writers are stopped\n"

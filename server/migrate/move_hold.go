@@ -119,5 +119,8 @@ func (h *hold) nextStep() string {
 	if h.length == 0 {
 		return h.warnOfHidden()
 	}
+	if s := h.from.selection; s.isOne {
+		return h.warnOfHidden() + s.nextStep("the source", "kvstore", h.length)
+	}
 	return h.warnOfHidden() + fmt.Sprintf("the source holds all writes for %v: point the application at kvstore, then stop %s\n", h.length, what)
 }

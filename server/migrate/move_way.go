@@ -85,6 +85,9 @@ func (m *mover) explain(t trial, out io.Writer) (w way) {
 	if w == byNotices && t.hidesSwaps {
 		fmt.Fprintln(out, "warning: without INFO commandstats the move cannot see SWAPDB, so finish may have to compare all keys during its pause")
 	}
+	if m.Databases.isOne {
+		fmt.Fprintln(out, "finish pauses the writes to all databases of the source; with --pause 0 only the writers of this one must be stopped")
+	}
 	if fmt.Fprint(out, t.hidden); t.pause != nil {
 		fmt.Fprintf(out, "warning: the move cannot pause the source (%v); to finish safely, stop all writers, and then run kvstore move finish --pause 0\n", t.pause)
 	}
@@ -119,6 +122,9 @@ func (m *mover) tryMaster(ctx context.Context, of *shard, t *trial) error {
 		return err
 	}
 	defer at.close()
+	if err := at.dbs.checkReach(at.Conn, "it", false); err != nil {
+		return err
+	}
 	if _, err := at.libraries(); err != nil {
 		return fmt.Errorf("list its functions: %w", err)
 	}
@@ -128,7 +134,7 @@ func (m *mover) tryMaster(ctx context.Context, of *shard, t *trial) error {
 		}
 	}
 	stats, _ := at.Do("INFO", "commandstats") // the next command meets an error of the link too
-	t.hidesSwaps = t.hidesSwaps || len(callsOf(stats)) == 0 && at.databases > 1
+	t.hidesSwaps = t.hidesSwaps || len(callsOf(stats)) == 0 && at.dbs.mayBeSwapped()
 	if _, err := at.Do("CLIENT", "PAUSE", "never", "WRITE"); !isAboutNumber(err) {
 		t.pause = cmp.Or(t.pause, err)
 	}
@@ -171,7 +177,7 @@ func tryStream(c *client.Conn) (refusal, err error) {
 // sample reads the first keys of each database as a move would.
 func (t *trial) sample(at *tracker, to *target) error {
 	at.readFor(to)
-	dbs, _, err := usedDatabases(at.Conn, at.databases)
+	dbs, _, err := at.dbs.used(at.Conn)
 	for i := 0; i < len(dbs) && err == nil; i++ {
 		err = t.sampleDatabase(at, dbs[i], to)
 	}
@@ -179,7 +185,7 @@ func (t *trial) sample(at *tracker, to *target) error {
 }
 
 func (t *trial) sampleDatabase(at *tracker, db int, to *target) error {
-	names, _, err := scanPage(at.Conn, db, "0")
+	names, _, err := scanPage(at.Conn, at.dbs.own(db), "0")
 	if err != nil || len(names) == 0 {
 		return err
 	}

@@ -41,6 +41,7 @@ func (s *shard) has(name []byte) bool { return s.slots[ring.SlotOf(name)] }
 // source is a Redis or a Redis Cluster. Any goroutine may use it.
 type source struct {
 	address      client.Address
+	selection    Selection
 	clustered    bool
 	isKvstore    bool // the node at address then stands for its cluster
 	dumpsExactly bool // see the function
@@ -56,8 +57,8 @@ type source struct {
 }
 
 // openSource looks at the Redis or Sentinel at an address. role is its name in errors.
-func openSource(ctx context.Context, role string, a client.Address, o MoveOptions) (*source, error) {
-	s := &source{address: a, hosts: []string{a.Host}}
+func openSource(ctx context.Context, role string, a client.Address, selection Selection, o MoveOptions) (*source, error) {
+	s := &source{address: a, selection: selection, hosts: []string{a.Host}}
 	sentinels, err := openSentinels(ctx, a, o)
 	if sentinels != nil {
 		s.name, s.address.Host = sentinels.Name, cmp.Or(sentinels.Master(ctx), a.Host)

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -128,7 +127,7 @@ func (s *source) libraries(ctx context.Context) (map[string]library, error) {
 	return all, err
 }
 
-// warnOfLibraries returns a warning for each library that copyLibraries would delete. That function reports errors.
+// warnOfLibraries returns a warning for each library that copyLibraries would delete or refuse. That function reports errors.
 func warnOfLibraries(from *source, to *session) (warnings string) {
 	r, _ := to.do("FUNCTION", "LIST", "WITHCODE")
 	have := librariesOf(r)
@@ -137,7 +136,11 @@ func warnOfLibraries(from *source, to *session) (warnings string) {
 	}
 	want, err := from.libraries(to.ctx)
 	for _, name := range slices.Sorted(maps.Keys(have)) {
-		if err == nil && want[name] == "" {
+		switch {
+		case err != nil, want[name] == have[name]:
+		case want[name] != "" && to.dbs.isOne:
+			warnings += fmt.Sprintf("warning: kvstore has the library %q with other code, and keeps it; the move ends only with --skip\n", name)
+		case want[name] == "" && !to.dbs.isOne:
 			warnings += fmt.Sprintf("warning: only kvstore has the library %q, so the end of the move deletes it; load it into the source to keep it\n", name)
 		}
 	}
@@ -154,22 +157,26 @@ func copyLibraries(from *source, to *session, refused refusals) error {
 		return err
 	}
 	r, err := to.do("FUNCTION", "LIST", "WITHCODE")
-	for _, command := range libraryChanges(librariesOf(r), want) {
-		_, failed := to.do(command...)
-		err = cmp.Or(err, failed)
+	if err != nil {
+		return err
 	}
-	return err
+	return to.doAll(to.dbs.libraryChanges(librariesOf(r), want, refused))
 }
 
-// libraryChanges returns the commands that turn some libraries into others.
-func libraryChanges(have, want map[string]library) (commands [][]string) {
+// libraryChanges returns the commands that turn some libraries into others. Libraries belong to no database, so for one
+// database they are only added.
+func (s Selection) libraryChanges(have, want map[string]library, refused refusals) (commands [][]string) {
 	for name := range have {
-		if want[name] == "" {
+		if want[name] == "" && !s.isOne {
 			commands = append(commands, []string{"FUNCTION", "DELETE", name})
 		}
 	}
 	for name, l := range want {
-		if have[name] != l {
+		switch {
+		case have[name] == l:
+		case have[name] != "" && s.isOne:
+			refused.add(errNameTaken, l)
+		default:
 			commands = append(commands, loadLibrary(l))
 		}
 	}

@@ -48,13 +48,17 @@ func moreOpen(target, source []string) string {
 	return ""
 }
 
+func isLimitOfDatabases(rule string) bool {
+	return rule == "resetdbs" || strings.HasPrefix(rule, "db=")
+}
+
 func canLogIn(rules []string) bool {
 	return slices.Contains(rules, "on") && slices.ContainsFunc(rules, func(rule string) bool { return rule == "nopass" || strings.HasPrefix(rule, "#") })
 }
 
 // access keeps the users of the target equal to those of the source, which Redis does not replicate. It leaves
 // alone the default user and the one of the move, because another password would lock out their clients.
-// Any goroutine may use it.
+// For one database it also leaves alone all users that it has not added. Any goroutine may use it.
 type access struct {
 	from *source
 	file string // keeps the names in copied; "" for none
@@ -75,6 +79,14 @@ func openAccess(from *source, file string, out io.Writer) (*access, error) {
 	return a, nil
 }
 
+// usersOf reads the reply of ACL LIST at the source.
+func (a *access) usersOf(r client.Reply) users { return a.from.selection.renumber(usersOf(r)) }
+
+// isForeign reports whether a user of the target belongs to another application. The caller holds mu.
+func (a *access) isForeign(name string, have users) bool {
+	return a.from.selection.isOne && have[name] != nil && !a.copied[name]
+}
+
 func (s *session) owns(user string) bool { return user == "default" || user == s.address.User }
 
 // follow copies the users if they have changed. After the cut-over it only warns.
@@ -87,7 +99,7 @@ func (a *access) follow(to *session, switched bool) {
 	}
 	switch replies, err := a.from.askAll(to.ctx, "ACL", "LIST"); {
 	case err != nil && (switched || !isFatal(err)):
-	case err == nil && known.equal(usersOf(replies[0])):
+	case err == nil && known.equal(a.usersOf(replies[0])):
 	case switched:
 		a.warn([]string{"the users of the source have changed after the cut-over; make the same change in kvstore"})
 	default:
@@ -144,8 +156,8 @@ func (a *access) reviewUsers(to *session, copies bool) (warnings []string) {
 	if err != nil {
 		return []string{fmt.Sprintf("users are not copied, so kvstore may be more open than the source: %v", err)}
 	}
-	want := usersOf(replies[0])
-	if slices.ContainsFunc(replies, func(r client.Reply) bool { return !want.equal(usersOf(r)) }) {
+	want := a.usersOf(replies[0])
+	if slices.ContainsFunc(replies, func(r client.Reply) bool { return !want.equal(a.usersOf(r)) }) {
 		warnings = append(warnings, "the masters of the source have different users; kvstore gets those of the master with the first slots")
 	}
 	r, err := to.do("ACL", "LIST")
@@ -155,7 +167,12 @@ func (a *access) reviewUsers(to *session, copies bool) (warnings []string) {
 	have := usersOf(r)
 	for _, name := range slices.Sorted(maps.Keys(have)) {
 		follows := !to.owns(name) && (want[name] != nil || a.copied[name])
-		if how := moreOpen(have[name], want[name]); how != "" && !follows {
+		switch how := moreOpen(have[name], want[name]); {
+		case a.isForeign(name, have) && !to.owns(name):
+			if want[name] != nil && !slices.Equal(want[name], have[name]) {
+				warnings = append(warnings, fmt.Sprintf("kvstore already has a user %q with other rules, and keeps it", name))
+			}
+		case how != "" && !follows:
 			warnings = append(warnings, fmt.Sprintf("the user %q %s; ACL SETUSER changes that", name, how))
 		}
 	}
@@ -170,6 +187,12 @@ func (a *access) reviewUsers(to *session, copies bool) (warnings []string) {
 func (a *access) copy(to *session, want, have users) (warnings []string) {
 	before, stale := maps.Clone(a.copied), maps.Clone(a.copied)
 	for _, name := range slices.Sorted(maps.Keys(want)) {
+		if a.isForeign(name, have) {
+			continue
+		}
+		if a.from.selection.isOne && !to.owns(name) && !slices.ContainsFunc(want[name], isLimitOfDatabases) {
+			warnings = append(warnings, fmt.Sprintf("the user %q may use all databases of kvstore; after the move, limit it by ACL SETUSER with db=%d", name, to.dbs.to))
+		}
 		var err error
 		if !to.owns(name) && !slices.Equal(want[name], have[name]) {
 			_, err = to.do(append([]string{"ACL", "SETUSER", name, "reset"}, want[name]...)...)

@@ -41,7 +41,7 @@ func (l limits) refuseDatabase() error {
 	if l.databases == 0 || l.databases == storagekey.MaxDatabases {
 		return fmt.Errorf("keys in databases above %d", storagekey.MaxDatabases-1)
 	}
-	return fmt.Errorf("beyond server.databases: keys in databases above %d", l.databases-1)
+	return fmt.Errorf("beyond server.databases or the rights of the login: keys in databases above %d", l.databases-1)
 }
 
 // refuseKey returns why a key can hold no value at all, or nil.
@@ -55,6 +55,7 @@ type target struct {
 	id       string          // of the cluster
 	commands map[string]bool // in the notation of COMMAND LIST
 	limits
+	dbs    databases
 	settle time.Duration // after this time no node begins a command whose outcome is unknown
 	// clustered says that the address appears as a Redis Cluster.
 	clustered bool
@@ -67,8 +68,8 @@ type target struct {
 	hosts []string // the given one first, then the members
 }
 
-func openTarget(ctx context.Context, a client.Address) (*target, error) {
-	t := &target{address: a, hosts: []string{a.Host}, commands: map[string]bool{}}
+func openTarget(ctx context.Context, a client.Address, s Selection) (*target, error) {
+	t := &target{address: a, dbs: databases{Selection: s}, hosts: []string{a.Host}, commands: map[string]bool{}}
 	if err := t.learn(ctx); err != nil {
 		return nil, fmt.Errorf("kvstore at %s: %w", a, err)
 	}
@@ -105,9 +106,10 @@ func (t *target) learn(ctx context.Context) error {
 	if room, _ := strconv.Atoi(info["memory_room"]); room > 0 {
 		t.maxValue = min(cmp.Or(t.maxValue, room), room/roomPerValue)
 	}
-	if t.databases, err = countDatabases(c); err != nil {
+	if t.dbs, err = openDatabases(c, t.dbs.Selection); err != nil {
 		return err
 	}
+	t.databases = slices.Max(t.dbs.all()) + 1
 	return c.Each(func(name []byte) { t.commands[string(name)] = true }, "COMMAND", "LIST")
 }
 
@@ -291,6 +293,15 @@ func (s *session) do(args ...string) (r client.Reply, err error) {
 	})
 }
 
+// doAll is do for several commands. It goes on after an error, and returns the first one.
+func (s *session) doAll(commands [][]string) (err error) {
+	for _, command := range commands {
+		_, failed := s.do(command...)
+		err = cmp.Or(err, failed)
+	}
+	return err
+}
+
 // run sends commands, and returns the first error among the replies.
 func run(c *client.Conn, commands *client.Commands) (failed error) {
 	err := c.Exchange(commands, func(_ int, r client.Reply) { failed = cmp.Or(failed, r.Err()) })
@@ -309,32 +320,32 @@ func (t *target) allUp(c *client.Conn) error {
 
 func (s *session) whole() error { return s.once(s.allUp) }
 
-// countKeys is usedDatabases for kvstore, whose DBSIZE can be trusted.
-func countKeys(c *client.Conn, databases int) (dbs []int, keys int64, err error) {
-	var commands client.Commands
-	for db := range int64(databases) {
-		commands.Begin("SELECT", 1).Int(db).Begin("DBSIZE", 0)
-	}
-	replies, err := c.All(&commands)
-	for db := range databases {
-		if n := replies[2*db+1].Int; n > 0 {
-			dbs, keys = append(dbs, db), keys+n
-		}
-	}
-	return dbs, keys, cmp.Or(err, client.Reply{Items: replies}.Err())
-}
-
 // requireEmpty reports whether the target has no keys. Unless replace is set, keys are an error.
 func (s *session) requireEmpty(replace bool, effect string) (empty bool, err error) {
 	var keys int64
 	err = s.retry(func(c *client.Conn) (err error) {
-		_, keys, err = countKeys(c, s.databases)
+		_, keys, err = s.dbs.counted(c)
 		return err
 	})
 	if err == nil && keys > 0 && !replace {
-		err = fmt.Errorf("kvstore at %s has %s; with --replace, %s", s.address, counted(keys, "key"), effect)
+		err = fmt.Errorf("%s at %s has %s; with --replace, %s", s.dbs.place("kvstore"), s.address, counted(keys, "key"), effect)
 	}
 	return keys == 0, err
+}
+
+// flush deletes the keys of all databases that take part. The nodes keep a checkpoint of them.
+func (s *session) flush() error {
+	return s.retry(func(c *client.Conn) (err error) {
+		command := "FLUSHALL"
+		if s.dbs.isOne {
+			command = "FLUSHDB"
+			_, err = c.Do("SELECT", strconv.Itoa(s.dbs.to))
+		}
+		if err == nil {
+			_, err = c.Do(command)
+		}
+		return err
+	})
 }
 
 // scanPage returns a page of the keys of a database.

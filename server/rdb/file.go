@@ -26,10 +26,14 @@ func AppendDatabase(file []byte, db int) []byte {
 
 // AppendKey appends a key, which its value must follow. deadline is in Unix milliseconds, or 0.
 func AppendKey(file []byte, t Type, key []byte, deadline int64) []byte {
-	if deadline != 0 {
-		file = binary.LittleEndian.AppendUint64(append(file, recordDeadline), uint64(deadline))
+	return AppendString(append(appendDeadline(file, deadline), byte(t)), key)
+}
+
+func appendDeadline(file []byte, deadline int64) []byte {
+	if deadline == 0 {
+		return file
 	}
-	return AppendString(append(file, byte(t)), key)
+	return binary.LittleEndian.AppendUint64(append(file, recordDeadline), uint64(deadline))
 }
 
 // PeekKey returns the arguments of the AppendKey with which a record begins.

@@ -73,8 +73,8 @@ type Record struct {
 	Type     Type  // plain
 	Deadline int64 // in Unix milliseconds, or 0
 
-	encoding Type
-	at       int64 // of the value
+	encoding  Type
+	begin, at int64 // of its type, and of the value
 }
 
 // File reads the records of a file in order. Its memory is that of the longest string.
@@ -185,6 +185,7 @@ func (f *File) key(r Record, code byte) (Record, error) {
 	if r.Type, known = r.encoding.plain(); !known {
 		return r, &FileError{f.Offset() - 1, fmt.Errorf("unknown type or opcode %d", code)}
 	}
+	r.begin = f.Offset() - 1
 	r.DB, r.Key = f.db, f.d.text()
 	r.Type, _ = f.d.peekType(r.encoding)
 	r.at, f.unread, f.last = f.Offset(), true, r.encoding

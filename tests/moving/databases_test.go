@@ -1,7 +1,11 @@
 package moving
 
 import (
+	"fmt"
+	"maps"
 	"path/filepath"
+	"strings"
+	"syscall"
 	"testing"
 
 	"kvstore/tests/process"
@@ -57,4 +61,131 @@ func TestFurtherDatabasesMove(t *testing.T) {
 	exported := t.TempDir()
 	kvstore(t, exported, "export", "dump.rdb", "--from", node.Start().Client).expect(t, 0, "12 keys")
 	expect(startRedis(t, "redis-server", exported, "--databases", "100").conn, "early", "late", "back")
+}
+
+// expectMoved checks that a server has the keys that it had before, except that its database to has those of a source's
+// database from.
+func expectMoved(t testing.TB, got conn, before map[string]string, source conn, from, to int) {
+	t.Helper()
+	want := maps.Clone(before)
+	maps.DeleteFunc(want, func(name, _ string) bool { return strings.HasPrefix(name, fmt.Sprint(to, " ")) })
+	for name, value := range content(0, source) {
+		if name, isMoved := strings.CutPrefix(name, fmt.Sprint(from, " ")); isMoved {
+			want[fmt.Sprint(to, " ", name)] = value
+		}
+	}
+	have := content(0, got)
+	for name := range want {
+		if have[name] != want[name] || len(have) != len(want) {
+			t.Fatalf("%q is %q, want %q; %d keys, want %d", name, have[name], want[name], len(have), len(want))
+		}
+	}
+}
+
+// addTenant gives a server the keys, the library and the user of an application that must not be disturbed.
+func addTenant(c conn) (keys map[string]string) {
+	for _, db := range []int{3, 9, 0} {
+		c.do("SELECT", db)
+		c.do("MSET", "03", "the tenant's", "moved", "the tenant's")
+	}
+	c.do("ACL", "SETUSER", "app", "on", ">tenant", "+ping")
+	if c.has("function") {
+		c.do("FUNCTION", "LOAD", strings.NewReplacer("greetings", "tenant", "hello", "stay").Replace(library))
+	}
+	return content(0, c)
+}
+
+// secondApplication moves database 3 to 5, while clients write to other databases of both sides.
+func secondApplication(s *scene) {
+	from := s.source.conn
+	fill(from)
+	from.do("ACL", "SETUSER", "app", "on", ">second", "+ping")
+	from.do("ACL", "SETUSER", "second", "on", ">second", "+ping")
+	before := addTenant(s.target)
+	s.start("--db", "3:16").expect(s, 1, "select database 16")
+	s.start("--db", "3:9").expect(s, 1, "database 9 of kvstore", "has 2 keys", "--replace")
+	s.follow("--db", "3:5")
+	s.move.Kill()
+	s.start("--db", "0:5").expect(s, 1, "another move")
+	s.follow("--db", "3:5")
+	from.do("FLUSHALL")
+	fill(from)
+	from.do("MSET", "moved", 1, "left", 1)
+	from.do("MOVE", "moved", 3)
+	if from.has("function") {
+		from.do("FUNCTION", "LOAD", library)
+	}
+	stopSource, stopTarget := work(s.T, s.source.address, "a"), work(s.T, s.node.Client, "b")
+	s.finish().expect(s, 0, "those to its other databases too", "database 5 of kvstore", `already has a user "app"`, "safe to switch")
+	from.do("CLIENT", "UNPAUSE")
+	stopSource()
+	stopTarget()
+	for _, name := range s.target.do("KEYS", "{b}*").Items {
+		s.target.do("DEL", string(name.Text))
+	}
+	expectMoved(s, s.target, before, from, 3, 5)
+	expectLibrary(s.T, s.target, s.source)
+	s.target.do("FCALL", "stay", 0)
+	dial(s, "redis://app:tenant@"+s.node.Client)
+	dial(s, "redis://second:second@"+s.node.Client)
+	signal(s.T, s.move, syscall.SIGINT)
+	s.move.expect(s, 0, "no client uses database 3")
+}
+
+func TestOneDatabaseMoves(t *testing.T) {
+	t.Parallel()
+	play(t, scenes{"as a replica": secondApplication, "scan, and back": func(s *scene) {
+		fill(s.source.conn)
+		before := addTenant(s.target)
+		s.start("--db", "3:9", "--scan", "--replace").expect(s, 0, fmt.Sprint("compared ", filled/3, " keys"))
+		expectMoved(s, s.target, before, s.source.conn, 3, 9)
+		before = content(0, s.source.conn)
+		s.export("--db", "9:15").expect(s, 1, "database 15 of the Redis", "--replace")
+		s.export("--db", "9:15", "--replace").expect(s, 0, "safe to switch")
+		expectMoved(s, s.source.conn, before, s.target, 9, 15)
+	}}, scenes{"by tracking": func(s *scene) {
+		s.source = startRedis(s, s.program, "", managed...)
+		secondApplication(s)
+	}})
+}
+
+func TestOneDatabaseOfAFile(t *testing.T) {
+	t.Parallel()
+	source, node := startRedis(t, "redis-server", "", "--appendonly", "yes"), process.Single(t)
+	target, dir := dial(t, node.Client), t.TempDir()
+	source.do("SET", "flushed", 1)
+	source.do("FUNCTION", "FLUSH")
+	source.do("FLUSHALL")
+	fill(source.conn)
+	source.do("FUNCTION", "LOAD", library)
+	before := addTenant(target)
+	for to, path := range map[int]string{5: source.save(), 6: filepath.Join(source.dir, "appendonlydir")} {
+		kvstore(t, "", "import", path, "--to", node.Client, "--db", fmt.Sprint("3:", to)).expect(t, 0)
+		expectMoved(t, target, before, source.conn, 3, to)
+		target.do("FCALL", "hello", 0)
+		target.do("FCALL", "stay", 0)
+		before = content(0, target)
+		target.do("FUNCTION", "DELETE", "greetings")
+	}
+	target.do("FUNCTION", "LOAD", library+" -- the tenant's")
+	kvstore(t, "", "import", source.save(), "--to", node.Client, "--db", "3:7").expect(t, 1, "with other code", "greetings")
+	kvstore(t, dir, "export", "dump.rdb", "--from", node.Client, "--db", "5:1").expect(t, 0, fmt.Sprint(filled/3, " keys"))
+	expectMoved(t, startRedis(t, "redis-server", dir).conn, map[string]string{}, target, 5, 1)
+}
+
+func TestLoginLacksADatabase(t *testing.T) {
+	t.Parallel()
+	old, node := process.Single(t), process.Single(t)
+	s, source := &scene{T: t, dir: t.TempDir(), source: startRedis(t, "redis-server", ""), node: node, target: dial(t, node.Client)}, dial(t, old.Client)
+	source.do("ACL", "SETUSER", "shop", "on", ">p", "~*", "&*", "+@all", "db=0")
+	source.do("SET", "k", 0)
+	shop, refusal := "redis://shop:p@"+old.Client, "keys in database 1, which its login cannot select"
+	s.follow("--from", shop)
+	source.do("COPY", "k", "k", "DB", 1)
+	s.move.expect(t, 1, refusal)
+	s.start("--from", shop, "--check").expect(t, 1, refusal)
+	s.export("--from", shop).expect(t, 1, refusal)
+	s.start("--from", shop, "--scan", "--db", "0:2").expect(t, 0, "compared 1 key\n")
+	source.do("ACL", "SETUSER", "shop", "db=1")
+	s.start("--from", shop, "--scan", "--db", "1:3").expect(t, 0, "compared 1 key\n")
 }
