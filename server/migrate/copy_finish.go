@@ -26,7 +26,7 @@ func (b *copying) conclude(ctx context.Context, r request, result *answer, publi
 	if err != nil {
 		return err
 	}
-	warnings, err := c.to.checkCommands(ctx, slices.Concat(r.Ignore, b.Ignore))
+	warnings, err := c.to.checkApplication(ctx, slices.Concat(r.Ignore, b.Ignore))
 	if err != nil {
 		return err
 	}

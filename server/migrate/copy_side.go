@@ -68,8 +68,8 @@ type destination interface {
 	// notePass says that all keys were compared.
 	notePass() error
 
-	// checkCommands returns an error if the origin has run commands that this side lacks.
-	checkCommands(ctx context.Context, ignore []string) (warnings string, err error)
+	// checkApplication returns an error if the origin has run commands that this side lacks, and warns of settings.
+	checkApplication(ctx context.Context, ignore []string) (warnings string, err error)
 	// copyLibraries makes the libraries those of the origin, or refuses them.
 	copyLibraries(ctx context.Context, refused refusals) error
 	reviewUsers(ctx context.Context) (warnings string)

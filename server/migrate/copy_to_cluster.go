@@ -119,11 +119,10 @@ func (k *toCluster) sortOut(db int, keys []dumped) (differ, unknown []value) {
 	return differ, unknown
 }
 
-func (k *toCluster) checkCommands(ctx context.Context, ignore []string) (string, error) {
+func (k *toCluster) checkApplication(ctx context.Context, ignore []string) (string, error) {
 	s := k.cluster.session(ctx)
 	defer s.close()
-	warnings, err := checkCommands(k.m.from, s, ignore)
-	return warnings + warnOfAppearance(k.m.from, k.cluster), err
+	return checkApplication(k.m.from, s, ignore)
 }
 
 func (k *toCluster) copyLibraries(ctx context.Context, refused refusals) error {

@@ -202,7 +202,16 @@ func (r *toRedis) copyLibraries(_ context.Context, refused refusals) error {
 	return nil
 }
 
-func (r *toRedis) checkCommands(ctx context.Context, ignore []string) (string, error) {
+func (r *toRedis) checkApplication(ctx context.Context, ignore []string) (string, error) {
+	if err := r.checkCommands(ctx, ignore); err != nil {
+		return "", err
+	}
+	ours, ourErr := settingsOf(r.from.node().Do)
+	theirs, theirErr := settingsOf(r.links[0].Do)
+	return ours.gaps(theirs, r.from.String(), r.String()), cmp.Or(ourErr, theirErr)
+}
+
+func (r *toRedis) checkCommands(ctx context.Context, ignore []string) error {
 	ignore = slices.Concat(ignore, ownCommands)
 	nodes, err := r.from.all.statistics(ctx)
 	calls := map[string]int64{}
@@ -222,9 +231,9 @@ func (r *toRedis) checkCommands(ctx context.Context, ignore []string) (string, e
 		}
 	}
 	if err := cmp.Or(err, infoErr); err != nil || len(lacking) == 0 {
-		return "", err
+		return err
 	}
-	return "", lacks("Redis", "commands that the nodes have run since their start or CONFIG RESETSTAT", lines, lacking)
+	return lacks("Redis", "commands that the nodes have run since their start or CONFIG RESETSTAT", lines, lacking)
 }
 
 // reviewUsers names the users whose logins differ between both sides. The export copies none.

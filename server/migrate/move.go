@@ -148,8 +148,8 @@ func (m *mover) copy(ctx context.Context, resumes bool) error {
 // check returns an error if the application needs what kvstore lacks.
 func (m *mover) check(s *session) error {
 	out := m.notes
-	warnings, err := checkCommands(m.from, s, m.Ignore)
-	warnings += warnOfLibraries(m.from, s) + warnOfAppearance(m.from, m.to)
+	warnings, err := checkApplication(m.from, s, m.Ignore)
+	warnings += warnOfLibraries(m.from, s)
 	if m.Check {
 		if err := m.misfits.sample(s.ctx, m.from, m.to); err != nil {
 			warnings += fmt.Sprintf("warning: the options of calls are not checked, because MONITOR fails: %v\n", err)

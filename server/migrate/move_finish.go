@@ -43,7 +43,7 @@ func (m *mover) cutOver(ctx context.Context, r request, result *answer, publish 
 	s := m.to.session(ctx)
 	defer s.close()
 	r.Ignore = append(r.Ignore, m.Ignore...)
-	warnings, err := checkCommands(m.from, s, r.Ignore)
+	warnings, err := checkApplication(m.from, s, r.Ignore)
 	if err != nil {
 		return m.passing(err)
 	}
@@ -69,7 +69,7 @@ func (m *mover) cutOver(ctx context.Context, r request, result *answer, publish 
 	if err != nil {
 		return err
 	}
-	result.Advice = refused + warnings + warnOfAppearance(m.from, m.to) + m.access.review(s, true) + hold.nextStep()
+	result.Advice = refused + warnings + m.access.review(s, true) + hold.nextStep()
 	if err := cmp.Or(hold.keep(ctx), m.onAll(ctx, (*applier).confirm), m.stillWanted(r)); err != nil {
 		return m.passing(err)
 	}

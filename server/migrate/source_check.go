@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -75,6 +76,14 @@ func checkCommands(from *source, to *session, ignore []string) (warnings string,
 		return warnings, lacks("kvstore", "commands that the source has run since its start or CONFIG RESETSTAT", lines, lacking)
 	}
 	return warnings, nil
+}
+
+// checkApplication returns an error if the application needs commands that the target lacks, and warns of all else
+// in which the target differs for it.
+func checkApplication(from *source, to *session, ignore []string) (warnings string, err error) {
+	warnings, err = checkCommands(from, to, ignore)
+	gaps, failed := warnOfSettings(from, to)
+	return warnings + gaps + warnOfAppearance(from, to.target), cmp.Or(err, failed)
 }
 
 // warnOfMode warns if the source has run transactions or scripts, and the target may tear them.

@@ -1,0 +1,118 @@
+package migrate
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"kvstore/config"
+	"kvstore/resp/client"
+)
+
+// settings are those of a server on which an application can depend without a command that shows it. A move copies
+// none of them, because they concern all applications of the target.
+type settings struct {
+	policy string // by which the server evicts keys, in the words of kvstore; "" if it evicts none
+	limit  string // at which it does
+	events string // the letters of notify-keyspace-events, with A spelt out
+	// hidesEvents says that CONFIG is refused. hasListeners then says that clients may have subscribed to events.
+	hidesEvents, hasListeners bool
+	saves                     bool // a client has run BGSAVE
+}
+
+// settingsOf asks a server. What it refuses to tell stays unknown.
+func settingsOf(do func(args ...string) (client.Reply, error)) (s settings, err error) {
+	ask := func(args ...string) client.Reply {
+		r, failed := do(args...)
+		if !isDenial(failed) {
+			err = cmp.Or(err, failed)
+		}
+		return r
+	}
+	memory := ask("INFO", "memory").Fields()
+	if policy := memory["maxmemory_policy"]; cmp.Or(memory["maxmemory"], "0") != "0" && policy != "noeviction" {
+		s.policy, s.limit = config.EvictionPolicy(policy), memory["maxmemory_human"]
+	}
+	events := ask("CONFIG", "GET", "notify-keyspace-events")
+	s.events, s.hidesEvents = strings.ReplaceAll(string(events.Item(1).Text), "A", eventClasses), events.Kind == '-'
+	if s.hidesEvents {
+		s.hasListeners = len(ask("PUBSUB", "CHANNELS", "__key*@*__:*").Items) > 0 || ask("PUBSUB", "NUMPAT").Int > 0
+	}
+	s.saves = callsOf(ask("INFO", "commandstats"))["bgsave"] > 0
+	return s, err
+}
+
+// The letters of notify-keyspace-events that Redis and kvstore share.
+const (
+	eventClasses = "g$lshzxetd"
+	eventLetters = eventClasses + "nmKE"
+)
+
+// lackingEvents returns the setting with which a destination also publishes the events of an origin, or "" if it does.
+func lackingEvents(origin, destination string) string {
+	if !strings.ContainsAny(origin, "KE") || strings.Trim(origin, "KE") == "" {
+		return ""
+	}
+	both, isLacking := "", false
+	for _, letter := range eventLetters {
+		has := strings.ContainsRune(destination, letter)
+		if has || strings.ContainsRune(origin, letter) {
+			both, isLacking = both+string(letter), isLacking || !has
+		}
+	}
+	if !isLacking {
+		return ""
+	}
+	return strings.Replace(both, eventClasses, "A", 1)
+}
+
+// gaps returns a warning for each way in which a destination will treat the application differently, with the command
+// that changes that.
+func (s settings) gaps(there settings, origin, destination string) (warnings string) {
+	warn := func(format string, args ...any) { warnings += "warning: " + fmt.Sprintf(format, args...) + "\n" }
+	switch {
+	case s.policy == there.policy:
+	case s.policy == "":
+		warn("%s evicts keys by %s, and %s evicts none; to keep all: CONFIG SET maxmemory-policy noeviction", destination, there.policy, origin)
+	case there.policy == "":
+		warn("%s evicts keys by %s at %s, and %s evicts none; for a cache: CONFIG SET maxmemory-policy %[2]s, and CONFIG SET maxmemory SIZE. "+
+			"Choose the size anew, because kvstore counts its disk where Redis counts memory", origin, s.policy, s.limit, destination)
+	default:
+		warn("%s evicts keys by %s, and %s by %s; to change that: CONFIG SET maxmemory-policy %[2]s", origin, s.policy, destination, there.policy)
+	}
+	switch letters := lackingEvents(s.events, there.events); {
+	case letters != "":
+		warn("%s publishes keyspace events that %s may not; to get them: CONFIG SET notify-keyspace-events '%s'", origin, destination, letters)
+	case s.hasListeners && there.events == "":
+		warn("%s refuses CONFIG, and clients may listen to its keyspace events, which %s does not publish; "+
+			"if they do, look up notify-keyspace-events, and give it to CONFIG SET", origin, destination)
+	}
+	return warnings
+}
+
+// warnOfSettings compares the settings of a source with those of the target.
+func warnOfSettings(from *source, to *session) (warnings string, err error) {
+	ours, err := settingsOf(to.do)
+	if err != nil {
+		return "", err
+	}
+	shards, err := from.current(to.ctx)
+	if err != nil {
+		return "", err
+	}
+	saves := false
+	for _, shard := range shards {
+		theirs, err := settingsOf(func(args ...string) (client.Reply, error) { return from.ask(to.ctx, shard.host, args...) })
+		if err != nil {
+			return "", fmt.Errorf("ask the source for its settings: %w", err)
+		}
+		warnings, saves = cmp.Or(warnings, theirs.gaps(ours, "the source", "kvstore")), saves || theirs.saves
+	}
+	if warnings != "" {
+		warnings += "these settings concern all databases, and each node needs them unless server.scope is cluster\n"
+	}
+	if saves && !from.isKvstore {
+		warnings += "warning: the source has run BGSAVE, which writes no file in kvstore; if a backup depends on it, use kvstore backup\n"
+	}
+	return warnings, nil
+}
