@@ -1,0 +1,88 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+)
+
+// scan copies a source that takes no writes. A second pass proves that it has taken none.
+func (m *mover) scan(s *session) error {
+	isAsked, before := m.Scan, m.countWrites(s.ctx)
+	m.Scan = true
+	refused, lost, keys := refusals{}, losses{}, int64(0)
+	for shard := range m.from.shards {
+		m.followers = append(m.followers, &follower{mover: m, shard: shard})
+	}
+	for _, step := range []string{"copying", "comparing"} {
+		clear(refused)
+		keys = 0
+		for _, f := range m.followers {
+			a := newApplier(s.ctx, f)
+			err := a.scan(m.bar(step, 0))
+			a.close()
+			keys += a.pass.keys
+			if err == nil && step == "comparing" && a.repaired > 0 {
+				err = fmt.Errorf("the source has changed in %s during the copy; stop its writers, and repeat the command with --replace\n%s", counted(a.repaired, "key"), compared(keys))
+			}
+			if err != nil {
+				return err
+			}
+			a.listRefused(refused)
+			maps.Copy(lost, a.losses)
+		}
+	}
+	advice := ""
+	if !isAsked { // nobody has said that the writers are stopped
+		if writes := surplus(m.countWrites(s.ctx), before, nil, noWritesOfKeys); writes != "" && !m.Databases.isOne { // statistics cover all databases
+			return fmt.Errorf("the source has run %s during the copy; stop its writers, and repeat the command with --replace\n%s", writes, compared(keys))
+		}
+		advice = "the source is neither paused nor watched: switch only if its writers are stopped\n"
+	}
+	m.access.review(s, true)
+	if err := cmp.Or(copyLibraries(m.from, s, refused), refused.check(m.notes, m.Skip)); err != nil {
+		return withCompared(err, keys)
+	}
+	_, err := fmt.Fprintf(m.Text, "%s%s\n%s%s\n", lost, compared(keys), advice, PhaseSafe)
+	return err
+}
+
+// countWrites adds up the writes that the masters show in their statistics.
+func (m *mover) countWrites(ctx context.Context) counts {
+	all, isWrite := counts{}, writeFlags{}
+	for shard := range m.from.shards {
+		if c, _, err := m.from.dial(ctx, shard); err == nil {
+			for name, n := range isWrite.knownWrites(c) {
+				all[name] += n
+			}
+			c.Close()
+		}
+	}
+	return all
+}
+
+// scan makes one pass, and verifies what that leaves in doubt.
+func (a *applier) scan(bar *bar) (err error) {
+	bar.ofKeys = true
+	for failures := 0; !a.pass.done || len(a.suspect)+len(a.large) > 0; {
+		const mostFailures = 60
+		if err = sleepUntil(a.ctx, a.calm); err == nil {
+			err = a.verifySome()
+		}
+		for k := range a.large {
+			if err == nil {
+				err = a.verifyLarge(k)
+			}
+		}
+		if bar.total = a.pass.total; err == nil {
+			failures = 0
+			bar.set(a.pass.keys)
+		} else if failures++; failures == mostFailures || isFatal(err) || a.ctx.Err() != nil {
+			break
+		} else {
+			a.stayCalm(a.to.settle)
+		}
+	}
+	return bar.end(err)
+}
