@@ -83,7 +83,11 @@ func (s *oneKeyServer) reply(words []string, hasKey bool) string {
 		return "*2\r\n" + bulk("0") + either("*1\r\n"+bulk("k"), "*0\r\n")
 	case "DUMP":
 		return either(bulk(s.payload), "$-1\r\n")
-	case "PEXPIRETIME":
+	case "TYPE":
+		return either("+string\r\n", "+none\r\n")
+	case "GET":
+		return bulk(s.payload)
+	case "PEXPIRETIME", "PTTL":
 		return either(":-1\r\n", ":-2\r\n")
 	case "RESTORE":
 		s.payload = words[3]

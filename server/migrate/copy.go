@@ -46,6 +46,7 @@ type copier struct {
 	streams  streamMarks   // as they were copied
 	expiring expiringNames // nil unless the origin needs it
 
+	sample  *sample
 	refused map[key]error
 	losses  losses
 	warned  map[string]bool // the reasons of refusals
@@ -63,7 +64,7 @@ type scan struct {
 
 // newCopier returns a copier without its sides.
 func newCopier(notes io.Writer) *copier {
-	return &copier{notes: notes, resting: map[string]time.Time{}, warned: map[string]bool{}}
+	return &copier{notes: notes, sample: newSample(), resting: map[string]time.Time{}, warned: map[string]bool{}}
 }
 
 func (c *copier) trackers() []*tracker { return slices.Concat(c.from.trackers(), c.to.trackers()) }
@@ -269,10 +270,11 @@ func (c *copier) copy(ctx context.Context, db int, all [][]byte) error {
 	return nil
 }
 
-// remember notes which of the copied keys are streams, and which may expire.
+// remember notes which of the copied keys are streams, and which may expire. It offers them to the sample.
 func (c *copier) remember(db int, keys []dumped) {
 	for i := range keys {
 		d, k := &keys[i], key{db, string(keys[i].name)}
+		c.sample.note(k, &d.value, c.refused[k] == nil && c.losses[k] == nil)
 		if delete(c.streams, k); d.kind == rdb.Stream {
 			c.streams[k] = d.mark
 		}

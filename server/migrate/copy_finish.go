@@ -37,6 +37,9 @@ func (b *copying) conclude(ctx context.Context, r request, result *answer, publi
 	if _, err := b.leftOut(ctx); err != nil {
 		return err
 	}
+	if err := c.sample.rehearse(c.witnesses()); err != nil {
+		return err
+	}
 	if r.Pause > 0 {
 		if err := b.announce(ctx, r, forecast(took, &c.large), publish); err != nil {
 			return err
@@ -193,15 +196,20 @@ func (c *copier) haveSameCounts() (bool, error) {
 	return true, nil
 }
 
-// confirm checks that nothing has happened since settle.
+func (c *copier) witnesses() witnesses {
+	return witnesses{plainReaderOf(c.from), plainReaderOf(c.to), c.to.mayEvict()}
+}
+
+// confirm checks the sample, and that nothing has happened since settle.
 func (c *copier) confirm(ctx context.Context) error {
 	if err := c.to.confirm(ctx); err != nil {
 		return err
 	}
+	ofSample := c.sample.confirm(c.witnesses())
 	if err := c.catchUp(ctx); err != nil || c.changed.n == 0 {
-		return err
+		return cmp.Or(err, ofSample)
 	}
-	return c.stillChanging()
+	return c.stillChanging() // which explains a difference in the sample
 }
 
 func (c *copier) stillChanging() error {

@@ -65,6 +65,8 @@ type destination interface {
 	instruct(t *tracker)
 	// equalize writes the keys that differ, and reads them back.
 	equalize(ctx context.Context, db int, keys []dumped) error
+	// mayEvict reports whether the side is allowed to drop keys after their copy.
+	mayEvict() bool
 	// notePass says that all keys were compared.
 	notePass() error
 
@@ -94,6 +96,27 @@ func (l *links) awaitNotices(context.Context) (err error) {
 		err = cmp.Or(err, t.awaitNotices())
 	}
 	return err
+}
+
+// plainReaderOf returns the reader that asks each tracker for the keys of its shard.
+func plainReaderOf(s side) plainReader {
+	return func(db int, names [][]byte) (all []reading, err error) {
+		byName := map[string]reading{}
+		for _, t := range s.trackers() {
+			own := t.ownNames(names)
+			readings, err := readPlainly(t.Conn, t.dbs.own(db), own)
+			if err != nil {
+				return nil, err
+			}
+			for i, name := range own {
+				byName[string(name)] = readings[i]
+			}
+		}
+		for _, name := range names {
+			all = append(all, byName[string(name)])
+		}
+		return all, nil
+	}
 }
 
 // redisSide is what a Redis does at either end.

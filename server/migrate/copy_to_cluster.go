@@ -44,6 +44,8 @@ func (k *toCluster) survey(ctx context.Context) (stock, error) {
 	return stock{absent: k.absent}, err
 }
 
+func (k *toCluster) mayEvict() bool { return k.cluster.isCache() }
+
 func (k *toCluster) notePass() error { return nil }
 
 func (k *toCluster) confirm(context.Context) error { return nil }

@@ -101,6 +101,8 @@ func (r *toRedis) survey(context.Context) (stock, error) {
 	return s, err
 }
 
+func (r *toRedis) mayEvict() bool { return false }
+
 func (r *toRedis) notePass() error { return r.guard.notePass() }
 
 func (r *toRedis) doubt() (string, error) { return r.c.doubtByCounts() }

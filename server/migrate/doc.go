@@ -42,6 +42,10 @@
 //
 // The directory of a move also carries the exchange with Finish, which runs in another process.
 //
+// # The verdict
+//
+// Each way ends with a second opinion: a sample that is read by plain commands at both sides (sample.go).
+//
 // # The copier
 //
 // The writes of a cluster have no single order, and a Redis without PSYNC shows none. So the copier copies keys and

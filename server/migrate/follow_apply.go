@@ -34,10 +34,11 @@ type applier struct {
 	atCutOver statistics
 	rehearsed keySet // the large keys that the forecast of the pause includes
 	repaired  int64
+	sample    *sample
 }
 
 func newApplier(ctx context.Context, f *follower) *applier {
-	a := &applier{follower: f, ctx: ctx, doubts: newDoubts(), writer: f.to.session(ctx), verifier: f.to.session(ctx)}
+	a := &applier{follower: f, ctx: ctx, doubts: newDoubts(), sample: newSample(), writer: f.to.session(ctx), verifier: f.to.session(ctx)}
 	a.verifier.everyone, a.requests.db = true, -1
 	return a
 }

@@ -372,6 +372,7 @@ func (a *applier) equalize(db int, probes []probe) error {
 		if p.refused != nil {
 			a.refused[k] = p.refused
 		}
+		a.sample.note(k, &p.value, p.refused == nil && p.loss == nil && !p.byLength)
 	}
 	return nil
 }

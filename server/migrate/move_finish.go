@@ -70,7 +70,7 @@ func (m *mover) cutOver(ctx context.Context, r request, result *answer, publish 
 		return err
 	}
 	result.Advice = refused + warnings + m.access.review(s, true) + hold.nextStep()
-	if err := cmp.Or(hold.keep(ctx), m.onAll(ctx, (*applier).confirm), m.stillWanted(r)); err != nil {
+	if err := cmp.Or(hold.keep(ctx), m.onAll(ctx, (*applier).attest), m.stillWanted(r)); err != nil {
 		return m.passing(err)
 	}
 	m.record.Finished = true
@@ -90,6 +90,9 @@ func (m *mover) rehearse(ctx context.Context, r request, publish func(answer)) e
 	var large examples
 	err := m.onAll(ctx, func(a *applier) error {
 		took, err := a.rehearse()
+		if err == nil {
+			err = cmp.Or(a.sample.rehearse(a.witnesses()), a.catchUp())
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		longest = max(longest, took)
@@ -229,6 +232,26 @@ func (a *applier) settle() (err error) {
 		}
 	}
 	return a.verifyAllLarge()
+}
+
+func (a *applier) witnesses() witnesses {
+	at := func(with func(func(*client.Conn) error) error, s Selection) plainReader {
+		return func(db int, names [][]byte) (all []reading, err error) {
+			err = with(func(c *client.Conn) (err error) {
+				all, err = readPlainly(c, s.own(db), names)
+				return err
+			})
+			return all, err
+		}
+	}
+	return witnesses{at(a.atSource, a.Databases), at(a.verifier.once, a.to.dbs.Selection), a.to.isCache()}
+}
+
+// attest is the last check before a verdict. A write to either side explains a difference in the sample, so it is
+// reported first.
+func (a *applier) attest() error {
+	ofSample := a.sample.confirm(a.witnesses())
+	return cmp.Or(a.confirm(), ofSample)
 }
 
 // confirm checks that nothing has happened since settle began.

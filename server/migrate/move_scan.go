@@ -11,27 +11,20 @@ import (
 func (m *mover) scan(s *session) error {
 	isAsked, before := m.Scan, m.countWrites(s.ctx)
 	m.Scan = true
-	refused, lost, keys := refusals{}, losses{}, int64(0)
+	var appliers []*applier
 	for shard := range m.from.shards {
-		m.followers = append(m.followers, &follower{mover: m, shard: shard})
+		a := newApplier(s.ctx, &follower{mover: m, shard: shard})
+		defer a.close()
+		appliers = append(appliers, a)
 	}
-	for _, step := range []string{"copying", "comparing"} {
-		clear(refused)
-		keys = 0
-		for _, f := range m.followers {
-			a := newApplier(s.ctx, f)
-			err := a.scan(m.bar(step, 0))
-			a.close()
-			keys += a.pass.keys
-			if err == nil && step == "comparing" && a.repaired > 0 {
-				err = fmt.Errorf("the source has changed in %s during the copy; stop its writers, and repeat the command with --replace\n%s", counted(a.repaired, "key"), compared(keys))
-			}
-			if err != nil {
-				return err
-			}
-			a.listRefused(refused)
-			maps.Copy(lost, a.losses)
-		}
+	keys, err := m.copyAndCompare(appliers)
+	if err != nil {
+		return err
+	}
+	refused, lost := refusals{}, losses{}
+	for _, a := range appliers {
+		a.listRefused(refused)
+		maps.Copy(lost, a.losses)
 	}
 	advice := ""
 	if !isAsked { // nobody has said that the writers are stopped
@@ -44,8 +37,34 @@ func (m *mover) scan(s *session) error {
 	if err := cmp.Or(copyLibraries(m.from, s, refused), refused.check(m.notes, m.Skip)); err != nil {
 		return withCompared(err, keys)
 	}
-	_, err := fmt.Fprintf(m.Text, "%s%s\n%s%s\n", lost, compared(keys), advice, PhaseSafe)
+	_, err = fmt.Fprintf(m.Text, "%s%s\n%s%s\n", lost, compared(keys), advice, PhaseSafe)
 	return err
+}
+
+// copyAndCompare makes both passes, and compares the sample. It returns the number of keys.
+func (m *mover) copyAndCompare(appliers []*applier) (keys int64, err error) {
+	for _, step := range []string{"copying", "comparing"} {
+		for _, a := range appliers {
+			a.beginPass()
+			a.refused, a.repaired = map[key]error{}, 0
+			if err := a.scan(m.bar(step, 0)); err != nil {
+				return 0, err
+			}
+		}
+	}
+	repaired := int64(0)
+	for _, a := range appliers {
+		w := a.witnesses()
+		err = cmp.Or(err, a.sample.rehearse(w), a.sample.confirm(w))
+		keys, repaired = keys+a.pass.keys, repaired+a.repaired
+	}
+	if repaired > 0 {
+		err = fmt.Errorf("the source has changed in %s during the copy; stop its writers, and repeat the command with --replace", counted(repaired, "key"))
+	}
+	if err != nil {
+		return keys, withCompared(err, keys)
+	}
+	return keys, nil
 }
 
 // countWrites adds up the writes that the masters show in their statistics.

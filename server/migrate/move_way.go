@@ -193,9 +193,12 @@ func (t *trial) sampleDatabase(at *tracker, db int, to *target) error {
 	if err != nil {
 		return err
 	}
-	marks := streamMarks{}
+	marks, small := streamMarks{}, [][]byte{}
 	for _, d := range keys {
 		k := key{db, string(d.name)}
+		if d.fitsSample() {
+			small = append(small, d.name)
+		}
 		if why := cmp.Or(to.refuseKey(k), d.refused); why != nil {
 			t.refused.add(why, k)
 		} else if d.kind == rdb.Stream && at.untracked == nil {
@@ -204,5 +207,6 @@ func (t *trial) sampleDatabase(at *tracker, db int, to *target) error {
 	}
 	t.sampled += int64(len(keys))
 	_, err = at.lacking(db, names[:1])
-	return cmp.Or(err, marks.noticeChanges(at, new(notices)))
+	_, plainErr := readPlainly(at.Conn, at.dbs.own(db), small[:min(len(small), sampleBatch)])
+	return cmp.Or(err, plainErr, marks.noticeChanges(at, new(notices)))
 }

@@ -117,9 +117,11 @@ func (t *target) abilities() abilities {
 	return abilities{has: func(name string) bool { return t.commands[name] }, limits: t.limits}
 }
 
+func (t *target) isCache() bool { return t.cacheLimit != "" }
+
 // warnOfEviction says that a comparison does not notice a key that is evicted later.
 func (t *target) warnOfEviction(out io.Writer) {
-	if t.cacheLimit != "" {
+	if t.isCache() {
 		fmt.Fprintf(out, "warning: kvstore is a cache of %s, and evicts keys near that size, also after their comparison; "+
 			"to keep all, use CONFIG SET maxmemory 0 at each node\n", t.cacheLimit)
 	}

@@ -27,3 +27,26 @@ func TestVerdictNamesSettingsThatDiffer(t *testing.T) {
 		s.finish().expect(s, 0, policy, "may listen to its keyspace events")
 	}}, nil, cache...)
 }
+
+// The servers here pass for Redis, and dump one key with the value of another.
+func TestVerdictDoesNotRestOnDump(t *testing.T) {
+	t.Parallel()
+	const refusal = `another value in the copy for 1 of 2 sampled keys: "zip"`
+	lie := func(s *scene, c conn, address string) string {
+		c.do("MSET", "zip", "09603", "number", "9603")
+		return relay(s.T, address, map[string]string{"DUMP zip": "DUMP number"})
+	}
+	follow := func(s *scene) {
+		s.follow("--from", lie(s, s.source.conn, s.source.address))
+		s.finish().expect(s, 1, "not safe to switch", refusal)
+		s.source.do("SET", "the pause", "has ended")
+	}
+	play(t, scenes{"as a replica": follow, "by tracking": func(s *scene) {
+		s.source = startRedis(s, s.program, "", managed...)
+		follow(s)
+	}, "scan": func(s *scene) {
+		s.start("--from", lie(s, s.source.conn, s.source.address), "--scan").expect(s, 1, refusal)
+	}, "the way back": func(s *scene) {
+		s.export("--from", lie(s, s.target, s.node.Client)).expect(s, 1, refusal)
+	}}, nil)
+}
