@@ -44,7 +44,7 @@ type copier struct {
 	resting     map[string]time.Time
 
 	streams  streamMarks   // as they were copied
-	expiring expiringNames // nil unless the origin needs it
+	expiring expiringNames // nil in an export
 
 	sample  *sample
 	refused map[key]error

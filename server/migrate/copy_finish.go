@@ -59,7 +59,7 @@ func (b *copying) conclude(ctx context.Context, r request, result *answer, publi
 	if result.LeftOut, err = b.leftOut(ctx); err != nil {
 		return err
 	}
-	result.Advice = warnings + c.to.reviewUsers(ctx) + h.nextStep()
+	result.Advice = warnings + c.to.review(ctx) + h.nextStep()
 	if b.Databases.isOne && !b.Scan {
 		result.Advice = fmt.Sprintf("warning: this %s cannot tell later writes to its database from those to others, and does not watch for them; end it with Ctrl-C\n", b.noun) + result.Advice
 	}

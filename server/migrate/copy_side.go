@@ -74,7 +74,8 @@ type destination interface {
 	checkApplication(ctx context.Context, ignore []string) (warnings string, err error)
 	// copyLibraries makes the libraries those of the origin, or refuses them.
 	copyLibraries(ctx context.Context, refused refusals) error
-	reviewUsers(ctx context.Context) (warnings string)
+	// review returns the last warnings of a verdict, such as those of users.
+	review(ctx context.Context) (warnings string)
 	// confirm returns an error if the trackers no longer lead to the servers that the application will use.
 	confirm(ctx context.Context) error
 }

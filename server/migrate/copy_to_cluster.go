@@ -4,16 +4,21 @@ import (
 	"context"
 )
 
-// toCluster is the destination of a move. It compares and writes values as a follower does, and needs no notices.
+// toCluster is the destination of a move. It compares and writes values as a follower does.
 type toCluster struct {
 	clusterSide
-	m *mover
+	m       *mover
+	lookout *lookout
+	foreign map[string]bool // the names of the lookout whose differences are writes of other clients
 }
 
 func (k *toCluster) connect(ctx context.Context) error {
-	t, err := k.cluster.track(ctx, nil)
+	conn, host, err := k.cluster.dial(ctx)
 	if err == nil {
-		k.links = links{t}
+		err = k.lookout.attach(ctx, conn, host)
+	}
+	if err == nil {
+		k.links = links{k.lookout.tracker}
 	}
 	return err
 }
@@ -35,13 +40,30 @@ func (t *tracker) readFor(to *target) {
 	}
 }
 
-// survey counts the keys only at first, because the copier knows the databases that it writes.
+// survey passes on what the lookout has noticed. It counts the keys only at first and after a notice, because the
+// copier knows the databases that it writes.
 func (k *toCluster) survey(ctx context.Context) (stock, error) {
+	if len(k.c.queue) == 0 && k.c.noticed.isEmpty() || len(k.foreign) > mostDoubts {
+		k.foreign = map[string]bool{}
+	}
+	names, dbs, all, err := k.lookout.take()
+	if err != nil {
+		return stock{}, err
+	}
+	if all {
+		k.c.noticed.reset()
+	}
+	for _, name := range names {
+		k.c.noticed.add(string(name))
+		if !k.cluster.dbs.isOne && !k.c.expiring.mayExpire(string(name)) { // nothing else explains the notice
+			k.foreign[string(name)] = true
+		}
+	}
 	if k.c.surveyed.IsZero() {
 		return k.clusterSide.survey(ctx)
 	}
-	err := k.surveyMembers()
-	return stock{absent: k.absent}, err
+	err = k.surveyMembers()
+	return stock{dbs: dbs, absent: k.absent}, err
 }
 
 func (k *toCluster) mayEvict() bool { return k.cluster.isCache() }
@@ -65,7 +87,10 @@ func (k *toCluster) equalize(ctx context.Context, db int, keys []dumped) error {
 	}
 	for i := range differ {
 		changed := key{db, string(differ[i].name)}
-		k.c.changed.add(changed)
+		if k.c.changed.add(changed); k.foreign[changed.name] {
+			k.lookout.noteOverwritten(changed)
+			delete(k.foreign, changed.name)
+		}
 		delete(k.c.streams, changed)
 	}
 	if differ = withExpiring(differ, unknown); len(differ) == 0 {
@@ -131,6 +156,10 @@ func (k *toCluster) copyLibraries(ctx context.Context, refused refusals) error {
 	s := k.cluster.session(ctx)
 	defer s.close()
 	return copyLibraries(k.m.from, s, refused)
+}
+
+func (k *toCluster) review(ctx context.Context) string {
+	return k.reviewUsers(ctx) + k.lookout.warnings()
 }
 
 func (k *toCluster) reviewUsers(ctx context.Context) string {

@@ -10,7 +10,7 @@ import (
 )
 
 // ownCommands are those that this package or a load balancer sends to kvstore, and that a Redis may lack.
-var ownCommands = strings.Fields("health quit quorum|set dump-valkey ximport xexport pexpiretime hpexpiretime")
+var ownCommands = strings.Fields("health quit quorum|set quorum|reset dump-valkey ximport xexport pexpiretime hpexpiretime")
 
 // toRedis is the destination of an export.
 type toRedis struct {
@@ -238,8 +238,8 @@ func (r *toRedis) checkCommands(ctx context.Context, ignore []string) error {
 	return lacks("Redis", "commands that the nodes have run since their start or CONFIG RESETSTAT", lines, lacking)
 }
 
-// reviewUsers names the users whose logins differ between both sides. The export copies none.
-func (r *toRedis) reviewUsers(context.Context) string {
+// review names the users whose logins differ between both sides. The export copies none.
+func (r *toRedis) review(context.Context) string {
 	ours, ourErr := r.from.node().Do("ACL", "LIST")
 	theirs, theirErr := r.links[0].Do("ACL", "LIST")
 	if err := cmp.Or(ourErr, theirErr); err != nil {

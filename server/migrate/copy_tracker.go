@@ -23,6 +23,8 @@ const (
 
 // notices is the names of the keys that may differ, in any database. Any goroutine may use it.
 type notices struct {
+	of *shard // nil for all names; it does not change
+
 	mu    sync.Mutex
 	names map[string]struct{}
 	bytes int
@@ -31,6 +33,9 @@ type notices struct {
 }
 
 func (n *notices) add(name string) {
+	if n.of != nil && !n.of.has([]byte(name)) {
+		return
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if _, known := n.names[name]; known {
@@ -59,6 +64,12 @@ func (n *notices) take() (names []string, since time.Time, all bool) {
 	n.names, n.bytes, n.all = nil, 0, false
 	n.mu.Unlock()
 	return slices.Collect(maps.Keys(taken)), since, all
+}
+
+func (n *notices) isEmpty() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.names) == 0 && !n.all
 }
 
 func (n *notices) size() (names, bytes int) {

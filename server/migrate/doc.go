@@ -44,7 +44,8 @@
 //
 // # The verdict
 //
-// Each way ends with a second opinion: a sample that is read by plain commands at both sides (sample.go).
+// Each way ends with a second opinion: a sample that is read by plain commands at both sides (sample.go). A move also
+// tracks its target, and compares the keys again that others have changed there (lookout.go).
 //
 // # The copier
 //

@@ -35,6 +35,9 @@ type applier struct {
 	rehearsed keySet // the large keys that the forecast of the pause includes
 	repaired  int64
 	sample    *sample
+
+	lookout       *lookout // of the writer
+	usedDatabases []int    // see noteDatabase
 }
 
 func newApplier(ctx context.Context, f *follower) *applier {
@@ -67,6 +70,7 @@ func (f *follower) apply(ctx context.Context) error {
 		}
 		p, _ = f.spool.state()
 	}
+	a.beginLookout()
 	stream := &spoolReader{spool: f.spool, at: p.Applied}
 	defer func() { stream.file.Close() }()
 	takes := f.to.abilities()
@@ -103,10 +107,17 @@ func (a *applier) step() error {
 		return errors.New("the source has taken a write")
 	}
 	idle := 100 * time.Millisecond
-	if !a.watching.Load() && a.hasWork() && time.Now().After(a.calm) {
-		if err := a.verifySome(); isFatal(err) {
+	if !a.watching.Load() && time.Now().After(a.calm) {
+		var err error
+		if a.lookout.isDue() {
+			err = a.verifyNoticed()
+		}
+		if err == nil && a.hasWork() {
+			idle, err = 0, a.verifySome()
+		}
+		if isFatal(err) {
 			return err
-		} else if idle = 0; err != nil {
+		} else if err != nil {
 			a.show(func(s *Status) { s.Problem, s.problemAt = err.Error(), time.Now() })
 			a.stayCalm(time.Second)
 		}
@@ -201,6 +212,9 @@ func (a *applier) take(unit []command) error {
 		}
 		if a.watching.Load() {
 			continue
+		}
+		for _, k := range c.keys {
+			a.noteDatabase(k.db)
 		}
 		switch a.doubt(c); {
 		case c.refused != nil:

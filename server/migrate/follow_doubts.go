@@ -24,6 +24,7 @@ type doubts struct {
 	// again, so they wait for the cut-over.
 	touched keySet
 	large   keySet // too large for DUMP; a scan compares them at the cut-over
+	foreign keySet // touched only by a notice of the target, so a difference is the write of another client
 	refused map[key]error
 	losses  losses // as of the last comparison of each key; a write of one touches it
 	// observed has the keys that are being read from the source, and whether the stream has written them meanwhile.
@@ -49,13 +50,14 @@ type passStep struct {
 }
 
 func newDoubts() doubts {
-	return doubts{suspect: keySet{}, touched: keySet{}, large: keySet{}, refused: map[key]error{}, losses: losses{}, expiringNames: newExpiringNames()}
+	return doubts{suspect: keySet{}, touched: keySet{}, large: keySet{}, foreign: keySet{},
+		refused: map[key]error{}, losses: losses{}, expiringNames: newExpiringNames()}
 }
 
 // beginPass puts all keys in doubt.
 func (d *doubts) beginPass() {
 	d.pass, d.trustsLengths = pass{}, false
-	d.suspect, d.touched, d.losses = keySet{}, keySet{}, losses{}
+	d.suspect, d.touched, d.foreign, d.losses = keySet{}, keySet{}, keySet{}, losses{}
 }
 
 func (d *doubts) hasWork() bool {
@@ -109,6 +111,7 @@ func (d *doubts) doubt(c command) {
 		}
 	}
 	for _, k := range c.keys {
+		delete(d.foreign, k)
 		if c.deadline > 0 || c.fieldDeadline > 0 || c.reach == expires {
 			d.expires(k.name)
 		}
@@ -141,7 +144,15 @@ func (d *doubts) clear(k key) {
 	delete(d.suspect, k)
 	delete(d.touched, k)
 	delete(d.large, k)
+	delete(d.foreign, k)
 	delete(d.refused, k)
+}
+
+// mayDiffer reports whether a key can differ although only the move has written it.
+func (d *doubts) mayDiffer(k key) bool {
+	_, suspect := d.suspect[k]
+	_, touched := d.touched[k]
+	return suspect || touched || d.mayExpire(k.name)
 }
 
 // isDoubted reports whether more than the pass asks for a key.

@@ -62,5 +62,6 @@ func (a *applier) verifyLarge(k key) error {
 	a.losses.set(k, v.loss)
 	delete(a.large, k)
 	delete(a.touched, k)
+	delete(a.foreign, k)
 	return nil
 }

@@ -83,10 +83,14 @@ func firstKeys(set keySet) iter.Seq[key] {
 func (a *applier) continuePass() (err error) {
 	p := &a.pass
 	if !p.begun {
+		if err := a.writer.once(func(*client.Conn) error { return nil }); err != nil { // the lookout comes first
+			return err
+		}
 		return a.atSource(func(c *client.Conn) error {
 			dbs, keys, err := findDatabases(c, a.Databases)
 			*p = pass{begun: err == nil, cursor: "0", total: keys}
 			for _, db := range dbs {
+				a.noteDatabase(db)
 				p.steps = append(p.steps, passStep{db: db})
 			}
 			for _, db := range a.to.dbs.all() {
@@ -395,7 +399,14 @@ func (a *applier) rewrite(db int, differ []value) error {
 	if len(differ) == 0 {
 		return nil
 	}
-	err := a.verifier.once(func(c *client.Conn) (err error) {
+	for i := range differ {
+		k := key{db, string(differ[i].name)}
+		if _, is := a.foreign[k]; is {
+			a.lookout.noteOverwritten(k)
+			delete(a.foreign, k)
+		}
+	}
+	err := a.writer.onceWithEveryone(func(c *client.Conn) (err error) {
 		a.repaired += int64(len(differ))
 		differ, err = write(c, db, differ)
 		return err

@@ -53,6 +53,7 @@ func (e *ending) check(ctx context.Context, g *group.Group, notes io.Writer) err
 // watch ends all writes to the target.
 func (a *applier) watch() error {
 	a.watching.Store(true)
+	a.endLookout()
 	return a.confirm()
 }
 

@@ -124,12 +124,12 @@ func (m *mover) copy(ctx context.Context, resumes bool) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	c := newCopier(m.notes)
-	to := &toCluster{clusterSide{c: c, cluster: m.to, name: "kvstore"}, m}
+	to := &toCluster{clusterSide{c: c, cluster: m.to, name: "kvstore"}, m, &lookout{to: m.to, notes: m.notes}, map[string]bool{}}
+	c.expiring = newExpiringNames()
 	if c.to = to; m.old != nil {
 		c.from, to.name = &fromCluster{clusterSide: clusterSide{c: c, cluster: m.old, name: "the old cluster"}}, "the new cluster"
 	} else {
 		c.from = &fromRedis{redisSide: redisSide{c: c, servers: m.from}, target: m.to, dir: m.Dir, file: m.memory(processesFile, resumes)}
-		c.expiring = newExpiringNames()
 		m.helpers.Go(func() { m.from.seekReplicas(ctx) })
 		m.helpers.Go(func() {
 			for ; ctx.Err() == nil; _ = sleep(ctx, time.Second) {

@@ -3,6 +3,7 @@ package migrate
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -125,13 +126,14 @@ func forecast(took time.Duration, large *examples) string {
 // settle makes keys and libraries equal, and lists what it leaves out or changes.
 func (m *mover) settle(s *session) (leftOut string, err error) {
 	var mu sync.Mutex
-	refused, lost := refusals{}, losses{}
+	refused, lost, foreign := refusals{}, losses{}, ""
 	err = m.onAll(s.ctx, func(a *applier) error {
 		err := a.settle()
 		mu.Lock()
 		defer mu.Unlock()
 		a.listRefused(refused)
 		maps.Copy(lost, a.losses)
+		foreign += a.lookout.warnings()
 		return err
 	})
 	if err == nil {
@@ -139,11 +141,11 @@ func (m *mover) settle(s *session) (leftOut string, err error) {
 	}
 	switch {
 	case err != nil || len(refused) == 0:
-		return lost.String(), err
+		return lost.String() + foreign, err
 	case !m.Skip:
 		return "", fatal{refused.check(nil, false)}
 	}
-	return "left out:\n" + refused.String() + lost.String(), nil
+	return "left out:\n" + refused.String() + lost.String() + foreign, nil
 }
 
 // passing turns an error that may pass into errNotNow, and shows it. That also delays the next attempt.
@@ -178,6 +180,12 @@ func (a *applier) rehearse() (took time.Duration, err error) {
 // verifySmall verifies the keys in doubt. The large ones among them move to their own set.
 func (a *applier) verifySmall() error {
 	err := cmp.Or(a.catchUp(), a.verifier.whole())
+	if err == nil {
+		err = a.verifyNoticed()
+	}
+	if err == nil && !a.pass.done {
+		err = errors.New("waiting for another comparison of all keys")
+	}
 	for _, keys := range []iter.Seq[key]{maps.Keys(a.suspect), maps.Keys(a.touched), maps.Keys(a.refused)} {
 		if err == nil {
 			err = a.verifyAll(keys)
@@ -250,8 +258,8 @@ func (a *applier) witnesses() witnesses {
 // attest is the last check before a verdict. A write to either side explains a difference in the sample, so it is
 // reported first.
 func (a *applier) attest() error {
-	ofSample := a.sample.confirm(a.witnesses())
-	return cmp.Or(a.confirm(), ofSample)
+	ofSample, ofTarget := a.sample.confirm(a.witnesses()), a.confirmTarget()
+	return cmp.Or(a.confirm(), ofTarget, ofSample)
 }
 
 // confirm checks that nothing has happened since settle began.

@@ -15,6 +15,7 @@ func (m *mover) scan(s *session) error {
 	for shard := range m.from.shards {
 		a := newApplier(s.ctx, &follower{mover: m, shard: shard})
 		defer a.close()
+		a.beginLookout()
 		appliers = append(appliers, a)
 	}
 	keys, err := m.copyAndCompare(appliers)
@@ -55,11 +56,11 @@ func (m *mover) copyAndCompare(appliers []*applier) (keys int64, err error) {
 	repaired := int64(0)
 	for _, a := range appliers {
 		w := a.witnesses()
-		err = cmp.Or(err, a.sample.rehearse(w), a.sample.confirm(w))
+		err = cmp.Or(err, a.sample.rehearse(w), a.sample.confirm(w), a.verifyNoticed(), a.resolve(func() {}))
 		keys, repaired = keys+a.pass.keys, repaired+a.repaired
 	}
 	if repaired > 0 {
-		err = fmt.Errorf("the source has changed in %s during the copy; stop its writers, and repeat the command with --replace", counted(repaired, "key"))
+		err = fmt.Errorf("the source or kvstore has changed in %s during the copy; stop their writers, and repeat the command with --replace", counted(repaired, "key"))
 	}
 	if err != nil {
 		return keys, withCompared(err, keys)
@@ -81,27 +82,36 @@ func (m *mover) countWrites(ctx context.Context) counts {
 	return all
 }
 
-// scan makes one pass, and verifies what that leaves in doubt.
-func (a *applier) scan(bar *bar) (err error) {
+// scan is resolve with a bar.
+func (a *applier) scan(bar *bar) error {
 	bar.ofKeys = true
-	for failures := 0; !a.pass.done || len(a.suspect)+len(a.large) > 0; {
+	return bar.end(a.resolve(func() {
+		bar.total = a.pass.total
+		bar.set(a.pass.keys)
+	}))
+}
+
+// resolve completes the pass, and verifies what that leaves in doubt. It calls progress after each batch.
+func (a *applier) resolve(progress func()) (err error) {
+	for failures := 0; !a.pass.done || len(a.suspect)+len(a.touched)+len(a.large) > 0; {
 		const mostFailures = 60
-		if err = sleepUntil(a.ctx, a.calm); err == nil {
-			err = a.verifySome()
+		if err = sleepUntil(a.ctx, a.calm); err == nil && a.lookout.isDue() {
+			err = a.verifyNoticed()
 		}
-		for k := range a.large {
-			if err == nil {
-				err = a.verifyLarge(k)
-			}
+		if err == nil {
+			err = cmp.Or(a.verifySome(), a.verifyAll(firstKeys(a.touched)))
 		}
-		if bar.total = a.pass.total; err == nil {
+		if err == nil {
+			err = a.verifyAllLarge()
+		}
+		if err == nil {
 			failures = 0
-			bar.set(a.pass.keys)
+			progress()
 		} else if failures++; failures == mostFailures || isFatal(err) || a.ctx.Err() != nil {
 			break
 		} else {
 			a.stayCalm(a.to.settle)
 		}
 	}
-	return bar.end(err)
+	return err
 }

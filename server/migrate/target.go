@@ -231,14 +231,28 @@ type session struct {
 	*target
 	ctx      context.Context
 	conn     *client.Conn
-	everyone bool // reads ask all replicas
+	everyone bool     // reads ask all replicas
+	lookout  *lookout // tracks each connection; may be nil
 }
 
 func (t *target) session(ctx context.Context) *session { return &session{target: t, ctx: ctx} }
 
 func (s *session) close() {
+	s.lookout.detach()
 	s.conn.Close()
 	s.conn = nil
+}
+
+func (s *session) connect() (err error) {
+	var host string
+	switch s.conn, host, err = s.dial(s.ctx); {
+	case err != nil:
+	case s.everyone:
+		_, err = s.conn.Do("QUORUM", "SET", "R", "all")
+	case s.lookout != nil:
+		err = s.lookout.attach(s.ctx, s.conn, host)
+	}
+	return err
 }
 
 // once runs fn with a connection, and closes that after an error of the link.
@@ -247,10 +261,7 @@ func (s *session) once(fn func(c *client.Conn) error) (err error) {
 		return context.Cause(s.ctx)
 	}
 	if s.conn == nil {
-		if s.conn, _, err = s.dial(s.ctx); err == nil && s.everyone {
-			_, err = s.conn.Do("QUORUM", "SET", "R", "all")
-		}
-		if err != nil {
+		if err := s.connect(); err != nil {
 			s.close()
 			return err
 		}
@@ -260,6 +271,21 @@ func (s *session) once(fn func(c *client.Conn) error) (err error) {
 		s.close()
 	}
 	return err
+}
+
+// onceWithEveryone is once for a session that otherwise has the configured levels.
+func (s *session) onceWithEveryone(fn func(c *client.Conn) error) error {
+	return s.once(func(c *client.Conn) error {
+		if _, err := c.Do("QUORUM", "SET", "R", "all"); err != nil {
+			return err
+		}
+		err := fn(c)
+		if err != nil && !isReply(err) {
+			return err
+		}
+		_, failed := c.Do("QUORUM", "RESET")
+		return cmp.Or(failed, err)
+	})
 }
 
 // retry repeats fn while it fails with errors that pass. fn must be safe to repeat.

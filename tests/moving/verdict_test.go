@@ -50,3 +50,47 @@ func TestVerdictDoesNotRestOnDump(t *testing.T) {
 		s.export("--from", lie(s, s.target, s.node.Client)).expect(s, 1, refusal)
 	}}, nil)
 }
+
+func TestOtherClientsOfTheTarget(t *testing.T) {
+	t.Parallel()
+	const keys = 5000 // so that the sample has few of them
+	both := func(fn func(s *scene)) scenes {
+		begin := func(s *scene) {
+			if _, err := s.source.All(sets(0, keys)); err != nil {
+				s.Fatal(err)
+			}
+			s.source.do("MSET", "changed", 1, "deleted", 1)
+			s.follow()
+			fn(s)
+			s.expectInt(keys+2, "DBSIZE")
+		}
+		return scenes{"as a replica": begin, "by tracking": func(s *scene) {
+			s.source = startRedis(s, s.program, "", managed...)
+			begin(s)
+		}}
+	}
+	t.Run("writes", func(t *testing.T) {
+		play(t, both(func(s *scene) {
+			s.target.do("INCR", "changed")
+			s.target.do("MOVE", "deleted", 7)
+			s.finish().expect(s, 0, "another client has written to kvstore", `"changed"`, `"deleted"`, "safe to switch")
+			s.expectInt(1, "INCRBY", "changed", 0)
+			s.expectInt(1, "COPY", "deleted", "deleted", "DB", 7)
+		}), nil)
+	})
+	t.Run("a flush", func(t *testing.T) {
+		play(t, both(func(s *scene) {
+			s.target.do("FLUSHALL")
+			s.finish().expect(s, 0, "safe to switch")
+		}), nil)
+	})
+	t.Run("they go on", func(t *testing.T) {
+		play(t, nil, both(func(s *scene) {
+			finish := s.finish()
+			for !finish.hasEnded() {
+				s.target.do("INCR", "changed")
+			}
+			finish.expect(s, 1, "not safe to switch", `"changed"`)
+		}))
+	})
+}
