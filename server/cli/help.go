@@ -62,7 +62,7 @@ Sentinel.
   --db FROM[:TO]   moves only database FROM, as TO, and touches no other. Users
                    and libraries are only added. finish still pauses all
                    databases of the source
-  --replace        accepts a target with keys, and deletes them
+  --replace        accepts a target with keys, and flushes it
   --skip           leaves out the keys that kvstore cannot take
   --scan           copies once, and ends; the writers must be stopped
   --any-version    tries to read a snapshot in a newer format

@@ -24,7 +24,12 @@ func (k *toCluster) connect(ctx context.Context) error {
 }
 
 func (k *toCluster) admit(ctx context.Context, resumes bool) error {
-	k.reviewUsers(ctx)
+	s := k.cluster.session(ctx)
+	defer s.close()
+	if err := k.m.makeRoom(s); err != nil {
+		return err
+	}
+	k.m.access.review(s, true)
 	if k.m.hasCopy.Store(true); resumes { // the last writes of the former process may still begin
 		return sleep(ctx, k.cluster.settle)
 	}
@@ -159,11 +164,7 @@ func (k *toCluster) copyLibraries(ctx context.Context, refused refusals) error {
 }
 
 func (k *toCluster) review(ctx context.Context) string {
-	return k.reviewUsers(ctx) + k.lookout.warnings()
-}
-
-func (k *toCluster) reviewUsers(ctx context.Context) string {
 	s := k.cluster.session(ctx)
 	defer s.close()
-	return k.m.access.review(s, true)
+	return k.m.access.review(s, true) + k.lookout.warnings()
 }

@@ -50,6 +50,7 @@ type mover struct {
 	misfits   *misfits
 	helpers   sync.WaitGroup // of supervise
 	record    record
+	replaces  bool        // the target has keys from before the move
 	hasCopy   atomic.Bool // the target may have keys of the source
 	switched  atomic.Bool // the cut-over is complete
 	held      *hold       // by that cut-over; valid once switched is set
@@ -93,9 +94,11 @@ func Move(ctx context.Context, o MoveOptions) (err error) {
 	if err := m.check(s); err != nil {
 		return err
 	}
-	if _, err := s.requireEmpty(o.Replace || resumes, "they are deleted"); err != nil {
+	isEmpty, err := s.requireEmpty(o.Replace || resumes, "they are deleted")
+	if err != nil {
 		return err
 	}
+	m.replaces = !isEmpty && !resumes
 	switch way, err := m.wayFor(ctx, resumes); {
 	case err != nil:
 		return err
@@ -105,6 +108,20 @@ func Move(ctx context.Context, o MoveOptions) (err error) {
 		return m.copy(ctx, resumes)
 	}
 	return m.scan(s)
+}
+
+// makeRoom comes before the first write. It flushes the keys that the move replaces, because a flush leaves a
+// checkpoint. Without that right the first pass deletes them one by one.
+func (m *mover) makeRoom(s *session) error {
+	if !m.replaces {
+		return nil
+	}
+	err := s.flush()
+	if isDenial(err) {
+		fmt.Fprintf(m.notes, "warning: kvstore refuses a flush (%v), so it keeps no checkpoint of the keys that the move deletes\n", err)
+		return nil
+	}
+	return err
 }
 
 // openOld opens a source that is kvstore as a cluster.
@@ -267,12 +284,16 @@ func (m *mover) follow(outer context.Context, resumes bool) error {
 
 // begin comes before the first write, once all snapshots are known to be good.
 func (m *mover) begin(ctx context.Context, stop func(error), begun chan<- struct{}) {
-	if err := writeJSON(m.path(recordFile), m.record, true); err != nil {
-		stop(onDisk(err))
-		return
-	}
 	s := m.to.session(ctx)
 	defer s.close()
+	err := m.makeRoom(s)
+	if err == nil {
+		err = onDisk(writeJSON(m.path(recordFile), m.record, true))
+	}
+	if err != nil {
+		stop(err)
+		return
+	}
 	if resumes := m.hasCopy.Swap(true); !resumes { // otherwise supervise copies them, once the source is known to be the same
 		m.access.review(s, true)
 	}

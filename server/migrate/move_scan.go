@@ -11,6 +11,9 @@ import (
 func (m *mover) scan(s *session) error {
 	isAsked, before := m.Scan, m.countWrites(s.ctx)
 	m.Scan = true
+	if err := m.makeRoom(s); err != nil {
+		return err
+	}
 	var appliers []*applier
 	for shard := range m.from.shards {
 		a := newApplier(s.ctx, &follower{mover: m, shard: shard})

@@ -1,6 +1,7 @@
 package moving
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -93,4 +94,27 @@ func TestOtherClientsOfTheTarget(t *testing.T) {
 			finish.expect(s, 1, "not safe to switch", `"changed"`)
 		}))
 	})
+}
+
+func TestReplaceLeavesACheckpoint(t *testing.T) {
+	t.Parallel()
+	replace := func(move func(s *scene)) func(*scene) {
+		return func(s *scene) {
+			s.source.do("SET", "new", 1)
+			s.target.do("SET", "old", 1)
+			move(s)
+			expectEqual(s, s.target, s.source.conn)
+			if found, _ := filepath.Glob(filepath.Join(s.node.Data(), "flushed-*")); len(found) != 1 {
+				s.Errorf("the checkpoints are %q", found)
+			}
+		}
+	}
+	play(t, scenes{
+		"as a replica": replace(func(s *scene) { s.follow("--replace") }),
+		"scan":         replace(func(s *scene) { s.start("--replace", "--scan").expect(s, 0) }),
+		"by tracking": replace(func(s *scene) {
+			s.source.do("ACL", "SETUSER", "default", "-psync")
+			s.follow("--replace")
+		}),
+	}, nil)
 }
