@@ -150,4 +150,9 @@ func TestTheChecklistWorksAsAWhole(t *testing.T) {
 		n.Launch()
 	}
 	p.awaitReply("jobs", "JOBS-PASSWORD", "-n 1 TYPE bull:mail:completed", "zset")
+
+	p.await("in sync", process.Binary(), "status", "--in-sync", "--admin.listen="+leader.Admin)
+	terminal := p.openTerminal()
+	terminal.typePage("docs/operate/slow.md")
+	terminal.typePage("docs/start/moving.md")
 }

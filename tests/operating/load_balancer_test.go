@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"kvstore/config"
+	"kvstore/tests/lab"
 	"kvstore/tests/process"
 )
 
@@ -107,4 +108,36 @@ func TestHAProxyDrainsANodeThatStops(t *testing.T) {
 	nodes[0].Signal(syscall.SIGTERM)
 	awaitServers(t, address, 2)
 	c.Expect("SET k v", "OK")
+}
+
+// The nodes announce addresses that the export cannot reach, as in a network of containers.
+func TestWayBackNeedsOnlyTheProxy(t *testing.T) {
+	t.Parallel()
+	nodes := process.Cluster(t, 3, append([]string{"server.announce=" + process.FreeAddress(t)}, fewPartitions...)...)
+	proxy, address, dir := startHAProxy(t, nodes), process.FreeAddress(t), t.TempDir()
+	redis := &lab.Server{Name: "redis-server", Dir: t.TempDir()}
+	if err := redis.RunRedis(t.Context(), address); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(redis.Kill)
+	awaitServers(t, proxy, 3)
+	export := &lab.Server{Name: "export", Dir: dir, Output: t.Output(),
+		Command: []string{process.Binary(), "export", "--from", proxy, "--to", address, "--follow"}}
+	if err := export.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(export.Kill)
+	copied := process.Dial(t, address)
+	awaitReply(t, copied, "GET k", "v")
+	mustRun(t, "move", "finish", "--dir", filepath.Join(dir, "kvstore-move"))
+	for _, n := range nodes {
+		process.Dial(t, n.Client).Send("SET late 1")
+		awaitReply(t, process.Dial(t, n.Client), "INFO clients", "blocked_clients:1")
+	}
+	for _, n := range nodes {
+		n.Kill()
+	}
+	if process.Await(t, func() bool { return !export.Running() }, func() string { return "the export goes on" }); export.ExitCode() != 0 {
+		t.Error("the export is not complete")
+	}
 }
