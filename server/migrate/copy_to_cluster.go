@@ -101,7 +101,7 @@ func (k *toCluster) equalize(ctx context.Context, db int, keys []dumped) error {
 	if differ = withExpiring(differ, unknown); len(differ) == 0 {
 		return nil
 	}
-	if _, err := write(k.node().Conn, db, differ); err != nil {
+	if err := amend(k.node().Conn, db, differ); err != nil {
 		if isUncertain(err) {
 			_ = sleep(ctx, k.cluster.settle) // it must not overtake the next copy
 		}

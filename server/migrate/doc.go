@@ -6,8 +6,9 @@
 //
 // A value is a key with a function that yields its elements. It comes from a file, from DUMP, or from
 // the commands of its type, if the server refuses DUMP or is not known to dump exactly (value_read.go).
-// Writing a value begins with DEL or is a SET, so any failed write is repaired by writing the
-// value again. Two values are compared by their digests, so no collection has to fit in memory.
+// Writing a value begins with DEL, is a SET, or begins with a read of what is there (value_patch.go). So any failed
+// write is repaired by writing the value again. Two values are compared by their digests, so no collection has to fit
+// in memory.
 //
 // # Databases
 //

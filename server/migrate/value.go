@@ -191,34 +191,45 @@ func (v *value) appendElements(c *client.Commands, elements []rdb.Element) {
 	}
 }
 
-// writeLarge writes a large collection batch by batch.
-func (v *value) writeLarge(c *client.Conn, db int) (failed error) {
+// inBatches sends the commands that appendBatch makes of the chosen elements of a collection.
+func inBatches(c *client.Conn, each func(func(rdb.Element)) error, appendBatch func(*client.Commands, []rdb.Element), isChosen func(rdb.Element) bool) (failed error) {
 	var commands client.Commands
 	var batch []rdb.Element
 	size := 0
 	flush := func() {
-		if len(batch) > 0 {
-			v.appendElements(&commands, batch)
-			v.appendDeadline(&commands) // a write that ends early must not leave a key without it
-		}
+		appendBatch(&commands, batch)
 		failed = run(c, &commands)
 		commands.Reset()
 		batch, size = batch[:0], 0
 	}
-	commands.Begin("SELECT", 1).Int(int64(db)).Begin("DEL", 1).Arg(v.name)
-	err := v.each(func(e rdb.Element) {
-		if failed != nil {
+	err := each(func(e rdb.Element) {
+		if failed != nil || !isChosen(e) {
 			return
 		}
 		if batch, size = append(batch, e), size+len(e.Text)+len(e.Value); len(batch) == batchElements || size > batchBytes {
 			flush()
 		}
 	})
-	if err != nil || failed != nil {
-		return cmp.Or(failed, err)
+	if err == nil && len(batch) > 0 {
+		flush()
 	}
-	flush()
-	return failed
+	return cmp.Or(failed, err)
+}
+
+// writeLarge writes a large collection batch by batch.
+func (v *value) writeLarge(c *client.Conn, db int) error {
+	var commands client.Commands
+	if err := run(c, commands.Begin("SELECT", 1).Int(int64(db)).Begin("DEL", 1).Arg(v.name)); err != nil {
+		return err
+	}
+	return inBatches(c, v.each, v.appendBatch, func(rdb.Element) bool { return true })
+}
+
+// appendBatch appends some elements of a large collection. A write that ends early must not leave its key without a
+// deadline.
+func (v *value) appendBatch(c *client.Commands, elements []rdb.Element) {
+	v.appendElements(c, elements)
+	v.appendDeadline(c)
 }
 
 // write writes values to a database. It returns those that it must write again, and why.

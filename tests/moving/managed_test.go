@@ -211,3 +211,28 @@ func TestMoveFromKvstore(t *testing.T) {
 	source.do("SET", "late", 1)
 	s.move.expect(t, 1, "the old cluster has taken writes", `"late"`)
 }
+
+func TestOnlyChangedElementsOfLargeKeysAreWritten(t *testing.T) {
+	t.Parallel()
+	play(t, scenes{"by tracking": func(s *scene) {
+		from, last := s.source.conn, "21000x"
+		for _, command := range []string{"HSET", "SADD", "ZADD"} {
+			grow(from, command, command, 21_000, 1)
+		}
+		from.do("PEXPIREAT", "SADD", far)
+		s.follow()
+		s.target.do("CONFIG", "RESETSTAT")
+		for _, change := range [][]any{
+			{"HSET", "HSET", 1, "changed", "new", 1}, {"HDEL", "HSET", 2}, {"PEXPIREAT", "HSET", far},
+			{"SADD", "SADD", "new"}, {"SREM", "SADD", last}, {"PERSIST", "SADD"},
+			{"ZADD", "ZADD", 0.5, "1x", 7, "new"}, {"ZREM", "ZADD", last},
+		} {
+			from.do(change...)
+		}
+		s.finish().expect(s, 0, "safe to switch")
+		expectEqual(s, s.target, from)
+		if calls := s.target.do("INFO", "commandstats").Fields()["cmdstat_del"]; calls != "" {
+			s.Errorf("keys were written whole: DEL has %s", calls)
+		}
+	}}, nil, managed...)
+}
