@@ -71,7 +71,7 @@ func (k *toCluster) survey(ctx context.Context) (stock, error) {
 	return stock{dbs: dbs, absent: k.absent}, err
 }
 
-func (k *toCluster) mayEvict() bool { return k.cluster.isCache() }
+func (k *toCluster) mayEvict() bool { return k.lookout.isCache }
 
 func (k *toCluster) notePass() error { return nil }
 

@@ -20,6 +20,7 @@ type lookout struct {
 	tracker *tracker  // nil without a connection
 	hasRun  bool      // a tracker was opened before
 	takenAt time.Time // of the last notices
+	isCache bool      // at that time; the move itself may advise the operator to make it one
 
 	overwritten examples // keys that only another client can have changed
 }
@@ -58,9 +59,11 @@ func (l *lookout) isDue() bool {
 func (l *lookout) take() (names [][]byte, dbs []int, all bool, err error) {
 	t := l.tracker
 	l.takenAt = time.Now()
-	if _, err := t.Do("PING"); err != nil && !isDenial(err) { // tracking ends with this connection
+	memory, err := t.Info("memory") // it also shows that the connection lives, with which tracking ends
+	if err != nil {
 		return nil, nil, false, err
 	}
+	l.isCache = cacheLimitOf(memory) != ""
 	if err := t.awaitNotices(); err != nil {
 		return nil, nil, false, err
 	}
@@ -71,7 +74,7 @@ func (l *lookout) take() (names [][]byte, dbs []int, all bool, err error) {
 	for _, name := range taken {
 		names = append(names, []byte(name))
 	}
-	if dbs, _, err = t.dbs.counted(t.Conn); err == nil && l.to.isCache() {
+	if dbs, _, err = t.dbs.counted(t.Conn); err == nil && l.isCache {
 		names, err = t.existing(dbs, names)
 	}
 	if err != nil {

@@ -252,7 +252,7 @@ func (a *applier) witnesses() witnesses {
 			return all, err
 		}
 	}
-	return witnesses{at(a.atSource, a.Databases), at(a.verifier.once, a.to.dbs.Selection), a.to.isCache()}
+	return witnesses{at(a.atSource, a.Databases), at(a.verifier.once, a.to.dbs.Selection), a.lookout.isCache}
 }
 
 // attest is the last check before a verdict. A write to either side explains a difference in the sample, so it is

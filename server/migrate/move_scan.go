@@ -58,8 +58,9 @@ func (m *mover) copyAndCompare(appliers []*applier) (keys int64, err error) {
 	}
 	repaired := int64(0)
 	for _, a := range appliers {
-		w := a.witnesses()
-		err = cmp.Or(err, a.sample.rehearse(w), a.sample.confirm(w), a.verifyNoticed(), a.resolve(func() {}))
+		if err == nil {
+			err = a.attestScan()
+		}
 		keys, repaired = keys+a.pass.keys, repaired+a.repaired
 	}
 	if repaired > 0 {
@@ -83,6 +84,15 @@ func (m *mover) countWrites(ctx context.Context) counts {
 		}
 	}
 	return all
+}
+
+// attestScan compares the sample, and the keys that have changed in the target since their comparison.
+func (a *applier) attestScan() error {
+	if err := cmp.Or(a.verifyNoticed(), a.resolve(func() {})); err != nil {
+		return err
+	}
+	w := a.witnesses()
+	return cmp.Or(a.sample.rehearse(w), a.sample.confirm(w))
 }
 
 // scan is resolve with a bar.

@@ -98,9 +98,7 @@ func (t *target) learn(ctx context.Context) error {
 	t.id, t.settle = info["ring_cluster_id"], timeout+500*time.Millisecond
 	t.clustered = info["redis_mode"] == "cluster"
 	t.noteMembers(info)
-	if info["maxmemory"] != "0" && strings.HasSuffix(info["maxmemory_policy"], "-lru") {
-		t.cacheLimit = info["maxmemory_human"]
-	}
+	t.cacheLimit = cacheLimitOf(info)
 	limit, _ := c.Do("CONFIG", "GET", "proto-max-bulk-len") // a user may lack the right
 	t.maxValue, _ = strconv.Atoi(string(limit.Item(1).Text))
 	if room, _ := strconv.Atoi(info["memory_room"]); room > 0 {
@@ -117,11 +115,17 @@ func (t *target) abilities() abilities {
 	return abilities{has: func(name string) bool { return t.commands[name] }, limits: t.limits}
 }
 
-func (t *target) isCache() bool { return t.cacheLimit != "" }
+// cacheLimitOf reads target.cacheLimit from INFO memory.
+func cacheLimitOf(info map[string]string) string {
+	if info["maxmemory"] == "0" || !strings.HasSuffix(info["maxmemory_policy"], "-lru") {
+		return ""
+	}
+	return info["maxmemory_human"]
+}
 
 // warnOfEviction says that a comparison does not notice a key that is evicted later.
 func (t *target) warnOfEviction(out io.Writer) {
-	if t.isCache() {
+	if t.cacheLimit != "" {
 		fmt.Fprintf(out, "warning: kvstore is a cache of %s, and evicts keys near that size, also after their comparison; "+
 			"to keep all, use CONFIG SET maxmemory 0 at each node\n", t.cacheLimit)
 	}

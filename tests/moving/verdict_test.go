@@ -85,6 +85,16 @@ func TestOtherClientsOfTheTarget(t *testing.T) {
 			s.finish().expect(s, 0, "safe to switch")
 		}), nil)
 	})
+	t.Run("a cache may lack keys", func(t *testing.T) {
+		play(t, scenes{"also if it has just become one": func(s *scene) {
+			s.source.do("SET", "evicted", 1)
+			s.follow()
+			s.target.do("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", "1gb")
+			s.target.do("DEL", "evicted")
+			s.finish().expect(s, 0, "kvstore evicts keys")
+			s.expectInt(0, "DBSIZE")
+		}}, nil)
+	})
 	t.Run("they go on", func(t *testing.T) {
 		play(t, nil, both(func(s *scene) {
 			finish := s.finish()
