@@ -118,6 +118,11 @@ func (m *mover) tryMaster(ctx context.Context, of *shard, t *trial) error {
 		_ = sleep(ctx, retryPause) // track fails too
 		at, err = m.from.track(ctx, of, new(notices))
 	}
+	if full, _ := errors.AsType[client.Error](err); full.Code() == "OOM" { // a full Redis 8.8 refuses SUBSCRIBE, which the other ways do not need
+		if at, err = m.from.track(ctx, of, nil); err == nil {
+			at.untracked = full
+		}
+	}
 	if err != nil {
 		return err
 	}
