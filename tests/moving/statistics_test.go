@@ -13,6 +13,18 @@ import (
 
 // relay returns an address that passes commands to a server. A command that begins with a key of instead is replaced.
 func relay(t *testing.T, to string, instead map[string]string) string {
+	return relayBy(t, to, func(args [][]byte) [][]byte {
+		for old, other := range instead {
+			if bytes.HasPrefix(bytes.Join(args, []byte(" ")), []byte(old)) {
+				return bytes.Split([]byte(other), []byte(" "))
+			}
+		}
+		return args
+	})
+}
+
+// relayBy returns an address that passes to a server what change makes of each command.
+func relayBy(t *testing.T, to string, change func(args [][]byte) [][]byte) string {
 	socket, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -29,13 +41,8 @@ func relay(t *testing.T, to string, instead map[string]string) string {
 		running.Go(func() { _, _ = io.Copy(near, far); near.Close() })
 		commands := client.Reader{From: near}
 		for args, err := commands.Command(); err == nil; args, err = commands.Command() {
-			for old, other := range instead {
-				if bytes.HasPrefix(bytes.Join(args, []byte(" ")), []byte(old)) {
-					args = bytes.Split([]byte(other), []byte(" "))
-				}
-			}
 			var one client.Commands
-			one.Add(args)
+			one.Add(change(args))
 			_, _ = far.Write(one.Bytes) // the copy fails too
 		}
 	}

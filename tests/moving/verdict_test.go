@@ -3,6 +3,7 @@ package moving
 import (
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -95,15 +96,29 @@ func TestOtherClientsOfTheTarget(t *testing.T) {
 			s.expectInt(0, "DBSIZE")
 		}}, nil)
 	})
-	t.Run("they go on", func(t *testing.T) {
-		play(t, nil, both(func(s *scene) {
-			finish := s.finish()
-			for !finish.hasEnded() {
-				s.target.do("INCR", "changed")
+}
+
+// The move lists the users of the source after its last comparison, just before the verdict.
+func TestLastCheckOfAMoveSeesAWriteToTheTarget(t *testing.T) {
+	t.Parallel()
+	writeLate := func(s *scene) {
+		var mu sync.Mutex
+		writer := dial(s, s.node.Client)
+		s.source.do("SET", "k", 0)
+		s.follow("--from", relayBy(s.T, s.source.address, func(args [][]byte) [][]byte {
+			mu.Lock()
+			defer mu.Unlock()
+			if string(args[0]) == "ACL" {
+				_, _ = writer.Do("INCR", "other") // it fails at the end of the test
 			}
-			finish.expect(s, 1, "not safe to switch", `"changed"`)
+			return args
 		}))
-	})
+		s.finish().expect(s, 1, "not safe to switch", `"other"`)
+	}
+	play(t, scenes{"as a replica": writeLate, "by tracking": func(s *scene) {
+		s.source = startRedis(s, s.program, "", managed...)
+		writeLate(s)
+	}}, nil)
 }
 
 func TestReplaceLeavesACheckpoint(t *testing.T) {
