@@ -19,7 +19,7 @@ SIDE_BY_SIDE := -timeout 30m -p $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 # The profile makes a build take much longer, so it has a name that go does not find by itself.
 PROFILE := benchmarks/cpu.pgo
 
-.PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-helm test-kubernetes manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos differ soak test-large fuzz lint costs bench bench-results bench-scale bench-big bench-datacenters bench-moving bench-once profile cover cover-ways check help
+.PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-helm test-kubernetes manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos differ soak test-large fuzz lint costs bench bench-results bench-scale bench-big bench-datacenters bench-spike bench-moving bench-once profile cover cover-ways check help
 
 build: ## build ./kvstore, optimised by a profile
 	go build -pgo=$(PROFILE) -o kvstore .
@@ -189,6 +189,9 @@ bench-big: ## measure GB=4 of data a node in a tenth as much memory, beside Kvro
 
 bench-datacenters: ## measure two data centres on a slow, lossy and cut link; FLAGS=-publish writes the table; needs root
 	go run ./benchmarks/datacenters $(FLAGS)
+
+bench-spike: ## measure what is served before, during and after a spike, beside Redis; FLAGS=-publish writes the table; needs root
+	go run ./benchmarks/spike $(FLAGS)
 
 bench-moving: ## time an import beside redis-cli --pipe, and the lag and the pause of a live move; FLAGS=-publish writes the table
 	tests/install
