@@ -153,6 +153,9 @@ func allSidesFail(s *scene) {
 	nodes := process.Cluster(s, 3, "cluster.profile=redis")
 	s.node, s.target, s.source = nodes[0], dial(s, nodes[2].Client), startRedis(s, s.program, "", durable...)
 	fill(s.source.conn)
+	if _, err := s.source.All(sets(0, 2000)); err != nil { // so that a flush by the application does not look like a loss
+		s.Fatal(err)
+	}
 	app := newApplication(s.T, s.source.has("hsetex"))
 	app.connect(s.source.address)
 	app.during(func() { s.follow() })
