@@ -36,7 +36,7 @@ func TestVerdictDoesNotRestOnDump(t *testing.T) {
 	const refusal = `another value in the copy for 1 of 2 sampled keys: "zip"`
 	lie := func(s *scene, c conn, address string) string {
 		c.do("MSET", "zip", "09603", "number", "9603")
-		return relay(s.T, address, map[string]string{"DUMP zip": "DUMP number"})
+		return relay(s.T, address, map[string]string{"DUMP zip": "DUMP number", "DUMP-VALKEY zip": "DUMP number"})
 	}
 	follow := func(s *scene) {
 		s.follow("--from", lie(s, s.source.conn, s.source.address))
