@@ -141,7 +141,7 @@ func TestOneDatabaseMoves(t *testing.T) {
 		expectMoved(s, s.target, before, s.source.conn, 3, 9)
 		before = content(0, s.source.conn)
 		s.export("--db", "9:15").expect(s, 1, "database 15 of the Redis", "--replace")
-		s.export("--db", "9:15", "--replace", "--ignore=function").expect(s, 0, "safe to switch") // the tenant's, which Redis 6 lacks
+		s.export("--db", "9:15", "--replace", "--ignore=function", "--skip").expect(s, 0, "safe to switch") // Redis 6 takes no library
 		expectMoved(s, s.source.conn, before, s.target, 9, 15)
 	}}, scenes{"by tracking": func(s *scene) {
 		s.source = startRedis(s, s.program, "", managed...)
