@@ -16,15 +16,23 @@ func (n *Node) Submit(r *op.Request) { n.coord.Submit(r) }
 // Busy reports whether so many requests are under way that more at once bring nothing.
 func (n *Node) Busy() bool { return n.load.Saturated() }
 
-// Distance returns the time of a round trip to the most distant member, with the sync of the log if every write
-// waits for one.
+// Distance returns the time of a round trip to the most distant member without load, with the sync of the log if every
+// write waits for one.
 func (n *Node) Distance() (d time.Duration) {
 	if v := n.state.View(); v != nil {
-		d = v.RoundTrip()
+		d = v.Distance()
 	}
 	if n.o.Storage.Fsync == storage.SyncAlways {
 		_, flush := n.db.DiskDelay()
 		d += min(flush, maxUsualSync)
+	}
+	return d
+}
+
+// RoundTrip returns how long the slowest member has lately taken to answer a ping.
+func (n *Node) RoundTrip() (d time.Duration) {
+	if v := n.state.View(); v != nil {
+		d = v.RoundTrip()
 	}
 	return d
 }

@@ -46,7 +46,8 @@ type contact struct {
 	lapsed atomic.Int64 // the end of the last gap of LapseAfter
 	broken atomic.Int64 // the end of the last gap of breakAfter
 	ended  atomic.Int64 // the end of the last connection
-	rtt    atomic.Int64 // of pings. It falls at once and rises slowly, so it shows distance rather than load.
+	rtt    atomic.Int64 // of pings. It falls at once and rises slowly, so only lasting load shows in it.
+	least  leastRoundTrip
 }
 
 // maxRoundTrip is the longest round trip for which transactions get more time.
@@ -80,6 +81,7 @@ func (p *Peer) Pong(now, rtt, uptime time.Duration) {
 	}
 	c.heard.Store(int64(now - rtt))
 	c.touch.Store(int64(now - rtt))
+	c.least.note(now, rtt)
 	if usual := time.Duration(c.rtt.Load()); usual != 0 && rtt > usual {
 		c.rtt.Store(int64(min(rtt, usual+usual/4+time.Millisecond)))
 	} else {
