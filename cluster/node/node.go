@@ -77,8 +77,9 @@ type Node struct {
 	health *health.Monitor
 	skew   clockSkew
 
-	scripts scriptRelay
-	clients atomic.Pointer[func(ring.NodeID, []byte) ([]byte, error)] // see ServeClients
+	scripts  scriptRelay
+	clients  atomic.Pointer[func(ring.NodeID, []byte) ([]byte, error)] // see ServeClients
+	crowding atomic.Pointer[func() bool]                               // see WatchCrowding
 
 	differingMember atomic.Int32 // an index in the ring; see AllConfigure
 

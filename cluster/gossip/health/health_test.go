@@ -147,6 +147,39 @@ func TestWhatMakesAnOutlier(t *testing.T) {
 	}
 }
 
+func TestOverloadMakesNoOutlier(t *testing.T) {
+	const slow, limit = 80 * time.Millisecond, 150 * time.Millisecond
+	busy, throttled := Report{Work: limit}, Report{Work: limit, Late: slow}
+	for _, c := range []struct {
+		name         string
+		isCrowded    bool
+		rtt          time.Duration
+		judges, node Report
+		want         Cause
+	}{
+		{"clients wait at the judges", true, 2 * busyLate, busy, busy, None},
+		{"all are at their limit", false, slow, throttled, throttled, None},
+		{"it has a little more work, and is at its limit", false, slow, Report{Work: limit - limit/10}, throttled, None},
+		{"it gets far less processor time", true, slow, throttled, Report{Work: limit / 4, Late: slow}, Processor},
+		{"its disk makes clients wait", true, fast, busy, Report{Work: limit, Disk: slow}, Disk},
+		{"its link makes clients wait", true, slow, Report{}, Report{}, Link},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			inWard(t, three, func(t *testing.T, w *ward) {
+				w.rtt, w.reports = slowTo(3, c.rtt), map[ring.NodeID]Report{1: c.judges, 2: c.judges, 3: c.node}
+				for _, m := range w.monitors {
+					m.o.Crowded = func() bool { return c.isCrowded }
+				}
+				if w.pass(3 * time.Second); c.want == None {
+					w.expect(t, "after 3 s")
+				} else {
+					w.expect(t, "after 3 s", Finding{Node: 3, Cause: c.want})
+				}
+			})
+		})
+	}
+}
+
 func TestOutlierStaysBackLongerAfterARelapse(t *testing.T) {
 	inWard(t, three, func(t *testing.T, w *ward) {
 		for _, hold := range []time.Duration{leastHold, 2 * leastHold, 4 * leastHold} {

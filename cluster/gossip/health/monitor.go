@@ -26,7 +26,7 @@ const (
 	tellEvery, heardFor = 2 * time.Second, 10 * time.Second
 )
 
-// Options configure a Monitor. All fields are required but Starved and Stopped. No function may block.
+// Options configure a Monitor. All fields are required but Starved, Crowded and Stopped. No function may block.
 type Options struct {
 	Self ring.NodeID
 	Ring func() *ring.Ring
@@ -46,6 +46,8 @@ type Options struct {
 	Name func(ring.NodeID) string
 	// Starved reports whether this node is too short of processor time to judge others; nil for never.
 	Starved func() bool
+	// Crowded reports whether clients of this node wait for their turn; nil for never.
+	Crowded func() bool
 	// Stopped reports whether a simulation has stopped the process; nil when there is none.
 	Stopped func() bool
 	Logger  zerolog.Logger
@@ -128,13 +130,22 @@ func (m *Monitor) Reported(id ring.NodeID, rtt time.Duration, body []byte) {
 		p.skew = 0
 	}
 	a := answer{Report: report, rtt: rtt}
-	a.isLate = ok && isJudged && a.took() > others.limit(report.isBusierThan(own))
+	a.isLate = ok && isJudged && m.isLate(a, own, others)
 	if p.answered(now, a, others); a.isLate {
 		m.quicken(p, now)
 	}
 	if (p.skew == 0) != (p.toldSkew == 0) {
 		m.wakeUp()
 	}
+}
+
+// isLate judges an answer, or the lack of one. own is the report of this node.
+func (m *Monitor) isLate(a answer, own Report, others norm) bool {
+	isOverloaded := own.isThrottled() || m.o.Crowded != nil && m.o.Crowded()
+	if isOverloaded && a.worksLike(own) { // another node would fare no better in its place
+		a.rtt = 0
+	}
+	return a.took() > others.limit(a.isBusierThan(own))
 }
 
 // Waited takes the time for which a request has waited for a node. A long one starts quick pings.
@@ -291,7 +302,7 @@ func (m *Monitor) noteSilence(id ring.NodeID, d time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	others, isJudged := m.normFor(id, now)
-	if p := m.peerOf(id); isJudged && p.hasReported && d > others.limit(p.last.isBusierThan(own)) {
+	if p := m.peerOf(id); isJudged && p.hasReported && m.isLate(p.last.silentFor(d), own, others) {
 		p.silent(now, d, others)
 	}
 }

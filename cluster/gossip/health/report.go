@@ -42,7 +42,21 @@ const leastWork = 100 * time.Millisecond
 // isBusierThan reports whether load may explain why a node answers later than others. A node that is denied
 // processor time does less work, not more.
 func (r Report) isBusierThan(judge Report) bool {
-	return r.Work >= leastWork && r.Work > judge.Work+judge.Work/4
+	return r.Work >= leastWork && (r.Work > judge.Work+judge.Work/4 || r.isThrottled() && r.Work >= judge.Work)
+}
+
+// isThrottled reports whether the node waits for a processor.
+func (r Report) isThrottled() bool { return r.Late >= leastLate }
+
+// worksLike reports whether a node is short of processor time although it does half the work of a judge, or more.
+func (r Report) worksLike(judge Report) bool {
+	return (r.Work >= leastWork || r.isThrottled()) && r.Work >= judge.Work/2
+}
+
+// silentFor returns the answer of a node that has sent this report last, as far as a silence tells of it.
+func (r Report) silentFor(d time.Duration) answer {
+	r.Disk = 0
+	return answer{Report: r, rtt: d}
 }
 
 // skewAfter returns how far the clock of a report is ahead of this node's, or 0 if nodes accept that. The report is
