@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
@@ -66,9 +67,11 @@ func (n *Node) IsAbandoned(s Sending) bool {
 	if s.client != nil {
 		return n.HasLeft(s, time.Now())
 	}
-	if n.withdrawals.has(s) {
-		return true
-	}
+	return n.withdrawals.has(s) || n.HasLapsed(s)
+}
+
+// HasLapsed is IsAbandoned for the node that has sent a request, whatever its client does.
+func (n *Node) HasLapsed(s Sending) bool {
 	return s.by != nil && n.KeepsRule(term.Deadline) && s.by.MayHaveGivenUp(int64(n.Uptime()), s.lease)
 }
 
@@ -84,21 +87,30 @@ func (n *Node) HasLeft(s Sending, now time.Time) bool {
 	return s.client.HasLeft(n.Owner.PausesAt(now))
 }
 
-// HasWaitedForPause reports whether a command that has waited since an Uptime may have waited for a paused peer.
+// HasWaitedForPause reports whether a command that has waited since an Uptime may have waited for a paused peer. A
+// short suspicion does not count. Load causes that too, and dropping commands for it would tear their pipelines.
 func (n *Node) HasWaitedForPause(since int64, now time.Time) bool {
-	return n.UptimeAt(now)-since > int64(quorum.LapseAfter/2) && n.View() != nil && n.HasPeerPausedSince(since)
+	return n.UptimeAt(now)-since > int64(quorum.LapseAfter/2) && n.View() != nil && n.hasPeerStoodSince(since)
 }
 
 // NotePeerPause says that a peer stands still, or has just done so.
 func (n *Node) NotePeerPause() { n.peerPaused.Store(int64(n.Uptime())) }
 
-// HasPeerPausedSince reports whether a peer stands still, or has done so after an Uptime.
+// HasPeerPausedSince reports whether a peer may stand still, or has done so after an Uptime.
 func (n *Node) HasPeerPausedSince(uptime int64) bool {
+	isSuspect := func(p *quorum.Peer) bool { return p.Reach() == quorum.Suspect }
+	return n.hasPeerStoodSince(uptime) || slices.ContainsFunc(n.View().Peers, isSuspect)
+}
+
+func (n *Node) hasPeerStoodSince(uptime int64) bool {
 	v := n.View()
-	standsStill := func(p *quorum.Peer) bool { // only a node that has waited for the peer itself suspects it
+	standsStill := func(p *quorum.Peer) bool {
+		silence := quorum.AbandonAfter
+		if p.Reach() == quorum.Suspect { // only a node that has waited for the peer itself suspects it
+			silence = owner.PauseAfter
+		}
 		isUsed := p.ID != v.Self && p.Reach() >= quorum.Slow
-		isSuspect := p.Reach() == quorum.Suspect || isUsed && p.IsOutlier()
-		return isSuspect || isUsed && n.Options.Silent(p.ID) >= quorum.AbandonAfter
+		return isUsed && (p.IsOutlier() || n.Options.Silent(p.ID) >= silence)
 	}
 	return n.peerPaused.Load() > uptime || slices.ContainsFunc(v.Peers, standsStill)
 }

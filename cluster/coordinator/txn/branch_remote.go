@@ -49,6 +49,8 @@ const (
 
 	branchTakePlace  = 18 // waits for the messages of earlier transactions; see publish.go
 	branchLeavePlace = 19 // has no body and no answer, and may come after the end of the branch
+
+	branchRunAt = 20 // the first steps: the instant of the run ‖ branchRun or branchRunTagged ‖ its payload
 )
 
 func isCommit(method uint8) bool { return endsBranch(method) || method == branchCommitHeld }
@@ -196,11 +198,15 @@ func (r *remote) sendSteps() bool {
 	if !r.isDue {
 		return false
 	}
-	if r.rounds++; r.d.tagsSteps {
-		r.send(branchRunTagged, r.unsent)
-	} else {
-		r.send(branchRun, r.unsent)
+	d, method, payload := r.d, uint8(branchRun), r.unsent
+	if d.tagsSteps {
+		method = branchRunTagged
 	}
+	if r.rounds++; r.rounds == 1 && d.c.node.AllSpeak(instantProtocol) {
+		head := instant{d.instant, time.Since(d.local.now)}.append(make([]byte, 0, 24+len(payload)))
+		method, payload = branchRunAt, pieces.Append(append(head, method), payload)
+	}
+	r.send(method, payload)
 	return true
 }
 

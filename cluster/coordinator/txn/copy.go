@@ -169,6 +169,9 @@ func (k *workingCopy) open(replaces bool) error {
 	k.loaded, b.loaded = true, b.loaded+len(k.key.Name)+len(k.s.Stored())
 	if b.claim != nil {
 		k.stamp, k.isDead = b.group.Stamp(&k.s, k.key), replica.Dead(&k.s.Object, hlc.FromTime(b.now))
+		if err := k.checkTime(); err != nil {
+			return err
+		}
 	}
 	if k.mustCarry && k.newest != k.s.Object.NewestDot() { // earlier steps have seen another value
 		return message.ErrConflict

@@ -19,7 +19,7 @@ func (d *detached) commit(plan commitPlan) error {
 	if plan == confirmDiscarded {
 		return d.probeAll()
 	}
-	if d.signs.IsGivenUp() || d.c.node.IsAbandoned(d.job.Sending) {
+	if d.isUnwanted() {
 		return op.ErrTimeout
 	}
 	if d.isOverdue() {

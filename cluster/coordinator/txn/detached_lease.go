@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -42,6 +43,22 @@ func (l *leasing) allow(took time.Duration) bool {
 	}
 	l.hold = max(holdFactor*took, minLease)
 	return true
+}
+
+// hasHeldItsKeys reports whether no other write has run on the keys of the run since its program began.
+func (d *detached) hasHeldItsKeys() bool {
+	for _, k := range d.local.keys {
+		if !k.carried && !d.local.isClaimedFirst(k.key.Token) {
+			return false
+		}
+	}
+	for token := range d.away {
+		if _, isListed := slices.BinarySearch(d.tokens, token); !isListed || d.boldness == guessFree {
+			return false
+		}
+	}
+	hasLapsed := func(r *remote) bool { return time.Until(r.until) <= 0 }
+	return (len(d.local.keys) == 0 || d.local.claim.Left() > 0) && !slices.ContainsFunc(d.remotes, hasLapsed)
 }
 
 // prolonger keeps the claims of a run, also while the run waits for the keys of further nodes. The methods of a nil

@@ -20,7 +20,7 @@ func (t *txn) Flush(db int, repeatable bool, flush func() error) error {
 // flush empties a database while the run holds its keys. It cannot be undone, so it makes the checks of a
 // commit first.
 func (d *detached) flush(db int, repeatable bool, flush func() error) error {
-	if d.signs.IsGivenUp() || d.c.node.IsAbandoned(d.job.Sending) {
+	if d.isUnwanted() {
 		return op.ErrTimeout
 	}
 	if err := d.checkGuesses(); err != nil {

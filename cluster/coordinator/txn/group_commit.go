@@ -51,6 +51,9 @@ const (
 	distant = 2 * time.Millisecond
 	// maxShare is the time after which a transaction leaves a run, and after which the run takes no further one.
 	maxShare = writes.ScriptLease / 2
+	// fewSteps are those of a transaction that is only slow because other nodes are. By itself it would be no quicker, and
+	// its steps so far would be in vain.
+	fewSteps = 8
 )
 
 // busyFrom is the number of unacknowledged transactions from which those behind them gain by sharing their

@@ -115,13 +115,29 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 		p.completeDeferred(t)
 		d.settleGuesses()
 	}
-	if t.err == nil && slices.ContainsFunc(p.txns, func(m *groupedTxn) bool { return !m.leaves && m.isLate() }) {
+	if t.err == nil && p.mayUndoLaterWrite(d) {
 		t.err = message.ErrConflict
 	}
 	if holdsBriefly := len(d.remotes) == 0 && !d.isStrict; holdsBriefly && b.roundTrip > distant {
 		p.giveWay()
 	}
 	return out
+}
+
+// mayUndoLaterWrite reports whether a transaction has become late since its steps began, so that the run must not commit.
+// A client that gives up voids nothing if the run has held its keys all the time, because what that client writes next
+// waits for the claims. Otherwise each such client of a crowded node would cost the work of all others.
+func (p *sharedProgram) mayUndoLaterWrite(d *detached) bool {
+	hasGivenUp := false
+	for _, m := range p.txns {
+		if m.leaves || !m.isLate() {
+			continue
+		}
+		if hasGivenUp = true; m.hasTimedOut() {
+			return true
+		}
+	}
+	return hasGivenUp && !d.hasHeldItsKeys()
 }
 
 // runIn runs the transaction as a part of a shared run. If it leaves with effects, the run is void.
@@ -179,6 +195,12 @@ func (m *groupedTxn) isLate() bool {
 	return j.IsGivenUp()
 }
 
+// hasTimedOut is isLate without the client. The node of that client may have answered it, or begun a retry elsewhere.
+func (m *groupedTxn) hasTimedOut() bool {
+	j := m.own.job
+	return m.signs.IsGivenUp() || m.own.c.node.HasLapsed(j.Sending) || !j.MayWait() && !j.To.Deadline.MayBegin(time.Now())
+}
+
 // finish answers the transactions. Those that have had no effect for sure go on by themselves.
 func (p *sharedProgram) finish(err error) {
 	if p.isAnswered {
@@ -209,7 +231,8 @@ func (p *sharedProgram) finish(err error) {
 
 // Do implements Tx.
 func (m *groupedTxn) Do(steps []op.Step) error {
-	isLong := m.steps+len(steps) > vary.LoopSteps.Or(maxInlineSteps) || len(m.slow.remotes) > 0 && m.local.exceedsShare(m.began)
+	waitsOften := len(m.slow.remotes) > 0 && m.steps >= fewSteps && m.local.exceedsShare(m.began)
+	isLong := m.steps+len(steps) > vary.LoopSteps.Or(maxInlineSteps) || waitsOften
 	if m.own.isOpen && m.steps > vary.SharedReads.Or(maxSharedReads) && m.local.writingSteps == m.writtenBefore {
 		m.own.readsMany = true
 	}
