@@ -46,8 +46,8 @@ func (s *Server) OldestRequest() (age time.Duration) {
 // killTime is how long a killed client has to read its last replies.
 const killTime = 5 * time.Second
 
-// Kill closes a client's connection after the replies to its commands in flight, but at the latest
-// after killTime.
+// Kill closes a client's connection after the replies to its commands in flight, and to the rest of
+// a short packet whose writes have begun. It does so at the latest after killTime.
 func (s *Server) Kill(id uint64) bool {
 	n := s.session(id)
 	if n == nil {
@@ -63,7 +63,7 @@ type closeSession session
 
 func (w *closeSession) Run() {
 	if s := (*session)(w); !s.flow.isClosed() && !s.flow.isClosing() {
-		s.closeAfterReplies()
+		s.closeAfterPacket()
 	}
 }
 

@@ -51,7 +51,10 @@ func (s *session) dispatch(args [][]byte) bool {
 		return s.queue(cmd, args)
 	}
 	db := s.client.DB // once the command has started, a worker may own the session
-	began = s.run(cmd, args, levels)
+	binds, slot := s.packet.countsWrites() && s.bindsPacket(cmd, args), s.pipeline.tail
+	if began = s.run(cmd, args, levels); began && binds {
+		s.noteWrite(slot)
+	}
 	if began && s.server.monitors.list.Load() != nil && !sent.RunsScript() { // runTransaction shows a script
 		s.server.monitors.broadcast(sent, db, s.client.Addr, sentArgs)
 	}
@@ -84,7 +87,7 @@ func (s *session) run(cmd *command.Command, args [][]byte, levels op.Levels) boo
 	if s.awaitsOrder(cmd) {
 		return false
 	}
-	if cmd.Blocks == nil && (cmd.Op != nil || cmd.Scatter != nil || cmd.Atomic != nil) {
+	if needsTurn(cmd) {
 		return s.runAdmitted(cmd, args, levels)
 	}
 	return s.start(cmd, args, levels)
@@ -124,6 +127,9 @@ func (s *session) start(cmd *command.Command, args [][]byte, levels op.Levels) b
 		return s.runOp(cmd, args, levels)
 	case cmd.Spread != nil && s.awaitsPeers(cmd, args):
 		return false
+	case cmd.Has(command.Fences):
+		s.runFenced(cmd, args, levels)
+		return true
 	case cmd.Messaging != 0:
 		return s.runMessaging(cmd, args, levels)
 	case cmd.Local != nil:
@@ -270,7 +276,10 @@ func (s *session) hash(key []byte) uint64 {
 
 // replyReady marks a slot as done. It appends the replies that no longer wait for an earlier one.
 func (s *session) replyReady(at uint64) {
-	s.noteOutcome(s.pipeline.at(at).failure())
+	err := s.pipeline.at(at).failure()
+	if s.noteOutcome(err); err == nil && s.packet.isLast && at == s.packet.firstWrite {
+		s.bindPacket()
+	}
 	if s.deferrals.complete(&s.pipeline, at); s.memory.incoming != 0 {
 		s.endIncoming()
 	}

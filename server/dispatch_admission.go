@@ -19,29 +19,36 @@ const (
 )
 
 // distanceReporter is an optional interface of the cluster; see cluster.Node.Distance.
-type distanceReporter interface{ Distance() time.Duration }
+type distanceReporter interface {
+	Distance() time.Duration
+	RoundTrip() time.Duration
+}
+
+// crowdingWatcher is an optional interface of the cluster; see cluster.Node.WatchCrowding.
+type crowdingWatcher interface{ WatchCrowding(isCrowded func() bool) }
 
 // newGates returns gates that let one connection fill each event loop.
 func newGates(o *Options) (g gates) {
-	distance := func() time.Duration { return 0 }
+	roundTrip := func() admission.RoundTrip { return admission.RoundTrip{} }
 	if c, ok := o.Env.Cluster.(distanceReporter); ok {
-		distance = c.Distance
+		roundTrip = func() admission.RoundTrip { return admission.RoundTrip{Least: c.Distance(), Usual: c.RoundTrip()} }
 	}
 	loops := max(o.Loops, 1)
 	if o.EventLoops != nil {
 		loops = o.EventLoops.Len()
 	}
 	for l := range g {
-		g[l] = admission.NewLane(o.MaxUnderWay*loops, distance)
+		g[l] = admission.NewLane(o.MaxUnderWay*loops, roundTrip)
 	}
 	return g
 }
 
 // runAdmitted is start for a command on keys. It returns false if the command has to wait for its turn.
 func (s *session) runAdmitted(cmd *command.Command, args [][]byte, levels op.Levels) bool {
-	w := s.workOf(cmd, args)
-	gate := s.gateFor(w.lane, cmd, args, levels)
-	if !s.turns.ask(gate, &w) {
+	w := s.workOf(cmd, args, s.parser.size)
+	w.ready = 1 + s.parser.rest/s.parser.size
+	gate := s.takeTurn(&w, cmd, args, levels)
+	if gate == nil {
 		return false
 	}
 	if gate.IsBusy() {
@@ -55,6 +62,62 @@ func (s *session) runAdmitted(cmd *command.Command, args [][]byte, levels op.Lev
 	return began
 }
 
+// takeTurn returns the gate at which the current command counts, and may change the lane of its work. It returns nil if
+// the command has to wait.
+func (s *session) takeTurn(w *work, cmd *command.Command, args [][]byte, levels op.Levels) *admission.Gate {
+	if !s.packet.isShort {
+		if gate := s.gateFor(w.lane, cmd, args, levels); s.turns.ask(gate, w) {
+			return gate
+		}
+		return nil
+	}
+	turn := &s.packet.turn
+	if turn.isTaken = turn.isTaken || s.askForPacket(*w, cmd, args, levels); !turn.isTaken {
+		return nil
+	}
+	gate := turn.gate
+	if gate == nil {
+		gate = s.gateFor(w.lane, cmd, args, levels)
+	} else {
+		w.lane = turn.lane
+	}
+	s.turns.enter(gate, w)
+	return gate
+}
+
+// askForPacket reports whether a short packet may begin. The current command is its first on keys. While a gate is
+// shut, the packet asks for the work of all its commands, in the lane of writes if it has any.
+func (s *session) askForPacket(all work, cmd *command.Command, args [][]byte, levels op.Levels) bool {
+	turn := &s.packet.turn
+	if turn.gate != nil && s.turns.has(turn.lane) {
+		return true
+	}
+	if turn.gate = nil; !s.server.gates.isAnyShut() {
+		return true
+	}
+	var gates [lanes]*admission.Gate
+	for in := range lanes {
+		gates[in] = s.gateFor(in, cmd, args, levels)
+	}
+	s.eachCommand(s.parser.ahead(s.packet.left), func(cmd *command.Command, args [][]byte, size int) {
+		if !needsTurn(cmd) {
+			return
+		}
+		w := s.workOf(cmd, args, size)
+		all.cost, all.lane = all.cost+w.cost, max(all.lane, w.lane)
+		for in := all.lane; in < lanes; in++ {
+			gates[in] = s.server.gates[in].Narrower(gates[in], s.gateFor(in, cmd, args, levels))
+		}
+	})
+	turn.gate, turn.lane, all.ready = gates[all.lane], all.lane, 1
+	return s.turns.ask(turn.gate, &all)
+}
+
+// needsTurn reports whether a command uses keys, and does not block.
+func needsTurn(cmd *command.Command) bool {
+	return cmd.Blocks == nil && (cmd.Op != nil || cmd.Scatter != nil || cmd.Atomic != nil)
+}
+
 // work is what the gates need to know of a command.
 type work struct {
 	lane  lane
@@ -65,9 +128,9 @@ type work struct {
 	slot      int
 }
 
-// workOf describes the current command.
-func (s *session) workOf(cmd *command.Command, args [][]byte) (w work) {
-	keys, bytes, writes := 1, s.parser.size, cmd.Flags&command.ReadOnly == 0
+// workOf returns the lane and the cost of a command of a size.
+func (s *session) workOf(cmd *command.Command, args [][]byte, size int) (w work) {
+	keys, bytes, writes := 1, size, cmd.Flags&command.ReadOnly == 0
 	switch {
 	case cmd.Op != nil:
 		writes = cmd.Op.Write
@@ -82,7 +145,7 @@ func (s *session) workOf(cmd *command.Command, args [][]byte) (w work) {
 	if writes {
 		w.lane = writeLane
 	}
-	w.cost, w.ready = admission.Cost(keys, len(args), bytes), 1+s.parser.rest/s.parser.size
+	w.cost = admission.Cost(keys, len(args), bytes)
 	return w
 }
 

@@ -28,7 +28,7 @@
 // A session is composed of parts, each in a file session_*.go, except the pipeline. A part holds only
 // what it needs, and only its own methods change its fields.
 //
-//		input ─▶ parser ─▶ router ─▶ deferrals ─▶ pipeline ─▶ output ◀─ pushes
+//		input ─▶ parser ─▶ packet ─▶ router ─▶ deferrals ─▶ pipeline ─▶ output ◀─ pushes
 //
 //	  - flow, turns, presence, memoryShare and windowShare know whether the next command may start.
 //	    retry resumes a session that no event will wake.
@@ -59,7 +59,8 @@
 // and then close connections or refuse commands:
 //
 //   - A command on keys begins when package admission allows it, and a pipeline gives way to other clients
-//     after loopShare (dispatch_admission.go).
+//     after loopShare (dispatch_admission.go). A short packet takes one turn, and runs whole or not at all
+//     (session_packet.go).
 //   - A session stops dispatching while MaxParked commands are parked, while the client has not read
 //     OutputPause bytes of replies, or while deferred commands hold MaxDeferred bytes. It stops reading when
 //     input accumulates behind that.
@@ -93,7 +94,7 @@
 //     hub's queues, and takes by a transaction. Other commands on the key let it go first (waiter_yield.go).
 //     Elements that do not reach the client return to their key (waiter_delivery.go).
 //   - Commands on clients (dispatch_peers.go): one that concerns other nodes waits for their answers, and then
-//     runs like any Local command.
+//     runs like any Local command. CLIENT PAUSE and CLIENT KILL reply when the writes under way have ended (fence.go).
 //   - Redirects: with server.routing = "redirect", server/cli/redirect.go answers MOVED for keys of other
 //     nodes.
 package server

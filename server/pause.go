@@ -70,8 +70,7 @@ func (w *unpauseWork) Run() {
 func (s *session) postpones(cmd *command.Command, args [][]byte) (waits bool) {
 	switch s.server.paused.state.Load() {
 	case pausedWrites:
-		executesWrites := s.client.InMulti && s.client.Multi.Writes && cmd.Has(command.Executes)
-		waits = s.server.env.MayWrite(cmd, args) || cmd.Has(command.WritesInRedis) || executesWrites
+		waits = s.mayWrite(cmd, args)
 	case pausedAll:
 		waits = !cmd.Has(command.Unpauses) && !s.hasInquired()
 	}

@@ -1,5 +1,7 @@
 package server
 
+import "kvstore/server/command"
+
 // slot holds the place of one command in the order of replies.
 type slot struct {
 	done       bool
@@ -35,6 +37,19 @@ func (s *slot) replySize() (n int) {
 		return len(s.reply.b)
 	}
 	return n
+}
+
+// mayWrite reports whether the command of a pending slot may have an effect on keys.
+func (s *slot) mayWrite() bool {
+	switch {
+	case s.call != nil:
+		return s.call.Op.Write
+	case s.gather != nil:
+		return s.gather.cmd.Writes()
+	case s.txn != nil:
+		return !s.txn.awaitsClients && (s.txn.multi != nil || s.txn.cmd.Flags&command.ReadOnly == 0)
+	}
+	return s.job != nil && s.job.cmd.Writes()
 }
 
 // failure returns why the cluster has not completed the command, or nil. It is valid once the slot is done.
@@ -149,6 +164,24 @@ func (p *pipeline) at(i uint64) *slot { return &p.ring[i&uint64(len(p.ring)-1)] 
 
 // isPending reports whether a slot exists, and is not done.
 func (p *pipeline) isPending(at uint64) bool { return at >= p.head && at < p.tail && !p.at(at).done }
+
+// writesBefore reports whether a pending slot before some other one may write.
+func (p *pipeline) writesBefore(end uint64) bool {
+	for i := p.head; i < end; i++ {
+		if s := p.at(i); !s.done && s.mayWrite() {
+			return true
+		}
+	}
+	return false
+}
+
+// replaceReply replaces the text of a slot, unless its client wants no reply.
+func (p *pipeline) replaceReply(at uint64, text []byte) {
+	if reply := p.at(at).reply; len(reply.b) > 0 {
+		p.heldBytes += len(text) - len(reply.b)
+		reply.b = append(reply.b[:0], text...)
+	}
+}
 
 // hold gives a pending slot the pass of its command.
 func (p *pipeline) hold(at uint64, held pass) { p.at(at).pass = held }

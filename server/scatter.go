@@ -81,7 +81,8 @@ func (s *session) runScatter(cmd *command.Command, args [][]byte, levels op.Leve
 		return true
 	}
 	var again []bool
-	if write {
+	if write && n > 1 {
+		s.packet.noteWrite(noSlot, false) // besides the command itself, because its keys are written one by one
 		again = repeatsLater(hashes, func(i int) []byte { return args[first+i*step] })
 	}
 	g := s.server.pools.gathers.Get().(*gather)

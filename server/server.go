@@ -253,6 +253,9 @@ func (s *Server) servePeers() {
 	if s.clientRelay != nil {
 		s.clientRelay.ServeClients(s.env.ServePeer)
 	}
+	if w, ok := s.cluster.(crowdingWatcher); ok {
+		w.WatchCrowding(s.gates.isAnyCrowded)
+	}
 }
 
 // Addr returns the listener's address. It is valid after Start.

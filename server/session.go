@@ -28,6 +28,7 @@ type session struct {
 	// The way of a command.
 	input     input
 	parser    parser
+	packet    packet
 	router    router
 	deferrals deferrals
 	series    *series // that gathers; nil outside of pump
@@ -46,7 +47,8 @@ type session struct {
 	presence presence
 	patience patience
 	outage   outage
-	inquiry  *inquiry // or nil
+	inquiry  *inquiry     // or nil
+	fences   []*fenceWork // that wait for its writes
 	messages sentMessages
 	memory   memoryShare
 	window   windowShare
@@ -196,10 +198,11 @@ func (s *session) pump(in []byte) (used int) {
 			s.closeAfterReplies()
 			break
 		}
-		if n == 0 {
+		if n == 0 || s.packet.isLast && n > s.packet.left {
 			break
 		}
-		s.parser.begin(args, n, len(in)-used-n)
+		s.parser.begin(args, n, in[used:])
+		s.packet.reach(n, s.parser.rest, s.pipeline.tail)
 		s.outage.reach(s.input.received - uint64(s.parser.rest))
 		largest = max(largest, len(args))
 		if len(args) > 0 && !s.dispatch(args) {
@@ -210,6 +213,7 @@ func (s *session) pump(in []byte) (used int) {
 			s.endIncoming()
 		}
 		used += n
+		s.packet.pass(n)
 	}
 	if s.series != nil {
 		s.startSeries()
@@ -222,6 +226,7 @@ func (s *session) pump(in []byte) (used int) {
 	}
 	s.turns.pass()
 	s.endPacket()
+	s.closeIfPacketEnded()
 	s.parser.dropArgs(largest)
 	return used
 }
@@ -242,7 +247,7 @@ func (s *session) mustWait() bool {
 		return true
 	}
 	runsAlone := s.flow.isHeld(s.pipeline.pending) || s.blocking.isRunning() || s.yields.isRunning()
-	return runsAlone || s.holdsTooMuch() || s.presence.isListening()
+	return runsAlone || s.holdsTooMuch() || s.presence.isListening() || s.awaitsWithdrawal()
 }
 
 // pipelineFull reports whether the pipeline has MaxParked commands.
@@ -272,6 +277,7 @@ func (s *session) resume() {
 	if s.pushes.backlog {
 		s.pushItems()
 	}
+	s.closeIfPacketEnded()
 	s.closeIfInputEnded()
 	s.conn.Touch()
 }
@@ -335,6 +341,9 @@ func (s *session) Seal() {
 	s.turns.report()
 	s.latency.advance(s)
 	s.observeClient()
+	if len(s.fences) > 0 {
+		s.passFences()
+	}
 	if s.output.seal(); s.output.canHold() && s.mayHold() && s.conn.Hold() {
 		s.output.hold()
 	}
@@ -398,6 +407,7 @@ func (s *session) Closed(err error) {
 	s.pipeline.cancel()
 	s.turns.close()
 	s.patience.close()
+	s.passFences()
 	s.input.close()
 	s.parser.close()
 	s.output.close()

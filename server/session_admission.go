@@ -20,6 +20,15 @@ type gates [lanes]*admission.Lane
 
 func (g *gates) isAnyShut() bool { return g[readLane].IsShut() || g[writeLane].IsShut() }
 
+func (g *gates) isAnyCrowded() bool { return g[readLane].IsCrowded() || g[writeLane].IsCrowded() }
+
+// packetTurn is the one turn of a short packet.
+type packetTurn struct {
+	isTaken bool
+	gate    *admission.Gate // where the packet has asked, and all its commands count; nil if no gate was shut
+	lane    lane
+}
+
 // pass is what a command under way holds of a gate. The zero pass holds nothing.
 type pass struct {
 	gate   *admission.Gate
@@ -50,6 +59,12 @@ func (t *turns) ask(g *admission.Gate, w *work) bool {
 	}
 	return !t.isDue
 }
+
+// enter is admission.Gate.Enter.
+func (t *turns) enter(g *admission.Gate, w *work) { g.Enter(&t.clients[w.lane]) }
+
+// has reports whether a wait in a lane has ended with a turn.
+func (t *turns) has(in lane) bool { return t.clients[in].HasTurn() }
 
 func (t *turns) begin(g *admission.Gate, w *work) pass {
 	p := pass{gate: g, ticket: g.Begin(&t.clients[w.lane], w.cost, w.ready), lane: w.lane}

@@ -44,6 +44,14 @@ func (in *input) pending() int {
 	return len(in.buf.b) - in.pos
 }
 
+// next returns the first bytes that have not run, at most n. They are valid until the input changes.
+func (in *input) next(n int) []byte {
+	if in.buf == nil {
+		return nil
+	}
+	return in.buf.b[in.pos:][:min(n, in.pending())]
+}
+
 // add appends a copy of b.
 func (in *input) add(b []byte) {
 	if in.buf != nil {

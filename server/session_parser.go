@@ -15,6 +15,7 @@ type parser struct {
 	args  [][]byte // of the current command; the next one reuses the storage
 	size  int      // bytes of the current command
 	rest  int      // bytes of input behind it
+	in    []byte   // from the current command on
 }
 
 // next returns the first command of in. Its size is 0 if it is partial.
@@ -23,8 +24,25 @@ func (p *parser) next(in []byte) (args [][]byte, size int, err error) {
 }
 
 // begin makes a result of next the current command.
-func (p *parser) begin(args [][]byte, size, rest int) {
-	p.args, p.size, p.rest = args, size, rest
+func (p *parser) begin(args [][]byte, size int, in []byte) {
+	p.args, p.size, p.rest, p.in = args, size, len(in)-size, in
+}
+
+// ahead returns the input behind the current command, up to an offset from its beginning.
+func (p *parser) ahead(upTo int) []byte { return p.in[p.size:upTo] }
+
+// peek calls fn for the whole commands of some input, up to a protocol error. The current command stays as it is.
+func (p *parser) peek(in []byte, fn func(args [][]byte, size int)) {
+	var args [][]byte
+	for guard := p.guard; len(in) > 0; {
+		next, size, err := guard.Next(in, args[:0])
+		if size == 0 || err != nil {
+			return
+		}
+		if args, in = next, in[size:]; len(args) > 0 {
+			fn(args, size)
+		}
+	}
 }
 
 // isExec reports whether the current command is EXEC, even one with wrong arguments.
@@ -38,7 +56,7 @@ func (p *parser) setAuthenticated() { p.guard.SetAuthenticated() }
 
 // dropArgs clears n arguments, so that they do not keep the input in memory.
 func (p *parser) dropArgs(n int) {
-	if n > maxKeptArgs {
+	if p.in = nil; n > maxKeptArgs {
 		p.args = nil
 		return
 	}

@@ -7,7 +7,8 @@ import (
 )
 
 // A client that waits for a reply, and then closes, has given up. It may write a newer value by another connection,
-// so its commands must not begin any more. A client that sends and closes at once wants them to run.
+// so its commands must not begin any more, unless that would tear a short packet.
+// A client that sends and closes at once wants them to run.
 //
 // The time at which a loop sees the close cannot tell the two apart, because the loop may be late. So the session
 // asks the kernel. A client has waited if its connection stood one patienceStep after its last byte. Linux keeps
@@ -91,16 +92,13 @@ func (w *patienceWork) Run() {
 func (s *session) checkPatience(now time.Time) {
 	p := &s.patience
 	mayHaveClosed := s.input.ended || p.hinter != nil && p.hinter.MayHaveClosed(now)
-	if s.presence.socket == nil || !mayHaveClosed && !p.hasWaitedAfter(s.input.received) {
+	if s.presence.socket == nil || s.packet.isLast || !mayHaveClosed && !p.hasWaitedAfter(s.input.received) {
 		return
 	}
 	peer := s.presence.socket.Probe()
 	hasWaited := peer.Waited >= patienceStep || p.hasWaitedAfter(s.input.received+uint64(peer.Unread))
 	if hasWaited && (peer.Closed || s.input.ended) {
-		if s.presence.noteGivenUp() {
-			s.withdraw()
-		}
-		s.closeAfterReplies()
+		s.giveUp()
 	}
 }
 

@@ -41,7 +41,7 @@ func TestCommandsOfAClientThatGaveUpDoNotBegin(t *testing.T) {
 			s.options.MaxParked = 1
 			p := &probedPipe{pipe: &pipe{posted: make(chan resp.Work, 1<<10)}}
 			p.session = s.Open(p)
-			p.send(sets("k", all))
+			p.send(cmd("SET", "long", strings.Repeat("v", shortPacket)) + sets("k", all-begun)) // no short packet
 			sender := f.held[0].Sender
 			for step := range strings.FieldsSeq(c.steps) {
 				map[string]func(){

@@ -90,6 +90,10 @@ func (p *presence) HasLeft(pauses uint64) bool {
 
 func (p *presence) noteGivenUp() (isNew bool) { return !p.gaveUp.Swap(true) }
 
+func (p *presence) forgetGivenUp() { p.gaveUp.Store(false) }
+
+func (p *presence) hasGivenUp() bool { return p.gaveUp.Load() }
+
 // HasClosed implements op.Sender.
 func (p *presence) HasClosed() bool { return p.probe().Closed }
 

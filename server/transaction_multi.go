@@ -129,10 +129,11 @@ func (t *transaction) continueExec() (done bool) {
 func (t *transaction) awaitsPeers(cmd *command.Command, args [][]byte) bool {
 	var q *inquiry
 	q = t.session.inquire(cmd, args, func() {
-		if t.session.flow.isClosed() || t.runLocal(cmd, args, q.answers) {
+		if t.awaitsClients = false; t.session.flow.isClosed() || t.runLocal(cmd, args, q.answers) {
 			t.endIf(t.continueExec())
 		}
 	})
+	t.awaitsClients = q != nil
 	return q != nil
 }
 
@@ -143,8 +144,19 @@ func (t *transaction) runLocal(cmd *command.Command, args [][]byte, answers []co
 	c.Args, c.Levels, c.Out, c.Err, c.InExec, c.Answers = args, s.client.Levels, nil, nil, true, answers
 	cmd.Local(&c)
 	t.out = append(t.out, replyOf(&c)...)
-	if t.accountOuter(cmd, args, t.out[from:], began); cmd.Messaging != 0 {
+	switch t.accountOuter(cmd, args, t.out[from:], began); {
+	case cmd.Messaging != 0:
 		s.server.hub.Sync(func() { s.conn.Post((*announceWork)(t)) })
+	case c.Fence != nil:
+		t.awaitsClients = true
+		s.awaitFence(&c, func(failure []byte) {
+			if t.awaitsClients = false; failure != nil {
+				t.out = append(t.out[:from], failure...)
+			}
+			t.endIf(t.continueExec())
+		})
+	default:
+		return true
 	}
-	return cmd.Messaging == 0
+	return false
 }

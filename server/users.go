@@ -17,6 +17,6 @@ func (w *checkUser) Run() {
 		s.conn.Abort()
 	case !s.flow.isClosing() && s.client.Revoked():
 		s.server.Kill(s.client.ID)
-		(*closeSession)(s).Run() // before the next message can reach it
+		s.closeAfterReplies() // before the next message can reach it
 	}
 }

@@ -15,6 +15,8 @@ const (
 	clientsProtocol = 13
 	// clientsWithin bounds the wait for a member that hangs. Gossip takes about as long to call it dead.
 	clientsWithin = 2 * time.Second
+	// clientsAtMost bounds the wait for a member that answers pings. It may be waiting for the writes of its clients.
+	clientsAtMost = 10 * time.Second
 )
 
 // ServeClients sets the function that answers AskClients. The cluster interprets neither requests nor answers.
@@ -34,7 +36,7 @@ func (n *Node) serveClients(_ context.Context, from ring.NodeID, request []byte)
 // earlier release are left out.
 func (n *Node) AskClients(ctx context.Context, request []byte) iter.Seq2[ring.NodeID, []byte] {
 	return n.askOthers(ctx, func(ctx context.Context, id ring.NodeID) ([]byte, bool) {
-		ctx, cancel := context.WithTimeout(ctx, clientsWithin)
+		ctx, cancel := n.unlessHanging(ctx, id)
 		defer cancel()
 		if n.awaitReach(ctx, id) <= quorum.Down || n.calls.Speaks(id) < clientsProtocol {
 			return nil, false
@@ -45,4 +47,24 @@ func (n *Node) AskClients(ctx context.Context, request []byte) iter.Seq2[ring.No
 		}
 		return append([]byte{}, answer...), true
 	})
+}
+
+// unlessHanging returns the context of a question about clients. It ends early if the member answers no ping.
+func (n *Node) unlessHanging(ctx context.Context, id ring.NodeID) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(ctx, clientsAtMost)
+	go func() {
+		defer cancel()
+		for hasPinged := false; ; hasPinged = true {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(clientsWithin / 2):
+			}
+			if hasPinged && n.reach.SinceHeard(id) >= clientsWithin/2 {
+				return
+			}
+			n.ping(id)
+		}
+	}()
+	return ctx, cancel
 }

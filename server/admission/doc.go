@@ -25,7 +25,11 @@
 // and ended in it.
 //
 // So a command takes about a period, however many clients there are. Work that does not move waits for a failed
-// node or a long script, and has its timeout.
+// node or a long script, and has its timeout. But if the work that takes its place is late too, all is slow, and more
+// work would make that last. So the gate then waits twice as long before it leaves out more.
+//
+// A node under a limit of processor time answers late, however little it is asked. A smaller window would only leave it
+// idle. So periods are longer while pings are slow.
 //
 // # Keys that would hold up others
 //
@@ -43,6 +47,12 @@
 //
 // Waiting clients get credit for a quantum of work each, by fair queueing. A client that wants little and has had
 // little comes first, so a light client passes all pipelines.
+//
+// # Clients that give up
+//
+// A long queue would give each client its turn just before it gives up, so all work would be in vain. So a gate notes
+// after what time waiting clients leave. While they do, a client is stale from a third of that patience on, and the
+// others pass it. At twice the patience it has shown that it stays, and goes first.
 //
 // # Invariants
 //

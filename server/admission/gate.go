@@ -11,10 +11,10 @@ const quantum = 32
 
 // Gate admits the commands of a Lane that are on some slots.
 type Gate struct {
-	lane     *Lane
-	distance func() time.Duration
-	busy     atomic.Bool // see IsBusy; it changes under mu
-	shut     atomic.Bool // a client has to wait; it changes under mu
+	lane      *Lane
+	roundTrip func() RoundTrip
+	busy      atomic.Bool // see IsBusy; it changes under mu
+	shut      atomic.Bool // a client has to wait; it changes under mu
 
 	mu      sync.Mutex // guards the rest
 	window  window
@@ -25,8 +25,8 @@ type Gate struct {
 	calm    int // periods since a client has waited, or work was late
 }
 
-func (g *Gate) init(l *Lane, most int, distance func() time.Duration) {
-	g.lane, g.distance, g.window = l, distance, window{most: most}
+func (g *Gate) init(l *Lane, most int, roundTrip func() RoundTrip) {
+	g.lane, g.roundTrip, g.window = l, roundTrip, window{most: most}
 	g.window.reset(0)
 }
 
@@ -34,12 +34,20 @@ func (g *Gate) init(l *Lane, most int, distance func() time.Duration) {
 // After false the client waits, and may only Leave until its Wake.
 // A client asks at one gate at a time.
 func (g *Gate) Ask(c *Client, cost, ready int) bool {
+	g.Enter(c)
+	return c.HasTurn() || !g.shut.Load() || g.askOrJoin(c, cost, ready)
+}
+
+// Enter replaces Ask for a command that must not wait, because it belongs to one that has had its turn.
+func (g *Gate) Enter(c *Client) {
 	if c.at != g {
 		c.Pass()
 		c.at, c.start = g, 0
 	}
-	return c.credit.cost > 0 || !g.shut.Load() || g.askOrJoin(c, cost, ready)
 }
+
+// HasTurn reports whether the client may go on at the gate where it has asked last. The client must not be waiting.
+func (c *Client) HasTurn() bool { return c.credit.cost > 0 }
 
 func (g *Gate) askOrJoin(c *Client, cost, ready int) bool {
 	g.mu.Lock()
@@ -70,7 +78,7 @@ func (g *Gate) renew(c *Client, cost, ready int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.ticking {
-		g.window.reset(g.distance())
+		g.window.reset(g.roundTrip().Least)
 	}
 	if g.window.refund(c.credit); !g.shut.Load() {
 		cost = max(cost, min(share(cost, ready), g.window.size-g.window.used()))
@@ -100,12 +108,12 @@ func (g *Gate) End(t Ticket) {
 
 // Pass ends the turn of a client, and gives back the credit that it has not used.
 func (c *Client) Pass() {
-	if c.credit.cost > 0 {
+	if c.HasTurn() {
 		c.Leave()
 	}
 }
 
-// Leave is Pass for a client that may be waiting.
+// Leave is Pass for a client that may be waiting. It has given up then.
 func (c *Client) Leave() {
 	g := c.at
 	if g == nil {
@@ -113,7 +121,8 @@ func (c *Client) Leave() {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if c.place != 0 {
+	if c.isWaiting() {
+		g.queue.patience.noteLeft(c.since, time.Now())
 		g.queue.remove(c)
 	}
 	g.window.refund(c.credit)
@@ -124,9 +133,9 @@ func (c *Client) Leave() {
 // grant gives turns while the window has room. The caller holds mu.
 func (g *Gate) grant() {
 	isFull := func() bool { return g.window.used() >= g.window.size }
-	for g.queue.Len() > 0 && !isFull() {
-		c := g.queue.next()
-		c.credit, g.waited = g.begin(c.wants), g.waited+time.Since(c.since)
+	for g.queue.len() > 0 && !isFull() {
+		c := g.endWait()
+		c.credit = g.begin(c.wants)
 		c.Wake()
 	}
 	if busy := busyShare*g.window.used() >= g.window.size && g != &g.lane.unavailable; busy != g.busy.Load() {
@@ -146,11 +155,17 @@ func (g *Gate) grant() {
 func (g *Gate) wakeAll() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for g.queue.Len() > 0 {
-		c := g.queue.next()
-		g.waited += time.Since(c.since)
-		c.Wake()
+	for g.queue.len() > 0 {
+		g.endWait().Wake()
 	}
+}
+
+// endWait returns the client whose turn it is. The caller holds mu.
+func (g *Gate) endWait() *Client {
+	now := time.Now()
+	c := g.queue.next(now)
+	g.waited += now.Sub(c.since)
+	return c
 }
 
 func (g *Gate) tick() {
@@ -163,12 +178,15 @@ func (g *Gate) endPeriod() (isJammed, isCalm bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	w := &g.window
-	w.wanted = w.wanted || g.queue.Len() > 0
+	w.wanted = w.wanted || g.queue.len() > 0
 	wasWanted := w.wanted
-	w.endPeriod(g.distance())
+	w.endPeriod(g.roundTrip())
 	g.grant()
 	if g.ticking = wasWanted || w.used()+w.stuck > 0; g.ticking {
 		g.timer.Reset(w.length())
+	}
+	if wasWanted {
+		g.lane.lastWait.Store(time.Now().UnixNano())
 	}
 	if g.calm++; wasWanted || w.late > 0 {
 		g.calm = 0
@@ -179,5 +197,5 @@ func (g *Gate) endPeriod() (isJammed, isCalm bool) {
 func (g *Gate) addTo(s *Stats) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s.Waiting, s.Waited = s.Waiting+g.queue.Len(), s.Waited+g.waited
+	s.Waiting, s.Waited = s.Waiting+g.queue.len(), s.Waited+g.waited
 }

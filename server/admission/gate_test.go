@@ -22,7 +22,7 @@ type backend struct {
 }
 
 func newBackend(delay, step, distance time.Duration) *backend {
-	return &backend{gate: NewLane(most, func() time.Duration { return distance }).Common(), delay: delay, step: step}
+	return &backend{gate: NewLane(most, func() RoundTrip { return RoundTrip{distance, distance} }).Common(), delay: delay, step: step}
 }
 
 // run sends a pipeline, and waits for its replies.
@@ -108,8 +108,8 @@ func TestPromptWorkWidensNoWindowWithLateWork(t *testing.T) {
 	w := window{most: most}
 	w.reset(0)
 	w.begin(w.size / 2)
-	w.endPeriod(0)
-	w.endPeriod(0)
+	w.endPeriod(RoundTrip{})
+	w.endPeriod(RoundTrip{})
 	before := w.size
 	for w.wanted = true; w.prompt < 4*most; {
 		w.end(w.begin(1))
@@ -143,13 +143,13 @@ func TestNewClientsStarveNoOldOne(t *testing.T) {
 	var q queue
 	old := &Client{wants: quantum}
 	q.join(old)
-	q.next()
+	q.next(time.Now())
 	q.join(old)
 	for turns := 0; old.place != 0; turns++ {
 		if q.join(&Client{wants: 1}); turns > 1000 {
 			t.Fatal("the old client gets no turn")
 		}
-		q.next()
+		q.next(time.Now())
 	}
 }
 
@@ -180,13 +180,13 @@ func TestStuckWorkHoldsUpNobody(t *testing.T) {
 func TestRandomUse(t *testing.T) {
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {
-			r, g := rand.New(rand.NewPCG(seed, 0)), NewLane(128, func() time.Duration { return 0 }).Common()
+			r, g := rand.New(rand.NewPCG(seed, 0)), NewLane(128, func() RoundTrip { return RoundTrip{} }).Common()
 			clients := make([]Client, 20)
 			var tickets []Ticket
 			for range 2000 {
 				c, cost := &clients[r.IntN(len(clients))], 1+r.IntN(maxCost)
 				switch step := r.IntN(10); {
-				case step < 4 && c.place == 0:
+				case step < 4 && !c.isWaiting():
 					if c.Wake = func() {}; g.Ask(c, cost, 1+r.IntN(50)) {
 						tickets = append(tickets, g.Begin(c, cost, 1+r.IntN(50)))
 					}
@@ -200,8 +200,8 @@ func TestRandomUse(t *testing.T) {
 					time.Sleep(time.Duration(r.IntN(30)) * time.Millisecond)
 					synctest.Wait()
 				}
-				if w := &g.window; g.queue.Len() > 0 && w.used() < w.size || w.used() < 0 {
-					t.Fatalf("seed %d: %d wait: %+v", seed, g.queue.Len(), *w)
+				if w := &g.window; g.queue.len() > 0 && w.used() < w.size || w.used() < 0 {
+					t.Fatalf("seed %d: %d wait: %+v", seed, g.queue.len(), *w)
 				}
 			}
 			for i := range clients {
@@ -215,4 +215,33 @@ func TestRandomUse(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A backend that answers nothing for seconds has the work of its first window, and little more, when it goes on.
+func TestSlowBackendGetsNoEndlessWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBackend(4*time.Second, 0, 0)
+		var clients sync.WaitGroup
+		clients.Go(func() { b.load(most, 1, time.Millisecond) })
+		time.Sleep(b.delay - period)
+		b.mu.Lock()
+		if b.delay = 0; len(b.times) > most/firstShare*3 {
+			t.Errorf("%d commands are under way", len(b.times))
+		}
+		b.mu.Unlock()
+		clients.Wait()
+	})
+}
+
+// Nodes under a limit of processor time add a delay that no window can shorten.
+func TestDelayOfNodesLeavesTheBackendBusy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const delay = 130 * time.Millisecond
+		b, began := newBackend(delay, time.Millisecond/2, 0), time.Now()
+		b.gate.roundTrip = func() RoundTrip { return RoundTrip{Usual: delay / 2} }
+		b.load(400, 2, 10*time.Second)
+		if busy := float64(len(b.times)) * float64(b.step) / float64(time.Since(began)); busy < 0.9 {
+			t.Errorf("the backend has worked for %.2f of the time", busy)
+		}
+	})
 }

@@ -16,6 +16,8 @@ const (
 	busyShare = 4
 	// coolsAfter is the number of periods without waits or late work after which a slot is no longer hot.
 	coolsAfter = 12
+	// crowdedFor bridges the gaps in which a lane under too much load has no waiting client.
+	crowdedFor = 2 * time.Second
 )
 
 // Lane admits one kind of commands. It has a common gate, and keeps the commands that would fill it at other gates.
@@ -23,6 +25,7 @@ type Lane struct {
 	gates       [1 + maxHot]Gate
 	unavailable Gate
 	shut        atomic.Int32 // gates
+	lastWait    atomic.Int64 // the end of the last period in which a client has waited, in Unix nanoseconds
 
 	mu     sync.Mutex // orders the changes of routes
 	routes atomic.Pointer[routes]
@@ -41,20 +44,25 @@ type hotSlot struct {
 	gate *Gate
 }
 
-// NewLane returns a lane. most is the work that keeps a cluster without distance busy. distance returns the time of
-// a round trip, and must not block.
-func NewLane(most int, distance func() time.Duration) *Lane {
+// NewLane returns a lane. most is the work that keeps a cluster without distance busy. roundTrip must not block.
+func NewLane(most int, roundTrip func() RoundTrip) *Lane {
 	l := new(Lane)
 	for i := range l.gates {
-		l.gates[i].init(l, most, distance)
+		l.gates[i].init(l, most, roundTrip)
 	}
-	l.unavailable.init(l, most, distance)
+	l.unavailable.init(l, most, roundTrip)
+	l.unavailable.window.isForStuck = true
 	l.routes.Store(&routes{common: &l.gates[0]})
 	return l
 }
 
 // IsShut reports whether some client without credit would have to wait.
 func (l *Lane) IsShut() bool { return l.shut.Load() > 0 }
+
+// IsCrowded reports whether clients have waited lately.
+func (l *Lane) IsCrowded() bool {
+	return time.Since(time.Unix(0, l.lastWait.Load())).Abs() < crowdedFor
+}
 
 // Common returns the gate of all slots, or nil while a slot is hot.
 func (l *Lane) Common() *Gate {
@@ -78,6 +86,15 @@ func (r *routes) gateOf(slot int) *Gate {
 
 // Unavailable returns the gate for commands that are known to wait for a failed node.
 func (l *Lane) Unavailable() *Gate { return &l.unavailable }
+
+// Narrower returns the one of two gates that fewer keys share. Commands that take one turn together ask there, so that
+// they hold up no others.
+func (l *Lane) Narrower(a, b *Gate) *Gate {
+	if a == l.routes.Load().common || b == &l.unavailable {
+		return b
+	}
+	return a
+}
 
 // IsBusy reports whether the commands that begin at a gate have to be counted. A quiet gate spares their slots.
 func (g *Gate) IsBusy() bool { return g.busy.Load() }

@@ -47,7 +47,7 @@ func TestHotSlotsHoldUpNoOthers(t *testing.T) {
 		{"two slots", 2, 10 * time.Millisecond, 20 * period},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			l, end := NewLane(most, func() time.Duration { return 0 }), time.Now().Add(10*time.Second)
+			l, end := NewLane(most, func() RoundTrip { return RoundTrip{} }), time.Now().Add(10*time.Second)
 			var clients sync.WaitGroup
 			for slot := range c.slots {
 				lock := make(chan struct{}, 1)
@@ -76,7 +76,7 @@ func TestHotSlotsHoldUpNoOthers(t *testing.T) {
 
 func TestLoadOnManySlotsKeepsOneWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, end := NewLane(most, func() time.Duration { return 0 }), time.Now().Add(3*time.Second)
+		l, end := NewLane(most, func() RoundTrip { return RoundTrip{} }), time.Now().Add(3*time.Second)
 		var clients sync.WaitGroup
 		processor := make(chan struct{}, 1)
 		for slot := range 500 {

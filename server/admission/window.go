@@ -15,9 +15,18 @@ const (
 	lateShare = 8
 	// promptWindows is how many windows of prompt work a period must have held to widen the window at once.
 	promptWindows = 2
-	// stuckAfter is the number of periods in which no late work may end before it no longer counts.
-	stuckAfter = 2
+	// stuckAfter is the number of periods in which no late work may end before it no longer counts. It doubles up to
+	// maxStuckAfter, which outlasts the usual timeouts, while the work that takes its place is late too.
+	stuckAfter, maxStuckAfter = 2, 32
+	// maxDelay bounds what delays between nodes add to a period. Two periods stay near the silence of a node.
+	maxDelay = 70 * time.Millisecond
 )
+
+// RoundTrip is the time in which the most distant node answers.
+type RoundTrip struct {
+	Least time.Duration // without load
+	Usual time.Duration // lately
+}
 
 // Ticket stands for work under way. The zero Ticket stands for none.
 type Ticket struct {
@@ -36,9 +45,11 @@ func (t *Ticket) Add(o Ticket) bool {
 
 // window counts the work under way by its age, and decides how much there may be. It has no clock and no lock.
 type window struct {
-	most     int           // of size, without distance
-	distance time.Duration // a round trip without load
-	size     int
+	most       int           // of size, without distance
+	isForStuck bool          // its work is known to wait for a failed node
+	distance   time.Duration // a round trip without load
+	delay      time.Duration // what busy processors add to it
+	size       int
 
 	period     uint32 // the present one
 	young, old int    // the work of this period, and of the one before
@@ -47,13 +58,15 @@ type window struct {
 	done       int    // the work that has ended in this period
 	prompt     int    // the part of done that has also begun in it
 	still      int    // periods since late work has ended
+	timely     int    // the work that has ended without being late, since work was last found stuck
+	patience   int    // the periods after which late work is stuck, unless enough work has been timely
 	wanted     bool   // a client has waited in this period
 }
 
 func (w *window) used() int { return w.young + w.old + w.late - w.stuck }
 
 // length returns that of a period.
-func (w *window) length() time.Duration { return period + roundTrips*w.distance }
+func (w *window) length() time.Duration { return period + roundTrips*w.distance + w.delay }
 
 func (w *window) bounds() (least, first, most int) {
 	most = int(float64(w.most) * min(1+float64(w.distance)/float64(nearby), maxStretch))
@@ -62,7 +75,7 @@ func (w *window) bounds() (least, first, most int) {
 
 // reset gives a window without work its first size.
 func (w *window) reset(distance time.Duration) {
-	w.distance = distance
+	w.distance, w.delay, w.patience = distance, 0, stuckAfter
 	_, w.size, _ = w.bounds()
 }
 
@@ -75,6 +88,8 @@ func (w *window) begin(cost int) Ticket {
 func (w *window) end(t Ticket) {
 	if w.done += int(t.cost); w.period-t.period > 1 {
 		w.stuck, w.still = 0, 0
+	} else {
+		w.timely += int(t.cost)
 	}
 	if w.refund(t); t.period == w.period {
 		w.notePrompt(int(t.cost))
@@ -107,20 +122,24 @@ func (w *window) refund(t Ticket) {
 	}
 }
 
-// endPeriod applies the table of the package comment. distance is the present round trip.
-func (w *window) endPeriod(distance time.Duration) {
+// endPeriod applies the table of the package comment. It takes the present round trips.
+func (w *window) endPeriod(trip RoundTrip) {
 	if w.still++; w.late == w.stuck {
 		w.still = 0
 	}
 	w.late, w.old, w.young = w.late+w.old, w.young, 0
 	w.period++
-	if !w.wanted || distance < w.distance { // load lengthens round trips, and must not widen the window
-		w.distance = distance
+	if !w.wanted || trip.Least < w.distance { // load lengthens syncs of the log, and must not widen the window
+		w.distance = trip.Least
 	}
+	w.delay = min(roundTrips*max(trip.Usual-trip.Least, 0), maxDelay)
 	least, first, most := w.bounds()
+	if w.isForStuck || 2*w.timely >= least {
+		w.patience = stuckAfter
+	}
 	switch {
-	case w.still >= stuckAfter:
-		w.stuck, w.still = w.late, 0
+	case w.still >= w.patience:
+		w.stuck, w.still, w.timely, w.patience = w.late, 0, 0, min(2*w.patience, maxStuckAfter)
 	case w.isLate():
 		w.size -= (w.late - w.stuck + 1) / 2
 	case w.wanted && w.done >= w.size, !w.wanted && w.size < first:

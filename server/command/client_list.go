@@ -29,7 +29,7 @@ func allClientsCommands() []*Command {
 			Spread:  &Spread{Names: listedIDs, NeedsAll: true, Serve: serveClientList},
 		},
 		{
-			Name: "kill", Arity: -3, Flags: flags, Since: "2.4.0",
+			Name: "kill", Traits: Fences, Arity: -3, Flags: flags, Since: "2.4.0",
 			Complexity: "O(N) where N is the number of client connections",
 			History: []Change{{"2.8.12", "Added filters."}, {"3.2.0", "Added the type `master`."},
 				{"6.2.0", "Added `LADDR`."}},
@@ -51,7 +51,7 @@ func pauseCommands() []*Command {
 	const flags = clientCommandFlags | Admin
 	return []*Command{
 		{
-			Name: "pause", Arity: -3, Flags: flags, Since: "2.9.50", Complexity: "O(1)",
+			Name: "pause", Traits: Fences, Arity: -3, Flags: flags, Since: "2.9.50", Complexity: "O(1)",
 			History: []Change{{"6.2.0", "Added `WRITE` and `ALL`."}},
 			Summary: "Suspends the clients within `server.scope` for some milliseconds: their writes, or all commands.",
 			Args: []Arg{integerArg("timeout"), oneOf("mode", tokenArg("write", "WRITE"), tokenArg("all", "ALL")).
@@ -90,6 +90,7 @@ func runClientPause(c *Ctx) {
 		c.Error("ERR timeout is negative")
 	default:
 		c.Env.Clients.Pause(time.Duration(millis)*time.Millisecond, all)
+		c.fence(nil)
 		c.OK()
 	}
 }
@@ -291,11 +292,19 @@ func runClientKill(c *Ctx) {
 	}
 	now := time.Now()
 	killed := c.countElsewhere()
+	others := []uint64{}
 	for _, client := range c.Env.Clients.List() {
-		if f.takes(&client.Session, c.Session.ID, now) && c.Env.Clients.Kill(client.ID) {
+		switch {
+		case !f.takes(&client.Session, c.Session.ID, now):
+		case client.ID == c.Session.ID: // it keeps its earlier writes, and gets this reply
+			c.Session.Close = true
+			killed++
+		case c.Env.Clients.Kill(client.ID):
+			others = append(others, client.ID)
 			killed++
 		}
 	}
+	c.fence(others)
 	switch {
 	case !old:
 		c.Int(killed)

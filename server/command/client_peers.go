@@ -58,11 +58,17 @@ func (e *Env) ServePeer(from ring.NodeID, request []byte) ([]byte, error) {
 	return cmd.Spread.Serve(&Ctx{Session: &Session{Proto: 2}, Env: e, Args: args}, from), nil
 }
 
-// serveBy returns a Spread.Serve that runs the command itself. The answer is its reply, unless that is 0 or an error.
+// serveBy returns a Spread.Serve that runs the command itself. The answer is the failure of its fence, or else its
+// reply, unless that is 0 or an error.
 func serveBy(run func(*Ctx)) func(*Ctx, ring.NodeID) []byte {
 	return func(c *Ctx, _ ring.NodeID) []byte {
 		if run(c); c.Out[0] == '-' || string(c.Out) == ":0\r\n" {
 			return nil
+		}
+		if c.Fence != nil {
+			if failure := c.Fence(); failure != nil {
+				return failure
+			}
 		}
 		return c.Out
 	}

@@ -219,7 +219,9 @@ func TestClientKill(t *testing.T) {
 		reply := oneLine(f.do(append([]string{"client", "kill"}, strings.Fields(args)...)...))
 		var left []string
 		for _, c := range f.clients.list {
-			left = append(left, string('0'+byte(c.ID)))
+			if c.ID != f.session.ID || !f.session.Close {
+				left = append(left, string('0'+byte(c.ID)))
+			}
 		}
 		if got := reply + "|" + strings.Join(left, " "); got != want {
 			t.Errorf("CLIENT KILL %s: %s, want %s", args, got, want)

@@ -23,6 +23,8 @@ type Ctx struct {
 	Tx      *Tx      // nil outside of transactions
 	InExec  bool     // the reply of a Local command is part of that of EXEC, so it must not be empty
 	Answers []Answer // of other nodes; see Spread
+	// Fence blocks until the reply of a command with the trait Fences is true. Otherwise it returns another reply.
+	Fence func() (failure []byte)
 }
 
 // levels returns the consistency levels of this run.

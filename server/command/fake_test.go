@@ -132,6 +132,8 @@ func (f *fakeClients) Kill(id uint64) bool {
 	return len(f.list) < n
 }
 
+func (f *fakeClients) Fence([]uint64) func() bool { return func() bool { return true } }
+
 func (f *fakeClients) Pause(d time.Duration, all bool) { f.paused = fmt.Sprint(d, all) }
 
 func (f *fakeClients) Unpause() { f.paused = "" }

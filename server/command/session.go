@@ -97,6 +97,9 @@ type Clients interface {
 	Take(c *Ctx, pop func(*Ctx))
 	// Pause suspends the writes of all clients for the duration d, or all their commands.
 	Pause(d time.Duration, all bool)
+	// Fence follows Kill with the IDs of those clients, or Pause with nil. It drops what it can of the commands of
+	// killed clients. wait blocks until the writes under way have ended, and returns false after FenceWithin.
+	Fence(killed []uint64) (wait func() bool)
 	// Unpause ends a pause.
 	Unpause()
 }

@@ -168,14 +168,17 @@ func (m *machine) run(order []*linear.Op) (want, state string) {
 	return want, ""
 }
 
-// doLast runs the last request of an order. One that was given up is dropped once its client has written its key again.
+// doLast runs the last request of an order. One that was given up is dropped once its client has written its key again,
+// unless an earlier write of its pipeline has run. A short pipeline then runs whole.
 func (m *machine) doLast(order []*linear.Op) lab.Reply {
 	q := m.requests[order[len(order)-1]]
 	isNewer := func(o *linear.Op) bool {
 		r := m.requests[o]
 		return r.client == q.client && r.Call > q.Return && r.hasRun() && !r.meetsFault && r.writesKeyOf(q.step)
 	}
-	if q.isGivenUp && !q.meetsFault && m.free != freeGivenUp && slices.ContainsFunc(order, isNewer) {
+	binds := func(r *request) bool { return r.writesKeyOf(r.step) && slices.Contains(order, &r.Op) }
+	mayBeDropped := q.isGivenUp && !q.meetsFault && !slices.ContainsFunc(q.earlier, binds)
+	if mayBeDropped && m.free != freeGivenUp && slices.ContainsFunc(order, isNewer) {
 		return lab.Reply{}
 	}
 	return m.do(q)

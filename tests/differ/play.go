@@ -37,6 +37,7 @@ type request struct {
 	step
 	reply      lab.Reply
 	watches    []*request // of an EXEC
+	earlier    []*request // in its pipeline
 	inOtherDB  bool
 	class      string // of its error of the cluster, if any
 	isGivenUp  bool
@@ -143,7 +144,7 @@ func (p *play) send(c client, steps ...step) (sent []*request) {
 	from := 0
 	for i, st := range steps {
 		o.Call++ // so the search tries them in their order
-		q := &request{step: st, Op: o}
+		q := &request{step: st, Op: o, earlier: sent}
 		switch {
 		case ends[i] <= len(replies):
 			q.Return = times[ends[i]-1].Sub(p.began)

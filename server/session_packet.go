@@ -1,0 +1,70 @@
+package server
+
+import "math"
+
+// Redis runs the commands of one read without a break, so a client that leaves gets all of them or none. Here they may
+// wait, and a client that gives up has its waiting commands dropped. So a short packet is one piece: it takes one turn
+// at one gate, and once it is bound, a close drops no part of it.
+//
+// A single write takes effect whole or not at all, and so does a series that runs as one program. While only one such
+// write has begun, it can be withdrawn, and its outcome decides about the rest. The packet is bound once that write has
+// succeeded, or a second one has begun beside it, because one may be stored while the other is withdrawn.
+
+// shortPacket is the size from which input is no single piece. A socket is read in such parts while clients wait.
+const shortPacket = crowdedRead
+
+// noSlot is the number of no slot of a pipeline.
+const noSlot = math.MaxUint64
+
+// packet is the input that has arrived together with a session's current command.
+type packet struct {
+	left    int // bytes whose commands have not begun
+	isShort bool
+	turn    packetTurn
+
+	writes     int    // that have begun; those of a series count once
+	firstWrite uint64 // the slot of the first, if that had to wait; else noSlot
+	isInSeries bool   // the last of them belongs to the series that gathers
+
+	boundBefore uint64 // the slots before this one may have writes of a bound packet
+	isLast      bool   // no later input runs
+}
+
+// reach comes before a command of a size, which has rest bytes behind it. slot is the next one of the pipeline.
+func (p *packet) reach(size, rest int, slot uint64) {
+	isShort := size+rest < shortPacket
+	switch hasBegun := p.turn.isTaken || p.writes > 0; {
+	case size > p.left:
+		if p.hasSeveralWrites() {
+			p.bindBefore(slot)
+		}
+		p.left, p.isShort, p.turn, p.writes, p.isInSeries = size+rest, isShort, packetTurn{}, 0, false
+	case isShort && p.isShort && !hasBegun:
+		p.left = size + rest
+	}
+}
+
+// pass follows a command that has begun.
+func (p *packet) pass(size int) { p.left -= size }
+
+// countsWrites reports whether noteWrite could change anything.
+func (p *packet) countsWrites() bool { return p.isShort && !p.hasSeveralWrites() }
+
+// noteWrite follows a write that has begun, or has joined a series. It waits in a slot, or has noSlot.
+func (p *packet) noteWrite(slot uint64, hasJoined bool) {
+	if p.writes == 0 {
+		p.firstWrite = slot
+	}
+	if !hasJoined || !p.isInSeries {
+		p.writes++
+	}
+	p.isInSeries = hasJoined
+}
+
+func (p *packet) endSeries() { p.isInSeries = false }
+
+func (p *packet) hasSeveralWrites() bool { return p.isShort && p.writes > 1 }
+
+func (p *packet) bindBefore(slot uint64) { p.boundBefore = slot }
+
+func (p *packet) markLast() { p.isLast = true }
