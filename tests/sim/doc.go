@@ -72,6 +72,9 @@
 // Scenes of their own make one machine ill (ill_test.go): its link is slow or loses packets, its disk is slow or
 // hangs, its clock is wrong, its process is throttled, or it comes and goes. They check the progress of the others.
 //
+// Other scenes limit the processors (machine_processor.go), so that work takes simulated time. Their users arrive at a
+// fixed rate, give up and retry (spike_test.go).
+//
 // The simulator also plays the operator or the service manager. It reacts when a node reports that
 // it has to end, or does not start and names a repair (faults_disks.go, faults_bitrot.go).
 //
@@ -202,6 +205,11 @@
 //   - elements: acknowledged elements are there, removed ones are not, and increments count once; a
 //     queue loses nothing, and in strict mode gives nothing out twice
 //   - heads: the head of each collection agrees with the elements on its disk
+//
+// For a spike on limited processors (spike_test.go):
+//
+//   - capacity: 0.6 of it is served during the spike, and all requests five seconds later
+//   - whole: a short pipeline whose client gives up runs whole or not at all
 //
 // For all types (TestResets):
 //

@@ -13,6 +13,7 @@ import (
 // that serves connections of clients and peers.
 type eventLoops struct {
 	all  []*eventLoop
+	cpu  *processor
 	quit <-chan struct{} // closed when the process ends; loops drop the work that has not begun
 
 	mu   sync.Mutex
@@ -36,8 +37,8 @@ type eventLoop struct {
 }
 
 // startLoops starts n event loops that handle messages from the peers of a transport.
-func (w *World) startLoops(t *Transport, n int, seed uint64) {
-	l := &eventLoops{quit: t.gone, rand: rand.New(rand.NewPCG(w.c.Seed, seed))}
+func (w *World) startLoops(t *Transport, cpu *processor, n int, seed uint64) {
+	l := &eventLoops{quit: t.gone, cpu: cpu, rand: rand.New(rand.NewPCG(w.c.Seed, seed))}
 	end := func() bool {
 		t.o.Handler.EndBatch()
 		return true
@@ -125,6 +126,7 @@ func (e *eventLoop) work() {
 			e.loops.interleave()
 		}
 		do()
+		e.loops.cpu.await()
 	}
 }
 
@@ -146,5 +148,11 @@ func (e *eventLoop) release(err error) {
 
 // handle passes a batch of messages to the loop that reads from the peer.
 func (t *Transport) handle(from ring.NodeID, machine int, batch [][]byte) {
-	t.loops.of(machine).post(func() { t.receive(from, batch) })
+	t.loops.of(machine).post(func() {
+		t.loops.cpu.charge(packetPrice, 0)
+		for _, m := range batch {
+			t.loops.cpu.charge(messagePrice, len(m))
+		}
+		t.receive(from, batch)
+	})
 }

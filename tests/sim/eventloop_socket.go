@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"kvstore/resp"
 )
@@ -20,6 +21,7 @@ type socket struct {
 	// The kernel goes on while the process is paused. Any goroutine may use these.
 	unread atomic.Int64 // bytes that have arrived
 	hungUp atomic.Bool  // the client's close has arrived
+	waited atomic.Int64 // see resp.Peer.Waited
 
 	touched bool
 	closing bool // Close was called
@@ -29,7 +31,10 @@ type socket struct {
 // open opens a connection on the loop.
 func (e *eventLoop) open(events resp.Events, reply func([]byte), hangUp func()) *socket {
 	s := &socket{loop: e, reply: reply, hangUp: hangUp}
-	e.post(func() { s.session = events.Open(s) })
+	e.post(func() {
+		e.loops.cpu.charge(connectionPrice, 0)
+		s.session = events.Open(s)
+	})
 	return s
 }
 
@@ -39,6 +44,7 @@ func (s *socket) receive(b []byte) {
 		if s.closed {
 			return
 		}
+		s.loop.loops.cpu.charge(packetPrice, 0)
 		s.session.Receive(b)
 		for i := range b {
 			b[i] ^= 0xff // exposes bytes that the session kept without a copy
@@ -50,9 +56,23 @@ func (s *socket) receive(b []byte) {
 // leave tells the session that its client has disconnected. It is safe for concurrent use.
 func (s *socket) leave() { s.loop.post(func() { s.end(io.EOF) }) }
 
+// giveUp closes the client's half after it has waited for a time. The kernel knows that before the session does. It is
+// safe for concurrent use.
+func (s *socket) giveUp(waited time.Duration) {
+	s.waited.Store(int64(waited))
+	s.hungUp.Store(true)
+	s.loop.post(func() {
+		if !s.closed {
+			s.session.Ended()
+			s.Touch()
+		}
+	})
+}
+
 func (s *socket) end(err error) {
 	if !s.closed {
 		s.closed = true
+		s.loop.loops.cpu.charge(connectionPrice, 0)
 		s.session.Closed(err)
 		s.hangUp()
 	}
@@ -80,8 +100,11 @@ func (s *socket) flush(err error) {
 
 // Probe implements resp.Prober.
 func (s *socket) Probe() resp.Peer {
-	return resp.Peer{Closed: s.hungUp.Load(), Unread: int(s.unread.Load())}
+	return resp.Peer{Closed: s.hungUp.Load(), Unread: int(s.unread.Load()), Waited: time.Duration(s.waited.Load())}
 }
+
+// MayHaveClosed implements resp.CloseHinter.
+func (s *socket) MayHaveClosed(time.Time) bool { return s.waited.Load() > 0 }
 
 // Touch implements resp.Conn.
 func (s *socket) Touch() {

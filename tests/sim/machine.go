@@ -26,6 +26,7 @@ type machine struct {
 	index      int
 	disk       *vfs.Mem
 	cache      pageCache
+	cpu        processor
 	boots      int                      // number of power losses; part of the boot ID
 	offset     atomic.Int64             // see skew
 	slowSyncs  atomic.Pointer[slowness] // nil while the disk has never been ill
@@ -99,7 +100,7 @@ func (m *machine) options(p *process) cluster.Options {
 			}
 			p.rpc = w.net.listen(m.index, o)
 			if w.c.Loops > 0 {
-				w.startLoops(p.rpc, w.c.Loops, 3000+uint64(m.index))
+				w.startLoops(p.rpc, &m.cpu, w.c.Loops, 3000+uint64(m.index))
 			}
 			return p.rpc, nil
 		},
