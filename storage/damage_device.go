@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"time"
 
 	"kvstore/storage/corrupt"
@@ -12,13 +13,14 @@ import (
 )
 
 // A read error that lasts is damage, like a wrong checksum. But a device that has failed as a whole may come back with
-// all its data, so then no table is given up.
+// all its data. So a block is given up only if it fails while the device itself answers another read.
 
 const (
 	// deviceRest is the time after which a read error counts as lasting, if it occurs again.
 	deviceRest = time.Second
-	// maxUnreadable is the number of unreadable tables above which the disk has failed. Bad sectors are found one by one.
-	maxUnreadable = 4
+	// maxSilent is the number of tables that fail at both ends, above which the disk has failed. A volume may have lost
+	// one of its devices, while another one answers the probe.
+	maxSilent = 4
 )
 
 // asDamage returns the damage that an error reports: a *CorruptError, or a failed read of a file.
@@ -50,31 +52,53 @@ func (d *DB) awaitDevice() bool {
 	}
 }
 
-// unreadable returns the number of tables that wait for the salvager because of a read error.
-func (h *salvager) unreadable() (n int) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, damage := range h.found {
+// unreadable returns the tables whose damage is a read error.
+func unreadable(damaged map[uint64]*CorruptError) (numbers []uint64) {
+	for n, damage := range damaged {
 		if damage.Cause != nil {
-			n++
+			numbers = append(numbers, n)
 		}
 	}
-	return n
+	slices.Sort(numbers)
+	return numbers
 }
 
-var errDiskFailed = errors.New("the disk has failed")
+// probeDevice returns vfs.ErrDiskFailed unless the device answers a read.
+func (d *DB) probeDevice() error { return vfs.ProbeDevice(d.fs, d.name(manifest.CurrentName)) }
 
-// checkDisk returns an error if the whole disk is the reason why so many tables are unreadable.
-func (d *DB) checkDisk(unreadable int) error {
-	if unreadable == 0 {
+// checkDisk returns vfs.ErrDiskFailed if the whole disk is the reason why some tables are unreadable.
+func (d *DB) checkDisk(unreadable []uint64) error {
+	if len(unreadable) == 0 {
 		return nil
 	}
-	if unreadable > maxUnreadable {
-		return fmt.Errorf("%w: %d tables cannot be read", errDiskFailed, unreadable)
+	if err := d.probeDevice(); err != nil || len(unreadable) <= maxSilent {
+		return err
 	}
-	_, err := vfs.ReadFile(d.fs, d.name(manifest.CurrentName))
-	if err != nil && !vfs.IsShortage(err) {
-		return fmt.Errorf("%w: %w", errDiskFailed, err)
+	silent := 0
+	for _, n := range unreadable {
+		if d.isSilent(n) {
+			silent++
+		}
+		if silent > maxSilent {
+			return fmt.Errorf("%w: %d tables cannot be read", vfs.ErrDiskFailed, len(unreadable))
+		}
 	}
-	return err
+	return nil
+}
+
+// isSilent reports whether the device yields neither the first nor the last byte of a table. One bad sector cannot
+// cause that.
+func (d *DB) isSilent(number uint64) bool {
+	f, err := d.fs.Open(d.name(tableName(number)))
+	if err != nil {
+		return true
+	}
+	defer f.Close()
+	vfs.Uncache(f)
+	fails := func(offset int64) bool {
+		_, err := f.ReadAt(make([]byte, 1), offset)
+		return err != nil
+	}
+	size, err := f.Size()
+	return err != nil || fails(0) && fails(size-1)
 }

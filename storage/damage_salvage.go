@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -36,6 +37,8 @@ type salvager struct {
 	// found holds the numbers of the damaged tables, each with the first error. It is guarded by
 	// mu.
 	found map[uint64]*CorruptError
+	// failure is the error of the last attempt to salvage them. It is guarded by mu.
+	failure error
 
 	// noticed counts the damaged files found, tables the replaced tables, and ranges the key ranges
 	// that lost records.
@@ -106,6 +109,13 @@ func (h *salvager) pending() map[uint64]bool {
 	return numbers
 }
 
+// unreadable returns the tables that wait for the salvager because of a read error.
+func (h *salvager) unreadable() []uint64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return unreadable(h.found)
+}
+
 // salvageRetry is the time between attempts while a compaction uses the table or the disk fails.
 const salvageRetry = time.Second
 
@@ -133,19 +143,20 @@ func (d *DB) runSalvager() {
 func (d *DB) salvageAll() (later bool) {
 	h := &d.salvager
 	h.mu.Lock()
-	numbers := make([]uint64, 0, len(h.found))
-	for n := range h.found {
-		numbers = append(numbers, n)
-	}
+	numbers := slices.Sorted(maps.Keys(h.found))
 	h.mu.Unlock()
-	if h.unreadable() > 0 && !d.awaitDevice() {
+	if len(h.unreadable()) > 0 && !d.awaitDevice() {
 		return false
 	}
-	slices.Sort(numbers)
 	var failure error
-	defer func() { d.options.Jobs.Note("salvage", failure) }()
+	defer func() {
+		d.options.Jobs.Note("salvage", failure)
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.failure = failure
+	}()
 	for _, n := range numbers {
-		done, err := d.salvageTable(n)
+		done, err := d.withTable(n, d.replaceDamagedTable)
 		switch {
 		case errors.Is(err, ErrClosed):
 			return false
@@ -164,8 +175,9 @@ func (d *DB) salvageAll() (later bool) {
 	return later
 }
 
-// salvageTable salvages one table. done is false if a compaction uses the table.
-func (d *DB) salvageTable(number uint64) (done bool, err error) {
+// withTable calls replace while no other job can use a table. done is false if a compaction uses the table, or the
+// tree accepts no change.
+func (d *DB) withTable(number uint64, replace func(s *readState, t *table, level int) error) (done bool, err error) {
 	c := &d.compactor
 	c.mu.Lock()
 	s := d.acquire()
@@ -181,7 +193,7 @@ func (d *DB) salvageTable(number uint64) (done bool, err error) {
 	}
 	c.busy[number] = true
 	c.mu.Unlock()
-	err = d.replaceDamagedTable(s, t, level)
+	err = replace(s, t, level)
 	c.mu.Lock()
 	delete(c.busy, number)
 	c.idle.Broadcast()
@@ -211,7 +223,7 @@ func (d *DB) replaceDamagedTable(s *readState, t *table, level int) error {
 		return err
 	}
 	b := builder{db: d, level: level, cutter: compaction.NewCutter(&compaction.Plan{}, d.options.TableSize)}
-	walk := t.reader.NewSalvage()
+	walk := t.reader.NewSalvage(d.probeDevice)
 	c, err := change{}, error(nil)
 	if level == valueLevel {
 		c.inherited = []*table{t}

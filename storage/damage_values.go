@@ -41,7 +41,7 @@ func (d *DB) referencedBlocks(tree [][]*table, of manifest.Table) (blocks []valu
 		if d.closing() {
 			return nil, ErrClosed
 		}
-		it := t.reader.NewSalvage()
+		it := t.reader.NewSalvage(d.probeDevice)
 		for ok := it.First(); ok; ok = it.Next() {
 			if ref := values.ParseRef(it.Value()); it.Kind() == entry.KindRef && ref.Origin == of.Number {
 				blocks = append(blocks, ref.Block)
@@ -81,7 +81,7 @@ func (d *DB) markValues(tree [][]*table, l valueLoss) (marks []manifest.Mark, er
 // appendValueMarks appends the marks for the references of one table. Those that newer records hide count too:
 // a snapshot may see them, and a crash may undo the newer record.
 func (d *DB) appendValueMarks(marks []manifest.Mark, t *table, l valueLoss) ([]manifest.Mark, error) {
-	it := t.reader.NewSalvage()
+	it := t.reader.NewSalvage(d.probeDevice)
 	defer it.Close()
 	for ok := it.First(); ok; ok = it.Next() {
 		if it.Kind() != entry.KindRef || !l.of.Values.Has(values.ParseRef(it.Value()).Origin) {

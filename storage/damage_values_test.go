@@ -15,7 +15,7 @@ import (
 	"kvstore/storage/vfs"
 )
 
-const interleavedTables, valuesPerTable = maxUnreadable + 2, 10
+const interleavedTables, valuesPerTable = maxSilent + 2, 10
 
 // interleaved returns a disk with value tables whose keys interleave.
 func interleaved(t *testing.T) (disk *vfs.Mem, now map[string]string, tables []*table) {
@@ -153,7 +153,7 @@ func TestAFailedDiskLosesNoTable(t *testing.T) {
 			return nil
 		}}
 		fails.Store(true)
-		if _, err := Open("/db", reclaimOptions(faulty, SyncNever)); !errors.Is(err, errDiskFailed) {
+		if _, err := Open("/db", reclaimOptions(faulty, SyncNever)); !errors.Is(err, vfs.ErrDiskFailed) {
 			t.Fatalf("Open returns %v", err)
 		}
 		fails.Store(false)
@@ -166,7 +166,7 @@ func TestAFailedDiskLosesNoTable(t *testing.T) {
 			t.Error("a short failure is reported")
 		}
 		time.Sleep(jobs.Patience)
-		if f := board.Failing(); len(f) != 1 || !errors.Is(f[0].Err, errDiskFailed) {
+		if f := board.Failing(); len(f) != 1 || !errors.Is(f[0].Err, vfs.ErrDiskFailed) {
 			t.Errorf("the failing jobs are %v", f)
 		}
 		fails.Store(false)

@@ -84,11 +84,11 @@ func (d *DB) openTables() error {
 			d.releaseTable(t)
 		}
 	}()
-	damaged, unreadable, err := d.openEach(&byLevel, slices.Sorted(maps.Keys(d.tree.state.Tables)))
-	if unreadable > 0 && d.awaitDevice() {
-		damaged, unreadable, err = d.openEach(&byLevel, slices.Sorted(maps.Keys(damaged)))
+	damaged, err := d.openEach(&byLevel, slices.Sorted(maps.Keys(d.tree.state.Tables)))
+	if len(unreadable(damaged)) > 0 && d.awaitDevice() {
+		damaged, err = d.openEach(&byLevel, slices.Sorted(maps.Keys(damaged)))
 	}
-	if err := cmp.Or(err, d.checkDisk(unreadable)); err != nil {
+	if err := cmp.Or(err, d.checkDisk(unreadable(damaged))); err != nil {
 		return err
 	}
 	for _, n := range slices.Sorted(maps.Keys(damaged)) {
@@ -113,9 +113,8 @@ func (d *DB) openTables() error {
 	return nil
 }
 
-// openEach adds tables of the manifest to their levels. It returns the damaged ones, and how many of these had
-// a read error.
-func (d *DB) openEach(byLevel *[levels + 1][]*table, numbers []uint64) (damaged map[uint64]*CorruptError, unreadable int, _ error) {
+// openEach adds tables of the manifest to their levels. It returns the damaged ones.
+func (d *DB) openEach(byLevel *[levels + 1][]*table, numbers []uint64) (damaged map[uint64]*CorruptError, _ error) {
 	damaged = map[uint64]*CorruptError{}
 	tables, errs := d.openSideBySide(numbers)
 	for _, t := range slices.DeleteFunc(tables, func(t *table) bool { return t == nil }) {
@@ -127,16 +126,14 @@ func (d *DB) openEach(byLevel *[levels + 1][]*table, numbers []uint64) (damaged 
 		case err == nil:
 		case errors.Is(err, fs.ErrNotExist):
 			// The end of the manifest may be damaged. The files that replaced the table then exist, but are unknown.
-			return nil, 0, &CorruptError{File: d.name(tableName(n)), Reason: "the table is missing"}
+			return nil, &CorruptError{File: d.name(tableName(n)), Reason: "the table is missing"}
 		case !isDamaged:
-			return nil, 0, err
+			return nil, err
 		default:
-			if damaged[n] = damage; damage.Cause != nil {
-				unreadable++
-			}
+			damaged[n] = damage
 		}
 	}
-	return damaged, unreadable, nil
+	return damaged, nil
 }
 
 // openSideBySide opens tables of the manifest. Each takes several reads, and a large store has tens of thousands.

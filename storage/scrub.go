@@ -214,18 +214,18 @@ func (d *DB) AwaitSalvaged(ctx context.Context) error {
 	return d.awaitSalvage(ctx)
 }
 
-// awaitSalvage waits until the salvager has no pending tables.
+// awaitSalvage waits until the salvager has no pending tables, or has found that the disk has failed.
 func (d *DB) awaitSalvage(ctx context.Context) error {
 	const look = 10 * time.Millisecond
 	for {
 		d.salvager.mu.Lock()
-		left := len(d.salvager.found)
+		left, failure := len(d.salvager.found), d.salvager.failure
 		d.salvager.mu.Unlock()
 		if left == 0 {
 			return nil
 		}
-		if n := d.salvager.unreadable(); n > maxUnreadable {
-			return d.checkDisk(n)
+		if errors.Is(failure, vfs.ErrDiskFailed) {
+			return failure
 		}
 		select {
 		case <-time.After(look):

@@ -270,7 +270,7 @@ func (i *inspector) blocks(r *sstable.Reader) error {
 }
 
 func (i *inspector) records(r *sstable.Reader) error {
-	walk := r.NewSalvage()
+	walk := r.NewSalvage(nil)
 	for ok := walk.First(); ok; ok = walk.Next() {
 		switch walk.Kind() {
 		case entry.KindDelete:

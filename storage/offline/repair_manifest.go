@@ -29,7 +29,7 @@ func (r *repair) rebuild(partial *manifest.State) error {
 	}()
 	last := partial.Flushed
 	for _, n := range r.files.Tables {
-		reader, _, err := openTable(r.directory, n)
+		reader, err := r.openConfirmed(n)
 		if damage, ok := damageOf(err); ok {
 			r.report("%s %s: dropped", storage.TableName(n), describe(damage))
 			used = append(used, n)
@@ -38,7 +38,7 @@ func (r *repair) rebuild(partial *manifest.State) error {
 		if err != nil {
 			return err
 		}
-		readers, walks, used = append(readers, reader), append(walks, reader.NewSalvage()), append(used, n)
+		readers, walks, used = append(readers, reader), append(walks, reader.NewSalvage(r.probeDevice)), append(used, n)
 		last = max(last, reader.Info().MaxSeq)
 	}
 	tables, err := r.merge(walks, readers)
@@ -62,6 +62,30 @@ func (r *repair) rebuild(partial *manifest.State) error {
 		}
 	}
 	return nil
+}
+
+// openConfirmed is openTable whose read errors are damage only between two good probes of the device.
+func (r *repair) openConfirmed(number uint64) (reader *sstable.Reader, err error) {
+	for range 2 {
+		if reader, _, err = openTable(r.directory, number); !vfs.IsUnreadable(err) {
+			break
+		}
+		if err := r.probeDevice(); err != nil {
+			return nil, err
+		}
+	}
+	return reader, err
+}
+
+// probeDevice returns an error unless the device yields some file. Any single one may be damaged here.
+func (r *repair) probeDevice() error {
+	names, err := r.fs.List(r.path)
+	for _, name := range names {
+		if err = vfs.ProbeDevice(r.fs, r.name(name)); err == nil {
+			break
+		}
+	}
+	return err
 }
 
 // rebuiltLevel is the level of the rebuilt tables: the lowest one.

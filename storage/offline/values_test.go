@@ -1,8 +1,11 @@
 package offline
 
 import (
+	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"kvstore/storage"
@@ -102,6 +105,35 @@ func TestMissingTableCostsOnlyItsKeys(t *testing.T) {
 		}
 		if lost := readAll(t, disk, now); lost != int(table.Entries) {
 			t.Errorf("%d keys are lost with a table of %d", lost, table.Entries)
+		}
+	}
+}
+
+// The device fails from some read of a rebuild on. The repair must fail, and lose nothing for the next one.
+func TestRebuildDropsNoTableInAnOutage(t *testing.T) {
+	sound, now, _ := buildApart(t)
+	must(t, sound.Remove(files(t, sound, "MANIFEST-")[0]))
+	for good := int64(0); ; good += 2 {
+		disk := sound.Clone()
+		var reads atomic.Int64
+		device := &vfs.Faulty{FS: disk, Inject: func(op vfs.Op, _ string) error {
+			if op == vfs.OpRead && reads.Add(1) > good {
+				return syscall.EIO
+			}
+			return nil
+		}}
+		d, err := open(device, dir)
+		must(t, err)
+		r := &repair{directory: d, result: &Report{}, next: d.files.Last + 1}
+		err = r.rebuild(manifest.NewState())
+		if must(t, d.close()); err == nil && reads.Load() <= good {
+			return
+		} else if !errors.Is(err, vfs.ErrDiskFailed) {
+			t.Fatalf("after %d reads: %v, %q", good, err, r.result.Steps)
+		}
+		_, err = Repair(t.Context(), disk, dir, Options{Forget: true})
+		if must(t, err); readAll(t, disk, now) > 0 {
+			t.Fatalf("after %d reads: keys are damaged", good)
 		}
 	}
 }

@@ -131,7 +131,7 @@ func (r *Reader) VerifyAll() (lost []Lost, err error) {
 	if !ok {
 		return nil, first
 	}
-	s := r.NewSalvage()
+	s := r.NewSalvage(nil)
 	for ok := s.First(); ok; ok = s.Next() {
 	}
 	if err := s.Close(); err != nil {

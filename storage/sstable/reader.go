@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"slices"
 
 	"kvstore/storage/budget"
@@ -103,7 +102,7 @@ func (r *Reader) open() error {
 func (r *Reader) readFooter() (f footer, err error) {
 	var tail [footerSize]byte
 	end := r.size - footerSize
-	if err := r.readAt(tail[:], end); err != nil {
+	if err := r.readAt(r.file, tail[:], end); err != nil {
 		return f, err
 	}
 	if reason := f.parse(tail[:], end); reason != "" {
@@ -252,7 +251,7 @@ func (r *Reader) readBlock(h handle, c *cache.Cache, residentOnly bool, reserve 
 		if !vfs.ReadResident(r.file, sealed, int64(h.offset)) {
 			return cache.Handle{}, errNotReady
 		}
-	} else if err := r.readAt(sealed, h.offset); err != nil {
+	} else if err := r.readAt(r.file, sealed, h.offset); err != nil {
 		return cache.Handle{}, err
 	}
 	stored, kind, length, err := unseal(h.offset, sealed)
@@ -297,9 +296,9 @@ func (r *Reader) recycle(buf *[]byte) {
 	}
 }
 
-// readAt fills buf. It reports a file that ends too early, cannot be read or is gone as damage.
-func (r *Reader) readAt(buf []byte, offset uint64) error {
-	n, err := r.file.ReadAt(buf, int64(offset))
+// readAt fills buf from the table's file. It reports a file that ends too early, cannot be read or is gone as damage.
+func (r *Reader) readAt(file io.ReaderAt, buf []byte, offset uint64) error {
+	n, err := file.ReadAt(buf, int64(offset))
 	switch {
 	case n == len(buf):
 		return nil
@@ -310,8 +309,6 @@ func (r *Reader) readAt(buf []byte, offset uint64) error {
 	}
 	return fmt.Errorf("read table %s at offset %d: %w", r.options.Name, offset, err)
 }
-
-func isUnreadable(err error) bool { return vfs.IsUnreadable(err) || errors.Is(err, fs.ErrNotExist) }
 
 func (r *Reader) damage(offset uint64, reason string) error {
 	return &corrupt.Error{File: r.options.Name, Offset: int64(offset), Reason: reason}

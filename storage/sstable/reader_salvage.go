@@ -27,10 +27,12 @@ type Salvage struct {
 	Known func() ([]values.Block, error)
 }
 
-// NewSalvage returns an iterator over the readable records of the table.
-func (r *Reader) NewSalvage() *Salvage {
+// NewSalvage returns an iterator over the readable records of the table. probe tests the device, as vfs.ProbeDevice
+// does. Its error ends the iteration, so that Lost has nothing that an outage hides. It may be nil if the caller gives
+// up no data.
+func (r *Reader) NewSalvage(probe func() error) *Salvage {
 	s := &Salvage{Iter: Iter{r: r, inTop: -1}}
-	s.scan = &scan{r: r, noReadAhead: r.openError != nil} // such a file may end early
+	s.scan = &scan{r: r, probe: probe, noReadAhead: r.openError != nil} // such a file may end early
 	return s
 }
 
@@ -75,7 +77,7 @@ func (s *Salvage) rebuildIndex(top int) (ok bool) {
 	if s.err != nil {
 		return false
 	}
-	w, err := s.r.walkPartition(top)
+	w, err := s.r.walkPartition(top, s.scan.probe)
 	if err != nil {
 		return s.fail(err)
 	}

@@ -3,6 +3,7 @@ package sstable
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 
@@ -17,6 +18,8 @@ const scanWindow = 256 << 10
 // memory.
 type scan struct {
 	r *Reader
+	// probe, if set, confirms read errors; see confirming.
+	probe func() error
 	// noReadAhead disables the read-ahead: only the requested block is read.
 	noReadAhead bool
 	window      []byte
@@ -28,6 +31,14 @@ type scan struct {
 // longWindows lends scans the memory for a stored block that is longer than scanWindow. A merge has a scan for
 // each input. With a window of its own, each would hold its longest value twice.
 var longWindows = sync.Pool{New: func() any { return new([]byte) }}
+
+// file returns the table's file as the scan reads it.
+func (s *scan) file() io.ReaderAt {
+	if s.probe == nil {
+		return s.r.file
+	}
+	return confirming{s.r.file, s.probe}
+}
 
 // block reads a block and decodes it into *buf.
 func (s *scan) block(h handle, buf *[]byte) ([]byte, error) {
@@ -48,10 +59,10 @@ func (s *scan) block(h handle, buf *[]byte) ([]byte, error) {
 			s.window = make([]byte, n)
 		}
 		s.window, s.start = s.window[:n], h.offset
-		err := s.r.readAt(s.window, h.offset)
+		err := s.r.readAt(s.file(), s.window, h.offset)
 		if vfs.IsUnreadable(err) { // perhaps only a later block is, and a device takes long for each failure
 			s.window, s.noReadAhead = s.window[:h.length], true
-			err = s.r.readAt(s.window, h.offset)
+			err = s.r.readAt(s.file(), s.window, h.offset)
 		}
 		if err != nil {
 			s.window = s.window[:0]
@@ -77,7 +88,7 @@ func (s *scan) block(h handle, buf *[]byte) ([]byte, error) {
 
 // aside is block for one that lies ahead of the data that it describes. It keeps the window.
 func (s *scan) aside(h handle, buf *[]byte) ([]byte, error) {
-	one := scan{r: s.r, noReadAhead: true, window: s.spare[:0]}
+	one := scan{r: s.r, probe: s.probe, noReadAhead: true, window: s.spare[:0]}
 	contents, err := one.block(h, buf)
 	s.spare = one.window
 	return contents, err

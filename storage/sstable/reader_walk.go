@@ -54,8 +54,8 @@ func (p position) compare(q position) int {
 }
 
 // walkPartition finds the data blocks of a row in the top index. Its errors are not damage.
-func (r *Reader) walkPartition(top int) (*walk, error) {
-	w := &walk{scan: scan{r: r, noReadAhead: true}, end: r.parts[top].heads().offset}
+func (r *Reader) walkPartition(top int, probe func() error) (*walk, error) {
+	w := &walk{scan: scan{r: r, probe: probe, noReadAhead: true}, end: r.parts[top].heads().offset}
 	if top > 0 {
 		w.at = r.parts[top-1].at.offset + uint64(r.parts[top-1].at.length)
 	}
@@ -83,7 +83,7 @@ func (w *walk) nextBlock() (handle, []byte, error) {
 	var tail uint64 // the last eight bytes, which in a trailer are the length and the checksum
 	table, sum := castagnoli(), ^blockSum(w.at, nil)
 	for at, end := w.at, min(w.end, w.at+maxBlock+trailerSize); at < end; {
-		n, err := w.scan.r.file.ReadAt(page[:min(pageSize-at%pageSize, end-at)], int64(at))
+		n, err := w.scan.file().ReadAt(page[:min(pageSize-at%pageSize, end-at)], int64(at))
 		for _, b := range page[:n] {
 			if at++; at-w.at > 4 { // the sum stays four bytes behind
 				sum = table[byte(sum)^byte(tail>>32)] ^ sum>>8

@@ -33,7 +33,7 @@ func salvageBytes(t *testing.T, file []byte, info Info) (found []record, lost []
 		}
 	}
 	defer r.Close()
-	s := r.NewSalvage()
+	s := r.NewSalvage(nil)
 	for ok := s.First(); ok; ok = s.Next() {
 		found = append(found, record{string(s.Key()), s.Seq(), s.Kind(), string(s.Value())})
 	}
