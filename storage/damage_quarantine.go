@@ -12,8 +12,8 @@ import (
 	"kvstore/storage/vfs"
 )
 
-// QuarantineName is the subdirectory to which damaged files are moved. The engine never reads them.
-// It removes only tables, oldest first, when they exceed Options.MaxQuarantine bytes.
+// QuarantineName is the subdirectory to which damaged files are moved. Only DB.TakeBack reads them.
+// The engine removes only tables, oldest first, when they exceed Options.MaxQuarantine bytes.
 const QuarantineName = "quarantine"
 
 // quarantineTable links a table's file into the quarantine. It returns an error only for a

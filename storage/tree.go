@@ -25,6 +25,8 @@ type change struct {
 	released releases
 	// inherited holds the value tables that are removed, and whose origins go to the one in added.
 	inherited []*table
+	// isWhole says that the one in added has a value for each reference, even if it replaces a holed table.
+	isWhole bool
 	// consistentAt is the lowest sequence number at which the tables are a consistent state; see
 	// tree.consistentAt.
 	consistentAt uint64

@@ -146,7 +146,7 @@ func (d *DB) collect(j *job, s *readState) error {
 	}
 	var sources []entry.Iterator
 	for _, t := range j.inputs {
-		sources = append(sources, &referenced{Iterator: t.reader.NewScanIter(), tree: s.version, extent: t.Values, lookups: &d.metrics.valueLookups})
+		sources = append(sources, d.referencedIn(t, s.version))
 	}
 	it := compaction.NewMerge(sources...)
 	tables, err := b.buildValues(it, j.inputs[0].Values.Holed)
@@ -194,44 +194,30 @@ func (c *change) inherit() {
 	if len(from) > 0 && len(c.added) > 0 {
 		t := c.added[0]
 		t.Values = values.Inherit(from, t.Values.Bytes, len(c.edit.Marks) > 0)
+		t.Values.Holed = t.Values.Holed && !c.isWhole
 		t.live.Store(t.Values.Live)
 	}
 }
 
-// referenced iterates over those records of a value table to which the tree refers. Only First and Next may be used
-// to move.
+// referenced selects those records of a value table to which the tree refers.
 //
 // A Ref counts even if a newer record hides it. So snapshots, range deletions and the durability of newer writes
 // are left to the rules for dropping records from the tree.
 type referenced struct {
-	entry.Iterator
 	tree    *version
 	extent  values.Extent
 	lookups *atomic.Int64
 	buf     []byte
-	err     error
 }
 
-// First implements entry.Iterator.
-func (r *referenced) First() bool { return r.skip(r.Iterator.First()) }
-
-// Next implements entry.Iterator.
-func (r *referenced) Next() bool { return r.skip(r.Iterator.Next()) }
-
-// Err implements entry.Iterator.
-func (r *referenced) Err() error { return cmp.Or(r.err, r.Iterator.Err()) }
-
-func (r *referenced) skip(ok bool) bool {
-	for ; ok; ok = r.Iterator.Next() {
-		var has bool
-		if has, r.err = r.hasRef(r.Key(), r.Seq()); has || r.err != nil {
-			return has
-		}
-	}
-	return false
+// referencedIn returns an iterator over the referenced records of a value table.
+func (d *DB) referencedIn(t *table, tree *version) entry.Iterator {
+	r := &referenced{tree: tree, extent: t.Values, lookups: &d.metrics.valueLookups}
+	return &selected{Iterator: t.reader.NewScanIter(), wants: r.hasRef}
 }
 
-func (r *referenced) hasRef(key []byte, seq uint64) (bool, error) {
+func (r *referenced) hasRef(it entry.Iterator) (bool, error) {
+	key, seq := it.Key(), it.Seq()
 	r.lookups.Add(1)
 	probe := sstable.NewProbe(key)
 	for t := range r.tree.tablesFor(key) {

@@ -177,9 +177,10 @@ the directory.
 		{
 			name: "storage repair", usage: "[DIR] [--forget-lost]", summary: "make a damaged directory usable again",
 			details: `It lists the losses, and deletes nothing: damaged files move to DIR/quarantine.
-Other replicas serve reads of the lost data until they have filled it. No node may
-run on the directory.
-  --forget-lost   accepts the loss, on a node without other replicas
+It takes lost long values back from sound tables there. Other replicas serve reads
+of the lost data until they have filled it. No node may run on the directory.
+  --forget-lost   accepts the loss, on a node without other replicas. It first takes
+                  all lost records back from sound tables, even if deleted since
 `,
 			example: "storage repair /var/lib/kvstore",
 		},

@@ -16,6 +16,7 @@
 //     keep their sequence numbers.
 //   - It opens the engine, which salvages damaged tables as it does in service: their readable
 //     records are written to new tables.
+//   - It takes lost data back from those tables of the quarantine that verify; see storage.DB.TakeBack.
 //
 // A damaged table loses records in a range of keys. A damaged log or manifest may lose records of
 // any key. Both are recorded as marks in the manifest. The engine then returns errors for reads in

@@ -18,7 +18,7 @@ import (
 // Options are the options of Repair.
 type Options struct {
 	// Forget removes the marks of lost records. Reads there then return the remaining records
-	// instead of an error.
+	// instead of an error. Records from sound tables of the quarantine count as remaining.
 	Forget bool
 	// Logger receives the log messages of the engine while it salvages tables.
 	Logger zerolog.Logger
@@ -206,10 +206,15 @@ func (r *repair) tables(ctx context.Context) error {
 			r.report("  it may have lost records of the keys from %s to %s", Key(l.Lo), Key(l.Hi))
 		}
 	}
+	hasLost := r.result.Damaged // taking data back loses no write
+	if err == nil {
+		err = r.takeBack(db)
+	}
 	if n := len(db.Lost()); r.options.Forget && n > 0 && err == nil {
+		hasLost = true
 		r.report("removed the marks of %s with lost records; reads there return the remaining records", plural(n, "range"))
 	}
-	if r.result.Damaged && err == nil {
+	if hasLost && err == nil {
 		err = db.NoteRepair()
 	}
 	if r.options.Forget && err == nil {
@@ -217,6 +222,22 @@ func (r *repair) tables(ctx context.Context) error {
 	}
 	r.result.Lost = db.Lost()
 	return errors.Join(err, db.Close())
+}
+
+// takeBack takes lost data back from the sound tables of the quarantine.
+func (r *repair) takeBack(db *storage.DB) error {
+	taken, err := db.TakeBack(r.options.Forget)
+	if taken.Values > 0 {
+		r.report("took %s back from sound tables in %s", plural(taken.Values, "long value"), r.name(storage.QuarantineName))
+	}
+	if taken.Records > 0 {
+		r.report("took %s back from sound tables in %s", plural(taken.Records, "record"), r.name(storage.QuarantineName))
+	}
+	if taken.Unused > 0 {
+		r.report("%s has lost records in %s: --forget-lost takes them back, perhaps with keys that were deleted since",
+			r.name(storage.QuarantineName), plural(taken.Unused, "sound table"))
+	}
+	return err
 }
 
 // describe returns the text of a damage error without the file name.
