@@ -1,9 +1,11 @@
 package sim
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -177,6 +179,53 @@ func TestSplitSeriesEndsWithoutItsClient(t *testing.T) {
 		}
 		if stored, queued := s.suffixes("job:"), s.suffixes("queued:"); len(stored) == 0 || !maps.Equal(stored, queued) {
 			s.t.Errorf("the jobs %v are stored, and %v are queued", stored, queued)
+		}
+	})
+}
+
+// watchedPrograms calls a function after each part of a shared run.
+type watchedPrograms struct {
+	op.Programs
+	afterShared func(text []byte)
+}
+
+func (p watchedPrograms) Run(tx op.Tx, levels op.Levels, args [][]byte, out []byte) []byte {
+	out = p.Programs.Run(tx, levels, args, out)
+	if _, isShared := tx.(op.Deferrer); isShared {
+		p.afterShared(bytes.Join(args, nil))
+	}
+	return out
+}
+
+// A client gives up while its transaction runs in a group. No transaction of that group runs again, and what the client
+// writes next stays.
+func TestClientThatGivesUpVoidsNoSharedRun(t *testing.T) {
+	inSeriesScene(t, func(*Config) {}, func(s manyKeys) {
+		s.expect("mset hot 0 own 0 -> OK")
+		s.runFor(time.Minute)
+		for m := range s.machines {
+			impatient, runs := s.listen(m), map[string]int{}
+			s.l = s.listen(m)
+			for _, at := range s.machines {
+				at.up().SetPrograms(watchedPrograms{&command.Programs{Env: at.process.frontend.env}, func(text []byte) {
+					if runs[string(text)]++; bytes.Contains(text, []byte("given-up")) {
+						impatient.socket.giveUp(time.Second)
+						s.l.socket.receive([]byte("set own new\r\n"))
+						time.Sleep(2 * manyKeysRoundTrip)
+					}
+				}})
+			}
+			const script = `eval "redis.call('incr', KEYS[1]) return redis.call('set', KEYS[2], ARGV[1])" 2 hot own `
+			for i := range 12 {
+				s.listen(m).send(fmt.Sprint(script, i), nil)
+			}
+			s.l.waiting = append(s.l.waiting, nil)
+			impatient.send(script+"given-up", nil)
+			s.runFor(time.Second)
+			if counts := slices.Collect(maps.Values(runs)); len(counts) < 2 || slices.Max(counts) > 1 {
+				s.t.Errorf("the transactions of clients at %s have had %v runs in groups", s.machines[m].name(), counts)
+			}
+			s.expect("get own -> new")
 		}
 	})
 }
