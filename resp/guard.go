@@ -74,6 +74,9 @@ func NewGuard(l Limits, unauthenticated bool) Guard {
 	return Guard{limits: l.withDefaults(), unauthenticated: unauthenticated}
 }
 
+// Fresh returns a guard with the same limits that has seen no input.
+func (g *Guard) Fresh() Guard { return Guard{limits: g.limits, unauthenticated: g.unauthenticated} }
+
 // SetAuthenticated lifts the limits for unauthenticated clients.
 func (g *Guard) SetAuthenticated() { g.unauthenticated = false }
 

@@ -49,7 +49,8 @@ func (s *session) owesWrites() (owes bool) {
 
 // continuesPacket reports whether a command of the packet waits for something that has an end.
 func (s *session) continuesPacket() bool {
-	mayWaitForEver := s.flow.postponed || s.blocking.isWaiting()
+	awaitsReader := !s.output.isBroken && s.conn.Pending() > 0 && s.unreadOutput() > s.server.options.OutputPause
+	mayWaitForEver := s.flow.postponed || s.blocking.isWaiting() || awaitsReader
 	return s.flow.stalled && s.packet.left > 0 && !mayWaitForEver && !s.flow.isClosing()
 }
 

@@ -15,9 +15,10 @@ import (
 
 // fence waits for some sessions.
 type fence struct {
-	isKill bool
-	left   atomic.Int64  // sessions
-	passed chan struct{} // closed by the last one
+	isKill   bool
+	left     atomic.Int64  // sessions
+	passed   chan struct{} // closed by the last one
+	isBroken atomic.Bool   // the connection of a killed client was cut while it had writes under way
 }
 
 // Fence implements command.Clients.
@@ -48,7 +49,7 @@ func (f *fence) pass() {
 func (f *fence) wait() (holds bool) {
 	select {
 	case <-f.passed:
-		return true
+		return !f.isBroken.Load()
 	case <-time.After(command.FenceWithin):
 		return false
 	}
@@ -85,6 +86,9 @@ func (s *session) passFences() {
 func (s *session) isBehind(w *fenceWork) bool {
 	switch {
 	case s.flow.isClosed():
+		if w.isKill && s.pipeline.writesBefore(s.pipeline.tail) {
+			w.isBroken.Store(true)
+		}
 		return false
 	case w.isKill && !s.flow.isClosing():
 		return true // it ends its packet

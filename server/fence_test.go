@@ -65,3 +65,31 @@ func TestClientThatKillsItselfKeepsItsEarlierWrites(t *testing.T) {
 		}
 	})
 }
+
+func TestKillOfAClientThatDoesNotReadRepliesAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, s, victim := holdingWrites(t)
+		s.options.MaxParked = 1
+		victim.send(packetOf("SET a 1;SET b 1"))
+		victim.pending = s.options.OutputPause + 1
+		f.finish(victim)
+		operator := connect(s)
+		if got := operator.send(packetOf("CLIENT KILL TYPE normal")) + settle(victim, operator); got != ":1\r\n" || !victim.closing {
+			t.Errorf("the reply is %q; closed: %v", got, victim.closing)
+		}
+	})
+}
+
+func TestKillFailsIfItsConnectionIsCutBeforeItsWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, s, victim := holdingWrites(t)
+		victim.send(packetOf("SET a 1;SET b 1"))
+		operator := connect(s)
+		operator.send(packetOf("CLIENT KILL TYPE normal"))
+		settle(victim, operator)
+		victim.session.Closed(nil)
+		if got := settle(operator); !strings.HasPrefix(got, "-TIMEOUT ") {
+			t.Errorf("the reply is %q", got)
+		}
+	})
+}

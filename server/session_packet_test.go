@@ -125,3 +125,21 @@ func TestPacketWaitsAtTheGateOfItsUnavailableKey(t *testing.T) {
 		}
 	})
 }
+
+// The parser has measured more of the last command than belongs to the packet.
+func TestPacketMayEndWithinACommand(t *testing.T) {
+	for _, parts := range [][2]string{{"*3\r\n$3\r\nSET\r\n$1\r\nb\r\n$1", "000\r\nvvvv"}, {"SET b", " vvvvvvvv"}} {
+		synctest.Test(t, func(t *testing.T) {
+			f, s, _ := holdingWrites(t)
+			p := connectProbed(s)
+			p.send(packetOf("SET a 1") + parts[0])
+			p.send(parts[1])
+			s.options.MaxParked = 1
+			p.send("v")
+			p.giveUp()
+			if got := f.finish(p.pipe); got != "" || !p.closing {
+				t.Errorf("%q is written; closed: %v", got, p.closing)
+			}
+		})
+	}
+}

@@ -34,7 +34,7 @@ func (p *parser) ahead(upTo int) []byte { return p.in[p.size:upTo] }
 // peek calls fn for the whole commands of some input, up to a protocol error. The current command stays as it is.
 func (p *parser) peek(in []byte, fn func(args [][]byte, size int)) {
 	var args [][]byte
-	for guard := p.guard; len(in) > 0; {
+	for guard := p.guard.Fresh(); len(in) > 0; {
 		next, size, err := guard.Next(in, args[:0])
 		if size == 0 || err != nil {
 			return

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"fmt"
 	"slices"
 	"time"
 )
@@ -17,7 +16,7 @@ func (c *Ctx) fence(killed []uint64) {
 		if holds() && holdsElsewhere {
 			return nil
 		}
-		return fmt.Appendf(nil, "-TIMEOUT the command is in force, but earlier writes of clients have not ended after %v\r\n", FenceWithin)
+		return []byte("-TIMEOUT the command is in force, but earlier writes of clients have not ended\r\n")
 	}
 }
 

@@ -98,7 +98,7 @@ type Clients interface {
 	// Pause suspends the writes of all clients for the duration d, or all their commands.
 	Pause(d time.Duration, all bool)
 	// Fence follows Kill with the IDs of those clients, or Pause with nil. It drops what it can of the commands of
-	// killed clients. wait blocks until the writes under way have ended, and returns false after FenceWithin.
+	// killed clients. wait blocks until the writes under way have ended, and returns false if they have not within FenceWithin.
 	Fence(killed []uint64) (wait func() bool)
 	// Unpause ends a pause.
 	Unpause()
