@@ -14,8 +14,8 @@
 // which adds the wait for the disk, and excuses a node that has more work than its judge. Idle pings are few, so a
 // late answer starts quick ones.
 //
-// A judge whose clients wait for their turn blames no node for its processor or its link, unless that node does much
-// less work than the judge or has time to spare. Under too much load the leader is late, and each other one would be.
+// A judge that waits for a processor, or whose clients wait for their turn, excuses a node that waits for a processor
+// too, unless that node does much less work. Under too much load the leader is late, and each other one would be.
 //
 // A judge that is short of processor time in a large cluster finds no answer late. It would measure its own delays,
 // and its pings and opinions would be further work for all nodes.

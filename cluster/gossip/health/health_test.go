@@ -157,12 +157,12 @@ func TestOverloadMakesNoOutlier(t *testing.T) {
 		judges, node Report
 		want         Cause
 	}{
-		{"clients wait at the judges", true, 2 * busyLate, busy, busy, None},
+		{"clients wait at the judges", true, 2 * busyLate, busy, throttled, None},
 		{"all are at their limit", false, slow, throttled, throttled, None},
 		{"it has a little more work, and is at its limit", false, slow, Report{Work: limit - limit/10}, throttled, None},
 		{"it gets far less processor time", true, slow, throttled, Report{Work: limit / 4, Late: slow}, Processor},
 		{"its disk makes clients wait", true, fast, busy, Report{Work: limit, Disk: slow}, Disk},
-		{"its link makes clients wait", true, slow, Report{}, Report{}, Link},
+		{"its link makes clients wait", true, slow, busy, busy, Link},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inWard(t, three, func(t *testing.T, w *ward) {

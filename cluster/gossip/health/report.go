@@ -48,10 +48,8 @@ func (r Report) isBusierThan(judge Report) bool {
 // isThrottled reports whether the node waits for a processor.
 func (r Report) isThrottled() bool { return r.Late >= leastLate }
 
-// worksLike reports whether a node is short of processor time although it does half the work of a judge, or more.
-func (r Report) worksLike(judge Report) bool {
-	return (r.Work >= leastWork || r.isThrottled()) && r.Work >= judge.Work/2
-}
+// worksLike reports whether a node waits for a processor although it does half the work of a judge, or more.
+func (r Report) worksLike(judge Report) bool { return r.isThrottled() && r.Work >= judge.Work/2 }
 
 // silentFor returns the answer of a node that has sent this report last, as far as a silence tells of it.
 func (r Report) silentFor(d time.Duration) answer {
