@@ -115,13 +115,19 @@ func TestWriteOfAClientThatHasLeftIsNotSentAgain(t *testing.T) {
 	})
 }
 
-// A write has waited at a healthy node while a third one stands still, and is turned away there.
+// A write has waited at a healthy node while a third one stands still, and is turned away there. A node that is only
+// late makes no client's write be dropped.
 func TestWriteOfAClientThatHasLeftIsNotRoutedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, leaves := range []leavingSender{false, true} {
+		for _, c := range []struct {
+			leaves   leavingSender
+			silent   time.Duration
+			isStored bool
+		}{{false, owner.PauseAfter, true}, {true, owner.PauseAfter, false}, {true, quorum.SilentAfter, true}} {
 			tc, list := newFiveNodes(t, op.Sloppy, "k")
 			primary, entry, r := list[0], list[1], &clientRequest{done: make(chan struct{})}
-			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, leaves, time.Minute
+			entry.node.Options.Silent = func(id ring.NodeID) time.Duration { return map[ring.NodeID]time.Duration{list[4].id: c.silent}[id] }
+			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, c.leaves, time.Minute
 			r.Args = [][]byte{[]byte("set"), r.Key, []byte("old")}
 			entry.Submit(&r.Request)
 			time.Sleep(quorum.LapseAfter/2 + inflight.Tick)
@@ -129,8 +135,8 @@ func TestWriteOfAClientThatHasLeftIsNotRoutedAgain(t *testing.T) {
 			primary.node.Leave()
 			tc.deliverAll()
 			time.Sleep(inflight.RingWait + 2*inflight.Tick)
-			if tc.settle(); entry.hasRecord("k") == bool(leaves) {
-				t.Errorf("the client leaves: %v; the key has %q; %v", leaves, entry.values("k"), r.Err)
+			if tc.settle(); entry.hasRecord("k") != c.isStored {
+				t.Errorf("%+v: the key has %q; %v", c, entry.values("k"), r.Err)
 			}
 		}
 	})

@@ -50,6 +50,7 @@ func (tc *testCluster) pinBodies(p *pinned.Set, scene string, run func(), as ...
 	var mu sync.Mutex
 	first := map[string][]byte{}
 	for _, n := range tc.nodes {
+		n.node.Options.Protocols = speaking(13) // as beside a node of the last release that is pinned
 		n.onSend = func(m *wire.Message) error {
 			mu.Lock()
 			defer mu.Unlock()
