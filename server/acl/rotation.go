@@ -91,6 +91,26 @@ func (u *Users) Revoke(ctx context.Context, h Hashes) error {
 	return u.changeDefault(ctx, func(d *draft) { d.revoked = including(d.revoked, outdated...) })
 }
 
+// PasswordsOf returns the passwords that valid rules give to a new default user, and whether it needs one.
+func (u *Users) PasswordsOf(rules []string) (h Hashes, needsOne bool) {
+	stored, _ := u.catalog.edit(Default, "", rules, nil, "")
+	d := newDraft(Default, stored)
+	return joinHashes(d.Passwords), !d.noPassword
+}
+
+// KeepClosed stores the next passwords if only the former configured ones have protected the default user.
+func (u *Users) KeepClosed(ctx context.Context, former, next Hashes) error {
+	revoked := u.storedDefault().revoked
+	if !slices.ContainsFunc(former.list(), func(h string) bool { return !slices.Contains(revoked, h) }) {
+		return nil
+	}
+	return u.changeDefault(ctx, func(d *draft) {
+		if d.noPassword {
+			d.Passwords, d.noPassword = next.list(), false
+		}
+	})
+}
+
 func (u *Users) changeDefault(ctx context.Context, edit func(*draft)) error {
 	return u.change(ctx, func(current func(string) string) (map[string]string, error) {
 		d := newDraft(Default, current(Default))

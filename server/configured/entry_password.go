@@ -2,8 +2,10 @@ package configured
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"kvstore/config"
 	"kvstore/server/acl"
 )
 
@@ -42,4 +44,35 @@ func (p storedPassword) overrule(ctx context.Context) error { return p.o.Users.R
 func (p storedPassword) awaitsMembers() bool                { return p.o.Users.RotatesTo(p.Hashes) }
 func (p storedPassword) finish(ctx context.Context) error {
 	return p.o.Users.EndRotation(ctx, p.Hashes)
+}
+
+// passwordByUser is the value of the password's entry if only the configured user default has a password.
+const passwordByUser = "by user"
+
+// passwordEntryBeside is passwordEntry for a configuration with some users. If one of them is a default user that
+// needs a password, the configuration has not lost its password, even without server.requirepass.
+func (o *Options) passwordEntryBeside(users []config.User) entry {
+	e := o.passwordEntry()
+	for _, u := range slices.Backward(users) { // the later one counts
+		if u.Name != acl.Default {
+			continue
+		}
+		if hashes, needsOne := o.Users.PasswordsOf(u.Rules); needsOne && e.value == "" {
+			e.value, e.stored = passwordByUser, userPassword{storedPassword{o, hashes}}
+		}
+		break
+	}
+	return e
+}
+
+// userPassword implements stored for passwordByUser. It begins no rotation, and only keeps the nodes from opening.
+type userPassword struct{ storedPassword }
+
+func (userPassword) changedAt() time.Time { return time.Time{} }
+func (userPassword) isForAll() bool       { return true }
+func (p userPassword) isInForce() bool    { return !p.o.Users.Open() }
+func (userPassword) awaitsMembers() bool  { return false }
+
+func (p userPassword) replace(ctx context.Context, former string) error {
+	return p.o.Users.KeepClosed(ctx, acl.Hashes(former), p.Hashes)
 }

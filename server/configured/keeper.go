@@ -62,10 +62,11 @@ type Keeper struct {
 // Start begins to reconcile the configuration, which has these users. It waits a moment for that.
 func Start(o Options, users []config.User) *Keeper {
 	k := &Keeper{o: o, memory: o.Node.Settings().Memory(), readAt: time.Now()}
-	k.entries = slices.Concat(k.o.settingEntries(), []entry{k.o.passwordEntry()}, k.o.userEntries(users))
+	k.entries = slices.Concat(k.o.settingEntries(), []entry{k.o.passwordEntryBeside(users)}, k.o.userEntries(users))
 	k.differences.Store(new([]string))
 	k.lacksUsers.Store(slices.ContainsFunc(k.entries, func(e entry) bool {
-		return isUser(e.name) && k.verdictOn(e) == replace && !e.stored.isInForce()
+		isOfUsers := isUser(e.name) || e.value == passwordByUser
+		return isOfUsers && k.verdictOn(e) == replace && !e.stored.isInForce()
 	}))
 	ctx, cancel := context.WithCancel(context.Background())
 	reconciled, ended := make(chan struct{}), make(chan struct{})

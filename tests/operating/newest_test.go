@@ -230,6 +230,39 @@ func TestPasswordFileReplacesAStoredPassword(t *testing.T) {
 	rotate("leaked", "first")
 }
 
+// ACL SAVE writes the password into the file of users, which makes server.requirepass redundant.
+func TestFileOfUsersKeepsThePassword(t *testing.T) {
+	t.Parallel()
+	for name, before := range map[string]string{
+		"nothing is stored":      "ACL SETUSER other",
+		"only rights are stored": "ACL SETUSER default -flushall",
+		"the password is stored": "ACL SETUSER default resetpass >first",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			file := writeText(t, filepath.Join(t.TempDir(), "users.acl"), "")
+			n := process.Single(t, slices.Concat(oneServer, []string{"server.users_file=" + file, "server.requirepass=first"})...)
+			restartWith := func(password string) {
+				n.Stop()
+				n.Settings = slices.DeleteFunc(n.Settings, func(s string) bool { return strings.HasPrefix(s, "server.requirepass=") })
+				n.Settings = append(n.Settings, "server.requirepass="+password)
+				n.Start()
+			}
+			c := login(t, n, "first")
+			c.Expect(before, "OK")
+			c.Expect("ACL SAVE", "OK")
+			restartWith("")
+			time.Sleep(1500 * time.Millisecond) // a removal would be final by then
+			if reply, _ := process.Dial(t, n.Client).Try("GET", "key"); !strings.Contains(reply, "NOAUTH") {
+				t.Fatalf("a client without a password gets %q", reply)
+			}
+			login(t, n, "first")
+			restartWith("second")
+			awaitReply(t, login(t, n, "second"), "AUTH first", "WRONGPASS")
+		})
+	}
+}
+
 // The previous release remembers its configured settings, but no users. It also opens what this one has stored.
 func TestUpgradeBringsNoUserBack(t *testing.T) {
 	t.Parallel()
