@@ -121,10 +121,13 @@ func (r *remote) send(method uint8, payload []byte) {
 	r.extra = deadline.TransferTime(len(payload))
 	r.timeout = deadline.ForAnswer(l.Timeout) + r.extra
 	id := r.call.Expect(uint64(r.requests))
-	body := message.AppendNumber(message.AppendNumber(make([]byte, 0, 16+len(payload)), r.requests), int(d.lease/time.Microsecond))
+	body := message.AppendNumber(message.AppendNumber(make([]byte, 0, 32+len(payload)), r.requests), int(d.lease/time.Microsecond))
+	if body = message.AppendNumber(body, int(d.trust(method))); method == branchRunAt {
+		body = append(instant{d.instant, r.sent.Sub(d.local.now)}.append(body), d.stepsMethod())
+	}
 	m := &wire.Message{
 		Kind: wire.Branch, Method: method, ID: id, Timeout: l.Timeout, Digest: r.name,
-		Origin: uint64(d.client()), R: int16(l.R), W: int16(l.W), Mode: d.c.node.ModeOf(l), Body: pieces.Append(message.AppendNumber(body, int(d.trust(method))), payload),
+		Origin: uint64(d.client()), R: int16(l.R), W: int16(l.W), Mode: d.c.node.ModeOf(l), Body: pieces.Append(body, payload),
 	}
 	if d.local.isShared {
 		m.Flags = wire.Shared
@@ -198,16 +201,19 @@ func (r *remote) sendSteps() bool {
 	if !r.isDue {
 		return false
 	}
-	d, method, payload := r.d, uint8(branchRun), r.unsent
-	if d.tagsSteps {
-		method = branchRunTagged
+	if r.rounds++; r.rounds == 1 && r.d.c.node.AllSpeak(instantProtocol) {
+		r.send(branchRunAt, r.unsent)
+	} else {
+		r.send(r.d.stepsMethod(), r.unsent)
 	}
-	if r.rounds++; r.rounds == 1 && d.c.node.AllSpeak(instantProtocol) {
-		head := instant{d.instant, time.Since(d.local.now)}.append(make([]byte, 0, 24+len(payload)))
-		method, payload = branchRunAt, pieces.Append(append(head, method), payload)
-	}
-	r.send(method, payload)
 	return true
+}
+
+func (d *detached) stepsMethod() uint8 {
+	if d.tagsSteps {
+		return branchRunTagged
+	}
+	return branchRun
 }
 
 // awaitSteps gives the steps that were sent their results, or compares these with the guesses.
