@@ -193,7 +193,7 @@ type SlowCommand struct {
 // is first.
 func RankSlow(all []SlowCommand) []SlowCommand {
 	if len(all) == 0 {
-		return all
+		return []SlowCommand{} // the page needs an array, not null
 	}
 	recent := slices.MaxFunc(all, func(a, b SlowCommand) int { return a.At.Compare(b.At) }).At.Add(-time.Minute)
 	weight := func(c SlowCommand) int {
