@@ -42,6 +42,11 @@ func (d *detached) commit(plan commitPlan) error {
 	return d.commitByJournal(plan)
 }
 
+// isUnwanted reports whether the client of the transaction, or its node, may have given up.
+func (d *detached) isUnwanted() bool {
+	return d.signs.IsGivenUp() || d.c.node.IsAbandoned(d.job.Sending)
+}
+
 // prepare makes sure that all branches can commit, as far as this node can know. Unless a claim is about
 // to end, that takes no message.
 func (d *detached) prepare() error {
