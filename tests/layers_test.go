@@ -63,7 +63,7 @@ cluster/vclock
 cluster/vclock/hlc cluster/vclock/hll
 cluster/ring/consensus cluster/ring/forming cluster/ring/transfer
 cluster/ring
-cluster/internal/codec cluster/internal/invariant cluster/internal/pace cluster/internal/work
+cluster/internal/codec cluster/internal/pace cluster/internal/work
 
 config resp/client server/admin server/logging server/relay
 server/console resp
@@ -75,6 +75,7 @@ storage/compaction storage/manifest storage/memtable
 storage/sstable storage/wal
 storage/cache storage/values
 storage/budget storage/corrupt storage/entry storage/jobs storage/key storage/pieces storage/prefetch storage/sum storage/tally storage/tick storage/vary storage/vfs
+storage/invariant
 `
 
 func TestOrderOfPackages(t *testing.T) {

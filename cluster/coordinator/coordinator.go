@@ -11,9 +11,9 @@ import (
 	"kvstore/cluster/coordinator/retry"
 	"kvstore/cluster/coordinator/txn"
 	"kvstore/cluster/coordinator/writes"
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
+	"kvstore/storage/invariant"
 )
 
 // Coordinator runs requests: it passes each request, message and event to its layer. All methods may be called

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"errors"
 
-	"kvstore/cluster/internal/invariant"
+	"kvstore/storage/invariant"
 )
 
 type internalError struct{ error }

@@ -1,10 +1,10 @@
 package owner
 
 import (
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
+	"kvstore/storage/invariant"
 )
 
 // Intent describes an operation that is about to run on the local copy of a key.

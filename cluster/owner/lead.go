@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage/invariant"
 )
 
 // lead is this node's part in the lead of one partition.

@@ -4,10 +4,10 @@ import (
 	"math/bits"
 	"slices"
 
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/invariant"
 )
 
 // Assignment says which node serves each position of a preference list in one request: the replica

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"unsafe"
 
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/invariant"
 	"kvstore/storage/prefetch"
 )
 

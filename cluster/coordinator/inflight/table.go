@@ -6,10 +6,10 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/invariant"
 )
 
 // Waiter is a request that waits for other nodes. Its methods are called from any goroutine, even

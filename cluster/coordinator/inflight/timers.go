@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/internal/invariant"
+	"kvstore/storage/invariant"
 )
 
 // Reason says what a waiter is woken for.

@@ -5,10 +5,10 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/storage/invariant"
 )
 
 // Change is a write of a key that this node has run as the soft primary. Options.Changed gets it

@@ -3,10 +3,10 @@ package nodestate
 import (
 	"sync"
 
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
+	"kvstore/storage/invariant"
 )
 
 // incarnations has the incarnations under which this node writes where it must not write under its

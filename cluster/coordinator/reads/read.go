@@ -6,13 +6,13 @@ import (
 
 	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock"
+	"kvstore/storage/invariant"
 	"kvstore/storage/vary"
 )
 

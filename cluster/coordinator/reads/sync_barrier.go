@@ -5,10 +5,10 @@ import (
 	"sync/atomic"
 
 	"kvstore/cluster/coordinator/inflight"
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/storage/invariant"
 )
 
 // syncBarrier keeps Sync and SyncReply behind the writes that are stored, and not sent yet. Without it, one

@@ -8,7 +8,6 @@ import (
 
 	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/owner/term"
@@ -16,6 +15,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage/invariant"
 )
 
 // Replication sends an object that is stored here to the other nodes of its partition, and counts their

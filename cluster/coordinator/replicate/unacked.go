@@ -3,11 +3,11 @@ package replicate
 import (
 	"sync/atomic"
 
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
+	"kvstore/storage/invariant"
 )
 
 // unacked counts the writes of strict records that are under way, for each class of tokens.

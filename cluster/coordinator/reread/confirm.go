@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/ring"
+	"kvstore/storage/invariant"
 )
 
 const (

@@ -7,9 +7,9 @@ import (
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/reads"
 	"kvstore/cluster/coordinator/writes"
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
+	"kvstore/storage/invariant"
 )
 
 // Method is the method of wire.Branch that carries a question.

@@ -6,7 +6,6 @@ import (
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/judge"
 	"kvstore/cluster/coordinator/message"
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
@@ -16,6 +15,7 @@ import (
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/budget"
+	"kvstore/storage/invariant"
 	"kvstore/storage/vary"
 )
 

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/hold"
 	"kvstore/cluster/ring"
+	"kvstore/storage/invariant"
 	"kvstore/storage/vary"
 )
 

@@ -12,12 +12,12 @@ import (
 	"kvstore/cluster/coordinator/reads"
 	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/coordinator/writes"
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage/invariant"
 	"kvstore/storage/vary"
 )
 

@@ -1,6 +1,6 @@
 package txn
 
-import "kvstore/cluster/internal/invariant"
+import "kvstore/storage/invariant"
 
 // branchState says how far a branch has got with its commit. A branch may end in any state.
 //

@@ -8,9 +8,9 @@ import (
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/progress"
 	"kvstore/cluster/coordinator/writes"
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
+	"kvstore/storage/invariant"
 	"kvstore/storage/vary"
 )
 

@@ -3,8 +3,8 @@ package txn
 import (
 	"slices"
 
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/ring"
+	"kvstore/storage/invariant"
 )
 
 // Transactions wait in the same group if they have a common tie, directly or by way of others. So clients of other

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
+	"kvstore/storage/invariant"
 )
 
 // queues keeps the writes of a key in the order in which they have reached its soft primary.

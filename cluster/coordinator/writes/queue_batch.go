@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/storage/invariant"
 	"kvstore/storage/vary"
 )
 

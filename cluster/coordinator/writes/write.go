@@ -8,9 +8,9 @@ import (
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/reads"
 	"kvstore/cluster/coordinator/replicate"
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/vclock"
+	"kvstore/storage/invariant"
 	"kvstore/storage/prefetch"
 )
 

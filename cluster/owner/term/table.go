@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/ring"
+	"kvstore/storage/invariant"
 )
 
 // Store keeps one record for each partition. A record is in the log before any later message leaves.
