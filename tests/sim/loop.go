@@ -13,8 +13,9 @@ type loop struct {
 	settle func()
 	// grain is the distance between instants. If it is positive, the events of one instant run
 	// concurrently.
-	grain time.Duration
-	wake  chan struct{} // holds one token after an event was added; sent by at, never closed
+	grain  time.Duration
+	wake   chan struct{}  // holds one token after an event was added or an alarm has rung; never closed
+	alarms map[int64]bool // the times for which sleep has a timer, in nanoseconds
 
 	mu    sync.Mutex
 	queue events // guarded by mu
@@ -47,7 +48,7 @@ func (e *events) Pop() any {
 }
 
 func newLoop(settle func()) *loop {
-	return &loop{settle: settle, wake: make(chan struct{}, 1)}
+	return &loop{settle: settle, wake: make(chan struct{}, 1), alarms: map[int64]bool{}}
 }
 
 // at runs an event at the given time; after runs it d from now. Both are safe for concurrent use.
@@ -56,10 +57,7 @@ func (l *loop) at(when time.Time, do func()) {
 	l.last++
 	heap.Push(&l.queue, event{when, l.last, do})
 	l.mu.Unlock()
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	l.rouse()
 }
 
 func (l *loop) after(d time.Duration, do func()) { l.at(time.Now().Add(d), do) }
@@ -99,8 +97,6 @@ func (l *loop) instant(at time.Time) time.Time {
 // passes first.
 func (l *loop) run(limit time.Duration, done func() bool) bool {
 	end := time.Now().Add(limit)
-	timer := time.NewTimer(0)
-	defer timer.Stop()
 	for !done() {
 		left := time.Until(end)
 		if left <= 0 {
@@ -114,11 +110,25 @@ func (l *loop) run(limit time.Duration, done func() bool) bool {
 			}
 			continue
 		}
-		timer.Reset(min(wait, left))
-		select {
-		case <-timer.C:
-		case <-l.wake:
-		}
+		l.sleep(min(wait, left))
 	}
 	return true
+}
+
+// sleep returns after d at the latest, and when an event is added. It resets no timer, because the runtime would then
+// walk all timers of the bubble.
+func (l *loop) sleep(d time.Duration) {
+	if at := time.Now().Add(d).UnixNano(); !l.alarms[at] {
+		l.alarms[at] = true
+		time.AfterFunc(d, l.rouse)
+	}
+	<-l.wake
+	delete(l.alarms, time.Now().UnixNano())
+}
+
+func (l *loop) rouse() {
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
 }

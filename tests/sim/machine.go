@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -77,6 +78,12 @@ func (m *machine) name() string { return fmt.Sprintf("n%d", m.index) }
 func (m *machine) addr(port string) string {
 	n := m.index + 1
 	return fmt.Sprintf("10.0.%d.%d:%s", n/256, n%256, port)
+}
+
+// machineAt reverses addr.
+func machineAt(addr string) int {
+	ip := netip.MustParseAddrPort(addr).Addr().As4()
+	return int(ip[2])*256 + int(ip[3]) - 1
 }
 
 // directory is the data directory of each machine.

@@ -113,7 +113,7 @@ func TestRemovedNodeLearnsOfItsRemoval(t *testing.T) {
 		s.await(time.Minute, "the cluster to be recovered", func() bool { return s.newest.Generation == 1 })
 		s.machines[3].join()
 		s.await(4*time.Minute, "the lost nodes to be removed", func() bool { return len(s.newest.Members) == 2 && len(s.newest.Transfers) == 0 })
-		lost := func(addr string) bool { return s.isExcluded(s.machines[s.machineAt(addr)]) }
+		lost := func(addr string) bool { return s.isExcluded(s.machines[machineAt(addr)]) }
 		s.gossip.SetFate(func(from, to string) (time.Duration, bool) { return 0, lost(from) != lost(to) })
 		s.await(6*time.Minute, "the lost nodes to return", func() bool { return s.countDown() == 0 })
 		s.runFor(200 * time.Millisecond)

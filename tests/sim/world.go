@@ -121,15 +121,16 @@ type World struct {
 	background sync.WaitGroup    // opens and closes processes
 	began      time.Time
 
-	clock    int64 // logical time; orders calls and returns
-	issued   int
-	allowed  int // operations that clients may have issued by now
-	history  []*Op
-	commands []*Command // commands of pipeliners
-	lives    []*life    // see expiringKeys
-	formed   bool       // the first ring has formed
-	ending   bool       // no new operations or faults start
-	ended    bool       // the run has ended
+	clock     int64 // logical time; orders calls and returns
+	issued    int
+	straggler int // the machine at which whole has failed last, and begins next
+	allowed   int // operations that clients may have issued by now
+	history   []*Op
+	commands  []*Command // commands of pipeliners
+	lives     []*life    // see expiringKeys
+	formed    bool       // the first ring has formed
+	ending    bool       // no new operations or faults start
+	ended     bool       // the run has ended
 
 	mu        sync.Mutex
 	abandoned []ring.NodeID             // guarded by mu
@@ -204,12 +205,8 @@ const grain = 100 * time.Microsecond
 
 // fate decides whether gossip between two addresses is lost, and how long it takes.
 func (w *World) fate(from, to string) (time.Duration, bool) {
-	a, b := w.machineAt(from), w.machineAt(to)
+	a, b := machineAt(from), machineAt(to)
 	return 500*time.Microsecond + w.net.Way(a, b), w.net.Blocked(a, b)
-}
-
-func (w *World) machineAt(addr string) int {
-	return slices.IndexFunc(w.machines, func(m *machine) bool { return m.addr("7946") == addr })
 }
 
 // note appends a line to the story of the run.
@@ -287,21 +284,21 @@ func (w *World) awaitWhole(what string) bool {
 
 // whole reports whether all machines are members and connected to each other.
 func (w *World) whole() bool {
-	for _, m := range w.machines {
-		if m.out {
-			continue
-		}
-		node := m.up()
-		if node == nil || len(node.Ring().Members) != w.clusterSize() {
+	for range w.machines {
+		if m := w.machines[w.straggler]; !m.out && !w.reachesAll(m) {
 			return false
 		}
-		for other, o := range w.machines {
-			if !o.out && !w.connected(m.index, other) {
-				return false
-			}
-		}
+		w.straggler = (w.straggler + 1) % len(w.machines)
 	}
 	return true
+}
+
+// reachesAll reports whether a machine has all members in its ring, and is connected to them.
+func (w *World) reachesAll(m *machine) bool {
+	if node := m.up(); node == nil || len(node.Ring().Members) != w.clusterSize() {
+		return false
+	}
+	return !slices.ContainsFunc(w.machines, func(o *machine) bool { return !o.out && !w.connected(m.index, o.index) })
 }
 
 // connected reports whether two machines take requests and each considers the other up.
