@@ -136,7 +136,7 @@ func newNode(o Options) *Node {
 	o.ensureDefaults()
 	o.Storage.EnsureDefaults()
 	return &Node{
-		o: o, log: o.Logger, began: time.Now(), dir: datadir.Dir{FS: o.Storage.FS, Path: o.Dir},
+		o: o, log: o.Logger, began: time.Now(), dir: datadir.Dir{FS: o.Storage.FS, Path: o.Dir, NewID: o.NewID},
 		work: work.NewGroup(o.Storage.Nice), wired: newLatch(), ring: member.NewView(),
 		cache: cmp.Or[datadir.PageCache](o.PageCache, datadir.Unwatched{}),
 	}

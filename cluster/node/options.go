@@ -125,6 +125,8 @@ type Options struct {
 	// BootID, when set, replaces that of the operating system. A new one after a process that did
 	// not shut down in order means that writes which were not flushed are lost.
 	BootID string
+	// NewID, when set, chooses the ID of a node with an empty directory.
+	NewID func() ring.NodeID
 	// PageCache, with BootID, replaces that of the operating system. It may be nil.
 	PageCache datadir.PageCache
 	// location is where the directory is on its disk, with BootID.

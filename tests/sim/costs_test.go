@@ -9,8 +9,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/cryptotest"
-	"testing/synctest"
 	"time"
 
 	"github.com/tidwall/redcon"
@@ -125,9 +123,6 @@ func inCostsScene(t *testing.T, mode string, act func(*costsScene)) {
 		}
 		s.net.attempts.unused = true
 		s.net.Steady(costsRoundTrip / 2)
-		if mode == fourNodes {
-			s.startInTurn()
-		}
 		if !s.awaitFormed() {
 			t.Fatal("no cluster has formed")
 		}
@@ -142,15 +137,6 @@ func inCostsScene(t *testing.T, mode string, act func(*costsScene)) {
 			t.Error(s.failures)
 		}
 	})
-}
-
-// startInTurn gives each machine the same node ID in every run. The IDs decide which keys the client's node has.
-func (s *costsScene) startInTurn() {
-	for i, m := range s.machines {
-		cryptotest.SetGlobalRandom(s.t, uint64(i))
-		m.start()
-		synctest.Wait()
-	}
 }
 
 // connect opens the client's connection, finds its keys, and begins to count the runs of programs.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -29,6 +30,7 @@ type machine struct {
 	cache      pageCache
 	cpu        processor
 	boots      int                      // number of power losses; part of the boot ID
+	emptyDisks atomic.Uint64            // how many its nodes have found; see nextID
 	offset     atomic.Int64             // see skew
 	slowSyncs  atomic.Pointer[slowness] // nil while the disk has never been ill
 	slowWork   atomic.Int64             // the time that long work on a collection takes between two yields
@@ -117,6 +119,7 @@ func (m *machine) options(p *process) cluster.Options {
 		GossipTransport: p.gossip,
 		GossipStretch:   w.c.GossipStretch,
 		BootID:          fmt.Sprintf("boot-%d", m.boots),
+		NewID:           m.nextID,
 		PageCache:       &m.cache,
 		Now:             func() time.Time { return time.Now().Add(m.skew()) },
 		Yield:           func() { time.Sleep(time.Duration(m.slowWork.Load())) },
@@ -154,6 +157,13 @@ func (m *machine) options(p *process) cluster.Options {
 		}
 	}
 	return o
+}
+
+// nextID returns the ID of a node that finds the disk empty. Machines open their nodes side by side, so IDs from one
+// source of chance would depend on the order of goroutines.
+func (m *machine) nextID() ring.NodeID {
+	r := rand.New(rand.NewPCG(m.w.c.Seed, uint64(5000+m.index)<<32|m.emptyDisks.Add(1)))
+	return ring.NodeID(1 + r.Int64N(math.MaxInt64))
 }
 
 // isUpgraded reports whether no machine will speak the earlier protocol again.

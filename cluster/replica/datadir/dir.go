@@ -62,6 +62,8 @@ type Dir struct {
 	Path string
 	// OnFull, unless nil, is told of a write that has found no space.
 	OnFull func(error)
+	// NewID, unless nil, chooses the ID for a new directory, which is otherwise random.
+	NewID func() ring.NodeID
 
 	format chan int // holds the adopted format while node.json is not being written; see Shared
 }

@@ -147,7 +147,7 @@ func (d Dir) Start(boot string, at Location, now hlc.Timestamp) (id Identity, fr
 	case err != nil:
 		return id, false, false, err
 	case !found:
-		id = Identity{Node: ring.NodeID(Random64() >> 1)}
+		id = Identity{Node: d.newID()}
 		id.Renew(now)
 		fresh = true
 	case !id.Clean && (id.Boot != boot || at.CacheLost), id.Restored, at.Since(id.Location) != Stayed:
@@ -159,6 +159,13 @@ func (d Dir) Start(boot string, at Location, now hlc.Timestamp) (id Identity, fr
 	}
 	id.Boot, id.Clean, id.Location, id.Restored = boot, false, at, false
 	return id, fresh, reborn, d.SaveIdentity(id)
+}
+
+func (d Dir) newID() ring.NodeID {
+	if d.NewID != nil {
+		return d.NewID()
+	}
+	return ring.NodeID(Random64() >> 1)
 }
 
 // Random64 returns a random number that is a valid id: neither it nor its half is zero.
