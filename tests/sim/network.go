@@ -158,7 +158,7 @@ func (n *Network) Busy(d time.Duration) {
 	n.busy = d
 }
 
-// Steady makes every message take exactly d, besides what Slow adds.
+// Steady makes every message take exactly d, besides what Slow and SlowLink add.
 func (n *Network) Steady(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

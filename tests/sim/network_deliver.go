@@ -51,7 +51,7 @@ func (n *Network) schedule(t *Transport, s *session, class rpc.Class, messages [
 		delay += time.Duration(l.rand.Int64N(int64(n.stall)))
 	}
 	if n.steady > 0 {
-		delay = n.steady + n.slow[t.machine] + n.slow[to.machine]
+		delay = n.steady + n.slowness(t.machine, to.machine)
 	}
 	var batch [][]byte
 	for _, m := range messages {

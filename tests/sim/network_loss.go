@@ -44,9 +44,14 @@ func (n *Network) way(from, to int) time.Duration {
 	return n.distance / 2
 }
 
+// slowness returns what Slow and SlowLink add to a packet. The caller holds mu.
+func (n *Network) slowness(from, to int) time.Duration {
+	return n.slow[from] + n.slow[to] + n.slowLinks[[2]int{from, to}]
+}
+
 // delay draws the time that distance and illnesses add to a packet between two machines. The caller holds mu.
 func (n *Network) delay(from, to int) time.Duration {
-	d := n.way(from, to) + n.slow[from] + n.slow[to] + n.slowLinks[[2]int{from, to}]
+	d := n.way(from, to) + n.slowness(from, to)
 	if share := max(n.loss[from], n.loss[to]); share > 0 {
 		for wait := resendAfter; d < closedAfter && n.jitter(from, to, time.Second).Seconds() < share; wait *= 2 {
 			d += wait
