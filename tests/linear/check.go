@@ -27,7 +27,7 @@ type Bounds struct {
 var ErrUndecided = errors.New("linearizability is not decided")
 
 const (
-	// patience limits the real time of one search.
+	// patience limits the CPU time of one search.
 	patience = time.Minute
 	// never is later than every time of a history.
 	never = time.Duration(1) << 60
@@ -115,7 +115,7 @@ func (b Bounds) search(ops []*Op, until time.Duration) porcupine.CheckResult {
 		Hash: func(s any) uint64 { return maphash.String(seed, s.(state).value) },
 		Step: func(s, in, _ any) []any { return b.next(s.(state), in.(*step)) },
 	}
-	return porcupine.CheckOperationsTimeout(model.ToModel(), history, patience)
+	return Search(model.ToModel(), history, patience)
 }
 
 // firstWrite returns the earliest return of an acknowledged write that lies between two times.

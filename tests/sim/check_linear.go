@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+
+	"kvstore/tests/linear"
 )
 
 // register is the state of one key in the models.
@@ -17,7 +19,7 @@ type register struct {
 	value  string
 }
 
-// checkTimeout limits the real time of one linearizability check.
+// checkTimeout limits the CPU time of one linearizability check.
 const checkTimeout = 20 * time.Second
 
 // CheckRegister checks that GET, SET and DEL on a key are linearizable. It ignores the reply of
@@ -116,7 +118,7 @@ func checkUntil(ops []*Op, step transition, at int64) porcupine.CheckResult {
 		}
 		history = append(history, h)
 	}
-	return porcupine.CheckOperationsTimeout(model, history, checkTimeout)
+	return linear.Search(model, history, checkTimeout)
 }
 
 // firstIllegal returns the operation whose reply makes the history illegal.

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+
+	"kvstore/tests/linear"
 )
 
 // Promise selects the guarantee that shared keys are checked for.
@@ -242,7 +244,7 @@ func checkOrderUntil(m *model, commands []*Command, at int64) porcupine.CheckRes
 		}
 		history = append(history, o)
 	}
-	return porcupine.CheckOperationsTimeout(model, history, checkTimeout)
+	return linear.Search(model, history, checkTimeout)
 }
 
 // parseBulk parses a bulk string. It returns false for a null reply.

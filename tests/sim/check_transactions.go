@@ -8,6 +8,8 @@ import (
 
 	"github.com/anishathalye/porcupine"
 	"github.com/tidwall/redcon"
+
+	"kvstore/tests/linear"
 )
 
 // transaction is what a pipeliner has asked to happen atomically: the commands between MULTI and EXEC,
@@ -127,10 +129,10 @@ func checkSerializable(m *model, all []*transaction) error {
 	}
 	// Each step with an unknown outcome doubles the search, and most of those that no reply shows have
 	// not run.
-	if likely := withoutUnseen(history); len(likely) < len(history) && porcupine.CheckOperationsTimeout(model, likely, checkTimeout) == porcupine.Ok {
+	if likely := withoutUnseen(history); len(likely) < len(history) && linear.Search(model, likely, checkTimeout) == porcupine.Ok {
 		return nil
 	}
-	switch porcupine.CheckOperationsTimeout(model, history, checkTimeout) {
+	switch linear.Search(model, history, checkTimeout) {
 	case porcupine.Ok:
 		return nil
 	case porcupine.Unknown:
