@@ -91,11 +91,7 @@ func (s *Scratch) Ignore() {
 // Forget drops the flushed siblings of an object from another node. It reports whether there were
 // any. A write that a flush has overtaken is never stored, so it vanishes here.
 func (r *Replica) Forget(k Key, o *vclock.Object) (dropped bool) {
-	horizon := r.flushed.of(k.DB)
-	if horizon == 0 {
-		return false
-	}
-	if newest := o.Newest(); newest != nil && newest.Time <= horizon {
+	if newest := o.Newest(); newest != nil && newest.Time <= r.flushed.of(k.DB) {
 		r.vanished.note(k.Token, o)
 	}
 	return r.trim(k.DB, o)

@@ -58,7 +58,6 @@ const (
 // Judge says whether a copy with some doubts may answer a read.
 func Judge(d Doubts, p Promise) Verdict {
 	switch {
-	case d == 0:
 	case d.Has(Unfilled | CatchingUp), d.Has(NoVote) && p == Linearizable:
 		return Abstains
 	case d.Has(PendingEffect) && p >= Committed, d.Has(Unvouched|Expired) && p == Linearizable:
@@ -79,18 +78,11 @@ func (d Doubts) If(holds bool) Doubts {
 }
 
 // BeforeLoad returns the doubts about a key of the local copy that do not depend on its record.
-func BeforeLoad(n *nodestate.Node, v *quorum.View, t ring.Token) (d Doubts) {
+func BeforeLoad(n *nodestate.Node, v *quorum.View, t ring.Token) Doubts {
 	p := v.Ring.PartitionOf(t)
-	if lacks := n.Lacks(v, p); lacks != 0 {
-		d = Unfilled.If(lacks&owner.LacksPast != 0) | CatchingUp.If(lacks&owner.LacksLatest != 0)
-	}
-	if !n.Votes(p) {
-		d |= NoVote
-	}
-	if n.HasPendingEffect(t) {
-		d |= PendingEffect
-	}
-	return d
+	lacks := n.Lacks(v, p)
+	ofCopy := Unfilled.If(lacks&owner.LacksPast != 0) | CatchingUp.If(lacks&owner.LacksLatest != 0) | NoVote.If(!n.Votes(p))
+	return ofCopy | PendingEffect.If(n.HasPendingEffect(t))
 }
 
 // AfterLoad returns the doubts about a record that was just read from the local copy.

@@ -117,9 +117,6 @@ func (t *answerTask) Loaded(s *replica.Scratch, err error) {
 
 // flagsOf returns the flags by which an answer tells its doubts. Only the reader knows what its read promises.
 func flagsOf(d judge.Doubts) (f wire.Flags) {
-	if d == 0 {
-		return 0
-	}
 	if d.Has(judge.NoVote) {
 		f = wire.Abstains
 	} else if d.Has(judge.Unvouched) {
@@ -133,9 +130,6 @@ func flagsOf(d judge.Doubts) (f wire.Flags) {
 
 // doubtsOf reverses flagsOf.
 func doubtsOf(f wire.Flags) judge.Doubts {
-	if f == 0 {
-		return 0
-	}
 	return judge.NoVote.If(f&wire.Abstains != 0) | judge.Unvouched.If(f&wire.Unvouched != 0) | judge.PendingEffect.If(f&wire.Pending != 0)
 }
 

@@ -39,9 +39,6 @@ func (o *readOp) promise() judge.Promise {
 // note keeps the doubts about the record of a replica that counts. A read on behalf of a write needs no word of
 // pending effects, because the write waits for them. The caller holds mu.
 func (o *readOp) note(d judge.Doubts) {
-	if d == 0 {
-		return
-	}
 	o.doubts |= d & judge.Unvouched
 	if pending := d & judge.PendingEffect; o.next == nil && judge.Judge(pending, o.promise()) == judge.NeedsLeader {
 		o.doubts |= pending

@@ -80,9 +80,6 @@ func (d *detached) restartOrder() {
 
 // chooseReporting decides whether the branches of the run report in waves. It returns the method that commits them so.
 func (d *detached) chooseReporting() (method uint8) {
-	if len(d.order.waves) == 0 {
-		return branchCommit
-	}
 	o, writers := &d.order, make(map[ring.NodeID]int)
 	o.waves = slices.DeleteFunc(o.waves, func(wave map[ring.NodeID]int) bool {
 		maps.DeleteFunc(wave, func(node ring.NodeID, _ int) bool { return !d.wroteAt(node) })

@@ -112,9 +112,6 @@ func (d *detached) checkGuesses() error {
 // settleGuesses follows the program. No outcome may rest on a guess, so also a failure counts only without one. The
 // transactions of a failed group run by themselves anyway.
 func (d *detached) settleGuesses() {
-	if d.guesser == nil {
-		return
-	}
 	if d.err == nil && !d.aborted {
 		d.err = d.checkGuesses()
 	}

@@ -32,17 +32,16 @@ func (d *detached) postpone(s *op.Step, token ring.Token) bool {
 
 // runHere runs the postponed steps, and then others.
 func (d *detached) runHere(steps []*op.Step) error {
-	if len(d.postponed) == 0 {
-		return d.local.runClaimed(steps, nil)
-	}
 	var earlier []*op.Step
 	for r := codec.NewReader(d.postponed); r.More(); {
 		if earlier = append(earlier, message.ReadStep(&r, d.c.node.Options.Ops)); r.Failed() {
 			return wire.ErrMalformed
 		}
 	}
-	d.postponed = nil
-	if err := d.local.runClaimed(append(earlier, steps...), nil); err != nil {
+	if d.postponed = nil; len(earlier) > 0 {
+		steps = append(earlier, steps...)
+	}
+	if err := d.local.runClaimed(steps, nil); err != nil {
 		return err
 	}
 	for _, s := range earlier {

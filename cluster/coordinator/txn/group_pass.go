@@ -1,7 +1,6 @@
 package txn
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -23,12 +22,9 @@ type passing struct {
 
 // passBlocked leaves such transactions to a later run. None may remain.
 func (p *sharedProgram) passBlocked() {
-	if !slices.ContainsFunc(p.txns, func(m *groupedTxn) bool { return m.own.tiesAll }) {
-		return
-	}
 	n := moveBehind(p.txns, (*groupedTxn).awaitsScript)
-	if n > 1 { // a single one holds up no other
-		n = cmp.Or(moveBehind(p.txns[:n], (*groupedTxn).awaitsJournal), n)
+	if free := moveBehind(p.txns[:n], (*groupedTxn).awaitsJournal); free > 0 {
+		n = free
 	}
 	if p.first = p.txns[0].own.job; n < len(p.txns) {
 		p.putBack(n)

@@ -111,10 +111,8 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 			break
 		}
 	}
-	if d.guesser != nil {
-		p.completeDeferred(t)
-		d.settleGuesses()
-	}
+	p.completeDeferred(t)
+	d.settleGuesses()
 	if t.err == nil && p.mayUndoLaterWrite(d) {
 		t.err = message.ErrConflict
 	}
