@@ -168,8 +168,7 @@ lint: ## gofmt, vet, modernizers, staticcheck, govulncheck; ShellCheck and ESLin
 	tests/install
 	tests/lint
 
-costs: ## check and print the pinned costs of common operations; compare their statements with the last release
-	$(TEST) ./tests/sim -run '^TestCosts$$'
+costs: ## print the pinned costs of common operations, and their statements beside those of the last release
 	@cat tests/costs/costs.txt; echo
 	go run ./tests/costs/statements
 

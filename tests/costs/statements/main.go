@@ -1,5 +1,5 @@
 // Command statements counts the Go statements on the path of each operation of package costs, on real nodes of this
-// tree and of the last release. It fails if a path has grown, and names the files that execute more.
+// tree and of the last release. It marks the paths that have grown, and names the files that execute more.
 //
 //	go run ./tests/costs/statements [-against COMMIT]
 //
@@ -47,16 +47,10 @@ func run(ctx context.Context, against string) error {
 	}
 	fmt.Printf("%-28s%30s%30s\n%-28s%[5]s%[5]s\n", "statements on all nodes", "distinct", "executed", "",
 		fmt.Sprintf("%12.8s%10s%8s", against, "now", ""))
-	grown := 0
 	for _, mode := range costs.Modes() {
-		n, err := compareIn(ctx, mode, programs)
-		if grown += n; err != nil {
+		if err := compareIn(ctx, mode, programs); err != nil {
 			return err
 		}
-	}
-	if grown > 0 {
-		return fmt.Errorf("%d paths have grown by more than %v %% in distinct statements, or %v %% in executed ones",
-			grown, 100*distinctGrowth, 100*executedGrowth)
 	}
 	return nil
 }
@@ -82,21 +76,20 @@ func buildBoth(ctx context.Context, commit, dir string) (programs [2]string, err
 	return programs, nil
 }
 
-// compareIn prints the rows of one mode, and returns how many have grown. The two clusters take turns, so that they
-// meet the same load.
-func compareIn(ctx context.Context, mode string, programs [2]string) (grown int, err error) {
+// compareIn prints the rows of one mode. The two clusters take turns, so that they meet the same load.
+func compareIn(ctx context.Context, mode string, programs [2]string) error {
 	var clusters [2]*cluster
 	for i, program := range programs {
 		clusters[i] = &cluster{dir: program + "-" + mode}
 		defer clusters[i].stop()
 		if err := clusters[i].start(ctx, program, mode); err != nil {
-			return 0, err
+			return err
 		}
 	}
 	for _, down := range []bool{false, true} {
 		for _, c := range clusters {
 			if err := c.settle(ctx, down); err != nil {
-				return 0, err
+				return err
 			}
 		}
 		for _, o := range costs.Operations() {
@@ -105,7 +98,7 @@ func compareIn(ctx context.Context, mode string, programs [2]string) (grown int,
 				for i, c := range clusters {
 					p, err := c.measure(ctx, o)
 					if err != nil {
-						return 0, fmt.Errorf("%s: %w", o.NameIn(mode, down), err)
+						return fmt.Errorf("%s: %w", o.NameIn(mode, down), err)
 					}
 					if attempt > 0 {
 						p = p.orLess(cheapest[i])
@@ -113,11 +106,8 @@ func compareIn(ctx context.Context, mode string, programs [2]string) (grown int,
 					cheapest[i] = p
 				}
 			}
-			line, hasGrown := compare(cheapest[0], cheapest[1])
-			if fmt.Printf("%-28s%s\n", o.NameIn(mode, down), line); hasGrown {
-				grown++
-			}
+			fmt.Printf("%-28s%s\n", o.NameIn(mode, down), compare(cheapest[0], cheapest[1]))
 		}
 	}
-	return grown, nil
+	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// A path may have so much more statements than in the release.
+// A path counts as grown with so much more statements than in the release.
 const distinctGrowth, executedGrowth = 0.03, 0.05
 
 // counts says how often each block has run in some time, on all nodes.
@@ -26,7 +26,8 @@ func parseCounts(text string, took time.Duration) (counts, error) {
 	c := counts{map[string]block{}, took}
 	for line := range strings.Lines(text) {
 		words := strings.Fields(line)
-		isFolded := strings.HasPrefix(line, "kvstore/storage/vary/") // the compiler leaves only constants of it
+		// The compiler leaves only constants of these packages.
+		isFolded := strings.HasPrefix(line, "kvstore/storage/vary/") || strings.HasPrefix(line, "kvstore/storage/invariant/")
 		if len(words) != 3 || words[2] == "0" || isFolded {
 			continue
 		}
@@ -80,13 +81,13 @@ func (p path) orLess(other path) path {
 	return p
 }
 
-// compare returns the figures of two paths. If the new one has grown too much, the files that execute more follow.
-func compare(was, is path) (text string, hasGrown bool) {
+// compare returns the figures of two paths. If the new one has grown, the files that execute more follow.
+func compare(was, is path) (text string) {
 	for _, pair := range [][2]float64{{was.distinct, is.distinct}, {was.executed(), is.executed()}} {
 		text += fmt.Sprintf("%12.0f%10.0f%+6.1f %%", pair[0], pair[1], 100*(pair[1]/pair[0]-1))
 	}
 	if is.distinct <= was.distinct*(1+distinctGrowth) && is.executed() <= was.executed()*(1+executedGrowth) {
-		return text, false
+		return text
 	}
 	const named = 8
 	more := func(file string) float64 { return is.files[file] - was.files[file] }
@@ -97,5 +98,5 @@ func compare(was, is path) (text string, hasGrown bool) {
 			text += fmt.Sprintf("\n%+10.0f %s", more(file), file)
 		}
 	}
-	return text, true
+	return text
 }

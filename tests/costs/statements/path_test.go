@@ -32,7 +32,8 @@ func TestGrowthOfAPath(t *testing.T) {
 		"kvstore/loop.go:1.1,2.1 1 2100": "+21 loop.go",
 		"kvstore/tick.go:1.1,2.1 50 200": "",
 	} {
-		text, hasGrown := compare(was, pathOf(parse(released+added, time.Second), idle, 100))
+		text := compare(was, pathOf(parse(released+added, time.Second), idle, 100))
+		hasGrown := strings.Contains(text, "GROWN")
 		if _, files, _ := strings.Cut(text, "\n"); hasGrown != (want != "") || strings.TrimSpace(files) != want {
 			t.Errorf("with %s: %t, %s", added, hasGrown, text)
 		}
