@@ -3,6 +3,8 @@ package resp
 import (
 	"sync"
 	"sync/atomic"
+
+	"kvstore/storage/invariant"
 )
 
 // endpoint is a client connection, as far as a turn deals with it.
@@ -92,6 +94,7 @@ func (t *turn) runPosted() {
 
 // flushSealed flushes the sealed replies, or closes their connections if err is not nil.
 func (t *turn) flushSealed(err error) {
+	invariant.Check(!t.committing, "resp: a reply precedes its commit")
 	for i, e := range t.sealed {
 		t.sealed[i] = nil
 		e.flush(err)

@@ -1,6 +1,9 @@
 package server
 
-import "kvstore/server/command"
+import (
+	"kvstore/server/command"
+	"kvstore/storage/invariant"
+)
 
 // slot holds the place of one command in the order of replies.
 type slot struct {
@@ -188,6 +191,7 @@ func (p *pipeline) hold(at uint64, held pass) { p.at(at).pass = held }
 
 // markDone marks a slot as done.
 func (p *pipeline) markDone(at uint64) {
+	invariant.Check(p.isPending(at), "server: a slot gets a second reply")
 	s := p.at(at)
 	s.done = true
 	p.turns.end(&s.pass)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"kvstore/storage/invariant"
 	"kvstore/storage/wal"
 )
 
@@ -121,6 +122,7 @@ func (d *DB) writeLocked(target uint64) error {
 		err = d.writeUnlessRefused()
 	}
 	d.log.mu.unlock()
+	invariant.Check(err != nil || d.written.Load() >= target, "storage: a commit ends before the log has its writes")
 	return err
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/storage/invariant"
 	"kvstore/storage/wal"
 )
 
@@ -127,6 +128,7 @@ func (d *DB) serveCommits() {
 		if r.target <= d.durable.Load() {
 			r.done(nil)
 		} else {
+			invariant.Check(err != nil, "storage: a commit ends before the disk has its writes")
 			r.done(err)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"kvstore/storage/invariant"
 	"kvstore/storage/manifest"
 	"kvstore/storage/sstable"
 )
@@ -117,6 +118,9 @@ func (v *version) edited(c *change) *version {
 	}
 	if c.moved != nil {
 		byLevel[c.movedTo] = append(byLevel[c.movedTo], c.moved)
+	}
+	if invariant.Enabled {
+		invariant.Check(checkLevels(byLevel) == nil, "storage: tables of a sorted level overlap")
 	}
 	next := newVersion(byLevel, max(v.flushed, c.edit.Flushed))
 	next.lost = v.lost.edited(&c.edit)

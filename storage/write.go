@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvstore/storage/entry"
+	"kvstore/storage/invariant"
 	"kvstore/storage/manifest"
 	"kvstore/storage/sum"
 	"kvstore/storage/wal"
@@ -187,6 +188,7 @@ func (d *DB) applyOps(m *memoryTable, seq uint64, ops []byte) (uint64, error) {
 // publishWrites assigns the operations up to seq to the pending record and makes them visible. The
 // caller holds mu.
 func (d *DB) publishWrites(seq uint64) {
+	invariant.Check(seq > d.seq, "storage: a sequence number does not rise")
 	if d.pending.first == 0 {
 		d.pending.first = d.seq + 1
 	}

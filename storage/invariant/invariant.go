@@ -6,6 +6,8 @@
 //	if invariant.Enabled && holders == 0 {
 //		panic("a grant is released twice")
 //	}
+//
+// Every layer may import this package. A test shows with package invarianttest that a check can fire.
 package invariant
 
 // Check panics with a text unless a rule holds. A release still evaluates a condition that has calls with effects.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"kvstore/cluster/ring"
+	"kvstore/storage/invariant"
 )
 
 // Book is a journal as the leader of one term has it. The zero Book is empty. It is not safe for
@@ -132,6 +133,7 @@ func (b *Book) Entries() ([]Entry, Version) {
 
 // Confirm notes that a majority has stored a version.
 func (b *Book) Confirm(v Version) {
+	invariant.Check(v <= b.version, "journal: the confirmed version exceeds the version")
 	b.confirmed = max(b.confirmed, v)
 	isGone := func(p page) bool { return p.dropped != 0 && p.dropped <= v }
 	for i := range b.pages {
