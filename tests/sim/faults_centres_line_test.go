@@ -25,7 +25,7 @@ const (
 )
 
 func runLine(t *testing.T, change func(*Config), act func(*line)) {
-	c := sceneConfig(1)
+	c := sceneConfig(*fromSeed)
 	c.Machines, c.Members, c.Centres, c.PerCentre, c.N, c.Partitions = 6, 6, 2, 3, 6, 8
 	c.Unrecorded, c.Period, c.Timeout, c.Mode, c.HintBytes, c.GossipStretch = true, time.Hour, 0, op.Sloppy, 0, 0
 	if change != nil {
