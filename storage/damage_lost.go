@@ -174,6 +174,38 @@ func (d *DB) ClearLost(lo, hi []byte) error { return d.ClearLostRanges([]Range{{
 
 // ClearLostRanges is ClearLost for many ranges, with one write.
 func (d *DB) ClearLostRanges(ranges []Range) error {
+	return d.clearLost(ranges, func(manifest.Mark) bool { return true })
+}
+
+// Losses are the losses of one moment, for a caller that repairs them while the engine may find more damage.
+type Losses struct {
+	db    *DB
+	marks map[uint64]bool
+}
+
+// LossesIn returns the present losses from lo up to and excluding hi. Like LostValues, it leaves out the values of
+// keys that may have lost whole records too.
+func (d *DB) LossesIn(lo, hi []byte) Losses {
+	l := Losses{d, map[uint64]bool{}}
+	if s := d.acquire(); s != nil {
+		defer s.release()
+		for _, m := range s.version.lost.list() {
+			isWithin := bytes.Compare(lo, m.Hi) < 0 && bytes.Compare(m.Lo, hi) < 0
+			if isWithin && (!m.IsValue() || s.version.lost.newestLost(m.Lo) == 0) {
+				l.marks[m.ID] = true
+			}
+		}
+	}
+	return l
+}
+
+// Clear is ClearLostRanges for these losses alone. It has an effect only once.
+func (l Losses) Clear(ranges []Range) error {
+	return l.db.clearLost(ranges, func(m manifest.Mark) bool { return l.marks[m.ID] })
+}
+
+// clearLost takes ranges out of the chosen marks.
+func (d *DB) clearLost(ranges []Range, isChosen func(manifest.Mark) bool) error {
 	if err := d.enter(); err != nil {
 		return err
 	}
@@ -182,10 +214,12 @@ func (d *DB) ClearLostRanges(ranges []Range) error {
 	err := d.editMarks(func(marks map[uint64]manifest.Mark, e *manifest.Edit) {
 		for _, m := range sortedMarks(marks) {
 			cleared := repaired.touching(m.Lo, m.Hi)
-			if len(cleared) == 0 {
+			if len(cleared) == 0 || !isChosen(m) {
 				continue
 			}
-			e.Unmarked = append(e.Unmarked, m.ID)
+			if e.Unmarked = append(e.Unmarked, m.ID); m.IsValue() { // the sums may still count its head
+				e.Inexact = e.Inexact.With(inexactBy(m))
+			}
 			for _, r := range cleared {
 				if bytes.Compare(m.Lo, r.Lo) < 0 {
 					e.Marks = append(e.Marks, d.newMark(m.Lo, r.Lo, m.Seq))

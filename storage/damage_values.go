@@ -113,6 +113,8 @@ type LostValue struct {
 	Key []byte
 	// Replaced reports that the key was written or deleted since, so that it can be read.
 	Replaced bool
+	// Restored reports that the key has a value with the head of the lost one again. It implies Replaced.
+	Restored bool
 
 	mark uint64
 }
@@ -124,8 +126,9 @@ func (d *DB) LostValues(lo, hi []byte) (lost []LostValue) {
 	if s == nil {
 		return nil
 	}
+	defer s.release()
 	l := s.version.lost
-	if s.release(); l == nil {
+	if l == nil {
 		return nil
 	}
 	first, _ := slices.BinarySearchFunc(l.values, manifest.Mark{Lo: lo}, compareValueMarks)
@@ -135,12 +138,24 @@ func (d *DB) LostValues(lo, hi []byte) (lost []LostValue) {
 			break
 		}
 		if l.newestLost(m.Lo) == 0 {
-			var err error
-			value, _, err = d.Get(value[:0], m.Lo)
-			lost = append(lost, LostValue{Key: m.Lo, Replaced: err == nil, mark: m.ID})
+			now, found, err := d.Get(value[:0], m.Lo)
+			isRestored := err == nil && found && s.hadHead(m, now)
+			value, lost = now, append(lost, LostValue{Key: m.Lo, Replaced: err == nil, Restored: isRestored, mark: m.ID})
 		}
 	}
 	return lost
+}
+
+// hadHead reports whether a lost value had the head of another one. It is false once the tree has dropped the reference.
+func (s *readState) hadHead(lost manifest.Mark, value []byte) bool {
+	heads := s.db.options.Heads
+	for t := range s.version.tablesFor(lost.Lo) {
+		r, found, _, _ := t.newest(nil, lost.Lo, lost.Seq, true) // after an error the value counts as another one
+		if found && r.seq == lost.Seq && r.kind == entry.KindRef {
+			return heads != nil && bytes.Equal(values.ParseRef(r.value).Head, heads.AppendHead(nil, lost.Lo, value))
+		}
+	}
+	return false
 }
 
 // ClearReplaced removes the marks of those values that are Replaced, after it has made their replacements durable.

@@ -81,7 +81,7 @@
 // # Filling
 //
 // A copy is filled when it is behind in this way, when it was emptied, and when damage has cost it
-// records. Until then it takes writes and answers no reads. Otherwise a quorum of this copy and a
+// records that it cannot repair in place. Until then it takes writes and answers no reads. Otherwise a quorum of this copy and a
 // third one could miss a value that two replicas had acknowledged, one of which has lost it.
 //
 // Copies are classified as follows:
@@ -104,16 +104,6 @@
 // living replicas are reached. If there are too few whole replicas, the fill waits. No copy takes
 // records from one that is not clean up to the last collected horizon.
 //
-// A copy that damage has cost records answers what it still can until enough sources are reachable.
-// No copy takes records from it before: damage to a tombstone may have uncovered the deleted value
-// below, with the same sums as on an old disk. If all copies are damaged, each in another place,
-// they first restore each other's losses. In a lost range, older values yield to the data of a
-// sound copy that has not lost that range. Records that damage has cost all copies are an error
-// until an operator decides to go on without them.
-//
-// Damage to a value table costs single values, whose keys and sums remain. The copy fetches these
-// records, and is filled only if some stay lost (repair_values.go).
-//
 // A fill copies only the stretches whose sums differ. It pulls those parts of which it lacks most, and compares lists
 // elsewhere (copy.go). So a restored copy, or a fill that was interrupted, costs about what is missing. The same holds
 // for a wide range that has lost records (section.go). Whole replicas with the horizon of the first source share its work.
@@ -121,6 +111,20 @@
 // Before the first page of a fill, the copy also refuses hints from before the source's horizon
 // (Store.SetTakenHorizon). A hint that arrives after the page with its key would not be compared
 // with the source any more.
+//
+// # Damage
+//
+// A copy that damage has cost records answers for all its other keys, and repairs the lost ones in place. Damage to a
+// value table costs single values, whose keys and sums remain. A value with the same sum ends that loss
+// (repair_values.go). Other losses need as many whole replicas as a fill, or all living ones (repair_spans.go).
+//
+// No copy takes records from a lost span: damage to a tombstone may have uncovered the deleted value below, with the
+// same sums as on an old disk. Outside these spans a damaged copy is a further source of a fill, but never the first.
+//
+// Two kinds of losses are left to a fill: large collections, and spans that no whole copy has. That fill waits while
+// quorums need the copy because another one is being filled (fill_lost.go). In a lost range, older values yield to the
+// data of a sound copy that has not lost that range. Records that damage has cost all copies are an error until an
+// operator decides to go on without them.
 //
 // # Editions
 //

@@ -30,6 +30,7 @@ type engine struct {
 	inexact map[uint32]bool   // guarded by mu: leaves
 	reads   atomic.Int64      // number of record reads, which would read blocks
 	full    atomic.Bool       // writes cannot become durable
+	losses  atomic.Int64      // number of calls of loseLeaves
 	rebuilt int
 }
 
@@ -229,6 +230,7 @@ func (e *engine) lose(p ring.Partition) { e.loseLeaves(testLeaves(p)) }
 
 func (e *engine) loseLeaves(l leafRange) {
 	lower, upper := l.tokens().bounds()
+	e.losses.Add(1)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.lost, e.dirty, e.inexact[l.hi-1] = append(e.lost, [2][]byte{lower, upper}), true, true
@@ -318,18 +320,37 @@ func (s side) LostValues(_, _ []byte) (unreadable, replaced []ring.Token, forget
 	return nil, nil, nil
 }
 
+func (s side) ClearRestored(_, _ []byte, _ func()) (bool, error) { return false, nil }
+
+// ClearerOfLost implements Store. It spares all losses if there are new ones.
+func (s side) ClearerOfLost(_, _ []byte) func([][2][]byte) error {
+	before := s.losses.Load()
+	return func(ranges [][2][]byte) error {
+		if s.losses.Load() != before {
+			return nil
+		}
+		return s.ClearLost(ranges)
+	}
+}
+
 func (s side) ClearLost(ranges [][2][]byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for k, v := range s.left {
-		if _, newer := s.records[k]; !newer && s.isLost([]byte(k)) {
+	there := s.there()
+	s.lost = boundsOf(without(spansOfBounds(s.lost), spansOfBounds(ranges)))
+	for k, v := range there {
+		if !s.isLost([]byte(k)) {
 			s.records[k], s.dirty = v, true
 		}
 	}
-	for _, c := range ranges {
-		s.lost = slices.DeleteFunc(s.lost, func(r [2][]byte) bool { return bytes.Compare(c[0], r[0]) <= 0 && bytes.Compare(r[1], c[1]) <= 0 })
-	}
 	return nil
+}
+
+func spansOfBounds(ranges [][2][]byte) (spans []span) {
+	for _, r := range ranges {
+		spans = append(spans, span{paddedToken(r[0]), paddedToken(r[1])})
+	}
+	return spans
 }
 
 func (s side) Marks(p ring.Partition) ([]byte, error) {

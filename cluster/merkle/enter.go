@@ -111,10 +111,8 @@ func (k *Keeper) GiveUp(n ring.Partition) (lost bool, err error) {
 		p.renew()
 		p.agreed = 0
 	})
-	for _, s := range spans {
-		if err == nil {
-			err = k.o.Store.SalvageCollections(s.lo, s.hi)
-		}
+	if err == nil {
+		err = k.salvageCollections(spans)
 	}
 	if err == nil {
 		err = k.clearLost(spans)

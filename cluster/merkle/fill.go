@@ -174,7 +174,7 @@ func (f *filling) copyOthers(ctx context.Context) error {
 		if err == nil {
 			err = f.copyFrom(ctx, id, 0, nil)
 		}
-		if err == nil && s.whole() {
+		if err == nil && s.whole() && !s.damaged() {
 			err = k.recordProgress(f.n, f.edition, func(p *partition) { p.sources = append(p.sources, id) })
 		}
 		if k.checkEdition(f.n, f.edition) != nil {
@@ -193,10 +193,12 @@ func (f *filling) copyOthers(ctx context.Context) error {
 }
 
 // copyFrom copies from another replica, and then requests its state once more. If its edition has
-// changed, its data may have come from an old disk, and everything is copied again.
+// changed, its data may have come from an old disk, and everything is copied again. A damaged copy is a source
+// outside its lost spans, like one that is being filled.
 func (f *filling) copyFrom(ctx context.Context, id ring.NodeID, replaceUpTo hlc.Timestamp, others []copyState) error {
 	k, s := f.k, f.states[id]
-	if err := s.unreliable(); err != nil {
+	isPartial := s.damaged() && s.flags&flagInexact == 0 && f.isFurtherSource()
+	if err := s.unreliable(); err != nil && !isPartial {
 		return err
 	}
 	c := k.newPair(f.n, id, s)
@@ -208,7 +210,13 @@ func (f *filling) copyFrom(ctx context.Context, id ring.NodeID, replaceUpTo hlc.
 			f.moved(keys, bytes)
 		}
 	}
-	if err := c.copyRange(ctx, leavesOf(k.o.Ring(), f.n), others); err != nil {
+	var err error
+	if isPartial {
+		err = c.fetchUndamaged(ctx, f.leaves, s)
+	} else {
+		err = c.copyRange(ctx, leavesOf(k.o.Ring(), f.n), others)
+	}
+	if err != nil {
 		return err
 	}
 	k.Metrics.Keys.Add(uint64(c.tally.Keys))
@@ -216,10 +224,35 @@ func (f *filling) copyFrom(ctx context.Context, id ring.NodeID, replaceUpTo hlc.
 	if err == nil {
 		err = now[0].checkEdition(c.edition)
 	}
+	if isPartial && errors.Is(err, errDamaged) {
+		err = nil
+	}
 	if err != nil {
 		k.discardProgress(f.n)
 	}
 	return err
+}
+
+// isFurtherSource reports whether the copy is clean by a whole replica, and all others are reached. A source then
+// only adds what it has.
+func (f *filling) isFurtherSource() bool {
+	return f.all() && len(f.k.partitionState(f.n).sources) > 0
+}
+
+// fetchUndamaged fetches what this copy lacks of a damaged one, outside the spans that it has lost. Its sums must be exact.
+func (c *pair) fetchUndamaged(ctx context.Context, l leafRange, s state) error {
+	leaves, err := c.findDifferences(ctx, []leafRange{l})
+	if err != nil {
+		return err
+	}
+	var spans []span
+	for _, r := range runs(leaves) {
+		spans = append(spans, r.tokens())
+	}
+	if spans, err = c.k.notLostAt(ctx, c.p, spans, c.peer, s); err != nil {
+		return err
+	}
+	return c.fetchIf(ctx, spans, func(_ entry, isOwn bool) bool { return !isOwn })
 }
 
 // beginFill waits until no other goroutine fills the partition, so that each source is counted

@@ -38,11 +38,16 @@ func (k *Keeper) lostInAllCopies(r *ring.Ring, n ring.Partition, o *sources) boo
 
 // notLostAt returns the parts of spans that another copy has not lost.
 func (k *Keeper) notLostAt(ctx context.Context, n ring.Partition, spans []span, id ring.NodeID, s state) ([]span, error) {
-	if s.flags&flagDamaged == 0 {
-		return spans, nil
-	}
-	lost, err := k.requestLost(ctx, opLost, n, id)
+	lost, err := k.lostAt(ctx, n, id, s)
 	return without(spans, lost), err
+}
+
+// lostAt returns the spans that another copy has lost.
+func (k *Keeper) lostAt(ctx context.Context, n ring.Partition, id ring.NodeID, s state) ([]span, error) {
+	if !s.damaged() {
+		return nil, nil
+	}
+	return k.requestLost(ctx, opLost, n, id)
 }
 
 // requestLost requests the spans of a partition in which damage has cost another copy records.

@@ -10,32 +10,61 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// findLost repairs lost values.
-// It starts to fill partitions in which damage has cost other records, once enough other replicas
-// are reachable to complete the fill. Until then the copy answers what it still can. findLost
-// reports whether there is any damage.
+// findLost repairs what damage has cost the copies of this node, and reports whether there is any damage. A copy
+// answers for its other keys meanwhile.
 func (k *Keeper) findLost() (damaged bool) {
 	r := k.o.Ring()
 	if r == nil || len(k.o.Store.Lost(leafRange{0, Leaves}.tokens().bounds())) == 0 {
 		return false
 	}
-	for p := range r.Q {
-		n := ring.Partition(p)
+	for n := range ring.Partition(r.Q) {
 		if !concerns(r, n, k.o.Self) || k.partitionState(n).filling || len(k.lost(r, n)) == 0 {
 			continue
 		}
-		o := k.repairValues(k.ctx, r, n)
-		if len(k.lost(r, n)) == 0 {
-			continue
-		}
-		if forgets := k.partitionState(n).forgetLost; o.need == 0 && !forgets || o.usableNow() < o.need && (!o.all() || !forgets && k.lostInAllCopies(r, n, o)) {
-			continue
-		}
-		if err := k.startFill(n, o.horizon); err != nil {
+		if err := k.repairLost(k.ctx, r, n); err != nil {
 			k.setReason(n, err)
 		}
 	}
 	return true
+}
+
+// repairLost repairs the losses of a copy in place. It starts a fill for those that cannot be repaired so.
+func (k *Keeper) repairLost(ctx context.Context, r *ring.Ring, n ring.Partition) error {
+	o := k.repairValues(ctx, r, n)
+	for lost := k.lost(r, n); len(lost) > 0; {
+		if err := k.repairSpans(ctx, r, n, o); err != nil {
+			return err
+		}
+		left := k.lost(r, n)
+		switch {
+		case !slices.Equal(left, lost):
+			lost = left
+		case k.mayFill(r, n, o):
+			return k.startFill(n, o.horizon)
+		default:
+			return nil
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.parts[n].lostEverywhere, k.parts[n].forgetLost = false, false
+	return nil
+}
+
+// mayFill reports whether a damaged copy may stop answering for a fill. The other replicas must be able to complete
+// that fill. If one of them is being filled from a whole copy, it goes first, because quorums need this copy so long.
+func (k *Keeper) mayFill(r *ring.Ring, n ring.Partition, o *sources) bool {
+	switch {
+	case k.partitionState(n).forgetLost:
+		return o.suffice()
+	case o.living == 0:
+		return false
+	case o.usableNow() >= o.needToAnswer:
+		return true
+	case o.usableNow() > 0 && o.whole() < len(o.states):
+		return false
+	}
+	return o.all() && !k.lostInAllCopies(r, n, o)
 }
 
 // needsOperator returns errLostInAllCopies while that keeps a fill from beginning.
@@ -94,10 +123,8 @@ func (k *Keeper) lostRecoverable(r *ring.Ring, n ring.Partition) bool {
 // the losses. So everything is copied again, which also removes outdated values that came from
 // unclean copies or were uncovered below lost records.
 func (k *Keeper) restoreLost(ctx context.Context, r *ring.Ring, n ring.Partition, spans []span, o *sources) error {
-	for _, s := range spans {
-		if err := k.o.Store.SalvageCollections(s.lo, s.hi); err != nil {
-			return fmt.Errorf("salvage damaged collections: %w", err)
-		}
+	if err := k.salvageCollections(spans); err != nil {
+		return err
 	}
 	if len(spans) > 0 {
 		if err := k.pullLost(ctx, n, spans, o); err != nil {
@@ -112,14 +139,18 @@ func (k *Keeper) restoreLost(ctx context.Context, r *ring.Ring, n ring.Partition
 	return k.makeExact(ctx, leavesOf(r, n))
 }
 
-// clearLost ends the losses of spans.
-func (k *Keeper) clearLost(spans []span) error {
-	ranges := make([][2][]byte, len(spans))
-	for i, s := range spans {
-		ranges[i][0], ranges[i][1] = s.bounds()
+// salvageCollections makes the large collections of spans go on without their lost pages.
+func (k *Keeper) salvageCollections(spans []span) error {
+	for _, s := range spans {
+		if err := k.o.Store.SalvageCollections(s.lo, s.hi); err != nil {
+			return fmt.Errorf("salvage damaged collections: %w", err)
+		}
 	}
-	return k.o.Store.ClearLost(ranges)
+	return nil
 }
+
+// clearLost ends the losses of spans.
+func (k *Keeper) clearLost(spans []span) error { return k.o.Store.ClearLost(boundsOf(spans)) }
 
 // pullLost copies the records of lost spans: from one whole replica, or if there is none, from all
 // others, each without its own losses. The sound ones come last. Older data in the spans, and what

@@ -18,7 +18,10 @@ type sources struct {
 	// need is the number of whole replicas from which a copy must be filled. One of them has any
 	// write that the lost copy helped to acknowledge. Dead replicas cannot contribute, so need
 	// never exceed living.
-	need    int
+	need int
+	// needToAnswer is need for a copy that has not given up its vote. Strict writes have only a majority.
+	needToAnswer int
+
 	horizon hlc.Timestamp // highest horizon that any replica has collected
 	failure error         // why some replicas cannot be used
 }
@@ -58,6 +61,7 @@ func (k *Keeper) findSources(ctx context.Context, r *ring.Ring, n ring.Partition
 		}
 	}
 	o.need = min(k.sources(len(list)), o.living)
+	o.needToAnswer = max(o.need, min((len(list)+1)/2, o.living))
 	if o.isAfterParting() && k.evictable() != nil { // half of the replicas have all strict writes, and the rest is a cache
 		o.need = min(o.need, (len(list)+1)/2)
 	}
@@ -93,6 +97,9 @@ func (o *sources) usableNow() (n int) {
 // all reports whether all living replicas are reached. Then copies that lack data themselves count
 // too, because together they have all that is left.
 func (o *sources) all() bool { return len(o.states) == o.living }
+
+// suffice reports whether the reachable replicas have all that is left of what a damaged copy has acknowledged.
+func (o *sources) suffice() bool { return o.all() || o.usableNow() >= o.needToAnswer }
 
 // nearestFirst iterates over the reachable replicas. Later sources only add what the earlier ones lack.
 func (o *sources) nearestFirst(yield func(ring.NodeID, state) bool) {

@@ -80,6 +80,18 @@ func without(spans, others []span) (left []span) {
 	return left
 }
 
+// within returns the parts of spans that are in one of others.
+func within(spans, others []span) []span { return without(spans, without(spans, others)) }
+
+// boundsOf returns the ranges of engine keys of spans.
+func boundsOf(spans []span) [][2][]byte {
+	ranges := make([][2][]byte, len(spans))
+	for i, s := range spans {
+		ranges[i][0], ranges[i][1] = s.bounds()
+	}
+	return ranges
+}
+
 // union returns the tokens of spans in order, and each only once.
 func union(spans []span) (all []span) {
 	for _, s := range slices.SortedFunc(slices.Values(spans), func(a, b span) int { return cmp.Compare(a.lo, b.lo) }) {

@@ -201,6 +201,9 @@ type state struct {
 // whole reports whether a copy lacks nothing that it once held.
 func (s state) whole() bool { return s.flags&flagFilling == 0 }
 
+// damaged reports whether damage has cost a copy records that it has not got back yet.
+func (s state) damaged() bool { return s.flags&flagDamaged != 0 }
+
 // sound reports whether a copy has the same data from before the last horizon as a whole one,
 // except for records lost to damage.
 func (s state) sound() bool { return s.whole() || s.flags&flagSound != 0 }

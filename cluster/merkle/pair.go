@@ -379,6 +379,19 @@ func (c *pair) exchangeRecords(ctx context.Context, mine, theirs []entry) error 
 
 // fetch fetches records and merges them.
 func (c *pair) fetch(ctx context.Context, wanted []entry) error {
+	return c.fetchPages(ctx, wanted, func(records []replica.Record) error {
+		if c.skipPaged {
+			records = slices.DeleteFunc(records, func(r replica.Record) bool { return vclock.IsPaged(r.Value) })
+		}
+		if err := c.store(ctx, records, nil); err != nil {
+			return err
+		}
+		return c.pullElements(ctx, records)
+	})
+}
+
+// fetchPages fetches records, and calls fn with each page of them.
+func (c *pair) fetchPages(ctx context.Context, wanted []entry, fn func([]replica.Record) error) error {
 	for len(wanted) > 0 {
 		n := min(len(wanted), maxList)
 		body := c.records(opFetch)
@@ -395,13 +408,7 @@ func (c *pair) fetch(ctx context.Context, wanted []entry) error {
 		if m.Failed() || done < 1 || done > n {
 			return errMalformed
 		}
-		if c.skipPaged {
-			records = slices.DeleteFunc(records, func(r replica.Record) bool { return vclock.IsPaged(r.Value) })
-		}
-		if err := c.store(ctx, records, nil); err != nil {
-			return err
-		}
-		if err := c.pullElements(ctx, records); err != nil {
+		if err := fn(records); err != nil {
 			return err
 		}
 		wanted = wanted[done:]

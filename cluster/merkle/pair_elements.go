@@ -2,6 +2,7 @@ package merkle
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"kvstore/cluster/replica"
@@ -63,13 +64,19 @@ func (k *Keeper) serveElements(ctx context.Context, r *ring.Ring, from ring.Node
 	if err != nil {
 		return nil, err
 	}
-	p := r.PartitionOf(of.Token)
-	if err := k.checkEdition(p, edition); err != nil {
+	check := func() error {
+		err := k.checkEdition(r.PartitionOf(of.Token), edition)
+		if errors.Is(err, errDamaged) && use == replica.AsSource && len(k.o.Store.Lost(span{of.Token, of.Token + 1}.bounds())) == 0 {
+			return nil // the damage is elsewhere
+		}
+		return err
+	}
+	if err := check(); err != nil {
 		return nil, err
 	}
 	task := k.o.Pacer.Begin(ctx)
 	if answer, err = k.o.Store.ServeElements(m.Rest(), replica.MergeRule{Whole: true}); err == nil {
-		err = k.checkEdition(p, edition)
+		err = check()
 	}
 	task.Rest()
 	if err == nil && use == replica.AsTarget && k.o.PassOn != nil {

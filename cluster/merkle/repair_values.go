@@ -10,7 +10,7 @@ import (
 )
 
 // repairValues fetches the single values that a copy has lost. Their loss has uncovered nothing, so the copy needs
-// no fill, and answers for its other keys meanwhile. Keys that stay lost are left to a fill.
+// no fill, and answers for its other keys meanwhile. Keys that stay lost are left to repairSpans.
 // It returns the sources that it has found.
 func (k *Keeper) repairValues(ctx context.Context, r *ring.Ring, n ring.Partition) (o *sources) {
 	// Each other replica may end an attempt with a new edition, because it has repaired its own values.
@@ -43,6 +43,16 @@ func (k *Keeper) repairValuesFrom(ctx context.Context, r *ring.Ring, n ring.Part
 	if len(replaced) == 0 {
 		return failure
 	}
+	renew := func() { k.discardProgress(n) } // a comparison may have seen sums without the lost values
+	if some, err := k.o.Store.ClearRestored(lower, upper, renew); err != nil {
+		return err
+	} else if some {
+		k.markHere(n, 0)
+		_, replaced, forget = k.o.Store.LostValues(lower, upper)
+	}
+	if len(replaced) == 0 {
+		return errors.Join(failure, k.makeExact(ctx, leavesOf(r, n)))
+	}
 	// A comparison may have replaced a lost value by an older one. So these keys need as many sources as a fill.
 	compared := 0
 	for c := range v.pairs {
@@ -55,7 +65,7 @@ func (k *Keeper) repairValuesFrom(ctx context.Context, r *ring.Ring, n ring.Part
 	if compared < o.need {
 		return failure
 	}
-	k.discardProgress(n) // a comparison may have seen sums without the lost values
+	renew()
 	if err := errors.Join(forget(), k.makeExact(ctx, leavesOf(r, n))); err != nil {
 		return err
 	}

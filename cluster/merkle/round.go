@@ -193,7 +193,7 @@ func unfit(s state) error {
 // unreliable returns why the sums of a copy are not reliable, or nil.
 func (s *state) unreliable() error {
 	switch {
-	case s.flags&flagDamaged != 0:
+	case s.damaged():
 		return errDamaged
 	case s.flags&flagInexact != 0:
 		return errInexact
@@ -207,7 +207,7 @@ func (s *state) checkEdition(edition uint32) error {
 	switch {
 	case s.edition != edition:
 		return errEdition
-	case s.flags&flagDamaged != 0:
+	case s.damaged():
 		return errDamaged
 	}
 	return nil

@@ -95,33 +95,42 @@ func (c *pair) differences(ctx context.Context, ranges []leafRange) (stretches [
 	return stretchesOf(leaves, nothing), nothing, nil
 }
 
-// narrow fetches the records of lost spans in which what is left of this copy differs from the other one, whose
-// sums must be reliable. A block of a small table has few records, which may lie all over a partition. It returns
-// the parts that have to be pulled instead.
-func (c *pair) narrow(ctx context.Context, lost []span) (parts []span, err error) {
-	var differing []span
+// differencesIn returns the parts of lost spans in which what is left of this copy may differ from the other one,
+// whose sums must be reliable. Of empty nothing is left. A block of a small table has few records, which may lie all
+// over a partition.
+func (c *pair) differencesIn(ctx context.Context, lost []span) (empty, differing []span, err error) {
 	for _, s := range lost {
 		if leafOf(s.hi-1)-leafOf(s.lo) < bulkLeaves {
 			differing = append(differing, s)
 			continue
 		}
 		if err := c.k.makeExact(ctx, s.sections()); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		stretches, nothing, err := c.differences(ctx, s.sections().sections())
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		for _, stretch := range stretches {
 			t := stretch.tokens()
 			switch part := (span{max(t.lo, s.lo), min(t.hi, s.hi)}); {
 			case part.lo >= part.hi:
 			case stretch.all(nothing):
-				parts = append(parts, part)
+				empty = append(empty, part)
 			default:
 				differing = append(differing, part)
 			}
 		}
+	}
+	return empty, differing, nil
+}
+
+// narrow fetches the records of lost spans in which this copy differs from the other one. It returns the parts that
+// have to be pulled instead.
+func (c *pair) narrow(ctx context.Context, lost []span) (parts []span, err error) {
+	parts, differing, err := c.differencesIn(ctx, lost)
+	if err != nil {
+		return nil, err
 	}
 	err = c.eachList(ctx, union(differing), func(l listing) error {
 		surplus, err := c.fetchLacking(ctx, l)

@@ -85,11 +85,29 @@ func (s comparedStore) Lost(lower, upper []byte) (ranges [][2][]byte) {
 }
 
 func (s comparedStore) ClearLost(bounds [][2][]byte) error {
+	return engine.Error(s.DB.ClearLostRanges(rangesOf(bounds)))
+}
+
+func (s comparedStore) ClearerOfLost(lower, upper []byte) func([][2][]byte) error {
+	present := s.DB.LossesIn(lower, upper)
+	return func(bounds [][2][]byte) error { return engine.Error(present.Clear(rangesOf(bounds))) }
+}
+
+func rangesOf(bounds [][2][]byte) []storage.Range {
 	ranges := make([]storage.Range, len(bounds))
 	for i, b := range bounds {
 		ranges[i] = storage.Range{Lo: b[0], Hi: b[1]}
 	}
-	return engine.Error(s.DB.ClearLostRanges(ranges))
+	return ranges
+}
+
+func (s comparedStore) ClearRestored(lower, upper []byte, before func()) (some bool, err error) {
+	restored := slices.DeleteFunc(s.DB.LostValues(lower, upper), func(v storage.LostValue) bool { return !v.Restored })
+	if len(restored) == 0 {
+		return false, nil
+	}
+	before()
+	return true, engine.Error(s.DB.ClearReplaced(restored))
 }
 
 func (s comparedStore) LostValues(lower, upper []byte) (unreadable, replaced []ring.Token, forget func() error) {
