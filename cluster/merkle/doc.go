@@ -160,7 +160,7 @@
 // # Pace
 //
 // Repair, collection and missing copies each have a pace.Limit for their bytes. Both replicas list, read
-// and merge records as tasks of their pacers.
+// and merge records as tasks of their pacers. Fills and the repair of damage are urgent at both; moves are not.
 //
 // A Keeper's methods may be called concurrently. Close ends its goroutines.
 package merkle

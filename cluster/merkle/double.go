@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 )
@@ -49,6 +50,9 @@ func (k *Keeper) send(ctx context.Context, to ring.NodeID, body []byte) ([]byte,
 	if err := k.checkSize(r); err != nil {
 		return nil, err
 	}
+	if pace.IsUrgent(ctx) && k.o.AllSpeak != nil && k.o.AllSpeak(urgentProtocol) {
+		body = append([]byte{opUrgent}, body...)
+	}
 	if r != nil && r.Doublings > 0 {
 		head := binary.BigEndian.AppendUint64([]byte{opDoubled, byte(r.Doublings)}, uint64(quorum.EpochOf(r)))
 		body = append(head, body...)
@@ -74,6 +78,9 @@ func (k *Keeper) Serve(ctx context.Context, from ring.NodeID, body []byte) ([]by
 	}
 	if r != nil && (r.Doublings != doublings || k.checkSize(r) != nil) {
 		return nil, errDoubled
+	}
+	if len(body) > 1 && body[0] == opUrgent {
+		ctx, body = pace.Urgent(ctx), body[1:]
 	}
 	answer, err := k.serve(ctx, r, from, body)
 	if err == nil {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
 )
@@ -86,7 +87,7 @@ func (k *Keeper) fillWith(ctx context.Context, n ring.Partition, moved func(keys
 	}
 	defer end()
 	r := k.o.Ring()
-	switch ctx = byRing(ctx, r); {
+	switch ctx = pace.Urgent(byRing(ctx, r)); {
 	case r == nil || int(n) >= r.Q || !concerns(r, n, k.o.Self):
 		return errNotReplica
 	case !k.partitionState(n).filling:

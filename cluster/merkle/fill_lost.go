@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/ring"
 )
 
@@ -21,7 +22,7 @@ func (k *Keeper) findLost() (damaged bool) {
 		if !concerns(r, n, k.o.Self) || k.partitionState(n).filling || len(k.lost(r, n)) == 0 {
 			continue
 		}
-		if err := k.repairLost(k.ctx, r, n); err != nil {
+		if err := k.repairLost(pace.Urgent(k.ctx), r, n); err != nil {
 			k.setReason(n, err)
 		}
 	}

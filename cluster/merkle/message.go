@@ -89,7 +89,12 @@ const (
 	// opDoubled precedes every request of a cluster whose partitions were doubled. It has how often that was (1),
 	// and the epoch of the ring (8).
 	opDoubled byte = 30
+	// opUrgent precedes a request that brings a missing replica back, and follows opDoubled; see pace.Urgent.
+	opUrgent byte = 31
 )
+
+// urgentProtocol is the first protocol with opUrgent.
+const urgentProtocol = 14
 
 // Flags of a state.
 const (

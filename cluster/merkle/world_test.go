@@ -153,10 +153,15 @@ func (n *node) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte, er
 	if err := to.clock.Observe(n.clock.Last()); err != nil {
 		return nil, err
 	}
-	answer, err := to.keeper.Serve(ctx, n.id, bytes.Clone(body))
+	answer, err := to.keeper.Serve(remote{ctx}, n.id, bytes.Clone(body))
 	n.w.moved.Add(int64(len(body) + len(answer)))
 	return bytes.Clone(answer), err
 }
+
+// remote is a context at another node, which has none of its values.
+type remote struct{ context.Context }
+
+func (remote) Value(any) any { return nil }
 
 func (n *node) Disturbances(ring.Partition) uint32 {
 	n.mu.Lock()

@@ -5,7 +5,8 @@
 //
 // Processor time: work that reads or merges records holds locks and processors that requests need.
 // So it runs as a Task, which rests between short slices. All tasks together get one share of the
-// processors, and a part of those that are idle. Without clients they never rest.
+// processors, and a part of those that are idle. Without clients they never rest. Urgent tasks, which bring
+// a missing replica back, rest only while clients need the whole node.
 //
 // Bytes: a Limit keeps one kind of work within the rate of its setting, and lowers that rate while
 // clients need the node.
@@ -68,11 +69,22 @@ func (p *Pacer) Load() Load { return p.load() }
 
 // Exchanged follows a request to another node, and rests as after a slice. Moving a small partition
 // consists of little else, and no clock tells their processor time from their wait.
-func (p *Pacer) Exchanged(ctx context.Context) { p.restAfter(ctx.Done(), exchangeCost) }
+func (p *Pacer) Exchanged(ctx context.Context) { p.restAfter(ctx.Done(), IsUrgent(ctx), exchangeCost) }
 
-func (p *Pacer) restAfter(stop <-chan struct{}, took time.Duration) {
+type urgentKey struct{}
+
+// Urgent returns a context for work without which data has a replica less. Its speed comes before the latency of clients.
+func Urgent(ctx context.Context) context.Context { return context.WithValue(ctx, urgentKey{}, true) }
+
+// IsUrgent reports whether a context is from Urgent.
+func IsUrgent(ctx context.Context) bool { return ctx.Value(urgentKey{}) != nil }
+
+// limitsTasks reports whether tasks have to keep to their share.
+func (l Load) limitsTasks(isUrgent bool) bool { return l.Serves() && (!isUrgent || l.Busy()) }
+
+func (p *Pacer) restAfter(stop <-chan struct{}, isUrgent bool, took time.Duration) {
 	load := p.load()
-	if !load.Serves() {
+	if !load.limitsTasks(isUrgent) {
 		return
 	}
 	if rest := p.charge(time.Now(), took, load); rest >= shortestRest {
@@ -98,15 +110,16 @@ func (p *Pacer) charge(now time.Time, took time.Duration, load Load) time.Durati
 
 // Task is the background work of one goroutine. Its methods sleep, so their caller holds no lock.
 type Task struct {
-	pacer   *Pacer
-	stop    <-chan struct{}
-	began   time.Time // of the present slice
-	records int       // in that slice
+	pacer    *Pacer
+	stop     <-chan struct{}
+	isUrgent bool
+	began    time.Time // of the present slice
+	records  int       // in that slice
 }
 
 // Begin begins a task, whose last call is Rest. It no longer rests once ctx has ended.
 func (p *Pacer) Begin(ctx context.Context) *Task {
-	return &Task{pacer: p, stop: ctx.Done(), began: time.Now()}
+	return &Task{pacer: p, stop: ctx.Done(), isUrgent: IsUrgent(ctx), began: time.Now()}
 }
 
 // Step counts a record, and calls Rest after the last one of a slice.
@@ -118,7 +131,7 @@ func (t *Task) Step() {
 
 // Rest ends a slice, and waits until the next one may begin.
 func (t *Task) Rest() {
-	t.pacer.restAfter(t.stop, time.Since(t.began))
+	t.pacer.restAfter(t.stop, t.isUrgent, time.Since(t.began))
 	t.began, t.records = time.Now(), 0
 }
 

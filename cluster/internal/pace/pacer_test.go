@@ -160,3 +160,15 @@ func TestTasksTakeIdleProcessors(t *testing.T) {
 		})
 	}
 }
+
+func TestUrgentTasksRestOnlyOnABusyNode(t *testing.T) {
+	for load, rests := range map[Load]bool{{Requests: 1000}: false, {Requests: 1000, Late: lateSome}: true, {Requests: 1000, Pressed: true}: true} {
+		synctest.Test(t, func(t *testing.T) {
+			task, began := New(func() Load { return load }, 2).Begin(Urgent(t.Context())), time.Now()
+			time.Sleep(longestSlice)
+			if task.Rest(); time.Since(began) > longestSlice != rests {
+				t.Errorf("%+v: a slice and its rest took %v", load, time.Since(began))
+			}
+		})
+	}
+}
