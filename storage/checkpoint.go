@@ -68,6 +68,7 @@ func (d *DB) prepareCheckpoint(dir string) error {
 
 // writeCheckpoint brings the tables of a state to dir, and writes their manifest. The caller holds the files.
 func (d *DB) writeCheckpoint(dir string, sum *manifest.State, bring func(from, to string) error) error {
+	d.noteLinks(sum.Tables)
 	for _, t := range sum.Tables {
 		from, to := d.name(tableName(t.Number)), filepath.Join(dir, tableName(t.Number))
 		if err := bring(from, to); err != nil && !errors.Is(err, fs.ErrExist) {

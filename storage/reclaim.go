@@ -111,9 +111,9 @@ func (d *DB) runReclaimer() {
 			return
 		}
 		began, round := time.Now(), d.reclaimer.rounds.Add(1)
-		found := d.findGarbage()
+		pinning, found := d.recountLinks(), d.findGarbage()
 		took := time.Since(began)
-		if !d.reclaim(found) {
+		if !d.reclaim(found, pinning) {
 			d.reclaimer.fruitless.Store(round)
 		}
 		if d.isFull() {
@@ -234,7 +234,7 @@ func (d *DB) estimateGarbage(p *sampler, t placedTable) (garbage, error) {
 }
 
 // reclaim rewrites tables without their hidden records, and reports whether it has rewritten any.
-func (d *DB) reclaim(found []garbage) (some bool) {
+func (d *DB) reclaim(found []garbage, p pinning) (some bool) {
 	l, lend := &d.reclaimer.last, false
 	defer func() {
 		if d.reserve.lend.Swap(lend) != lend {
@@ -246,6 +246,10 @@ func (d *DB) reclaim(found []garbage) (some bool) {
 	for g := range d.withValueGarbage(found) {
 		if d.closing() {
 			break
+		}
+		if !p.isWorthRewriting(g) {
+			l.unfinished = true
+			continue
 		}
 		if free := d.freeSpace() - d.minFreeSpace(); g.rest > free {
 			l.unfinished = true

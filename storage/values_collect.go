@@ -26,10 +26,11 @@ func newCollection(inputs ...*table) *job {
 func (d *DB) valueFiles(v *version) values.Files {
 	c := &d.compactor
 	files, haveSettled := make(values.Files, len(v.values)), time.Since(time.Unix(0, c.lastDrop.Load())) >= dropsSettle
+	pinning, damaged := d.pinningOf(v), d.salvager.pending()
 	v.markSparse()
 	for i, t := range v.values {
 		files[i] = values.File{
-			Extent: t.extent(), Size: t.Size, Busy: c.busy[t.Number],
+			Extent: t.extent(), Size: t.Size, Busy: c.busy[t.Number] || damaged[t.Number] || pinning.pins(t),
 			Smallest: t.Smallest, Largest: t.Largest, Sparse: t.sparse.Load(), Leftover: t.leftover,
 		}
 		if haveSettled {
@@ -71,7 +72,7 @@ func (d *DB) pickValueJob(s *readState, l compaction.Levels) (_ *job, isUrgent b
 		d.compactor.valueLag.Store(math.Float64bits(lag))
 		d.noteSweepLag(sweepLag)
 	}()
-	if len(s.version.values) == 0 || d.salvager.pending() != nil {
+	if len(s.version.values) == 0 {
 		return nil, false
 	}
 	files, o := d.valueFiles(s.version), d.collectOptions(s)

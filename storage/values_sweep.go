@@ -57,6 +57,9 @@ func (d *DB) pickSweep(s *readState, l compaction.Levels, files values.Files, o 
 	if slices.ContainsFunc(c.running, func(j *job) bool { return j.sweep != nil }) {
 		return nil, true
 	}
+	if c.sweep != nil && c.sweep.hasChosenAny(s.version, d.salvager.pending(), d.pinningOf(s.version)) {
+		c.sweep = nil
+	}
 	if d.separates.Load() == nil || d.lowOnSpace(s) {
 		c.sweep = nil
 	} else if c.sweep == nil {
@@ -78,6 +81,11 @@ func (d *DB) pickSweep(s *readState, l compaction.Levels, files values.Files, o 
 		c.notify() // the next one may be due
 	}
 	return j, true
+}
+
+// hasChosenAny reports whether one of the chosen tables has become damaged or pinned.
+func (w *sweep) hasChosenAny(v *version, damaged map[uint64]bool, p pinning) bool {
+	return slices.ContainsFunc(v.values, func(t *table) bool { return w.chosen[t.Number] && (damaged[t.Number] || p.pins(t)) })
 }
 
 // newSweep returns the sweep that is due, or nil.

@@ -32,6 +32,9 @@ type table struct {
 	// dropped is values.File.Dropped since the start, and sparse is set by markSparse.
 	dropped atomic.Int64
 	sparse  atomic.Bool
+	// links is above 0 while a checkpoint may have the file too. pinnedGarbage is what the reclaimer has left for that.
+	links         atomic.Int32
+	pinnedGarbage atomic.Int64
 	// leftover is values.File.Leftover. The compactor's mutex guards it.
 	leftover bool
 	// sampling belongs to the reclaimer.

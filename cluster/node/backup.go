@@ -73,12 +73,14 @@ type backups struct {
 	flushed *flushed.Keeper
 	age     *backupAge
 
-	mu    sync.Mutex
-	last  *Backup      // guarded by mu; nil before the first
-	bytes atomic.Int64 // that the backup under way has verified
+	mu         sync.Mutex
+	last       *Backup                 // guarded by mu; nil before the first
+	cancelLast context.CancelCauseFunc // guarded by mu
+	bytes      atomic.Int64            // that the backup under way has verified
 
 	staging sync.Mutex // held while a staged backup begins
 	staged  atomic.Pointer[staged]
+	givenUp atomic.Pointer[uint64] // the id of the last one that has ended with errNoRoom
 
 	hasFailed atomic.Bool // the last attempt; see noteResult
 }
@@ -145,8 +147,11 @@ func (b *backups) begin(ctx context.Context, job backupJob) (state *Backup, writ
 	b.last = &Backup{Dir: dir, Began: b.now()}
 	b.bytes.Store(0)
 	written = make(chan struct{})
+	ctx, cancel := context.WithCancelCause(ctx)
+	b.cancelLast = cancel
 	b.work.Go(func() {
 		defer close(written)
+		defer cancel(nil)
 		m, err := b.write(ctx, job)
 		if err == nil && !job.isStaged {
 			b.age.succeeded(m.Ended)
@@ -156,7 +161,9 @@ func (b *backups) begin(ctx context.Context, job backupJob) (state *Backup, writ
 			b.log.Info().AnErr("left", left).Str("dir", dir).Int("files", len(m.Files)).Int64("bytes", m.Bytes()).Msg("the backup is written")
 		} else {
 			b.db.NoteDamage(err)
-			if err = explainBackup(dir, err); ctx.Err() != nil && b.work.Err() == nil {
+			if err = explainBackup(dir, err); context.Cause(ctx) == errNoRoom {
+				err = errNoRoom
+			} else if ctx.Err() != nil && b.work.Err() == nil {
 				err = errors.New("the backup was given up")
 			}
 			left := claim.Discard()

@@ -134,6 +134,9 @@ func (b *backups) serve(ctx context.Context, from ring.NodeID, body []byte) ([]b
 	if known, err := b.serveLull(q); known {
 		return nil, err
 	}
+	if b.isGivenUp(q.ID) {
+		return nil, errNoRoom
+	}
 	s := b.staged.Load()
 	if s == nil || s.id != q.ID {
 		return nil, errNotStaged

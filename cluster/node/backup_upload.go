@@ -107,7 +107,7 @@ func (b *backups) send(ctx context.Context, s *staged) error {
 	ctx = repository.WithPatience(ctx, func(reason error) { u.waiting.Store(new(reason.Error())) })
 	err = r.Upload(ctx, repository.Upload{
 		FS: b.dir.FS, Dir: b.stagedDir(), Manifest: m, Workers: int(budget.Room() / roomPerUpload), Lower: b.lower,
-		Planned: u.total.Store, Read: b.paced(&u.bytes), Damaged: b.sums.forget,
+		Planned: u.total.Store, Read: b.paced(&u.bytes), Damaged: b.sums.forget, Stored: b.unlink,
 	})
 	b.db.NoteDamage(err)
 	return err
@@ -127,7 +127,9 @@ func (b *backups) serveBackups(ctx context.Context, from ring.NodeID, body []byt
 		return nil, b.reach(ctx, q.Repository, q.Holder)
 	case "sum", "send":
 		p, err := b.progress(ctx, q)
-		if err != nil {
+		if b.isGivenUp(q.ID) {
+			return nil, errNoRoom
+		} else if err != nil {
 			return nil, err
 		}
 		return json.Marshal(p)

@@ -32,6 +32,7 @@ func (n *Node) watch() {
 			n.restored.save()
 			n.restored.noteFill(n.keeper.LastFill)
 			n.backups.flushed.Tick()
+			n.backups.giveWay()
 			for _, p := range n.handoff.TakeMarked() {
 				n.keeper.Mark(p)
 			}

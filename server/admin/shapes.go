@@ -15,21 +15,22 @@ type NodeList struct {
 	Version       string               `json:"version"`
 	Ready         bool                 `json:"ready"`
 	Reason        string               `json:"reason,omitempty"`
-	Clock         string               `json:"clock,omitempty"`          // why the node's clock is probably wrong
-	Upgrade       string               `json:"upgrade,omitempty"`        // what an upgrade waits for; absent once it is final
-	FewPartitions string               `json:"few_partitions,omitempty"` // the advice to double the partitions, if a node has few
-	Waiting       []string             `json:"waiting,omitempty"`        // for each member without data, how to give it some
-	Profile       *Profile             `json:"profile,omitempty"`        // absent with the defaults of the profile dynamo
-	Overrides     map[string]string    `json:"overrides,omitempty"`      // the settings that CONFIG SET has changed for all nodes
-	Open          []string             `json:"open,omitempty"`           // what other machines may do unauthenticated
-	Filling       int                  `json:"filling,omitempty"`        // number of partitions that other nodes are filling
-	Refill        *FillProgress        `json:"refill,omitempty"`         // progress of filling; absent if there is none
-	Moves         *Moves               `json:"moves,omitempty"`          // progress of the node's transfers; absent if there are none
-	Unsettled     int                  `json:"unsettled"`                // partitions that others may have written without this node
-	MissingVotes  string               `json:"missing_votes,omitempty"`  // why strict keys fail although enough replicas are up
-	NoSpare       string               `json:"no_spare,omitempty"`       // why some member may not stop; only with ?spare
-	BackedUp      time.Time            `json:"backed_up,omitzero"`       // the time of the last good backup
-	Flushed       []Flushed            `json:"flushed,omitempty"`        // the data that the node keeps from before flushes
+	Clock         string               `json:"clock,omitempty"`           // why the node's clock is probably wrong
+	Upgrade       string               `json:"upgrade,omitempty"`         // what an upgrade waits for; absent once it is final
+	FewPartitions string               `json:"few_partitions,omitempty"`  // the advice to double the partitions, if a node has few
+	Waiting       []string             `json:"waiting,omitempty"`         // for each member without data, how to give it some
+	Profile       *Profile             `json:"profile,omitempty"`         // absent with the defaults of the profile dynamo
+	Overrides     map[string]string    `json:"overrides,omitempty"`       // the settings that CONFIG SET has changed for all nodes
+	Open          []string             `json:"open,omitempty"`            // what other machines may do unauthenticated
+	Filling       int                  `json:"filling,omitempty"`         // number of partitions that other nodes are filling
+	Refill        *FillProgress        `json:"refill,omitempty"`          // progress of filling; absent if there is none
+	Moves         *Moves               `json:"moves,omitempty"`           // progress of the node's transfers; absent if there are none
+	Unsettled     int                  `json:"unsettled"`                 // partitions that others may have written without this node
+	MissingVotes  string               `json:"missing_votes,omitempty"`   // why strict keys fail although enough replicas are up
+	NoSpare       string               `json:"no_spare,omitempty"`        // why some member may not stop; only with ?spare
+	BackedUp      time.Time            `json:"backed_up,omitzero"`        // the time of the last good backup
+	HeldByBackups int64                `json:"held_by_backups,omitempty"` // bytes of the disk that links of backups and flushes keep
+	Flushed       []Flushed            `json:"flushed,omitempty"`         // the data that the node keeps from before flushes
 	Epoch         uint64               `json:"epoch"`
 	Partitions    int                  `json:"partitions"`
 	Nodes         []Node               `json:"nodes"`

@@ -13,7 +13,7 @@ import (
 
 // describe adds what the node knows of backups to its status.
 func (b backer) describe(list *admin.NodeList) {
-	list.BackedUp = b.node.BackedUp()
+	list.BackedUp, list.HeldByBackups = b.node.BackedUp(), b.node.HeldByBackups()
 	for _, c := range b.node.Flushed() {
 		dir, _ := filepath.Abs(c.Dir) // it is empty if the working directory is gone
 		list.Flushed = append(list.Flushed, admin.Flushed{Dir: cmp.Or(dir, c.Dir), At: c.At, Until: c.Until, Keys: c.Keys})
@@ -24,6 +24,9 @@ func (b backer) describe(list *admin.NodeList) {
 func backupLines(list admin.NodeList, now time.Time) (lines []string) {
 	if !list.BackedUp.IsZero() {
 		lines = append(lines, "last backup: "+age(now.Sub(list.BackedUp))+" ago")
+	}
+	if list.HeldByBackups > 0 {
+		lines = append(lines, "the links of backups and flushes hold "+approxSize(list.HeldByBackups)+" of obsolete data on this disk")
 	}
 	for _, c := range list.Flushed {
 		lines = append(lines, fmt.Sprintf("the flush of %s (%s here) can be undone for %s, from %s", c.At.Format(time.RFC3339), plural(int(c.Keys), "key"), age(c.Until.Sub(now)), c.Dir))

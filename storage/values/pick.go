@@ -21,7 +21,7 @@ const (
 type File struct {
 	Extent
 	Size int64
-	// Busy reports that the file is an input of a running job.
+	// Busy reports that the file is an input of a running job, or may not be one now. Its garbage causes no lag.
 	Busy bool
 	// Smallest and Largest are the bounds of its keys, and Sparse is the result of IsSparse.
 	Smallest, Largest []byte

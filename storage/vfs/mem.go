@@ -232,7 +232,7 @@ func (m *Mem) Stat(name string) (Info, error) {
 	if n == nil {
 		return Info{}, notExist("stat", name)
 	}
-	return Info{Size: int64(len(n.data))}, nil
+	return Info{Size: int64(len(n.data)), Shared: n.links > 1}, nil
 }
 
 // SyncDir implements FS.

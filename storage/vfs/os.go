@@ -7,6 +7,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -77,7 +78,8 @@ func (OS) Stat(name string) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	return Info{Size: info.Size(), Dir: info.IsDir()}, nil
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	return Info{Size: info.Size(), Dir: info.IsDir(), Shared: ok && !info.IsDir() && stat.Nlink > 1}, nil
 }
 
 // SyncDir implements FS.

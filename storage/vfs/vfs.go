@@ -130,6 +130,8 @@ func Preload(f io.ReaderAt, offset, length int64) {
 type Info struct {
 	Size int64
 	Dir  bool
+	// Shared reports that a file has another name too, so removing this one frees no space.
+	Shared bool
 }
 
 // Exists reports whether name exists.

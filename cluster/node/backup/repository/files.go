@@ -30,6 +30,8 @@ type Upload struct {
 	Read func(ctx context.Context, n int) error
 	// Damaged is told of a file that differs from its entry in the manifest. That file is not stored.
 	Damaged func(backup.File)
+	// Stored, unless nil, is told of each file once the store has it. It may be called concurrently.
+	Stored func(backup.File)
 }
 
 // Upload sends the files that the store lacks, has with another size, or may have archived.
@@ -45,12 +47,24 @@ func (r *Repository) Upload(ctx context.Context, u Upload) error {
 	u.Planned(bytes)
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(min(max(u.Workers, 1), workers))
+	var missing []backup.File
 	for _, f := range u.Manifest.Files {
 		if _, lacks := lacking[nameOf(u.Manifest, f)]; lacks {
-			group.Go(func() error { return r.send(ctx, &u, f) })
+			missing = append(missing, f)
+		} else {
+			u.noteStored(f)
 		}
 	}
+	for _, f := range missing {
+		group.Go(func() error { return r.send(ctx, &u, f) })
+	}
 	return group.Wait()
+}
+
+func (u *Upload) noteStored(f backup.File) {
+	if u.Stored != nil {
+		u.Stored(f)
+	}
 }
 
 func (r *Repository) send(ctx context.Context, u *Upload, f backup.File) error {
@@ -62,6 +76,9 @@ func (r *Repository) send(ctx context.Context, u *Upload, f backup.File) error {
 	err := r.put(ctx, u, f)
 	for attempt := 1; errors.Is(err, ErrBeginAgain) && attempt < attempts; attempt++ {
 		err = r.put(ctx, u, f)
+	}
+	if err == nil {
+		u.noteStored(f)
 	}
 	return err
 }
