@@ -167,11 +167,11 @@ func (d *DB) findGarbage() []garbage {
 	urgency := d.currentUrgency(s, written-l.written, now.Sub(l.at))
 	idle := durable == l.durable && urgency <= l.urgency && !l.unfinished
 	l.written, l.at = written, now
-	if idle {
-		return nil
-	}
 	if durable < written && urgency > urgencyNone {
 		d.syncer.requestFlush() // the next estimate can use operations that are not durable yet
+	}
+	if idle {
+		return nil
 	}
 	l.durable, l.urgency = durable, urgency
 	l.unfinished = len(d.openSnapshots()) > 0 // records that snapshots see are not hidden yet
