@@ -99,6 +99,10 @@ const (
 	RotValues
 	// BadSector makes all reads of one place in a table fail.
 	BadSector
+	// DeviceOutage makes all reads of a device fail for a while, but not those of cached files.
+	DeviceOutage
+	// RotBesideFill damages tables while another machine is being filled.
+	RotBesideFill
 	faults
 )
 
@@ -108,7 +112,7 @@ func (f Fault) String() string {
 		"split", "one way", "isolate", "between", "pause", "kill", "kill mid turn", "kill mid write", "power", "power mid write", "loss beside restart",
 		"restart", "slow", "cut", "full disk", "clock ahead", "clock behind", "bit rot", "restore image", "delete data", "replace disk", "return disk", "bit rot in log", "bit rot in manifest",
 		"join", "decommission", "remove", "take over", "change weight", "abort", "pause transfers", "concurrent plans", "kill planner", "kill during transfer", "commit", "isolate data centre", "kill data centre", "lost majority", "replication", "ruin", "last replica",
-		"bit rot in values", "bad sector",
+		"bit rot in values", "bad sector", "outage of a device", "bit rot beside a fill",
 	}[f]
 }
 
@@ -155,6 +159,10 @@ func (w *World) strike(s Strike) {
 		if w.mayLose(m, true) && m.flipBit(s.Fault, s.Draw) {
 			m.lostData = true
 		}
+	case DeviceOutage:
+		w.failDevice(s, m)
+	case RotBesideFill:
+		w.rotBesideFill(s, m, w.machines[b])
 	case RestoreImage:
 		w.restore(s, m)
 	case ReplaceDisk:

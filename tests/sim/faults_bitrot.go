@@ -47,6 +47,7 @@ func (m *machine) flipBit(f Fault, draw uint64) bool {
 		const tail = 200 // has the footer and the indexes
 		at = info.Size - 1 - at%tail
 	}
+	m.hasRotted = true
 	if m.w.metrics[f.String()]++; f == BadSector {
 		m.w.note("fault: in %s of %s, of %d bytes, the one at %d cannot be read", name, m.name(), info.Size, at)
 		return m.disk.Spoil(name, at) == nil
@@ -69,10 +70,10 @@ func (m *machine) valueTables() (names []string) {
 	return names
 }
 
-// varyDamage turns some of the flipped bits of a plan into bad sectors. In most plans that have any, it makes values
-// long, and aims at their tables too.
+// varyDamage turns some of the flipped bits of a plan into the other faults of disks. In most plans that have any, it
+// makes values long, and aims at their tables too.
 func (c *Config) varyDamage(r *rand.Rand) {
-	kinds := []Fault{Rot, BadSector}
+	kinds := []Fault{Rot, BadSector, DeviceOutage, RotBesideFill}
 	if r.IntN(3) > 0 && (slices.Contains(c.Once, Rot) || slices.Contains(c.Once, Ruin)) {
 		c.LongestValue, kinds = 3000, append(kinds, RotValues, RotValues)
 	}

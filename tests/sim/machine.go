@@ -55,6 +55,7 @@ type machine struct {
 	lostData     bool
 	upgraded     bool  // it has run a process that speaks the newest protocol
 	damagedFiles bool  // files that are read only at a start may be damaged
+	hasRotted    bool  // a fault has ever damaged one of its files
 	previousDisk image // the previous disk; its disk field is nil if there was none
 
 	moveRate int64 // of its next process, for fills and moves, in bytes a second; 0 is the default
@@ -70,6 +71,7 @@ type process struct {
 	frontend *frontend // nil until it serves pipeliners
 	killed   bool
 	trap     atomic.Pointer[trap]
+	outage   outage
 	gone     chan struct{} // closed when the process ends, by a stop or a kill
 	refusal  error         // the reason that the node gave for having to end
 
@@ -142,7 +144,7 @@ func (m *machine) options(p *process) cluster.Options {
 	}
 	o.Transfer.Rate = m.moveRate
 	o.Storage.ScrubPeriod = w.c.Period
-	o.Storage.FS = &vfs.Faulty{FS: m.disk.View(), Inject: p.inject}
+	o.Storage.FS = cachedDisk{&vfs.Faulty{FS: m.disk.View(), Inject: p.inject}, &p.outage}
 	if w.c.Log != nil {
 		o.Logger = zerolog.New(zerolog.ConsoleWriter{Out: w.c.Log, NoColor: true, TimeFormat: "05.000"}).With().Timestamp().Str("on", m.name()).Logger()
 		o.Storage.Logger = o.Logger

@@ -104,6 +104,7 @@ func (m *machine) clearFaults() {
 	m.setClock(m.normalSkew)
 	if m.process != nil {
 		m.process.trap.Store(nil)
+		m.process.outage.set(nil)
 	}
 }
 

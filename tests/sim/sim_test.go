@@ -171,7 +171,7 @@ func limitGC(t *testing.T) {
 func TestSim(t *testing.T) {
 	limitGC(t)
 	p, gathered := progress{began: time.Now(), seeds: *seeds}, 0
-	values, sectors := 0, 0
+	values, sectors, outages, fills := 0, 0, 0, 0
 	for seed := *fromSeed; p.done < p.seeds; seed += *stride {
 		ok := true
 		if c := configured(t, seed); *only == "" || c.Profile == *only {
@@ -181,6 +181,8 @@ func TestSim(t *testing.T) {
 				gathered += int(min(r.Metrics["gathered"], 1))
 				values += int(min(r.Metrics[RotValues.String()], 1))
 				sectors += int(min(r.Metrics[BadSector.String()], 1))
+				outages += int(min(r.Metrics[DeviceOutage.String()], 1))
+				fills += int(min(r.Metrics[RotBesideFill.String()], 1))
 				report(t, shrinkFailure(t, r))
 			})
 		}
@@ -189,6 +191,7 @@ func TestSim(t *testing.T) {
 		}
 	}
 	if *seeds > 1 {
-		fmt.Fprintf(os.Stderr, "%s; %d with gathered writes, %d with damaged value tables, %d with read errors\n", p.end(time.Now()), gathered, values, sectors)
+		fmt.Fprintf(os.Stderr, "%s; %d with gathered writes, %d with damaged value tables, %d with bad sectors, %d with outages of devices, %d with damage beside a fill\n",
+			p.end(time.Now()), gathered, values, sectors, outages, fills)
 	}
 }
