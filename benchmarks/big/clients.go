@@ -43,15 +43,18 @@ type dataset struct {
 	// done counts the commands that have succeeded, and refused the others, which are repeated.
 	done, refused atomic.Int64
 	lastRefusal   atomic.Value
+	isHeld        atomic.Bool // clients send nothing; see limitBytes
 }
+
+// keys returns about how many keys a server has.
+func (b *bench) keys() uint64 { return 2 * uint64(b.data) / (usualValues.least + usualValues.most) }
 
 func (b *bench) newDataset(addresses ...string) *dataset {
 	var noise []byte
 	for i := range uint64(1 << 20) {
 		noise = binary.LittleEndian.AppendUint64(noise, harness.Mix(i))
 	}
-	keys := 2 * uint64(b.data) / (b.values.least + b.values.most)
-	return &dataset{sizes: b.values, noise: string(noise), versions: make([]uint32, keys/connections*connections), addresses: addresses}
+	return &dataset{sizes: usualValues, noise: string(noise), versions: make([]uint32, b.keys()/connections*connections), addresses: addresses}
 }
 
 // value returns the present value of a key, which does not compress.
@@ -120,6 +123,9 @@ func (d *dataset) each(ctx context.Context, count int, fn func(c *lab.Conn, clie
 				defer c.Close()
 			}
 			for round := 0; err == nil && ctx.Err() == nil; round++ {
+				for d.isHeld.Load() {
+					time.Sleep(time.Millisecond)
+				}
 				err = fn(c, client, round)
 			}
 			if err != errDone {

@@ -3,14 +3,17 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"kvstore/benchmarks/harness"
 	"kvstore/tests/lab"
 )
 
@@ -21,18 +24,21 @@ func (b *bench) diskGroupOf(s *lab.Server) string {
 	return filepath.Join(diskGroups, filepath.Base(b.groupOf(s)))
 }
 
-// limitReads lets each server read so many times a second from the disk. Its reads are counted from then on.
+// limitReads lets each server read so many times a second from the disk, and at most cloudBytes. Its reads are
+// counted from then on.
 func (b *bench) limitReads(perSecond int, servers ...*lab.Server) error {
 	var stat unix.Stat_t
 	err := unix.Stat(b.dir, &stat)
-	rule := fmt.Appendf(nil, "%d:%d %d", unix.Major(stat.Dev), unix.Minor(stat.Dev), perSecond)
 	for _, s := range servers {
 		dir := b.diskGroupOf(s)
 		if err == nil {
 			err = os.MkdirAll(dir, 0o755)
 		}
-		if err == nil {
-			err = os.WriteFile(filepath.Join(dir, "blkio.throttle.read_iops_device"), rule, 0o600)
+		for name, limit := range map[string]int{"read_iops_device": perSecond, "read_bps_device": cloudBytes} {
+			if err == nil {
+				rule := fmt.Appendf(nil, "%d:%d %d", unix.Major(stat.Dev), unix.Minor(stat.Dev), limit)
+				err = os.WriteFile(filepath.Join(dir, "blkio.throttle."+name), rule, 0o600)
+			}
 		}
 		if err == nil {
 			err = os.WriteFile(filepath.Join(dir, "cgroup.procs"), fmt.Append(nil, s.Pid()), 0o600)
@@ -56,4 +62,17 @@ func (b *bench) readsOf(servers ...*lab.Server) (sum float64) {
 		}
 	}
 	return sum
+}
+
+// limitBytes keeps the reads and writes of a server together within a rate, until ctx ends. These control groups
+// cannot limit writes through the page cache. So the clients wait while the server is above the rate.
+func (d *dataset) limitBytes(ctx context.Context, perSecond float64, s *lab.Server) {
+	const every, saved = 10 * time.Millisecond, 0.1 // saved is the seconds of an unused rate that count later
+	defer d.isHeld.Store(false)
+	moved := func() float64 { return ioOf("read_bytes", s) + ioOf("write_bytes", s) }
+	for allowed, last := moved(), time.Now(); harness.Sleep(ctx, every) == nil; {
+		now, bytes := time.Now(), moved()
+		allowed, last = min(allowed+perSecond*now.Sub(last).Seconds(), bytes+perSecond*saved), now
+		d.isHeld.Store(bytes > allowed)
+	}
 }

@@ -28,7 +28,6 @@ type bench struct {
 	program, dir, group string
 	data, memory        int64 // of each server, in bytes
 	rounds, passes      int
-	values              sizes
 	isTerabyte          bool
 	out                 io.Writer
 	part                string // the one that runs
@@ -56,8 +55,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	b, flags := &bench{out: out}, flag.NewFlagSet("big", flag.ContinueOnError)
 	flags.SetOutput(progress)
 	size := flags.Float64("gb", 4, "data of each server, in GB")
-	ratio := flags.Float64("ratio", 0, fmt.Sprintf("data over memory; the default is %d, and %d with -terabyte", usualRatio, terabyteRatio))
-	flags.BoolVar(&b.isTerabyte, "terabyte", false, "take the proportions of a large node: keys beyond memory, few reads a second, and garbage to collect")
+	ratio := flags.Float64("ratio", usualRatio, "data over memory, without -terabyte")
+	cache := flags.Float64("cache", usualCache, "page cache over the levels of kvstore, with -terabyte")
+	flags.BoolVar(&b.isTerabyte, "terabyte", false, "take the proportions of a large node: memory for little more than the keys, a cloud disk, and garbage to collect")
 	against := flags.String("against", "", "another build of kvstore, which runs each of its parts too")
 	spare := flags.Float64("spare", 8, "stop when the disk has less free space, in GB")
 	only := flags.String("only", "", "run one part: kvstore, kvrocks, blobs for Kvrocks with blob files, single for these three, or cluster")
@@ -70,12 +70,8 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if b.values = usualValues; b.isTerabyte {
-		b.values, *ratio = terabyteValues, cmp.Or(*ratio, terabyteRatio)
-	}
-	*ratio = cmp.Or(*ratio, usualRatio)
-	if *size < 0.01 || *ratio <= 0 || !slices.Contains([]string{"", "kvstore", "kvrocks", "blobs", "single", "cluster"}, *only) {
-		return errors.New("-gb must be at least 0.01, -ratio above 0, and -only one of kvstore, kvrocks, blobs, single and cluster")
+	if *size < 0.01 || min(*ratio, *cache) <= 0 || !slices.Contains([]string{"", "kvstore", "kvrocks", "blobs", "single", "cluster"}, *only) {
+		return errors.New("-gb must be at least 0.01, -ratio and -cache above 0, and -only one of kvstore, kvrocks, blobs, single and cluster")
 	}
 	isUsual := b.passes == usualPasses && !b.isTerabyte && *against == ""
 	if b.rounds < 1 || *publishes && !isUsual {
@@ -88,6 +84,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		}
 	}
 	b.data, b.memory = int64(*size*gigabyte), int64(*size*gigabyte / *ratio)
+	if b.isTerabyte {
+		b.memory = b.terabyteMemory(*cache)
+	}
 	return harness.WithDir(ctx, *parent, func(dir string) (err error) {
 		if b.dir = dir; b.program == "" {
 			if b.program, err = harness.Build(ctx, dir); err != nil {
@@ -104,7 +103,7 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		go func() { stop(watchDisk(ctx, dir, int64(*spare*gigabyte))) }()
 		var machine strings.Builder
 		harness.DescribeMachine(ctx, io.MultiWriter(out, &machine), dir, harness.KvrocksVersion(ctx))
-		fmt.Fprintf(out, "%g GB of values of %d to %d bytes, and %.0f MB of memory, for each server\n", *size, b.values.least, b.values.most, float64(b.memory)/megabyte)
+		fmt.Fprintf(out, "%g GB of values of %d to %d bytes, and %.0f MB of memory, for each server\n", *size, usualValues.least, usualValues.most, float64(b.memory)/megabyte)
 		single := []part{{"kvstore", "single", b.kvstore}, {"kvrocks", "single", b.kvrocks()}, {"blobs", "single", b.kvrocks(withBlobs...)}}
 		for _, part := range append(slices.Repeat(single, b.rounds), part{"cluster", "", b.cluster}) {
 			if err == nil && slices.Contains([]string{"", part.name, part.group}, *only) {

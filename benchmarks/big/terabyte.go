@@ -15,22 +15,28 @@ import (
 	"kvstore/tests/lab"
 )
 
-// With -terabyte a server has the proportions of a large one. Its values are so short, and its memory so small, that
-// even the keys do not fit. It is measured amid the collection of garbage, on a disk with few reads a second.
+// With -terabyte a server has the proportions of a large one. Its page cache has room for the keys and little else. It
+// is measured amid the collection of garbage, on a disk with few reads and bytes a second.
 const (
-	terabyteRatio = 20
-	// cloudReads is what a cloud disk gives by default.
-	cloudReads = 3000
+	// ownMemory is what a small process takes for itself. A large machine hardly notices that, so it comes on top.
+	ownMemory = 60 * megabyte
+	// levelBytes is what the levels of kvstore take for the key of a long value, and usualCache the page cache over them.
+	levelBytes, usualCache = 57, 1.4
+	// cloudReads and cloudBytes are what a cloud disk gives in a second by default. The bytes include the writes.
+	cloudReads, cloudBytes = 3000, 125 * megabyte
 	// ageing is the share of the keys that are overwritten at random, and without a limit, before the measurement.
 	// Garbage is collected from a sixth on.
 	ageing = 0.4
 	// steadyFor is long enough for several sweeps or collections.
 	steadyFor = time.Minute
-	// clientPause gives the clients beside a fill a load that leaves processor time free.
-	clientPause = 16 * time.Millisecond
+	// clientPause has the clients beside a fill send 200 requests a second.
+	clientPause = connections * time.Second / 200
 )
 
-var terabyteValues = sizes{1 << 10, 1200}
+// terabyteMemory returns the memory of a server whose page cache is so many times the levels.
+func (b *bench) terabyteMemory(cache float64) int64 {
+	return int64(ownMemory + cache*levelBytes*float64(b.keys()))
+}
 
 // steady measures one server with -terabyte. lookups returns those of its collections, and is nil for Kvrocks.
 func (b *bench) steady(ctx context.Context, s *lab.Server, address string, lookups func() (float64, error)) error {
@@ -57,8 +63,11 @@ func (b *bench) steady(ctx context.Context, s *lab.Server, address string, looku
 	} {
 		limited, cancel := context.WithTimeout(ctx, w.length)
 		since, reads := d.begin(), b.readsOf(s)
+		var limiter sync.WaitGroup
+		limiter.Go(func() { d.limitBytes(limited, cloudBytes, s) })
 		err := w.run(limited)
-		if cancel(); err != nil {
+		cancel()
+		if limiter.Wait(); err != nil {
 			return err
 		}
 		done := step{name: w.name, totals: since.end()}
@@ -97,17 +106,24 @@ func (d *dataset) overwrites() (n int) {
 	return n
 }
 
-// fill is the part cluster with -terabyte: a node loses its disk beside clients that leave processor time free.
+// fill is the part cluster with -terabyte: a node loses its disk, first without clients and then beside a few.
 func (l life) fill(ctx context.Context) error {
 	sources := l.Servers()[:2]
 	if err := cmp.Or(l.write(ctx, l.d, "load", 1, l.Servers()...), l.limitReads(cloudReads, sources...)); err != nil {
 		return err
 	}
+	since, began := l.d.begin(), time.Now()
+	text, err := l.wipe(ctx)
+	if err != nil {
+		return err
+	}
+	alone := time.Since(began)
+	l.report(step{name: "a lost disk, alone", totals: since.end(), result: text})
 	var delays latencies
 	get, set := delays.paced(l.d.get), delays.paced(l.d.set)
 	l.operations = []operation{get, get, get, set}
 	var readsEach float64 // of a command without a fill
-	err := l.underClients(ctx, "clients alone", func(ctx context.Context) (string, error) {
+	err = l.underClients(ctx, "clients alone", func(ctx context.Context) (string, error) {
 		since, reads := l.d.begin(), l.readsOf(sources...)
 		text, err := l.wait(ctx)
 		readsEach = (l.readsOf(sources...) - reads) / since.end().commands
@@ -117,12 +133,12 @@ func (l life) fill(ctx context.Context) error {
 		return err
 	}
 	return l.underClients(ctx, "a lost disk", func(ctx context.Context) (string, error) {
-		since, reads := l.d.begin(), l.readsOf(sources...)
+		since, reads, began := l.d.begin(), l.readsOf(sources...), time.Now()
 		text, err := l.wipe(ctx)
 		reads = l.readsOf(sources...) - reads
 		keys := float64(len(l.d.versions))
-		return fmt.Sprintf("%s; %.3f reads for a value, %.3f without those of the clients alone; p99 %v",
-			text, reads/keys, (reads-readsEach*since.end().commands)/keys, delays.takeP99()), err
+		return fmt.Sprintf("%s; %.2f times the rate alone; %.3f reads for a value, %.3f without those of the clients alone; p99 %v",
+			text, alone.Seconds()/time.Since(began).Seconds(), reads/keys, (reads-readsEach*since.end().commands)/keys, delays.takeP99()), err
 	})
 }
 
