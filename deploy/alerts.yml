@@ -188,6 +188,16 @@ groups:
           description: "{{ $labels.instance }} has used up server.memory_budget, so large requests wait or fail"
           guide: docs/failures.md#the-memory-budget-is-used-up
 
+      - alert: KvstoreKeysOutgrowMemory
+        expr: kvstore_storage_levels_over_memory > 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: The keys outgrow the memory
+          description: "the keys and short values of {{ $labels.instance }} take {{ $value | humanize }} times its memory"
+          guide: docs/failures.md#the-keys-outgrow-the-memory
+
       - alert: KvstoreStrained
         expr: avg_over_time(kvstore_strained[5m]) > 0.25
         for: 5m

@@ -5,8 +5,6 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -55,9 +53,8 @@ func (d *DB) noticeDamage(err error) {
 	if !ok {
 		return
 	}
-	base := filepath.Base(damage.File)
-	number, parsed := strconv.ParseUint(strings.TrimSuffix(base, ".sst"), 10, 64)
-	if parsed != nil || base != tableName(number) {
+	number, isTable := tableNumber(filepath.Base(damage.File))
+	if !isTable {
 		return
 	}
 	h := &d.salvager

@@ -196,6 +196,7 @@ func Open(dir string, o Options) (*DB, error) {
 		return nil, fmt.Errorf("open engine in %s: %w", dir, err)
 	}
 	d.noteLinks(d.tree.state.Tables) // checkpoints outlast a process
+	d.adviseReads(d.state.Load().version)
 	d.reclaimer.firstTable, d.reclaimer.firstSeq = d.nextFile.Load(), d.seq
 	d.startFull()
 	d.salvageAll() // before the first read; the salvager repeats what fails

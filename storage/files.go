@@ -1,6 +1,11 @@
 package storage
 
-import "kvstore/storage/vfs"
+import (
+	"strconv"
+	"strings"
+
+	"kvstore/storage/vfs"
+)
 
 // Files lists the engine's files in a directory by kind, for offline tools.
 type Files struct {
@@ -26,3 +31,9 @@ func TableName(number uint64) string { return tableName(number) }
 
 // LogName returns the name of the log with a number.
 func LogName(number uint64) string { return logName(number) }
+
+// tableNumber is the inverse of tableName.
+func tableNumber(name string) (number uint64, isTable bool) {
+	number, err := strconv.ParseUint(strings.TrimSuffix(name, ".sst"), 10, 64)
+	return number, err == nil && name == tableName(number)
+}

@@ -39,6 +39,8 @@ type Metrics struct {
 	Levels [levels]LevelMetrics
 	// Values describes the value tables, which hold long values apart from the levels.
 	Values LevelMetrics
+	// LevelsOverMemory is the size of the levels over Options.Memory, or 0. Above 1, most lookups read keys from the disk.
+	LevelsOverMemory float64
 	// MemtableBytes is the size of the active memtable. ImmutableBytes is the total size of the
 	// memtables that wait for a flush, and Immutable their number.
 	MemtableBytes, ImmutableBytes int64
@@ -225,6 +227,9 @@ func (d *DB) Metrics() Metrics {
 	m.RangeDeletions = len(s.ranges.list())
 	v, plain := s.version, int64(1)
 	m.Values = LevelMetrics{Tables: len(v.values), Bytes: v.sizes[valueLevel], Entries: int64(v.valueEntries)}
+	if d.options.Memory > 0 {
+		m.LevelsOverMemory = float64(v.levelBytes()) / float64(d.options.Memory)
+	}
 	for _, t := range v.values {
 		plain += t.Values.Bytes
 	}

@@ -67,7 +67,8 @@ type Options struct {
 	// CacheSize is the size of the block cache in bytes; default 256 MiB.
 	CacheSize int64
 	// Memory is that of the machine or the container in bytes, or 0 if it is unknown. Merges into levels that
-	// do not fit into it leave the page cache to lookups. It also bounds how far scans read ahead in value tables.
+	// do not fit into it leave the page cache to lookups, and so do long values once the data exceeds it. It also
+	// bounds how far scans read ahead in value tables.
 	Memory int64
 	// Logger receives the engine's log messages; the default discards them.
 	Logger zerolog.Logger

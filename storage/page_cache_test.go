@@ -99,3 +99,75 @@ func storePartlyCollected(t *testing.T, o Options, keys, size int) {
 	}
 	must(t, db.Close())
 }
+
+// hintCounter counts what the files of a disk are told.
+type hintCounter struct {
+	vfs.FS
+	preloads, dropped, random atomic.Int64 // calls, bytes and files
+}
+
+func (c *hintCounter) Open(name string) (vfs.File, error) {
+	f, err := c.FS.Open(name)
+	return hintedFile{f, c}, err
+}
+
+type hintedFile struct {
+	vfs.File
+	*hintCounter
+}
+
+func (f hintedFile) Preload(_, _ int64)   { f.preloads.Add(1) }
+func (f hintedFile) Drop(_, length int64) { f.dropped.Add(length) }
+func (f hintedFile) SetRandom(bool)       { f.random.Add(1) }
+
+// openHinted returns a store with values of a size that has the given part of its data as memory.
+func openHinted(t *testing.T, keys, size int, part float64) (*DB, *hintCounter) {
+	disk := &hintCounter{FS: vfs.NewMem()}
+	o := reclaimOptions(disk, SyncNever)
+	o.MemtableSize, o.TableSize, o.Compression = 8<<20, 8<<20, "none"
+	db, err := Open("/db", o)
+	must(t, err)
+	db.Upgrade()
+	db.SeparateIf(fromOneKB)
+	fillWith(t, db, keys, size)
+	must(t, db.Flush())
+	must(t, db.Close())
+	o.Memory = int64(part * float64(keys*size))
+	db, err = Open("/db", o)
+	must(t, err)
+	t.Cleanup(func() { must(t, db.Close()) })
+	return db, disk
+}
+
+func TestColdValuesLeaveThePageCache(t *testing.T) {
+	const keys, size = 400, 5000
+	for _, c := range []struct{ memory, least, most float64 }{{0.05, 0.8, 1.1}, {0.9, 0, 0}, {2, 0, 0}} {
+		db, disk := openHinted(t, keys, size, c.memory)
+		for n := range keys {
+			_, _, err := db.Get(nil, numbered(n))
+			must(t, err)
+		}
+		if dropped := float64(disk.dropped.Load()) / (keys * size); dropped < c.least || dropped > c.most {
+			t.Errorf("%+v: %.2f of the values were dropped", c, dropped)
+		}
+		if isRandom := disk.random.Load() > 0; isRandom != (c.memory < 1) {
+			t.Errorf("%+v: the system is kept from reading ahead: %v", c, isRandom)
+		}
+	}
+}
+
+// Short values lie in the levels, which stay in the page cache.
+func TestScansBeyondMemoryReadAheadInWindows(t *testing.T) {
+	const bytes = 3 << 20
+	for size, drops := range map[int]bool{1500: true, 900: false} {
+		db, disk := openHinted(t, bytes/size, size, 0.9)
+		it, err := db.NewIter(IterOptions{})
+		must(t, err)
+		for ok := it.First(); ok; ok = it.Next() {
+		}
+		must(t, it.Close())
+		if n := disk.preloads.Load(); n < bytes>>18 || n > bytes>>15 || disk.dropped.Load() > bytes/2 != drops {
+			t.Errorf("values of %d bytes: %d windows were loaded, and %d bytes dropped", size, n, disk.dropped.Load())
+		}
+	}
+}

@@ -125,7 +125,7 @@ func (d *DB) publish(active *memoryTable, immutable []*memoryTable, v *version, 
 	s := &readState{db: d, active: active, immutable: immutable, version: v, ranges: ranges}
 	s.refs.Store(1)
 	d.backpressure.update(s)
-	d.headsPay.Store(headsPay(v.headBytes, v.size-v.sizes[valueLevel], d.options.CacheSize) || v.refsPay())
+	d.headsPay.Store(headsPay(v.headBytes, v.levelBytes(), d.options.CacheSize) || v.refsPay())
 	d.publishOwed(float64(len(immutable)))
 	if old := d.state.Swap(s); old != nil {
 		old.release()

@@ -19,7 +19,10 @@ import (
 func (s *readState) getIn(t *table, dst, key []byte, seq, deleted uint64, io bool) (value []byte, live, known, ready bool, err error) {
 	r, known, ready, err := t.newest(dst, key, seq, io)
 	if known && r.kind == entry.KindRef && r.seq >= deleted {
-		r, ready, err = s.resolve(len(dst), key, r, io)
+		ref := values.ParseRef(r.value[len(dst):])
+		if r, ready, err = s.resolve(len(dst), key, r, io); io {
+			s.dropValue(ref, key)
+		}
 	}
 	if !known || r.kind != entry.KindSet || r.seq < deleted {
 		return dst, false, known, ready, err

@@ -130,6 +130,7 @@ func (d *DB) install(c *change) {
 	d.publish(s.active, immutable, v, s.ranges.without(c.edit.Unranged))
 	d.stallCond.Broadcast()
 	d.mu.Unlock()
+	d.adviseReads(v)
 	if v.values.release(c.released) {
 		d.compactor.noteDrop()
 	}

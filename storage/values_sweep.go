@@ -90,7 +90,7 @@ func (w *sweep) hasChosenAny(v *version, damaged map[uint64]bool, p pinning) boo
 
 // newSweep returns the sweep that is due, or nil.
 func (d *DB) newSweep(v *version, files values.Files, o values.Options) *sweep {
-	so := values.SweepOptions{Options: o, Sorts: d.sorts(v), Tree: v.size - v.sizes[valueLevel]}
+	so := values.SweepOptions{Options: o, Sorts: d.sorts(v), Tree: v.levelBytes()}
 	so.Room = d.freeSpace() - d.lowSpace(v) - d.mergeMargin()
 	so.Room -= so.Room / (lowShare + 1) // lowSpace grows with the new tables
 	chosen := files.Sweep(so)

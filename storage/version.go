@@ -40,6 +40,7 @@ type table struct {
 	// sampling belongs to the reclaimer.
 	sampling sampling
 	long     beginnings
+	windows  windows
 }
 
 // mayHold reports whether key is within the table's bounds.

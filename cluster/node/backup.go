@@ -307,7 +307,10 @@ func (b *backups) sum(ctx context.Context, job backupJob, m *backup.Manifest) (e
 		defer b.mu.Unlock()
 		b.last.Total = total
 	}
-	check := func(f backup.File) error { return f.CheckBlocks(ctx, b.dir.FS, job.dir) }
+	check := func(f backup.File) error {
+		defer b.db.NoteCopied(f.Name)
+		return f.CheckBlocks(ctx, b.dir.FS, job.dir)
+	}
 	if job.isIncremental {
 		return b.sums.fill(ctx, job.dir, m.Files, planned, b.paced(&b.bytes), check)
 	}

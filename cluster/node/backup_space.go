@@ -82,6 +82,7 @@ func (b *backups) hasLinks(dir string, names []string) bool {
 // unlink removes a table from the staged backup, because the repository has it.
 func (b *backups) unlink(f backup.File) {
 	if f.IsTable() {
+		b.db.NoteCopied(f.Name)
 		_ = b.dir.FS.Remove(filepath.Join(b.stagedDir(), f.Name)) // otherwise discardStaged removes or reports it
 	}
 }

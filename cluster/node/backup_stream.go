@@ -170,6 +170,7 @@ func (b *backups) serve(ctx context.Context, from ring.NodeID, body []byte) ([]b
 	n, err := file.ReadAt(piece, q.Offset)
 	if errors.Is(err, io.EOF) {
 		err = nil
+		b.db.NoteCopied(q.File)
 	}
 	b.db.NoteDamage(err)
 	return piece[:n], err

@@ -112,11 +112,11 @@ func movesBetween(r *ring.Ring) []console.Move {
 
 // Sample implements console.Source.
 func (w watched) Sample() console.Sample {
-	n, m := w.node, w.node.Requests()
+	n, m, engine := w.node, w.node.Requests(), w.node.Storage()
 	s := console.Sample{
 		Figures: console.Figures{Version: Version, Hints: map[string]int64{}, Compared: n.Entropy().Keys.Load(), Repaired: n.Entropy().Differing.Load()},
 		Total: console.Counters{Reads: m.KeyReads.Load(), Writes: m.KeyWrites.Load(), NoQuorum: m.NoQuorum.Load(), Timeouts: m.Timeouts.Load(),
-			Overloaded: m.Overloaded.Load(), Damage: uint64(n.Storage().DamageFound)},
+			Overloaded: m.Overloaded.Load(), Damage: uint64(engine.DamageFound)},
 		Delivered: map[string]uint64{}, ClockSkew: n.ClockSkew(), Strained: n.Strained(), SlowDisk: n.SlowDisk(),
 	}
 	s.Total.Transactions, s.Total.SpreadScripts, s.ToPrefer = m.Transactions.Load(), m.SpreadScripts.Load(), toPrefer(n.Ring())
@@ -129,10 +129,10 @@ func (w watched) Sample() console.Sample {
 		s.Total.Waited = append(s.Total.Waited, console.Waited{For: wait.For, Total: wait.Total})
 	}
 	s.Total.Latency = w.env.Stats.Latency.Counts()
-	s.Total.DiskDelays = uint64(n.Storage().Delays)
+	s.Total.DiskDelays = uint64(engine.Delays)
 	s.Unsettled, s.Expiring = n.Unsettled(), w.creds.expiring(time.Now())
 	s.Lacking, s.WaitsToStop = n.Lacking(), w.stopObstacle()
-	s.LostRanges = n.Storage().LostRanges
+	s.LostRanges, s.LevelsOverMemory = engine.LostRanges, engine.LevelsOverMemory
 	for _, f := range n.FailingJobs() {
 		cause, _, _ := strings.Cut(f.Err.Error(), "\n")
 		s.FailingJobs = append(s.FailingJobs, fmt.Sprintf("%s has failed for %s: %s", f.Job, age(time.Since(f.Since)), cause))

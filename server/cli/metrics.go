@@ -67,6 +67,7 @@ func storageSampler(read func() storage.Metrics) admin.Sampler {
 			emit(admin.Sample{Name: "kvstore_storage_" + name, Help: help, Kind: admin.Gauge, Value: v})
 		}
 		ratio("write_amplification", "Bytes written to disk per byte of operations, since the start.", m.WriteAmplification())
+		ratio("levels_over_memory", "Bytes of the levels, which hold keys and short values, per byte of memory.", m.LevelsOverMemory)
 		ratio("space_amplification", "Bytes of all tables per byte of the lowest level.", m.SpaceAmplification())
 		ratio("log_write_delay_seconds", "Current latency of a write to the log.", m.WriteDelay.Seconds())
 		ratio("log_flush_delay_seconds", "Current latency of an fsync of the log.", m.FlushDelay.Seconds())

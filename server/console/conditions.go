@@ -45,6 +45,7 @@ var (
 	timeouts      = Condition{"Timeouts", Warning, "Requests time out", "failures.md#a-node-or-its-network-is-slow"}
 	overloaded    = Condition{"Overloaded", Warning, "A node is overloaded", "failures.md#overload"}
 	memoryShort   = Condition{"MemoryShort", Warning, "A node is short of memory", "failures.md#the-memory-budget-is-used-up"}
+	keysOnDisk    = Condition{"KeysOutgrowMemory", Warning, "The keys outgrow the memory", "failures.md#the-keys-outgrow-the-memory"}
 	strained      = Condition{"Strained", Warning, "A node lacks processor time", "failures.md#a-node-or-its-network-is-slow"}
 	diskLow       = Condition{"DiskLow", Warning, "A disk is short of space", "failures.md#a-disk-is-full"}
 	diskSlow      = Condition{"DiskSlow", Warning, "A disk is slow", "failures.md#a-disk-is-slow"}
@@ -65,8 +66,8 @@ var (
 // Conditions returns all conditions, the most severe first.
 func Conditions() []Condition {
 	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, noSpareNode, fewReplicas, nodeIll, nodeSuspect, nodeSilent, linkCut,
-		dcBehind, timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, jobFailing, hintsDropped, modesDiffer, settingsVary, fewPartitions, rackCrowded, backupOld, expiring, hintsWaiting, clientsWait,
-		scriptsWait}
+		dcBehind, timeouts, overloaded, memoryShort, keysOnDisk, strained, diskLow, diskSlow, damage, jobFailing, hintsDropped, modesDiffer, settingsVary, fewPartitions, rackCrowded, backupOld, expiring,
+		hintsWaiting, clientsWait, scriptsWait}
 }
 
 // Finding is one case of a condition.
@@ -126,6 +127,7 @@ func nodeFindings(name string, s *Sample, before Counters) (f findings) {
 	f.addIf(s.Lacking > 0, noSpareNode, "%s does not count towards the quorum of %s", name, plural(s.Lacking, "partition"))
 	f.addIf(s.WaitsToStop != "", noSpareNode, "%s waits to stop, because %s", name, s.WaitsToStop)
 	f.addIf(s.MemoryShort, memoryShort, "%s has used up server.memory_budget, so large requests wait or fail", name)
+	f.addIf(s.LevelsOverMemory > 1, keysOnDisk, "the keys and short values of %s take %.1f times its memory, so overwrites read from the disk", name, s.LevelsOverMemory)
 	f.addIf(s.Strained, strained, "%s runs late, so other nodes use it last", name)
 	f.addIf(s.SlowDisk, diskSlow, "%s waits for its disk, so other nodes use it last", name)
 	f.addIf(s.DiskFree < s.DiskStored, diskLow, "%s has less free space than data", name)

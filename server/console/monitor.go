@@ -52,6 +52,7 @@ type Sample struct {
 	Lacking                int      // copies that do not count towards a quorum
 	WaitsToStop            string   // why server.stop_wait lasts, or ""
 	LostRanges             int      // that wait for a repair
+	LevelsOverMemory       float64  // see storage.Metrics
 	FailingJobs            []string // each with its error
 }
 

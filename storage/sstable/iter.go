@@ -12,6 +12,7 @@ type Iter struct {
 	r          *Reader
 	cachedOnly bool
 	scan       *scan // nil if blocks are read through the cache
+	ahead      readAhead
 	err        error
 
 	inTop    int // the row of part in the top index
@@ -78,7 +79,7 @@ func (i *Iter) SeekLT(key []byte) bool {
 // seek loads the block that holds key, or the block in which key would be. It returns the row, or
 // -1 if all keys are before key.
 func (i *Iter) seek(key []byte) (at int, ok bool) {
-	i.err = nil
+	i.err, i.ahead = nil, readAhead{}
 	top, ok := i.r.top.search(key, entry.MaxSeq)
 	if !ok {
 		return 0, i.damage(i.r.footer.top, "a row of the top index cannot be read")
@@ -210,6 +211,9 @@ func (i *Iter) loadData(at int) bool {
 	h, err := i.r.child(&i.part.index, at, i.partAt)
 	if err != nil {
 		return i.fail(err)
+	}
+	if i.scan == nil {
+		i.ahead.before(i.r, h)
 	}
 	var contents []byte
 	if i.scan != nil {

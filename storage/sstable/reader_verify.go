@@ -68,6 +68,9 @@ func (s *scan) block(h handle, buf *[]byte) ([]byte, error) {
 			s.window = s.window[:0]
 			return nil, err
 		}
+		if !s.noReadAhead {
+			vfs.ReadAhead(s.r.file, int64(h.offset+n), scanWindow)
+		}
 	}
 	stored, kind, length, err := unseal(h.offset, s.window[h.offset-s.start:][:h.length])
 	if err != nil {

@@ -52,6 +52,22 @@ func (f *osFile) Preload(offset, length int64) {
 	_ = unix.Fadvise(int(f.Fd()), offset, length, unix.FADV_WILLNEED) // a hint
 }
 
+// Drop implements the function Drop. The system would keep the pages at both ends, which the part covers only partly.
+func (f *osFile) Drop(offset, length int64) {
+	page := int64(os.Getpagesize())
+	from, to := offset/page*page, (offset+length+page-1)/page*page
+	_ = unix.Fadvise(int(f.Fd()), from, to-from, unix.FADV_DONTNEED) // a hint
+}
+
+// SetRandom implements the function SetRandom.
+func (f *osFile) SetRandom(isRandom bool) {
+	advice := unix.FADV_NORMAL
+	if isRandom {
+		advice = unix.FADV_RANDOM
+	}
+	_ = unix.Fadvise(int(f.Fd()), 0, 0, advice) // a hint
+}
+
 // Preallocate implements File with fallocate. It keeps the file size, so that a reader's end of
 // file stays the last byte written.
 func (f *osFile) Preallocate(size int64) error {

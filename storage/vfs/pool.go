@@ -3,6 +3,7 @@ package vfs
 import (
 	"cmp"
 	"errors"
+	"io"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -13,8 +14,9 @@ import (
 //
 // A read of an open file takes no lock. Running reads may exceed the limit by one descriptor each.
 type Pool struct {
-	fs    FS
-	limit atomic.Int64
+	fs       FS
+	limit    atomic.Int64
+	isRandom atomic.Bool // changes under mu
 
 	mu   sync.Mutex
 	open []*PooledFile // guarded by mu
@@ -33,6 +35,19 @@ func (p *Pool) SetLimit(limit int) {
 	limit = max(limit, 1)
 	p.limit.Store(int64(limit))
 	for p.shrink(limit) {
+	}
+}
+
+// SetRandom applies the function SetRandom to all files, now and whenever the pool opens one.
+func (p *Pool) SetRandom(isRandom bool) {
+	if p.isRandom.Load() == isRandom {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.isRandom.Store(isRandom)
+	for _, f := range p.open {
+		SetRandom(f.current.Load().File, isRandom)
 	}
 }
 
@@ -101,6 +116,9 @@ func (f *PooledFile) reopen() (*descriptor, error) {
 	d.refs.Store(1)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.isRandom.Load() {
+		SetRandom(file, true)
+	}
 	if f.current.Load() == nil && len(p.open) < int(p.limit.Load()) {
 		d.refs.Add(1)
 		f.index, p.open = len(p.open), append(p.open, f)
@@ -156,22 +174,25 @@ func (f *PooledFile) ReadResident(p []byte, offset int64) bool {
 	return ok
 }
 
-// Uncache implements the function Uncache. It does not open the file.
-func (f *PooledFile) Uncache() {
-	d := f.retain()
-	if d != nil {
-		Uncache(d.File)
+// advise gives a hint for the file, unless the pool has closed it.
+func (f *PooledFile) advise(hint func(io.ReaderAt)) {
+	if d := f.retain(); d != nil {
+		hint(d.File)
+		_ = d.release() // the file was only read
 	}
-	_ = d.release() // the file was only read
 }
+
+// Uncache implements the function Uncache. It does not open the file.
+func (f *PooledFile) Uncache() { f.advise(Uncache) }
 
 // Preload implements the function Preload. It does not open the file.
 func (f *PooledFile) Preload(offset, length int64) {
-	d := f.retain()
-	if d != nil {
-		Preload(d.File, offset, length)
-	}
-	_ = d.release() // the file was only read
+	f.advise(func(file io.ReaderAt) { Preload(file, offset, length) })
+}
+
+// Drop implements the function Drop. It does not open the file.
+func (f *PooledFile) Drop(offset, length int64) {
+	f.advise(func(file io.ReaderAt) { Drop(file, offset, length) })
 }
 
 // Close closes the file for good. No read may be running.

@@ -126,6 +126,28 @@ func Preload(f io.ReaderAt, offset, length int64) {
 	}
 }
 
+// Drop is Uncache for the pages that have a part of a file. A File may do this by a method of the same name.
+func Drop(f io.ReaderAt, offset, length int64) {
+	if d, ok := f.(interface{ Drop(offset, length int64) }); ok {
+		d.Drop(offset, length)
+	}
+}
+
+// SetRandom tells the system whether to read no more of a file than each read asks for. It is only a hint. A File may
+// do this by a method of the same name.
+func SetRandom(f io.ReaderAt, isRandom bool) {
+	if r, ok := f.(interface{ SetRandom(bool) }); ok {
+		r.SetRandom(isRandom)
+	}
+}
+
+// ReadAhead is Preload for a file of a Pool in which the system does not read ahead; see Pool.SetRandom.
+func ReadAhead(f io.ReaderAt, offset, length int64) {
+	if p, ok := f.(*PooledFile); ok && p.pool.isRandom.Load() {
+		p.Preload(offset, length)
+	}
+}
+
 // Info describes a file or directory.
 type Info struct {
 	Size int64
