@@ -1,6 +1,7 @@
 package merkle
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,7 +37,7 @@ func (k *Keeper) Enter(ctx context.Context, n ring.Partition, from []ring.NodeID
 	if len(whole) < enough {
 		return fmt.Errorf("too few replicas to copy from: %w", failure)
 	}
-	best, taken := whole[0], 0
+	best, taken := preferClean(whole), 0
 	agreed := best.clean
 	first, last := r.SlotRange(n)
 	k.o.Store.SetTakenHorizon(first, last, best.collected)
@@ -135,7 +136,7 @@ type copyState struct {
 }
 
 // wholeCopies requests the state of a partition from nodes. It returns those that can be used as
-// sources, the one with the highest collected horizon first.
+// sources, in the same order.
 func (k *Keeper) wholeCopies(ctx context.Context, n ring.Partition, from []ring.NodeID) (whole []copyState, failure error) {
 	for _, id := range from {
 		s, err := k.stateAt(ctx, id, n)
@@ -148,16 +149,19 @@ func (k *Keeper) wholeCopies(ctx context.Context, n ring.Partition, from []ring.
 		}
 		whole = append(whole, copyState{id, s})
 	}
-	slices.SortStableFunc(whole, func(a, b copyState) int {
-		switch {
-		case a.collected > b.collected:
-			return -1
-		case a.collected < b.collected:
-			return 1
-		}
-		return 0
-	})
 	return whole, failure
+}
+
+// preferClean moves the first copy that is clean up to the highest collected horizon to the front, and returns it with
+// that horizon. It need not have collected as far: a replica stops collecting when a transfer begins, and the nearest
+// one may learn of that before the others.
+func preferClean(whole []copyState) copyState {
+	horizon := slices.MaxFunc(whole, func(a, b copyState) int { return cmp.Compare(a.collected, b.collected) }).collected
+	at := max(0, slices.IndexFunc(whole, func(s copyState) bool { return s.clean >= horizon }))
+	whole[0], whole[at] = whole[at], whole[0]
+	best := whole[0]
+	best.collected = horizon
+	return best
 }
 
 // stateAt returns the state of a partition at another node. Unlike states it ignores the node's
