@@ -78,7 +78,7 @@ func (c *cluster) enter(next condition) error {
 	case restarted:
 		return c.restart()
 	case failover:
-		time.Sleep(stall) // so both other replicas have all values
+		time.Sleep(catchUp) // so both other replicas have all values
 		kill()
 	case down:
 		c.stop = beside(func(ctx context.Context) {
@@ -188,7 +188,7 @@ func (c *cluster) limitCache(size int) (err error) {
 
 // restart stops or kills all nodes, and starts them again.
 func (c *cluster) restart() (err error) {
-	time.Sleep(stall) // so all replicas have all values
+	time.Sleep(catchUp) // so all replicas have all values
 	defer c.faults.begin(everyNode)()
 	if isCovered() || rand.IntN(2) == 0 {
 		err = c.shutDown()

@@ -67,7 +67,7 @@ func (s step) flushes() bool { return s.has("FLUSHDB", "FLUSHALL") }
 func (p *play) spoiltByFlush() map[*request]bool {
 	spoilt := map[*request]bool{}
 	for _, flush := range p.requests {
-		if !flush.flushes() || !flush.meetsFault || !flush.isUnknown() && flush.Return-flush.Call < 2*stall {
+		if !flush.flushes() || !flush.meetsFault || !flush.isUnknown() && flush.Return-flush.Call < 2*catchUp {
 			continue
 		}
 		var keys []string

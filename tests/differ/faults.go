@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/quorum"
 	"kvstore/tests/lab"
 )
 
@@ -57,13 +58,16 @@ func (f *faults) during(from, to time.Time) []fault {
 // since returns the faults that can have shown since a time. It first gives watch the time to notice a stall.
 func (f *faults) since(from time.Time) []fault {
 	if len(f.during(from, time.Now())) == 0 {
-		time.Sleep(2 * stall)
+		time.Sleep(2 * catchUp)
 	}
 	return f.during(from, time.Now())
 }
 
-// stall is the silence after which nodes suspect each other.
-const stall = 200 * time.Millisecond
+// stall is the silence after which a write takes a fallback, and leaves a hint.
+const stall = quorum.FallbackAfter
+
+// catchUp is the time that a healthy replica or message gets to follow a reply.
+const catchUp = 2 * stall
 
 // pauseWarning is what a node logs when its own clock shows that it stood still.
 const pauseWarning = "the process did not run for a while"
@@ -147,7 +151,7 @@ var errUnexplained = errors.New("no fault explains an error of the cluster")
 // explain returns errUnexplained unless a fault explains a failure.
 func (f *faults) explain(e *failure) error {
 	if !e.isExplainedBy(f.during(e.from, e.to)) {
-		time.Sleep(2 * stall) // for watch
+		time.Sleep(2 * catchUp) // for watch
 	}
 	if known := f.during(e.from, e.to); !e.isExplainedBy(known) {
 		return fmt.Errorf("%w: %s, with %d faults", errUnexplained, e.Error(), len(known))

@@ -43,7 +43,7 @@ func (p *play) listen(c client, f *faults) {
 	}
 	patience := aftermath
 	if len(f.during(p.began, time.Now())) > 0 {
-		patience = stall
+		patience = catchUp
 	}
 	for {
 		var r lab.Reply

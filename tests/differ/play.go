@@ -84,7 +84,7 @@ func (p *play) sized(err error) error {
 // way for a little longer than its request.
 func (p *play) markFaults(f *faults) (isNew bool) {
 	for _, q := range p.requests {
-		if !q.meetsFault && len(f.during(p.began.Add(q.Call), p.began.Add(q.Return+stall))) > 0 {
+		if !q.meetsFault && len(f.during(p.began.Add(q.Call), p.began.Add(q.Return+catchUp))) > 0 {
 			q.meetsFault, isNew = true, true
 		}
 	}

@@ -85,7 +85,7 @@ func (t *trial) logged(s story, db string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	time.Sleep(stall) // the last replica logs the preparation after its reply
+	time.Sleep(catchUp) // the last replica logs the preparation after its reply
 	_, logged, err := t.weight(p)
 	return logged, err
 }
