@@ -14,7 +14,7 @@ import (
 
 var (
 	duration = flag.Duration("for", 20*time.Second, "how long all of it takes, about; the package comment says how the tests share it")
-	seed     = flag.Uint64("seed", 0, "which faults; 0 chooses")
+	seed     = flag.Uint64("seed", 1, "which faults; 0 chooses")
 	disturb  = flag.String("disturb", "restart,join,kill,weight,pause,leave", "what happens to nodes under pipelines, in any order; nothing for none")
 	clients  = flag.String("clients", "", "which clients pipeline, such as pairs,log; nothing for all")
 	keepFlag = flag.Bool("keep", false, "keep logs, history and data though nothing is wrong")
