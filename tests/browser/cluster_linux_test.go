@@ -77,7 +77,7 @@ func TestConsoleFollowsCluster(t *testing.T) {
 		host, err := network.Add()
 		must(t, err)
 		n := lab.NewNode(host, process.Binary(), dir, fmt.Sprint("n", len(s.nodes)+1), s.nodes,
-			"node.name="+name, "node.rack="+rack, "cluster.partitions=64", "cluster.auto_join=true", "server.slow_command=1us")
+			"node.name="+name, "node.rack="+rack, process.Dynamo, "cluster.partitions=64", "cluster.auto_join=true", "server.slow_command=1us")
 		must(t, n.Start())
 		t.Cleanup(n.Kill)
 		s.nodes = append(s.nodes, n)

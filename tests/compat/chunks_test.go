@@ -11,7 +11,7 @@ import (
 // These reads see only the beginning of a long plain string.
 func TestOutlinesOfLongStrings(t *testing.T) {
 	t.Parallel()
-	c := process.Dial(t, process.Single(t).Client)
+	c := process.Dial(t, process.Single(t, process.Dynamo).Client)
 	for _, mode := range []string{"sloppy", "strict"} {
 		c.Expect("QUORUM SET "+mode, "OK")
 		c.Expect("SET k "+strings.Repeat("x", 400_000)+" EXAT 4000000000", "OK")
@@ -26,7 +26,7 @@ func TestOutlinesOfLongStrings(t *testing.T) {
 // Each node reads a string whose reply has several pages, after a replica has missed some of its chunks.
 func TestLongChunkedStrings(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3)
+	nodes := process.Cluster(t, 3, process.Dynamo)
 	c, block := process.Dial(t, nodes[0].Client), strings.Repeat("0123456789", 30_000)
 	c.Expect("SET k "+block, "OK")
 	c.Expect("APPEND k x", "300001")

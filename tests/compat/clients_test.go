@@ -62,8 +62,8 @@ func addresses(nodes []*process.Node) []string {
 
 func TestClientLibraries(t *testing.T) {
 	t.Parallel()
-	alone := process.Single(t)
-	three := process.Cluster(t, 3)
+	alone := process.Single(t, process.Dynamo)
+	three := process.Cluster(t, 3, process.Dynamo)
 	for _, client := range []struct {
 		name    string
 		command func(t *testing.T) []string

@@ -31,7 +31,7 @@ func TestFieldsOfInfoMatchRedis(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := process.Dial(t, process.Single(t, "cluster.profile=redis", "server.scope=cluster").Client)
+	c := process.Dial(t, process.Single(t, "server.scope=cluster").Client)
 	c.Expect("CONFIG SET maxmemory 16mb maxmemory-policy allkeys-lfu maxmemory-samples 10", "OK")
 	ours := c.Do("INFO")
 	for _, field := range regexp.MustCompile(`\n(\w+):`).FindAllStringSubmatch(theirs.Text, -1) {

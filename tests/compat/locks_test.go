@@ -13,7 +13,7 @@ func TestLocks(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
-			nodes := process.Cluster(t, size)
+			nodes := process.Cluster(t, size, process.Dynamo)
 			a, b := dialNode(t, nodes[0]), dialNode(t, nodes[size-1])
 			latest := int64(0)
 			expectHigherFence := func(token string) {

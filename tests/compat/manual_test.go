@@ -51,8 +51,8 @@ func TestManual(t *testing.T) {
 	// Not parallel: the level "all" needs nodes that answer promptly.
 	patient := []string{"replication.read_timeout=30s", "replication.write_timeout=30s"}
 	demos := map[string][]*process.Node{ // by the profile in the command
-		"":      process.Cluster(t, 3, append(patient, "cluster.partitions=8")...),
-		"redis": process.Cluster(t, 3, append(patient, "cluster.profile=redis")...),
+		"":      process.Cluster(t, 3, append(patient, process.Dynamo, "cluster.partitions=8")...),
+		"redis": process.Cluster(t, 3, patient...),
 	}
 	t.Run("recipes", func(t *testing.T) { runRecipes(t, demos["redis"]) })
 

@@ -12,7 +12,7 @@ import (
 // These are the commands with which tools and the tests of libraries look at a server.
 func TestCommandsOfOperators(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3)
+	nodes := process.Cluster(t, 3, process.Dynamo)
 	c := process.Dial(t, nodes[0].Client)
 	contains := func(got, want string) {
 		t.Helper()

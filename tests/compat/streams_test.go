@@ -129,7 +129,7 @@ func TestStreamsMatchRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stop()
-	nodes, d := process.Cluster(t, 3), newStreamDrawer(t, conn)
+	nodes, d := process.Cluster(t, 3, process.Dynamo), newStreamDrawer(t, conn)
 	s := comparison{redis: conn}
 	for _, n := range nodes {
 		s.nodes = append(s.nodes, connect(t, n.Client))
@@ -213,7 +213,7 @@ func TestDumpAndRestoreOfStreams(t *testing.T) {
 // Clients wait at one node, and are served by writes at another.
 func TestReadersOfStreamsWait(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3)
+	nodes := process.Cluster(t, 3, process.Dynamo)
 	writer, cache := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
 	writer.Expect("XGROUP CREATE s g $ MKSTREAM", "OK")
 	cache.Do("HELLO", "3")

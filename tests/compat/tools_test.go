@@ -55,7 +55,7 @@ func TestRedisCLI(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
-			nodes := process.Cluster(t, size)
+			nodes := process.Cluster(t, size, process.Dynamo)
 			t.Run("session", func(t *testing.T) {
 				var in, want strings.Builder
 				for _, s := range session {
@@ -123,7 +123,7 @@ func TestRedisCLI(t *testing.T) {
 // clients follow. Keys have one replica, so that most are on other nodes.
 func TestRedirect(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, "server.routing=redirect", "replication.n=1")
+	nodes := process.Cluster(t, 3, process.Dynamo, "server.routing=redirect", "replication.n=1")
 	moved, held := 0, ""
 	for i, n := range nodes {
 		c := process.Dial(t, n.Client)
@@ -165,7 +165,7 @@ func TestRedisBenchmark(t *testing.T) {
 	path := program(t, "redis-benchmark", "Debian's redis-tools")
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
-			nodes := process.Cluster(t, size)
+			nodes := process.Cluster(t, size, process.Dynamo)
 			host, port, err := net.SplitHostPort(nodes[0].Client)
 			if err != nil {
 				t.Fatal(err)

@@ -56,7 +56,7 @@ func TestMoveWarnsOfAnotherAppearance(t *testing.T) {
 func TestMoveWarnsOfTransactionsOnASloppyTarget(t *testing.T) {
 	t.Parallel()
 	source := startRedis(t, firstServer(), "")
-	sloppy, strict := process.Single(t), process.Single(t, "replication.mode=strict")
+	sloppy, strict := process.Single(t, process.Dynamo), process.Single(t, process.Dynamo, "replication.mode=strict")
 	expect := func(target *process.Node, warns bool) {
 		t.Helper()
 		check := kvstore(t, t.TempDir(), "move", "--check", "--from", source.address, "--to", target.Client)

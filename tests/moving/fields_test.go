@@ -118,7 +118,7 @@ func drawFieldCommand(r *rand.Rand) (args []string) {
 // Three nodes are compared with one, and with each Redis that has the commands. Valkey takes other options.
 func TestRandomCommandsOnExpiringFields(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3)
+	nodes := process.Cluster(t, 3, process.Dynamo)
 	compare := func(t *testing.T, address string) {
 		want, r := process.Dial(t, address), rand.New(rand.NewPCG(1, 0))
 		for i, mode := range []string{"sloppy", "strict"} {
@@ -135,7 +135,7 @@ func TestRandomCommandsOnExpiringFields(t *testing.T) {
 			}
 		}
 	}
-	compare(t, process.Single(t).Client)
+	compare(t, process.Single(t, process.Dynamo).Client)
 	eachServer(t, func(t *testing.T, program string) {
 		if server := startRedis(t, program, ""); server.has("hsetex") && !strings.Contains(filepath.Base(program), "valkey") {
 			compare(t, server.address)
@@ -145,7 +145,7 @@ func TestRandomCommandsOnExpiringFields(t *testing.T) {
 
 func TestExpiredFieldsReachListeners(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 2)
+	nodes := process.Cluster(t, 2, process.Dynamo)
 	cache, events, writer := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
 	writer.Expect("HSET h kept 1 a 2", "2")
 	writer.Expect("HPEXPIRE h 500 FIELDS 1 a", "[1]")

@@ -150,7 +150,7 @@ func TestSourceWithoutPSYNCFailsOver(t *testing.T) {
 var durable = slices.Concat(managed, []string{"--appendonly", "yes"})
 
 func allSidesFail(s *scene) {
-	nodes := process.Cluster(s, 3, "cluster.profile=redis")
+	nodes := process.Cluster(s, 3)
 	s.node, s.target, s.source = nodes[0], dial(s, nodes[2].Client), startRedis(s, s.program, "", durable...)
 	fill(s.source.conn)
 	if _, err := s.source.All(sets(0, 2000)); err != nil { // so that a flush by the application does not look like a loss
@@ -200,7 +200,7 @@ func fromManagedCluster(s *scene) {
 
 func TestMoveFromKvstore(t *testing.T) {
 	t.Parallel()
-	old, node := process.Single(t), process.Single(t, "cluster.profile=redis")
+	old, node := process.Single(t, process.Dynamo), process.Single(t)
 	s, source := &scene{T: t, dir: t.TempDir(), source: &redis{address: old.Client}, node: node, target: dial(t, node.Client)}, dial(t, old.Client)
 	fill(source)
 	writeStreams(source)

@@ -24,7 +24,7 @@ func TestBothKindsOfClients(t *testing.T) {
 	single, nodes := appearance(startRedis(t, "redis-server", "").conn), []*process.Node{}
 	second, port := freeAddress(t)
 	for i, settings := range [][]string{{"server.routing=redirect", "server.listen_single=" + second}, {"server.appear=single"}} {
-		if settings = append(settings, "replication.n=1"); i > 0 {
+		if settings = append(settings, process.Dynamo, "replication.n=1"); i > 0 {
 			settings = append(settings, "cluster.join="+nodes[0].Gossip)
 		}
 		nodes = append(nodes, process.New(t, fmt.Sprint("n", i), settings...).Start())

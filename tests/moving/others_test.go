@@ -16,7 +16,7 @@ import (
 var kvrocks = flag.String("kvrocks", "kvrocks", "the program of Kvrocks")
 
 func startKvrocks(t *testing.T) *scene {
-	r, node := &redis{dir: t.TempDir()}, process.Single(t, "cluster.profile=redis")
+	r, node := &redis{dir: t.TempDir()}, process.Single(t)
 	r.address, r.port = freeAddress(t)
 	r.child = start(t, r.dir, *kvrocks, "--bind", "127.0.0.1", "--port", r.port, "--dir", r.dir, "--workers", "1")
 	r.conn = dial(t, r.address)

@@ -85,7 +85,7 @@ func TestWayBackInAnOutage(t *testing.T) {
 // With -large the fill ends, and the export finishes.
 func TestExportGoesOnBesideANodeThatIsFilled(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, "cluster.partitions=8")
+	nodes := process.Cluster(t, 3, process.Dynamo, "cluster.partitions=8")
 	s := &scene{T: t, dir: t.TempDir(), source: startRedis(t, "redis-server", ""), node: nodes[0], target: dial(t, nodes[0].Client)}
 	process.BeginLongFill(t, nodes[2])
 	s.followBack()

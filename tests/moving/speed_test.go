@@ -121,7 +121,7 @@ func timeMove(b *testing.B) (written float64, lag time.Duration) {
 // The source has 100,000 keys, and takes 1,000 writes a second.
 func timePause(b *testing.B) time.Duration {
 	const keys, perTick, tick = 100_000, 10, 10 * time.Millisecond
-	source, nodes, dir := startRedis(b, firstServer(), "", managed...), process.Cluster(b, 3, "cluster.profile=redis"), b.TempDir()
+	source, nodes, dir := startRedis(b, firstServer(), "", managed...), process.Cluster(b, 3), b.TempDir()
 	for _, node := range nodes {
 		defer node.Kill()
 	}

@@ -60,7 +60,7 @@ func TestActiveActivePage(t *testing.T) {
 	var nodes []*process.Node
 	var hosts []string
 	for i := range 7 {
-		n, host := process.New(t, fmt.Sprint("n", i+1), fewPartitions...), fmt.Sprintf("10.%d.0.%d", 1+i/3, 1+i%3)
+		n, host := process.New(t, fmt.Sprint("n", i+1), smallDynamo...), fmt.Sprintf("10.%d.0.%d", 1+i/3, 1+i%3)
 		_, port, _ := net.SplitHostPort(n.Client)
 		nodes, hosts = append(nodes, n), append(hosts, host+":7946", n.Gossip, "-h "+host, "-p "+port)
 	}
@@ -119,7 +119,7 @@ func TestActiveActivePage(t *testing.T) {
 func TestDemoOfTwoDataCentres(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	args := append(strings.Fields(blocksOf(t, "sh", 6)[0])[1:], "--port=0", "--dir="+dir, "--"+fewPartitions[0])
+	args := append(strings.Fields(blocksOf(t, "sh", 6)[0])[1:], "--port=0", "--dir="+dir, "--cluster.partitions=32")
 	for round := range 2 { // the second demo finds the data of the first
 		demo := exec.CommandContext(t.Context(), process.Binary(), args...)
 		demo.Stderr = os.Stderr

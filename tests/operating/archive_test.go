@@ -39,7 +39,7 @@ func expectOnly(t *testing.T, dir, name string) {
 // One command backs up a cluster to standard output, and each node takes its part from standard input.
 func TestArchiveOfCluster(t *testing.T) {
 	t.Parallel()
-	nodes, value := process.Cluster(t, 3, fewPartitions...), text(300_000)
+	nodes, value := process.Cluster(t, 3, smallDynamo...), text(300_000)
 	c := process.Dial(t, nodes[0].Client)
 	for i := range 8 {
 		c.Do("SET", fmt.Sprint(i), text(300_000+2*i))
@@ -102,7 +102,7 @@ func TestArchiveOfCluster(t *testing.T) {
 // that was killed does not stay.
 func TestArchiveOfNode(t *testing.T) {
 	t.Parallel()
-	n := process.Single(t, fewPartitions...)
+	n := process.Single(t)
 	process.Dial(t, n.Client).Expect("SET k v", "OK")
 	n.Kill()
 	left, file := filepath.Join(n.Data(), "backup.tmp"), filepath.Join(t.TempDir(), "n1.tar")
@@ -122,7 +122,7 @@ func TestArchiveOfNode(t *testing.T) {
 // A cluster is backed up during strict transactions, while one node is down. That node begins empty after the restore.
 func TestArchiveWithoutOneNode(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, append([]string{"replication.mode=strict"}, fewPartitions...)...)
+	nodes := process.Cluster(t, 3, append([]string{"replication.mode=strict"}, smallDynamo...)...)
 	awaitLevel(t, nodes)
 	if said := mustRun(t, "backup", filepath.Join(t.TempDir(), "one"), "--admin.listen="+nodes[0].Admin); !strings.Contains(said, "backup --cluster") {
 		t.Errorf("a backup of one node says %s", said)

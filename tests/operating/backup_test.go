@@ -51,7 +51,7 @@ func destroy(t *testing.T, n *process.Node) {
 // have the keys deleted since.
 func TestRestoreOneNode(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, fewPartitions...)
+	nodes := process.Cluster(t, 3, smallDynamo...)
 	w := startWriter(t, nodes[:2])
 	w.awaitWrites(200)
 	c := process.Dial(t, nodes[0].Client)
@@ -83,7 +83,7 @@ func TestRestoreOneNode(t *testing.T) {
 // all writes from before the first backup, and its ring must accept changes.
 func TestRestoreAllNodes(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, fewPartitions...)
+	nodes := process.Cluster(t, 3, smallDynamo...)
 	w := startWriter(t, nodes)
 	w.awaitWrites(200)
 	before := w.count()
@@ -98,7 +98,7 @@ func TestRestoreAllNodes(t *testing.T) {
 	}
 	var restored []*process.Node
 	for i, n := range nodes {
-		m := process.New(t, n.Name, "cluster.name=again", "cluster.partitions=32")
+		m := process.New(t, n.Name, process.Dynamo, "cluster.name=again", "cluster.partitions=32")
 		if i > 0 {
 			m.Settings = append(m.Settings, "cluster.join="+restored[0].Gossip)
 		}

@@ -24,7 +24,7 @@ func TestCutOffNodeDrawsNoClients(t *testing.T) {
 	var sentinel string
 	for i := range 3 {
 		sentinel = process.FreeAddress(t)
-		n := process.New(t, fmt.Sprint("n", i), "sentinel.listen="+sentinel, "sentinel.requirepass=secret", "sentinel.user=watcher")
+		n := process.New(t, fmt.Sprint("n", i), process.Dynamo, "sentinel.listen="+sentinel, "sentinel.requirepass=secret", "sentinel.user=watcher")
 		if i > 0 {
 			n.Settings = append(n.Settings, "cluster.join="+nodes[0].Gossip)
 		}

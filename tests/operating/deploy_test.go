@@ -54,13 +54,13 @@ func TestWrongSettingUnderSystemd(t *testing.T) {
 // A single node on a copied directory says how it can get further nodes.
 func TestSingleNodeOnACopy(t *testing.T) {
 	t.Parallel()
-	n := process.Single(t, fewPartitions...)
+	n := process.Single(t, smallDynamo...)
 	n.Stop()
 	if err := errors.Join(os.Rename(n.Data(), n.Data()+".old"), os.CopyFS(n.Data(), os.DirFS(n.Data()+".old"))); err != nil {
 		t.Fatal(err)
 	}
 	const advice = "kvstore cluster recover --force"
-	second := process.New(t, "n2", append(fewPartitions, "cluster.join="+n.Start().Gossip)...)
+	second := process.New(t, "n2", append(smallDynamo, "cluster.join="+n.Start().Gossip)...)
 	second.Launch()
 	process.Await(t, func() bool { return strings.Contains(second.Output(), advice) }, second.Output)
 	mustRun(t, "cluster", "recover", "--force", "--admin.listen="+n.Admin)

@@ -35,16 +35,16 @@ func pipe(t *testing.T, c *process.Conn, commands ...string) {
 func TestEachCommandIsAccountedFor(t *testing.T) {
 	t.Parallel()
 	for name, settings := range map[string][]string{
-		"one leader":      {"cluster.profile=redis"},
-		"several leaders": {"cluster.profile=redis", "cluster.partitions=16", "replication.n=1"},
-		"dynamo":          nil,
+		"one leader":      nil,
+		"several leaders": {"cluster.partitions=16", "replication.n=1"},
+		"dynamo":          {process.Dynamo},
 	} {
 		t.Run(name, func(t *testing.T) {
 			nodes := process.Cluster(t, 3, append(settings, "server.slow_command=1ms")...)
 			checkHotKey(t, nodes[0])
 			pipe(t, process.Dial(t, nodes[0].Client), slices.Repeat([]string{"RPUSH long" + strings.Repeat(" item", 10_000)}, 15)...)
 			for _, n := range nodes {
-				checkSlowLog(t, process.Dial(t, n.Client), settings != nil)
+				checkSlowLog(t, process.Dial(t, n.Client), name != "dynamo")
 				checkRunTime(t, n)
 			}
 			checkTimes(t, nodes[1])

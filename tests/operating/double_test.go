@@ -14,7 +14,7 @@ import (
 // transactions. One node misses the last doubling.
 func TestDoubleUnderLoad(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 4, slices.Concat(fewPartitions, []string{"cluster.partitions=2"})...)
+	nodes := process.Cluster(t, 4, slices.Concat(smallDynamo, []string{"cluster.partitions=2"})...)
 	awaitMembers(t, nodes)
 	plain := startWriter(t, nodes[:1])
 	strict := startRounds(t, nodes[1:2], func(i int) []exchange {

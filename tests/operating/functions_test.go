@@ -27,7 +27,7 @@ func expectFunction(t *testing.T, n *process.Node, function, want string) {
 
 func TestFunctionsReachEveryNode(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, fewPartitions...)
+	nodes := process.Cluster(t, 3, smallDynamo...)
 	c := process.Dial(t, nodes[0].Client)
 	c.Do("FUNCTION", "LOAD", library("kept", "f", "first"))
 	c.Do("FUNCTION", "LOAD", library("old", "g", "old"))
@@ -57,7 +57,7 @@ func TestFunctionsReachEveryNode(t *testing.T) {
 
 func TestOneOfConcurrentLibrariesGetsAName(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, fewPartitions...)
+	nodes := process.Cluster(t, 3, smallDynamo...)
 	for round := range 5 {
 		function, replies := fmt.Sprint("f", round), make([]string, len(nodes))
 		var loading sync.WaitGroup
@@ -76,7 +76,7 @@ func TestOneOfConcurrentLibrariesGetsAName(t *testing.T) {
 
 func TestEndlessFunctionIsStoppedThroughAnyNode(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 2, append([]string{"script.time_limit=1m"}, fewPartitions...)...)
+	nodes := process.Cluster(t, 2, "script.time_limit=1m")
 	c, other := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
 	c.Do("FUNCTION", "LOAD", "#!lua name=endless\nredis.register_function('spin', function() redis.call('set', 'spun', 1) while true do end end)")
 	c.Send("FCALL spin 0 x")

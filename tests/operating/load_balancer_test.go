@@ -77,9 +77,9 @@ func awaitServers(t *testing.T, address string, want int) {
 // The third node can join only through the second, which starts late.
 func TestHAProxySendsClientsToNodesWithARing(t *testing.T) {
 	t.Parallel()
-	first := process.New(t, "n1").Start()
-	second := process.New(t, "n2", "cluster.join="+first.Gossip)
-	third := process.New(t, "n3", "cluster.join="+second.Gossip)
+	first := process.New(t, "n1", process.Dynamo).Start()
+	second := process.New(t, "n2", process.Dynamo, "cluster.join="+first.Gossip)
+	third := process.New(t, "n3", process.Dynamo, "cluster.join="+second.Gossip)
 	third.Launch()
 	var c *process.Conn
 	var err error
@@ -98,7 +98,7 @@ func TestHAProxySendsClientsToNodesWithARing(t *testing.T) {
 // A node in server.stop_delay gets no new clients, and keeps the ones that it has.
 func TestHAProxyDrainsANodeThatStops(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, append([]string{"server.stop_delay=10m"}, fewPartitions...)...)
+	nodes := process.Cluster(t, 3, append([]string{"server.stop_delay=10m"}, smallDynamo...)...)
 	address, id := startHAProxy(t, nodes), process.Dial(t, nodes[0].Client).Do("CLUSTER", "MYID")
 	awaitServers(t, address, 3)
 	c := process.Dial(t, address)
@@ -113,7 +113,7 @@ func TestHAProxyDrainsANodeThatStops(t *testing.T) {
 // The nodes announce addresses that the export cannot reach, as in a network of containers.
 func TestWayBackNeedsOnlyTheProxy(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, append([]string{"server.announce=" + process.FreeAddress(t)}, fewPartitions...)...)
+	nodes := process.Cluster(t, 3, append([]string{"server.announce=" + process.FreeAddress(t)}, smallDynamo...)...)
 	proxy, address, dir := startHAProxy(t, nodes), process.FreeAddress(t), t.TempDir()
 	redis := &lab.Server{Name: "redis-server", Dir: t.TempDir()}
 	if err := redis.RunRedis(t.Context(), address); err != nil {

@@ -218,7 +218,7 @@ func (l load) run(t *testing.T, nodes []*process.Node) {
 // Many clients send each kind of large request at once. The peak stays within 1.2 times the budget. On one
 // node some are served, the others get a clear error, and small requests go on.
 func TestMemoryBudget(t *testing.T) {
-	sizes, settings := []int{1}, append(patient, "server.memory_budget=256Mi", "script.time_limit=1m", "cluster.partitions=16")
+	sizes, settings := []int{1}, append(patient, process.Dynamo, "server.memory_budget=256Mi", "script.time_limit=1m", "cluster.partitions=16")
 	if *allLoads {
 		sizes = []int{1, 4}
 	}

@@ -19,7 +19,7 @@ func TestRunningClusterChangesToStrictMode(t *testing.T) {
 		t.Fatal(err)
 	}
 	change := string(regexp.MustCompile(`CONFIG SET .*replication.mode strict`).Find(page))
-	nodes := process.Cluster(t, 3, fewPartitions...)
+	nodes := process.Cluster(t, 3, smallDynamo...)
 	var writers []*writer
 	for i := range nodes {
 		writers = append(writers, startRounds(t, nodes[i:i+1], func(round int) []exchange {

@@ -30,7 +30,7 @@ func TestDashboardAndAlertsUseExistingMetrics(t *testing.T) {
 	if !json.Valid([]byte(dashboard)) || len(used) < 40 {
 		t.Fatalf("the dashboard is not JSON, or %d metrics are too few", len(used))
 	}
-	nodes := process.Cluster(t, 3)
+	nodes := process.Cluster(t, 3, process.Dynamo)
 	nodes[2].Kill()
 	c, missing := process.Dial(t, nodes[0].Client), ""
 	process.Await(t, func() bool {

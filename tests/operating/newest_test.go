@@ -55,7 +55,7 @@ type generations struct {
 }
 
 func (g *generations) add() *process.Node {
-	n := process.New(g.t, fmt.Sprint("n", len(g.nodes)+1), slices.Concat(fewPartitions,
+	n := process.New(g.t, fmt.Sprint("n", len(g.nodes)+1), slices.Concat(smallDynamo,
 		[]string{"server.scope=cluster", "server.appear=single", "cluster.secret=b2xkIHNlY3JldCBvZiAxNg=="})...)
 	n.Settings = append(n.Settings, "config="+filepath.Join(n.Dir, "kvstore.toml"))
 	if g.nodes = append(g.nodes, n); len(g.nodes) > 1 {

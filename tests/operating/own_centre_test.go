@@ -16,7 +16,7 @@ func TestClientsGetNodesOfTheirDataCentre(t *testing.T) {
 	var sentinels, ports []string
 	for i, dc := range []string{"east", "east", "west", "west"} {
 		sentinels = append(sentinels, process.FreeAddress(t))
-		nodes = append(nodes, process.New(t, fmt.Sprint("n", i), slices.Concat(fewPartitions, []string{"node.dc=" + dc,
+		nodes = append(nodes, process.New(t, fmt.Sprint("n", i), slices.Concat(smallDynamo, []string{"node.dc=" + dc,
 			"sentinel.listen=" + sentinels[i], "replication.per_dc=east=2,west=2", "replication.r=local_quorum", "replication.w=local_quorum"})...))
 		ports = append(ports, strings.Split(nodes[i].Client, ":")[1])
 	}

@@ -79,7 +79,7 @@ func TestAdminPortWithOnlyAPassword(t *testing.T) {
 // expectKeptOut checks that a node with these settings does not get into the cluster of a member.
 func expectKeptOut(t *testing.T, member *process.Node, settings ...string) {
 	t.Helper()
-	n := process.New(t, "stranger", slices.Concat(fewPartitions, settings, []string{"cluster.join=" + member.Gossip})...)
+	n := process.New(t, "stranger", slices.Concat(smallDynamo, settings, []string{"cluster.join=" + member.Gossip})...)
 	n.Launch()
 	defer n.Kill()
 	const refusal = "has no password in common"
@@ -94,7 +94,7 @@ func TestNodesNeedThePassword(t *testing.T) {
 	var nodes []*process.Node
 	var seeds []string
 	for _, name := range []string{"n1", "n2", "n3"} {
-		n := process.New(t, name, fewPartitions...)
+		n := process.New(t, name, smallDynamo...)
 		nodes, seeds = append(nodes, n), append(seeds, n.Gossip)
 	}
 	for i, n := range nodes {
@@ -127,7 +127,7 @@ func TestLaterPasswordKeepsNodesOut(t *testing.T) {
 	for _, command := range []string{"CONFIG SET requirepass p", "ACL SETUSER default >p"} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel()
-			nodes := process.Cluster(t, 3, fewPartitions...)
+			nodes := process.Cluster(t, 3, smallDynamo...)
 			nodes[2].Kill()
 			c := process.Dial(t, nodes[0].Client)
 			c.Expect(command, "OK")
@@ -148,7 +148,7 @@ func TestLaterPasswordKeepsNodesOut(t *testing.T) {
 func TestClusterWithoutAKeyWarns(t *testing.T) {
 	t.Parallel()
 	const warning = "joins without the password"
-	nodes := process.Cluster(t, 2, "server.requirepass=p")
+	nodes := process.Cluster(t, 2, process.Dynamo, "server.requirepass=p")
 	for _, n := range nodes {
 		n.Kill()
 		if err := os.Remove(filepath.Join(n.Data(), "key")); err != nil || strings.Contains(n.Output(), warning) {

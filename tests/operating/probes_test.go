@@ -29,7 +29,7 @@ func awaitResponse(t *testing.T, n *process.Node, path, want string) {
 
 func TestNodesStayReadyWhileSomeKeysLackAQuorum(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, append([]string{"replication.mode=strict", "replication.n=1"}, fewPartitions...)...)
+	nodes := process.Cluster(t, 3, append([]string{"replication.mode=strict", "replication.n=1"}, smallDynamo...)...)
 	nodes[2].Kill()
 	awaitStatus(t, nodes[0], "partitions take no writes")
 	awaitResponse(t, nodes[0], "/readyz", "200 ready")
@@ -37,7 +37,7 @@ func TestNodesStayReadyWhileSomeKeysLackAQuorum(t *testing.T) {
 
 func TestANodeThatIsFilledHoldsUpTheNextStop(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, "replication.mode=strict", "cluster.partitions=8", "server.stop_wait=1h")
+	nodes := process.Cluster(t, 3, process.Dynamo, "replication.mode=strict", "cluster.partitions=8", "server.stop_wait=1h")
 	c, value := process.Dial(t, nodes[0].Client), text(100_000)
 	for i := range 100 {
 		c.Do("SET", keyOf(i), value)
@@ -71,7 +71,7 @@ func TestANodeThatIsFilledHoldsUpTheNextStop(t *testing.T) {
 
 func TestAPlanMendsARackThatHoldsAQuorum(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 4, "cluster.partitions=8")
+	nodes := process.Cluster(t, 4, process.Dynamo, "cluster.partitions=8")
 	for i, rack := range []string{"a", "b"} {
 		nodes[i].Stop()
 		nodes[i].Settings = append(nodes[i].Settings, "node.rack="+rack)
@@ -85,7 +85,7 @@ func TestAPlanMendsARackThatHoldsAQuorum(t *testing.T) {
 
 func TestTwoOfThreeReplicasStopOnlyOnPurpose(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, "cluster.partitions=8", "server.stop_wait=1h")
+	nodes := process.Cluster(t, 3, process.Dynamo, "cluster.partitions=8", "server.stop_wait=1h")
 	const why = "only 2 of 3 replicas"
 	at, said := "--admin.listen="+nodes[0].Admin, ""
 	nodes[2].Kill()

@@ -17,7 +17,7 @@ func startReleased(t *testing.T, released string, settings ...string) (nodes []*
 	t.Helper()
 	program := buildReleased(t, released)
 	for _, name := range []string{"n1", "n2", "n3"} {
-		n := process.New(t, name, slices.Concat(fewPartitions, patient, settings)...)
+		n := process.New(t, name, slices.Concat(smallDynamo, patient, settings)...)
 		n.Program = program
 		if len(nodes) > 0 {
 			n.Settings = append(n.Settings, "cluster.join="+nodes[0].Gossip)
@@ -220,7 +220,7 @@ func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
 	restart(nodes[1], old)
 	nodes[0].Stop()
 	expectRefusal(nodes[0], "runs at n3;")
-	joiner := process.New(t, "n4", slices.Concat(fewPartitions, []string{"cluster.join=" + nodes[1].Gossip})...)
+	joiner := process.New(t, "n4", slices.Concat(smallDynamo, []string{"cluster.join=" + nodes[1].Gossip})...)
 	expectRefusal(joiner, "runs at n3;|node n3: .* run releases that have one in common") // it asks any member
 	start(nodes[0], old)
 	restart(nodes[2], old)
@@ -298,7 +298,7 @@ func useExtendedTypes(t *testing.T, n *process.Node) {
 func opensWhole(t *testing.T, program string, moreWrites, moreReads []exchange, settings ...string) {
 	t.Helper()
 	const rounds = 30
-	n := process.New(t, "single", slices.Concat(fewPartitions, patient, settings)...)
+	n := process.New(t, "single", slices.Concat(smallDynamo, patient, settings)...)
 	n.Program = program
 	c := process.Dial(t, n.Start().Client)
 	c.Expect("ACL SETUSER app on >p ~* +@all", "OK")

@@ -46,7 +46,7 @@ func awaitStatus(t *testing.T, n *process.Node, want string) {
 // A repository in a directory outlives the kill of the node that leads a backup, and a damaged file.
 func TestRepositoryInADirectory(t *testing.T) {
 	t.Parallel()
-	nodes, dir := process.Cluster(t, 3, fewPartitions...), filepath.Join(t.TempDir(), "repository")
+	nodes, dir := process.Cluster(t, 3, smallDynamo...), filepath.Join(t.TempDir(), "repository")
 	c := process.Dial(t, nodes[1].Client)
 	c.Expect("SET k old", "OK")
 	process.Dial(t, nodes[2].Client).Expect("CONFIG SET backup.scheduled true backup.max_age 1ms", "OK")
@@ -122,7 +122,7 @@ func TestRepositoryInADirectory(t *testing.T) {
 // A node that is being filled is left out, even if it leads the backup.
 func TestBackupBesideANodeThatIsFilled(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, fewPartitions...)
+	nodes := process.Cluster(t, 3, smallDynamo...)
 	process.BeginLongFill(t, nodes[2])
 	if b := upload(t, nodes[2], t.TempDir()).Backup; fmt.Sprint(b.Nodes, b.Absent, b.Minority) != "[n1 n2] [n3] false" {
 		t.Errorf("in the repository: %+v", b)
@@ -137,7 +137,7 @@ func TestBackupOfOneDataCentre(t *testing.T) {
 	t.Parallel()
 	var nodes []*process.Node
 	for i, dc := range []string{"east", "east", "west", "west"} {
-		n := process.New(t, fmt.Sprint(dc, i%2+1), append([]string{"node.dc=" + dc, "replication.per_dc=east=2,west=2", "replication.r=local_quorum", "replication.w=local_quorum"}, fewPartitions...)...)
+		n := process.New(t, fmt.Sprint(dc, i%2+1), append([]string{"node.dc=" + dc, "replication.per_dc=east=2,west=2", "replication.r=local_quorum", "replication.w=local_quorum"}, smallDynamo...)...)
 		if nodes = append(nodes, n); i > 0 {
 			n.Settings = append(n.Settings, "cluster.join="+nodes[0].Gossip)
 		}

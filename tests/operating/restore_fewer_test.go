@@ -16,7 +16,7 @@ import (
 func TestRestoreOntoFewerMachines(t *testing.T) {
 	t.Parallel()
 	const keys = 300
-	settings := append([]string{"cluster.partitions=32"}, fewPartitions...)
+	settings := smallDynamo
 	old := process.Cluster(t, 6, settings...)
 	c := process.Dial(t, old[0].Client)
 	for i := range keys {
@@ -82,7 +82,7 @@ func TestRestoreOntoFewerMachines(t *testing.T) {
 func TestRestoreWithAnEmptyNode(t *testing.T) {
 	t.Parallel()
 	const keys = 100
-	nodes, dir := process.Cluster(t, 3, append([]string{"replication.n=1"}, fewPartitions...)...), t.TempDir()
+	nodes, dir := process.Cluster(t, 3, append([]string{"replication.n=1"}, smallDynamo...)...), t.TempDir()
 	c := process.Dial(t, nodes[0].Client)
 	for i := range keys {
 		c.Expect("SET "+keyOf(i)+" v", "OK")

@@ -10,7 +10,7 @@ import (
 )
 
 // oneServer are the settings of a cluster behind a load balancer.
-var oneServer = []string{"cluster.profile=redis", "server.scope=cluster"}
+var oneServer = []string{"server.scope=cluster"}
 
 // redirected returns a client of one node whose invalidations go to a listener at another.
 func redirected(t *testing.T, from, to *process.Node, options string) (reader, listener *process.Conn) {
@@ -61,7 +61,7 @@ func checkIDs(t *testing.T, here, there *process.Node) {
 
 func TestAnIDNamesItsClientAtEveryNode(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, fewPartitions...)
+	nodes := process.Cluster(t, 3, smallDynamo...)
 	checkIDs(t, nodes[0], nodes[1])
 	c, former := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[2].Client).Do("CLIENT", "ID")
 	if list := c.Do("CLIENT", "LIST"); strings.Contains(list, former) {

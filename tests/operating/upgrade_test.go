@@ -32,7 +32,7 @@ func awaitLevel(t *testing.T, nodes []*process.Node) {
 // may be lost.
 func TestUpgradeNodeByNode(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, fewPartitions...)
+	nodes := process.Cluster(t, 3, smallDynamo...)
 	w, hot := startWriter(t, nodes), startHotKeys(t, nodes)
 	w.awaitWrites(100)
 	for i, n := range nodes {

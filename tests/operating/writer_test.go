@@ -12,8 +12,8 @@ import (
 
 func TestMain(m *testing.M) { process.Main(m) }
 
-// fewPartitions are the settings of most clusters here. With them a change of the ring is soon done.
-var fewPartitions = []string{"cluster.partitions=32"}
+// smallDynamo are the settings of a cluster with the profile dynamo, in which a change of the ring is soon done.
+var smallDynamo = []string{process.Dynamo, "cluster.partitions=32"}
 
 // writer writes unique keys one after another, and counts the acknowledged ones.
 type writer struct {

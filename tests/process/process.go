@@ -63,6 +63,19 @@ func Main(m *testing.M) {
 // Binary returns the path of the program under test.
 func Binary() string { return os.Getenv(binaryVariable) }
 
+// Dynamo is the setting by which a test names the profile dynamo. Without it a node has the profile redis, which the
+// manual recommends. The timeouts are those of production in both.
+const Dynamo = "cluster.profile=dynamo"
+
+// withProfile returns the settings for the program. It leaves out Dynamo, which is the program's default, because early
+// releases know no profiles.
+func withProfile(settings []string) []string {
+	if !slices.Contains(settings, Dynamo) {
+		return append([]string{"cluster.profile=redis"}, settings...)
+	}
+	return slices.DeleteFunc(slices.Clone(settings), func(s string) bool { return s == Dynamo })
+}
+
 // Node is a kvstore process. Its addresses stay the same after a restart.
 type Node struct {
 	Name                       string
@@ -76,7 +89,7 @@ type Node struct {
 	lab   lab.Node // as of the last start
 }
 
-// New prepares a node without starting it. Settings have the form section.key=value.
+// New prepares a node without starting it. Settings have the form section.key=value; see also Dynamo.
 func New(t testing.TB, name string, settings ...string) *Node {
 	t.Helper()
 	n := &Node{Name: name, Dir: t.TempDir(), Settings: settings, t: t}
@@ -109,7 +122,7 @@ func (n *Node) updateLab() {
 // launch starts the process.
 func (n *Node) launch() error {
 	n.updateLab()
-	n.lab.Configure(cmp.Or(n.Program, Binary()), n.Gossip, n.RPC, n.Settings...)
+	n.lab.Configure(cmp.Or(n.Program, Binary()), n.Gossip, n.RPC, withProfile(n.Settings)...)
 	n.lab.Command = slices.Concat(n.under, n.lab.Command)
 	return n.lab.Start()
 }

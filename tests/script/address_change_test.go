@@ -39,9 +39,9 @@ func sendsTo(n *process.Node, name string) bool {
 // limit allows for a busy machine.
 func TestKilledNodeReturnsAtNewAddresses(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3)
+	nodes := process.Cluster(t, 3, process.Dynamo)
 	killed := nodes[2]
-	elsewhere := process.New(t, killed.Name, "cluster.join="+nodes[0].Gossip, "storage.dir="+killed.Data())
+	elsewhere := process.New(t, killed.Name, process.Dynamo, "cluster.join="+nodes[0].Gossip, "storage.dir="+killed.Data())
 	killed.Kill()
 	elsewhere.Start()
 	began := time.Now()

@@ -9,7 +9,7 @@ import (
 // A single node has a short way for a plain SET. These are the keys and states that must not take it.
 func TestPlainSetOnOneNode(t *testing.T) {
 	t.Parallel()
-	n := process.Single(t)
+	n := process.Single(t, process.Dynamo)
 	c, listener := process.Dial(t, n.Client), process.Dial(t, n.Client)
 
 	c.Expect("QUORUM STRICT SET lock a", "OK")

@@ -123,7 +123,7 @@ func writeAll(c net.Conn, s string) error {
 // must succeed.
 func TestQuorumUnavailable(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, "replication.write_timeout=20s", "replication.read_timeout=20s") // a request that waits would be noticed
+	nodes := process.Cluster(t, 3, process.Dynamo, "replication.write_timeout=20s", "replication.read_timeout=20s") // a request that waits would be noticed
 	c := process.Dial(t, nodes[0].Client)
 	c.Expect("SET k before", "OK")
 	c.ExpectPrefix("QUORUM CALL 7 - GET k", "-ERR level '7' cannot be met")

@@ -95,7 +95,7 @@ func secretSetting(text string) string {
 // line that states the reason and the remedy. The cluster must keep its ring and continue to serve.
 func TestRejectedJoins(t *testing.T) {
 	t.Parallel()
-	right := []string{"cluster.name=red", "cluster.partitions=16", secretSetting("s")}
+	right := []string{process.Dynamo, "cluster.name=red", "cluster.partitions=16", secretSetting("s")}
 	nodes := process.Cluster(t, 3, right...)
 	c := process.Dial(t, nodes[0].Client)
 	c.Expect("SET k v", "OK")
@@ -146,7 +146,7 @@ func TestRejectedJoins(t *testing.T) {
 // must be refused with its name.
 func TestRejectedOperations(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, "cluster.partitions=16")
+	nodes := process.Cluster(t, 3, process.Dynamo, "cluster.partitions=16")
 	c := process.Dial(t, nodes[0].Client)
 	for i := range 50 {
 		c.Expect("SET key:"+strconv.Itoa(i)+" v", "OK")

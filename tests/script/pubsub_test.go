@@ -7,14 +7,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"kvstore/tests/process"
 )
 
 // clusterOfFour starts nodes with several event loops. Of four nodes, one is no replica of each key.
 func clusterOfFour(t *testing.T) []*process.Node {
-	return process.Cluster(t, 4, "server.loops=4")
+	return process.Cluster(t, 4, process.Dynamo, "server.loops=4")
 }
 
 func TestMessagesOverAllNodes(t *testing.T) {
@@ -29,33 +28,22 @@ func TestMessagesOverAllNodes(t *testing.T) {
 	t.Run("restart", func(t *testing.T) { testSubscriptionOutlivesPeer(t, nodes) })
 }
 
-// orderWithin is how long the messages of a transaction wait for a late node; see docs/reference/pubsub-details.md.
-const orderWithin = 100 * time.Millisecond
-
+// The message of a transaction passes others if a node is 0.1 s late, so only the simulator asserts its place; see
+// tests/sim/order_travel_test.go.
 func testMessageOrder(t *testing.T, nodes []*process.Node) {
 	sub, pub := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
-	prompt := 0
 	for i := range 50 {
 		sub.Expect("SUBSCRIBE c", "[subscribe c 1]")
-		large, began := strings.Repeat("x", 1+i/45<<20), time.Now()
+		large := strings.Repeat("x", 1+i/45<<20)
 		pub.Send("PUBLISH c "+large, "MULTI", fmt.Sprint("SET k", i, " v"), "PUBLISH c queued", "EXEC", "PUBLISH c last")
 		pub.ExpectNext("1", "OK", "QUEUED", "QUEUED", "[OK 1]", "1")
-		took := time.Since(began)
 		got := []string{sub.Next(), sub.Next(), sub.Next()}
-		want := []string{"[message c " + large + "]", "[message c queued]", "[message c last]"}
-		if took < orderWithin {
-			prompt++
-		} else if at := slices.Index(got, want[1]); at >= 0 { // only the message of the transaction may move
-			got[1], got[at] = got[at], got[1]
-		}
-		if !slices.Equal(got, want) {
-			t.Fatalf("after %v: got %.30q, want %.30q", took, got, want)
+		plain := slices.DeleteFunc(slices.Clone(got), func(m string) bool { return m == "[message c queued]" })
+		if want := []string{"[message c " + large + "]", "[message c last]"}; !slices.Equal(plain, want) {
+			t.Fatalf("got %.30q, want %.30q and the message of the transaction", got, want)
 		}
 		sub.Expect("UNSUBSCRIBE", "[unsubscribe c 0]")
 		pub.Expect("PUBSUB NUMSUB c", "[c 0]")
-	}
-	if prompt == 0 {
-		t.Errorf("no round took less than %v", orderWithin)
 	}
 }
 
