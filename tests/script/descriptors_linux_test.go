@@ -3,6 +3,7 @@ package script
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -47,12 +48,13 @@ func TestOutOfDescriptors(t *testing.T) {
 	if err := unix.Prlimit(n.Pid(), unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 4, Max: before.Max}, nil); err != nil {
 		t.Fatal(err)
 	}
-	const refused = "-OVERLOADED refused: the node is short of file descriptors or memory"
+	// The file of the clock may need a descriptor before the log does. The reply then names that too.
+	refused := regexp.MustCompile(`^-OVERLOADED refused: (reserve timestamps .*)?the node is short of file descriptors or memory$`)
 	value, got := strings.Repeat("v", 20_000), "OK"
 	for i := 0; got == "OK" && i < 1000; i++ {
 		got = active.Do("SET", fmt.Sprint("key", i), value)
 	}
-	if got != refused {
+	if !refused.MatchString(got) {
 		t.Errorf("a write without descriptors: %s", got)
 	}
 	active.Expect("GET kept", "1")
