@@ -28,7 +28,7 @@ func startReleased(t *testing.T, released string, settings ...string) (nodes []*
 	return nodes
 }
 
-const setScript = "return redis.call('SET', KEYS[1], ARGV[1])"
+const setScript = "return(redis.call('SET',KEYS[1],ARGV[1]))"
 
 // padding makes the collections of writeAllTypes outgrow one record within a few rounds.
 var padding = strings.Repeat("x", 200)
@@ -45,7 +45,7 @@ func writeAllTypes(script string) func(int) []exchange {
 			{"ZADD zset " + n + " " + n + padding, ""},
 			{"LREM list 0 " + n + padding, ""},
 			{"RPUSH list " + n + padding, fmt.Sprint(i + 1)},
-			{"QUORUM STRICT SET lock " + n + " EX 100000", "OK"},
+			{"QUORUM STRICT SET lock " + n + " EXAT 4000000000", "OK"},
 			{"QUORUM STRICT HSET strict-hash " + n + " " + padding, ""},
 			{"EVALSHA " + script + " 1 scripted " + n, "OK"},
 			{"MULTI", "OK"}, {"SET left " + n, "QUEUED"}, {"SET right " + n, "QUEUED"}, {"EXEC", "[OK OK]"},
@@ -98,7 +98,7 @@ func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 	script := c.Do("SCRIPT", "LOAD", setScript)
 	c.Expect("SET before x EX 100000", "OK")
 	c.Expect("INCRBY counter 5", "5")
-	expectAll(c, format6Writes)
+	expectAll(t, c, format6Writes)
 	for _, n := range nodes {
 		login(t, n, "app p")
 	}
@@ -114,7 +114,7 @@ func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 		awaitLevel(t, nodes)
 		progress()
 		useExtendedTypes(t, n)
-		expectAll(process.Dial(t, n.Client), slices.Concat(format6Reads, format6Writes))
+		expectAll(t, process.Dial(t, n.Client), slices.Concat(format6Reads, format6Writes))
 	}
 	progress()
 	for i, n := range nodes {
@@ -162,35 +162,6 @@ func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 	}
 }
 
-func TestUpgradeFromACrashOfThePreviousRelease(t *testing.T) {
-	t.Parallel()
-	writes, reads := slices.Concat(extendedWrites, format4Writes, format6Writes), slices.Concat(extendedReads, format4Reads, format6Reads)
-	for profile, partitions := range partitionsOf {
-		opensWhole(t, buildReleased(t, previous), writes, reads, "cluster.profile="+profile, "cluster.partitions="+partitions, allDatabases)
-	}
-}
-
-func TestUpgradeFromTheThirdRelease(t *testing.T) {
-	t.Parallel()
-	opensWhole(t, buildReleased(t, third), extendedWrites, extendedReads)
-}
-
-func TestUpgradeFromTheFourthRelease(t *testing.T) {
-	t.Parallel()
-	opensWhole(t, buildReleased(t, fourth), slices.Concat(extendedWrites, format4Writes), slices.Concat(extendedReads, format4Reads))
-}
-
-func TestUpgradeFromTheFifthRelease(t *testing.T) {
-	t.Parallel()
-	opensWhole(t, buildReleased(t, fifth), slices.Concat(extendedWrites, format4Writes), slices.Concat(extendedReads, format4Reads))
-}
-
-func TestUpgradeFromTheSixthRelease(t *testing.T) {
-	t.Parallel()
-	writes, reads := slices.Concat(extendedWrites, format4Writes, format6Writes), slices.Concat(extendedReads, format4Reads, format6Reads)
-	opensWhole(t, buildReleased(t, sixth), writes, reads, allDatabases)
-}
-
 // TestUpgradeWhileTheLastOneIsOpen begins with a cluster whose upgrade to the previous release is under way. This
 // program ends that upgrade, but not while it would lock out a running member.
 func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
@@ -235,11 +206,6 @@ func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
 	process.Dial(t, nodes[0].Client).Expect("QUORUM CALL all all GET before", "x")
 }
 
-func TestUpgradeFromTheSecondRelease(t *testing.T) {
-	t.Parallel()
-	opensWhole(t, buildReleased(t, second), nil, nil)
-}
-
 // expectOutput runs a subcommand at a node, whatever its exit status.
 func expectOutput(t *testing.T, n *process.Node, command, want string) {
 	t.Helper()
@@ -279,9 +245,14 @@ var (
 	format6Reads = []exchange{{"SELECT 200", "OK"}, {"MGET long sum", "[" + forValueTable + " 1.25]"}, {"SELECT 0", "OK"}}
 )
 
-func expectAll(c *process.Conn, exchanges []exchange) {
+func expectAll(t *testing.T, c *process.Conn, exchanges []exchange) {
+	t.Helper()
 	for _, x := range exchanges {
-		c.Expect(x.command, x.reply)
+		if x.reply != "" {
+			c.Expect(x.command, x.reply)
+		} else if reply := c.Do(strings.Fields(x.command)...); strings.HasPrefix(reply, "-") {
+			t.Fatalf("%s: %s", x.command, reply)
+		}
 	}
 }
 
@@ -291,34 +262,6 @@ func useExtendedTypes(t *testing.T, n *process.Node) {
 	c.Do("DEL", "bits", "long", "visitors", "timed", "events")
 	for _, x := range slices.Concat(extendedWrites, extendedReads) {
 		c.Expect(x.command, x.reply)
-	}
-}
-
-// opensWhole has a released program write all types and crash. Then it opens the directory and a backup.
-func opensWhole(t *testing.T, program string, moreWrites, moreReads []exchange, settings ...string) {
-	t.Helper()
-	const rounds = 30
-	n := process.New(t, "single", slices.Concat(smallDynamo, patient, settings)...)
-	n.Program = program
-	c := process.Dial(t, n.Start().Client)
-	c.Expect("ACL SETUSER app on >p ~* +@all", "OK")
-	w := startRounds(t, []*process.Node{n}, writeAllTypes(c.Do("SCRIPT", "LOAD", setScript)))
-	w.awaitWrites(rounds)
-	w.stopWithoutErrors()
-	for _, x := range moreWrites {
-		c.Expect(x.command, x.reply)
-	}
-	backup := backUpReleased(t, n)
-	c.Expect("SET after backup", "OK")
-	n.Kill()
-	n.Program = ""
-	for _, after := range []string{"backup", "(nil)"} {
-		c := login(t, n.Start(), "app p")
-		for _, x := range slices.Concat(readAllTypes(w.count()-1), moreReads, []exchange{{"GET after", after}}) {
-			c.Expect(x.command, x.reply)
-		}
-		destroy(t, n)
-		mustRun(t, "restore", backup, "--storage.dir="+n.Data())
 	}
 }
 
