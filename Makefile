@@ -18,11 +18,13 @@ TEST := go test -tags invariants -vet=off
 SIDE_BY_SIDE := -timeout 30m -p $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 # The profile makes a build take much longer, so it has a name that go does not find by itself.
 PROFILE := benchmarks/cpu.pgo
+# With PGO=off, the program and the packages are built without it.
+export PGO ?= $(PROFILE)
 
-.PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-helm test-kubernetes manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos differ soak test-large fuzz lint costs bench bench-results bench-scale bench-big bench-datacenters bench-spike bench-moving bench-once profile cover cover-ways check help
+.PHONY: build cross package quick test test-times test-all test-rest test-sim test-release test-engines test-alerts test-packages test-helm test-kubernetes manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos differ soak test-large fuzz lint costs bench bench-results bench-scale bench-big bench-datacenters bench-spike bench-moving bench-once profile cover cover-ways check help
 
 build: ## build ./kvstore, optimised by a profile
-	go build -pgo=$(PROFILE) -o kvstore .
+	go build -pgo=$(PGO) -o kvstore .
 
 # Optimizations would only cost time here.
 cross: ## check that the program compiles and links for linux/arm64 and darwin/arm64
@@ -31,27 +33,33 @@ cross: ## check that the program compiles and links for linux/arm64 and darwin/a
 package: ## build a .deb, a .tar.gz, a container image and the Helm chart in dist/, for ARCHS="amd64 arm64"
 	deploy/package dist $(ARCHS)
 
-# Each test belongs to `make test` or to `make test-rest`. The second has these packages, which need other
-# programs, namespaces or the git history, or run real nodes for long. The longest begin first.
-REST := ./tests/compat ./tests/operating ./tests/moving ./tests/chaos ./tests/script ./tests/browser ./tests/lab ./tests/soak
-# It also has the tests that tests/rest.txt names, in the folders that declare them.
-REST_NAMES  := ($(shell grep '^Test' tests/rest.txt | paste -s -d '|' -))
-REST_TESTS  := ^$(REST_NAMES)$$
-REST_TESTED  = $(filter-out $(REST) ./tests/sim,$(sort $(patsubst %/,%,$(dir \
-	$(shell grep -rlwE --include='*_test.go' '^func $(REST_NAMES)' .)))))
-# By itself each family of the simulator runs its first seed. `make test-rest` runs these from the second on.
+# names gives a pattern for the tests that some lists name.
+names = ($(shell grep -h '^Test' $(1) | paste -s -d '|' -))
+# folders gives the packages that declare the tests of a list.
+folders = $(sort $(patsubst %/,%,$(dir $(shell grep -rlwE --include='*_test.go' '^func $(call names,$(1))' .))))
+# A test belongs to `make test`, unless one of two lists or REST has it.
+REST_TESTS    := ^$(call names,tests/rest.txt)$$
+RELEASE_TESTS := ^$(call names,tests/release.txt)$$
+# These packages need other programs, namespaces or the git history, or run real nodes for long. The longest begin first.
+REST := ./tests/operating ./tests/moving ./tests/compat ./tests/chaos ./tests/script ./tests/browser ./tests/lab ./tests/soak
+# By itself each family of the simulator runs its first seed. `make test-sim` runs SOME_SEEDS, and `make test-release` MORE_SEEDS.
 FAMILIES   := ^Test(Sim|Bank|Order|Strict|Failover|Elements|Streams|SyncedReads|Evictions|Resets|Documents|CacheOutage|Centres|$\
 	RemovalUnderFaults|PipelineRaces)$$
-MORE_SEEDS := -seed=2 -seeds=19 -bank=8 -order=9 -strict=17 -failovers=15 -elements=15 -streams=7 -reads=7 -evictions=5 -resets=5 $\
-	-documents=3 -centres=4 -outages=2 -removals=1 -races=2
+SOME_SEEDS := -seeds=4 -bank=3 -order=3 -strict=6 -failovers=6 -elements=4 -streams=3 -reads=3 -evictions=2 -resets=2 -documents=2
+MORE_SEEDS := -seeds=20 -bank=9 -order=10 -strict=18 -failovers=16 -elements=16 -streams=8 -reads=8 -evictions=6 -resets=6 $\
+	-documents=4 -centres=5 -outages=3 -removals=2 -races=3
 # The one test of REST that `make test` has: go-redis and three real nodes, through a kill.
 FIRST_CLUSTER := ^TestNodeKilledUnderLoad$$
+
+NOT_IN_TEST := $(REST_TESTS)|$(RELEASE_TESTS)
+# The simulator as `make test` runs it, with the plain runtime. SIM=true leaves it to `make test-sim`.
+SIM = $(TEST) -timeout 30m -skip '$(NOT_IN_TEST)' ./tests/sim
 
 # These packages start whole nodes, or have long models. `make test` runs them.
 NOT_QUICK := ^kvstore/(benchmarks|tests|cluster/node$$|storage$$|server/cli$$|cluster/merkle$$)
 
 quick: ## run the quicker half of the unit tests
-	$(TEST) -skip '$(REST_TESTS)' $$(go list ./... | grep -vE '$(NOT_QUICK)')
+	$(TEST) -skip '$(NOT_IN_TEST)' $$(go list ./... | grep -vE '$(NOT_QUICK)')
 
 # The simulator uses one processor, so it runs beside the others. Its report would hold up all that follow.
 # The same goes for compiling go-redis, which the last test then finds in the cache.
@@ -60,24 +68,42 @@ test: ## run the unit tests, the simulator's scenes and one real cluster; needs 
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; failed=0; \
 	echo "== compiling kvstore"; go build -tags invariants -ldflags=-w -o "$$dir/kvstore" .; \
 	echo "== unit tests, a line for each package; the simulator runs beside them"; \
-	{ go -C tests/compat/goredis build -ldflags=-w -o "$$dir/goredis" .; $(TEST) -timeout 30m -skip '$(REST_TESTS)' ./tests/sim; } & \
-	$(TEST) $(SIDE_BY_SIDE) -parallel 6 -skip '$(REST_TESTS)' $$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | \
+	{ go -C tests/compat/goredis build -ldflags=-w -o "$$dir/goredis" .; $(SIM); } & \
+	$(TEST) $(SIDE_BY_SIDE) -parallel 6 -skip '$(NOT_IN_TEST)' $$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | \
 		grep -vxF "$$(printf 'kvstore/%s\n' tests/sim $(REST:./%=%))") || failed=1; \
 	wait $$! || failed=1; \
 	echo "== three real nodes and go-redis, through a kill"; \
 	KVTEST_BINARY=$$dir/kvstore $(TEST) ./tests/compat -run '$(FIRST_CLUSTER)' || failed=1; \
 	if [ $$failed = 0 ]; then echo "== passed in $$SECONDS s"; else echo "== FAILED; see the lines with FAIL above"; fi; exit $$failed
 
-test-all: test ## run all tests: also real clients, a browser, upgrades and more seeds; installs what they need
-	$(MAKE) test-rest
+test-times: ## run test, and print the CPU time of each package and the ten slowest tests
+	@log=$$(mktemp); trap 'rm -f "$$log"' EXIT; failed=0; \
+	$(MAKE) test TEST='$(TEST) -count=1 -v -exec $(CURDIR)/tests/timed' >"$$log" 2>&1 || failed=1; \
+	grep 's of CPU' "$$log" | sort -rn; sed -nE 's/^--- [A-Z]+: (\w+) \((.*)s\)$$/\2 s: \1/p' "$$log" | sort -rn | sed -n 1,10p; \
+	grep -E '^(--- FAIL|== )' "$$log"; exit $$failed
 
-# The simulator comes last, because it would take the processors from real nodes under load.
-test-rest: ## run what test-all adds to test
+test-all: test ## run test, test-rest and test-sim; installs what they need
+	$(MAKE) test-rest
+	$(MAKE) test-sim
+
+test-rest: ## run the long tests, real clients, comparisons with Redis, a browser, moves, upgrades and chaos
 	tests/install
-	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; go build -ldflags=-w -o "$$dir/kvstore" .; \
-	KVTEST_BINARY=$$dir/kvstore $(TEST) $(SIDE_BY_SIDE) -skip '$(FIRST_CLUSTER)' $(REST)
-	$(TEST) -timeout 30m ./tests/sim -run '$(FAMILIES)' $(MORE_SEEDS) & failed=0; \
-	$(TEST) -timeout 30m -run '$(REST_TESTS)' ./tests/sim $(REST_TESTED) || failed=1; wait $$! || failed=1; exit $$failed
+	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; failed=0; go build -ldflags=-w -o "$$dir/kvstore" .; \
+	KVTEST_BINARY=$$dir/kvstore $(TEST) $(SIDE_BY_SIDE) -skip '$(FIRST_CLUSTER)|$(RELEASE_TESTS)' $(REST) || failed=1; \
+	$(TEST) -timeout 30m -run '$(REST_TESTS)' $(filter-out $(REST) ./tests/sim,$(call folders,tests/rest.txt)) || failed=1; exit $$failed
+
+# Yields would double the time. `make sim` has them.
+test-sim: ## run the simulator's scenes and some seeds with its deterministic runtime; INTERLEAVING=1 gives another order of goroutines
+	@tests/sim/run . '$(RELEASE_TESTS)|^TestReplay$$' -yields=0 -interleaving=$(or $(INTERLEAVING),0) $(SOME_SEEDS)
+
+test-release: ## run what CI leaves out for its time: tests/release.txt, more seeds, race, cross, test-engines, the optimised packages
+	tests/install
+	failed=0; $(TEST) -timeout 0 -run '$(RELEASE_TESTS)' $(filter-out ./tests/sim,$(call folders,tests/release.txt)) || failed=1; \
+	tests/sim/run '$(RELEASE_TESTS)|$(FAMILIES)' '^$$' -yields=0 -interleaving=$(or $(INTERLEAVING),0) $(MORE_SEEDS) || failed=1; \
+	$(MAKE) --keep-going -j1 sim FROM=1000000 SEEDS=40 race cross test-engines test-packages || failed=1; exit $$failed
+
+test-engines: ## check the module that measures the engine beside others
+	cd benchmarks/engine; go vet ./...; go build -ldflags=-w -o /dev/null ./...; go test -vet=off ./internal/...
 
 test-alerts: ## check deploy/alerts.yml against made-up series, with promtool
 	tests/install
@@ -130,7 +156,7 @@ sim: ## run the simulated cluster; SEEDS=300 says how many schedules, FROM=1 whi
 	wait $$! || failed=1; exit $$failed
 
 replay: ## check that a simulated run repeats exactly, for one seed of each profile; prints their fingerprints
-	go run ./tests/sim/replay -v -run '^TestReplay$$|^TestContextsEnd' -seed=1000000
+	go run ./tests/sim/replay -v -run '^TestReplay$$' -seed=1000000
 
 test-memory: ## send every kind of large request with 50 clients to nodes of 256 MiB, and check their peaks
 	go test ./tests/operating -run MemoryBudget -count=1 -v -timeout 0 -memory
@@ -141,7 +167,7 @@ hit-rate: ## compare the hits of a bounded cache of three nodes with those of Re
 
 chaos: ## break a real cluster, its nodes in network namespaces, under real clients; FOR=10m says how long
 	tests/install
-	$(TEST) ./tests/chaos -run Chaos -count=1 -v -timeout 0 -for=$(or $(FOR),10m)
+	$(TEST) ./tests/chaos -run Chaos -count=1 -v -timeout 0 -seed=0 -for=$(or $(FOR),10m)
 
 # SEED=7 repeats the stories of a run. A failure prints its STORY, which has to come from the environment.
 # ALL=1 goes on after a difference.
@@ -218,7 +244,8 @@ cover-ways: ## list the functions of server and coordinator that neither differ,
 	go tool covdata textfmt -i "$$dir" -pkg $(WAYS) -o coverage.out; \
 	go tool cover -func=coverage.out | awk '$$3 == "0.0%" || $$1 == "total:"'; exit $$failed
 
-check: lint test-all race sim replay ## everything that must hold before a change is merged
+check: ## run .ci/run: everything that must hold before a change is merged
+	.ci/run
 
 help: ## print this
 	@grep -E '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "make %-13s %s\n", $$1, $$2 }'

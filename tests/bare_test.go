@@ -65,9 +65,11 @@ func TestRestListNamesTests(t *testing.T) {
 			tests = append(tests, string(match[1]))
 		}
 	}
-	for line := range strings.SplitSeq(text(t, "tests/rest.txt"), "\n") {
-		if line != "" && line[0] != '#' && !slices.ContainsFunc(tests, regexp.MustCompile("^"+line+"$").MatchString) {
-			t.Errorf("tests/rest.txt: %q is no test", line)
+	for _, list := range []string{"tests/rest.txt", "tests/release.txt"} {
+		for line := range strings.SplitSeq(text(t, list), "\n") {
+			if line != "" && line[0] != '#' && !slices.ContainsFunc(tests, regexp.MustCompile("^"+line+"$").MatchString) {
+				t.Errorf("%s: %q is no test", list, line)
+			}
 		}
 	}
 }
