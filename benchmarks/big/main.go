@@ -85,7 +85,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	}
 	b.data, b.memory = int64(*size*gigabyte), int64(*size*gigabyte / *ratio)
 	if b.isTerabyte {
-		b.memory = b.terabyteMemory(*cache)
+		if b.memory = b.terabyteMemory(*cache); b.memory < leastMemory || *ratio != usualRatio {
+			return fmt.Errorf("-terabyte takes -cache instead of -ratio, and needs a -gb that gives a node %.0f MB of memory", leastMemory/megabyte)
+		}
 	}
 	return harness.WithDir(ctx, *parent, func(dir string) (err error) {
 		if b.dir = dir; b.program == "" {

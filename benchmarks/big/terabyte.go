@@ -20,6 +20,8 @@ import (
 const (
 	// ownMemory is what a small process takes for itself. A large machine hardly notices that, so it comes on top.
 	ownMemory = 60 * megabyte
+	// leastMemory is the smallest container in which a node starts.
+	leastMemory = 122 * megabyte
 	// levelBytes is what the levels of kvstore take for the key of a long value, and usualCache the page cache over them.
 	levelBytes, usualCache = 57, 1.4
 	// cloudReads and cloudBytes are what a cloud disk gives in a second by default. The bytes include the writes.
