@@ -116,6 +116,13 @@ func (t *turns) pass() {
 	}
 }
 
+// noteGivenUp is admission.Client.NoteGivenUp.
+func (t *turns) noteGivenUp() {
+	for l := range t.clients {
+		t.clients[l].NoteGivenUp()
+	}
+}
+
 func (t *turns) close() {
 	t.report()
 	for l := range t.clients {

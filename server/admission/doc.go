@@ -26,7 +26,8 @@
 //
 // So a command takes about a period, however many clients there are. Work that does not move waits for a failed
 // node or a long script, and has its timeout. But if the work that takes its place is late too, all is slow, and more
-// work would make that last. So the gate then waits twice as long before it leaves out more.
+// work would make that last. So the gate then waits twice as long before it leaves out more. It does the same after such
+// work has moved after all: one slow node among quick ones must not get more and more.
 //
 // A node under a limit of processor time answers late, however little it is asked. A smaller window would only leave it
 // idle. So periods are longer while pings are slow.
@@ -53,6 +54,9 @@
 // A long queue would give each client its turn just before it gives up, so all work would be in vain. So a gate notes
 // after what time waiting clients leave. While they do, a client is stale from a third of that patience on, and the
 // others pass it. At twice the patience it has shown that it stays, and goes first.
+//
+// The window has a least size, because some delays do not depend on it. But work that takes half of the patience is
+// in vain, so such work lowers that size for a while.
 //
 // # Invariants
 //

@@ -130,6 +130,18 @@ func (c *Client) Leave() {
 	g.grant()
 }
 
+// NoteGivenUp says that a client has given up before its replies. That shows its patience, also if it has had its turn.
+// The first clients of a spike give up so, and a busy caller learns of most others only at their turn.
+func (c *Client) NoteGivenUp() {
+	if g := c.at; g != nil {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if !c.isWaiting() && g.queue.hasLastedSince(c.since) { // else since may be that of an earlier command
+			g.queue.patience.noteLeft(c.since, time.Now())
+		}
+	}
+}
+
 // grant gives turns while the window has room. The caller holds mu.
 func (g *Gate) grant() {
 	isFull := func() bool { return g.window.used() >= g.window.size }
@@ -180,6 +192,7 @@ func (g *Gate) endPeriod() (isJammed, isCalm bool) {
 	w := &g.window
 	w.wanted = w.wanted || g.queue.len() > 0
 	wasWanted := w.wanted
+	w.patience = g.queue.patience.at(time.Now())
 	w.endPeriod(g.roundTrip())
 	g.grant()
 	if g.ticking = wasWanted || w.used()+w.stuck > 0; g.ticking {

@@ -245,3 +245,26 @@ func TestDelayOfNodesLeavesTheBackendBusy(t *testing.T) {
 		}
 	})
 }
+
+// Half of the commands need a node that answers all it has once a second. The others end at once.
+func TestSlowNodeAmongQuickOnesGetsNoEndlessWork(t *testing.T) {
+	w := window{most: most}
+	w.reset(0)
+	var slow []Ticket
+	for i := range 120 {
+		for w.wanted = true; w.used() < w.size; {
+			w.end(w.begin(1))
+			slow = append(slow, w.begin(1))
+		}
+		if w.endPeriod(RoundTrip{}); i%12 < 11 {
+			continue
+		}
+		if i > 60 && len(slow) > 2*most/leastShare {
+			t.Fatalf("the slow node has %d commands after %d periods", len(slow), i)
+		}
+		for _, ticket := range slow {
+			w.end(ticket)
+		}
+		slow = nil
+	}
+}

@@ -30,6 +30,14 @@ func (p *patience) noteLeft(since, now time.Time) {
 
 func (p *patience) isKnown(now time.Time) bool { return now.Sub(p.seen) < outlasts*p.usual }
 
+// at returns the patience at a time, or 0 if it is not known.
+func (p *patience) at(now time.Time) time.Duration {
+	if p.isKnown(now) {
+		return p.usual
+	}
+	return 0
+}
+
 // isStale reports whether a client that has waited since a time is likely to give up before its reply.
 func (p *patience) isStale(since, now time.Time) bool {
 	waited := now.Sub(since)

@@ -32,7 +32,6 @@ func TestWorkGoesToClientsThatStillWait(t *testing.T) {
 		const step, timeout, length = 2 * time.Millisecond, time.Second, 10 * time.Second
 		b := newBackend(0, step, 0)
 		var clients sync.WaitGroup
-		var served atomic.Int64
 		clients.Go(func() {
 			for end := time.Now().Add(length); time.Now().Before(end); {
 				if !b.try((outlasts + 1) * timeout) {
@@ -40,20 +39,56 @@ func TestWorkGoesToClientsThatStillWait(t *testing.T) {
 				}
 			}
 		})
-		for range 3 * length / step {
-			clients.Go(func() {
-				if b.try(timeout) {
-					served.Add(1)
-				}
-			})
-			time.Sleep(step / 3)
-		}
+		served := b.spike(3, timeout, length)
 		isCrowded := b.gate.lane.IsCrowded()
-		if clients.Wait(); float64(served.Load()) < 0.8*float64(length/step) {
-			t.Errorf("%d commands were answered in time, of %d that the backend has run", served.Load(), len(b.times))
+		if clients.Wait(); served < 0.8 {
+			t.Errorf("%.2f of the capacity was answered in time", served)
 		}
 		if time.Sleep(2 * crowdedFor); !isCrowded || b.gate.lane.IsCrowded() {
 			t.Errorf("the lane is crowded: %v in the spike, and %v after it", isCrowded, b.gate.lane.IsCrowded())
+		}
+	})
+}
+
+// spike lets clients arrive at a multiple of what the backend can do, and returns the share of that which was in time.
+func (b *backend) spike(times int, timeout, length time.Duration) float64 {
+	var clients sync.WaitGroup
+	var served atomic.Int64
+	for range times * int(length/b.step) {
+		clients.Go(func() {
+			if b.try(timeout) {
+				served.Add(1)
+			}
+		})
+		time.Sleep(b.step / time.Duration(times))
+	}
+	clients.Wait()
+	return float64(served.Load()) / float64(length/b.step)
+}
+
+// The least window alone takes this backend longer than its clients wait.
+func TestVerySlowBackendServesImpatientClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = time.Second
+		if served := newBackend(0, timeout/(most/leastShare), 0).spike(3, timeout, time.Minute); served < 0.8 {
+			t.Errorf("%.2f of the capacity was answered in time", served)
+		}
+	})
+}
+
+func TestClientThatGivesUpAfterItsTurnShowsItsPatience(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newBackend(0, 0, 0).gate
+		first, second, third := new(Client), &Client{Wake: func() {}}, &Client{Wake: func() {}}
+		g.Enter(first)
+		all := g.Begin(first, most, 1)
+		g.Ask(second, most, 1)
+		g.Ask(third, most, 1)
+		g.End(all)
+		time.Sleep(period / 2)
+		first.NoteGivenUp() // it has not waited, so nothing says since when it had a command
+		if second.NoteGivenUp(); g.queue.patience.at(time.Now()) != period/2 {
+			t.Errorf("the patience is %+v", g.queue.patience)
 		}
 	})
 }

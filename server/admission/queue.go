@@ -32,13 +32,20 @@ type queue struct {
 	fresh    byEnd
 	stale    list.List // the clients that were stale at their turn, in that order
 	patience patience
-	now      float64 // virtual time: the work that each busy client has been allowed
+	began    time.Time // since when clients have waited without a break
+	now      float64   // virtual time: the work that each busy client has been allowed
 	joined   uint64
 }
 
 func (q *queue) len() int { return len(q.fresh) + q.stale.Len() }
 
+// hasLastedSince reports whether clients have waited at every moment since a time.
+func (q *queue) hasLastedSince(t time.Time) bool { return q.len() > 0 && !q.began.After(t) }
+
 func (q *queue) join(c *Client) {
+	if q.len() == 0 {
+		q.began = c.since
+	}
 	q.joined++
 	c.start, c.number = max(c.start, q.now), q.joined
 	heap.Push(&q.fresh, c)

@@ -11,6 +11,9 @@ const (
 	nearby, maxStretch = 4 * time.Millisecond, 16
 	// The first window and the least one are these parts of the largest.
 	firstShare, leastShare = 8, 32
+	// Work may take this part of the patience of clients. For slower work the least window falls, at most to floorShare
+	// of itself. It takes floorSteps periods to rise again.
+	workShare, floorShare, floorSteps = 2, 8, 32
 	// Late work matters from this part of the window on.
 	lateShare = 8
 	// promptWindows is how many windows of prompt work a period must have held to widen the window at once.
@@ -49,7 +52,9 @@ type window struct {
 	isForStuck bool          // its work is known to wait for a failed node
 	distance   time.Duration // a round trip without load
 	delay      time.Duration // what busy processors add to it
+	patience   time.Duration // of the clients, or 0 if none gives up
 	size       int
+	cut        int // from the least window, for work that takes too long
 
 	period     uint32 // the present one
 	young, old int    // the work of this period, and of the one before
@@ -57,9 +62,11 @@ type window struct {
 	stuck      int    // the part of late that does not count, until any of it ends
 	done       int    // the work that has ended in this period
 	prompt     int    // the part of done that has also begun in it
+	tooLate    int    // the part of done that has taken its share of the patience
 	still      int    // periods since late work has ended
 	timely     int    // the work that has ended without being late, since work was last found stuck
-	patience   int    // the periods after which late work is stuck, unless enough work has been timely
+	stuckAfter int    // the periods after which late work is stuck, unless enough work has been timely
+	wasSlow    bool   // work that was found stuck has moved, and clients have waited ever since
 	wanted     bool   // a client has waited in this period
 }
 
@@ -75,7 +82,7 @@ func (w *window) bounds() (least, first, most int) {
 
 // reset gives a window without work its first size.
 func (w *window) reset(distance time.Duration) {
-	w.distance, w.delay, w.patience = distance, 0, stuckAfter
+	w.distance, w.delay, w.stuckAfter, w.cut = distance, 0, stuckAfter, 0
 	_, w.size, _ = w.bounds()
 }
 
@@ -87,9 +94,12 @@ func (w *window) begin(cost int) Ticket {
 // end reverses begin for work that is done.
 func (w *window) end(t Ticket) {
 	if w.done += int(t.cost); w.period-t.period > 1 {
-		w.stuck, w.still = 0, 0
+		w.wasSlow, w.stuck, w.still = w.wasSlow || w.stuck > 0, 0, 0
 	} else {
 		w.timely += int(t.cost)
+	}
+	if w.patience > 0 && time.Duration(w.period-t.period)*w.length() > w.patience/workShare {
+		w.tooLate += int(t.cost)
 	}
 	if w.refund(t); t.period == w.period {
 		w.notePrompt(int(t.cost))
@@ -134,18 +144,32 @@ func (w *window) endPeriod(trip RoundTrip) {
 	}
 	w.delay = min(roundTrips*max(trip.Usual-trip.Least, 0), maxDelay)
 	least, first, most := w.bounds()
-	if w.isForStuck || 2*w.timely >= least {
-		w.patience = stuckAfter
+	w.wasSlow = w.wasSlow && w.wanted
+	if w.isForStuck || 2*w.timely >= least && !w.wasSlow {
+		w.stuckAfter = stuckAfter
 	}
 	switch {
-	case w.still >= w.patience:
-		w.stuck, w.still, w.timely, w.patience = w.late, 0, 0, min(2*w.patience, maxStuckAfter)
+	case w.still >= w.stuckAfter:
+		w.stuck, w.still, w.timely, w.stuckAfter = w.late, 0, 0, min(2*w.stuckAfter, maxStuckAfter)
 	case w.isLate():
-		w.size -= (w.late - w.stuck + 1) / 2
+		w.size = min(w.size, w.used()) - (w.late-w.stuck+1)/2
 	case w.wanted && w.done >= w.size, !w.wanted && w.size < first:
 		w.size += (w.size + 1) / 2
 	case firstShare*w.used() < w.size: // what is not used is not known to be safe
 		w.size = max(w.size-w.size/4, first)
 	}
-	w.size, w.done, w.prompt, w.wanted = min(max(w.size, least), most), 0, 0, false
+	w.size = min(max(w.size, w.floor(least)), most)
+	w.done, w.prompt, w.tooLate, w.wanted = 0, 0, 0, false
+}
+
+// floor returns the least size for the next period. It halves while work takes so long that its clients give up, and
+// returns slowly to the usual one.
+func (w *window) floor(usual int) int {
+	floor := min(usual-w.cut+max(usual/floorSteps, 1), usual)
+	if lateShare*w.tooLate > w.done {
+		floor /= 2
+	}
+	floor = max(floor, usual/floorShare, 1)
+	w.cut = usual - floor
+	return floor
 }
