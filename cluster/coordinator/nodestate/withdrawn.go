@@ -9,9 +9,12 @@ import (
 	"kvstore/cluster/coordinator/progress"
 )
 
-// withdrawnFor is longer than a request waits without a sign to its sender, which answers each sign by withdrawing
-// the request again.
-const withdrawnFor = time.Minute
+const (
+	// WithdrawAgainAfter is the time from which the sender of a withdrawn request answers a sign by withdrawing it again.
+	WithdrawAgainAfter = 10 * time.Second
+	// withdrawnFor is longer than that time, together with the time for which a request waits without a sign.
+	withdrawnFor = time.Minute
+)
 
 // withdrawals has the forwarded requests whose clients have given up.
 type withdrawals struct {

@@ -39,8 +39,8 @@ type forwardOp struct {
 	req  *op.Request
 
 	state       forwardState
-	isPatient   bool // it has had enough time left to hear of a backlog
-	isWithdrawn bool // see forward_withdraw.go
+	isPatient   bool      // it has had enough time left to hear of a backlog
+	withdrawnAt time.Time // or zero; see forward_withdraw.go
 	way         route
 	since       time.Time // see nodestate.Awaited; or its last sign, if that is later
 	key         []byte    // nil if the write cannot be routed again; else kept, like args
@@ -66,7 +66,7 @@ func (c *Coordinator) forward(r *op.Request, key []byte, args [][]byte, way rout
 	index := v.MemberAt(way.partition, member)
 	to := v.Ring.Members[index].ID
 	f.mu.Lock()
-	f.to, f.peer, f.req, f.way, f.isWithdrawn = to, v.Peers[index], r, way, false
+	f.to, f.peer, f.req, f.way, f.withdrawnAt = to, v.Peers[index], r, way, time.Time{}
 	f.way.refused |= 1 << uint(member) // if the write comes back, the member has refused it
 	size := inflight.SizeOf(key, args) // key and args may be in use for another request once the write is sent
 	extra := deadline.SizeTime(size, len(args))
@@ -369,7 +369,7 @@ func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if isWithdrawn := f.id == id && f.isWithdrawn; m.Status == wire.Expired && !isWithdrawn {
+	if isWithdrawn := f.id == id && !f.withdrawnAt.IsZero(); m.Status == wire.Expired && !isWithdrawn {
 		f.c.node.NotePeerPause()
 	}
 	if m.Status == wire.Refused && f.id == id && isFirstAttempt(f.req) {

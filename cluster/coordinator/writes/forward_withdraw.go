@@ -3,6 +3,7 @@ package writes
 import (
 	"time"
 
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/progress"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -22,7 +23,7 @@ func (c *Coordinator) WithdrawGivenUp() {
 	for i, w := range waiters {
 		if f, ok := w.(*forwardOp); ok {
 			f.mu.Lock()
-			if f.id == ids[i] && !f.isWithdrawn {
+			if f.id == ids[i] {
 				f.withdrawIfGivenUp(now)
 			}
 			f.mu.Unlock()
@@ -32,8 +33,8 @@ func (c *Coordinator) WithdrawGivenUp() {
 
 // withdrawIfGivenUp is also the answer to a sign. The caller holds mu.
 func (f *forwardOp) withdrawIfGivenUp(now time.Time) {
-	if f.state == forwardSent && f.hasLostClient(now) {
-		f.isWithdrawn = true
+	if isDue := now.Sub(f.withdrawnAt) >= nodestate.WithdrawAgainAfter; isDue && f.state == forwardSent && f.hasLostClient(now) {
+		f.withdrawnAt = now
 		_ = f.c.node.Send(f.to, f.way.v, &wire.Message{Kind: wire.Branch, Method: WithdrawMethod, ID: f.id}) // a lost connection ends the write too
 	}
 }
