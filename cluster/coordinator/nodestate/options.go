@@ -79,6 +79,8 @@ type Options struct {
 	// Stopped reports whether the process counts as stopped by a signal. Timers do not fire while
 	// it does. Simulations set it, because they cannot stop the timers otherwise.
 	Stopped func() bool
+	// ClientsWait reports whether clients of this node have lately waited for their turn. It must not block.
+	ClientsWait func() bool
 	// Silent returns how long a peer has shown no sign of life although it was pinged.
 	Silent func(id ring.NodeID) time.Duration
 	// Syncs says that the transport keeps the order that Sync needs. Otherwise every quorum read asks
@@ -166,6 +168,9 @@ func (o *Options) setDefaults() {
 	}
 	if o.EndTurn == nil {
 		o.EndTurn = func() {}
+	}
+	if o.ClientsWait == nil {
+		o.ClientsWait = func() bool { return false }
 	}
 	if o.Stopped == nil {
 		o.Stopped = func() bool { return false }

@@ -15,6 +15,8 @@ const (
 	// A leader finishes the run of an entry that leaderLooks have found. Other replicas wait for replicaLooks,
 	// because they get a drop only after the leader's next look.
 	leaderLooks, replicaLooks = 2, 4
+	// crowdedLooks is the number of looks for a run that is probably just slow.
+	crowdedLooks = 16
 )
 
 // journalWatch finds the runs that no node completes. One goroutine has it at a time.
@@ -22,6 +24,8 @@ type journalWatch struct {
 	busy   atomic.Bool
 	looked time.Time
 	seen   map[journal.ID]int // by how many looks in a row
+	losses atomic.Int64       // of connections, since the last look
+	calm   int                // looks since the last such loss
 }
 
 // WatchJournals is called with each Heartbeat.
@@ -50,10 +54,13 @@ func (c *Coordinator) tendJournals() {
 	}
 	before := w.seen
 	w.looked, w.seen = time.Now(), make(map[journal.ID]int)
+	if w.calm++; w.losses.Swap(0) > 0 {
+		w.calm = 0
+	}
 	c.node.ExpirePending(v, w.looked)
 	note := func(entries []journal.Entry, looks int) {
 		for _, e := range entries {
-			if w.seen[e.ID] = before[e.ID] + 1; w.seen[e.ID] >= looks {
+			if w.seen[e.ID] = before[e.ID] + 1; w.seen[e.ID] >= looks && !c.isJustSlow(v, e.ID) {
 				c.FinishLater(e.Run)
 			}
 		}
@@ -66,6 +73,14 @@ func (c *Coordinator) tendJournals() {
 			note(entries, replicaLooks)
 		}
 	}
+}
+
+// isJustSlow reports whether a run is left to its own node for now. Under too much load most runs are slow. If all their
+// replicas finished them too, that would take several times the work, and make the next runs slower still.
+func (c *Coordinator) isJustSlow(v *quorum.View, id journal.ID) bool {
+	w := &c.journals.watch
+	hasMetNoFault := w.seen[id] <= w.calm && (id.Node == v.Self || c.node.PeerIn(v, id.Node).Reach() >= quorum.Suspect)
+	return hasMetNoFault && w.seen[id] < crowdedLooks && c.node.Options.ClientsWait()
 }
 
 // tend writes the drops that no vote has taken along, and returns the entries that remain.
