@@ -164,7 +164,7 @@ func Fields() []Field {
 			Doc: "Maximum size of the messages and invalidations that wait for one client. Above it the connection is closed.",
 			at:  func(c *Config) value { return size{&c.Server.SubscriberLimit, MinBufferLimit, MaxSubscriberLimit} }},
 		{Key: "server.notify_keyspace_events", Default: "", Runtime: true, Scoped: true, Shared: true,
-			Doc: "Keyspace events to publish, in the letters of Redis's notify-keyspace-events, such as Ex for expired keys. All nodes publish the events that any running node names.",
+			Doc: "Keyspace events to publish, in the letters of Redis's notify-keyspace-events, such as Ex for expired keys. All nodes publish the events that any member names.",
 			at:  func(c *Config) value { return eventLetters{&c.Server.NotifyKeyspaceEvents} }},
 		{Key: "server.tracking_max_keys", Default: "1000000", Runtime: true, Scoped: true,
 			Doc: "Maximum number of keys that this node remembers for CLIENT TRACKING. Further keys displace others, which are invalidated. 0 means no limit.",

@@ -19,8 +19,10 @@ func (w *pushWork) Run() { (*session)(w).pushItems() }
 func (s *session) pushItems() {
 	switch o := &s.server.options; {
 	case s.flow.isClosing():
-	case s.pushes.inbox.Overflowed():
-		s.server.slowReaders.Add(1)
+	case s.pushes.inbox.IsBroken():
+		if s.pushes.inbox.Overflowed() {
+			s.server.slowReaders.Add(1)
+		}
 		s.flow.beginClosing()
 		s.conn.Abort()
 		return

@@ -88,7 +88,7 @@
 //     rights of its client to the node that runs it (Tx.permit).
 //   - Pushed output (dispatch_push.go): messages and invalidations wait in the client's inbox, and follow the
 //     replies under way. The soft primary reports a write when it ends (nodestate/change.go).
-//     cluster/node/notices.go connects writes and deadlines to the hub. A quorum confirms each expired
+//     cluster/node/notices*.go connect writes and deadlines to the hub. A quorum confirms each expired
 //     (reads/read_own.go).
 //   - Blocking commands (waiter.go): a state machine on the session's loop, which reads lengths, waits in the
 //     hub's queues, and takes by a transaction. Other commands on the key let it go first (waiter_yield.go).

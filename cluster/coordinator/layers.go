@@ -18,7 +18,7 @@ func (c *Coordinator) Merge(k replica.Key, object []byte, done func(error)) {
 }
 
 // ConfirmExpiry asks a quorum whether a key has expired.
-func (c *Coordinator) ConfirmExpiry(k replica.Key, deadline int64, then func(confirmed bool)) {
+func (c *Coordinator) ConfirmExpiry(k replica.Key, deadline int64, then func(confirmed bool, err error)) {
 	c.reads.ConfirmExpiry(k, deadline, then)
 }
 

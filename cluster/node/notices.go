@@ -2,13 +2,12 @@ package node
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"kvstore/cluster/lag"
+	"kvstore/cluster/node/expiry"
 	"kvstore/cluster/pubsub"
-	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/wire"
@@ -19,12 +18,13 @@ type notices struct {
 	*pubsub.Hub
 	n         *Node
 	readable  *lag.Readable
+	reported  expiry.Book
 	deadlines atomic.Bool   // expired keys are wanted
 	wanted    chan struct{} // holds a token after deadlines was set
 }
 
-// expireEvery is how often a node looks for expired keys while they are wanted.
-const expireEvery = 100 * time.Millisecond
+// gapProtocol is the first protocol whose nodes tell each other of lost messages and of reported keys.
+const gapProtocol = 14
 
 // Hub returns the node's part of publish/subscribe.
 func (n *Node) Hub() *pubsub.Hub { return n.notices.Hub }
@@ -33,6 +33,8 @@ func newNotices(n *Node) *notices {
 	s := &notices{n: n, readable: n.newReadable(), wanted: make(chan struct{}, 1)}
 	s.Hub = pubsub.New(pubsub.Options{
 		Self: n.id.Node, EndTurn: n.commits.endTurn, Demand: s.demand, Living: s.living, Readable: s.readableAt,
+		IsFinal: func() bool { return n.AllSpeak(gapProtocol) }, IsCutOff: func() bool { return n.CutOff() != nil },
+		Reported: func(spans []byte) { s.reported.Note(spans, time.Now()) },
 		Send: func(to ring.NodeID, m *wire.Message) error {
 			return n.rpc.Send(to, rpc.Foreground, m)
 		},
@@ -46,10 +48,11 @@ func newNotices(n *Node) *notices {
 	return s
 }
 
-// living returns the nodes that gossip knows as alive.
+// living returns the members that gossip knows as alive.
 func (s *notices) living() (ids []ring.NodeID) {
+	r := s.n.ring.Load()
 	for _, m := range s.n.member.Gossip().Members() {
-		if m.Alive {
+		if m.Alive && (r == nil || r.Member(m.NodeID) != nil) {
 			ids = append(ids, m.NodeID)
 		}
 	}
@@ -79,30 +82,6 @@ func (s *notices) demand(d pubsub.Demand) {
 	}
 }
 
-// Expired implements replica.Observer. All replicas follow the deadlines, so that each can take
-// over at once. Only the first one reports them.
-func (s *notices) Expired(k replica.Key, confirmed bool) {
-	if s.n.state.IsFirst(k.Token) {
-		s.Hub.Expired(k, confirmed)
-	}
-}
-
-// confirm asks other replicas about the keys that this node is about to report.
-func (s *notices) confirm(due []replica.Due) {
-	var reads sync.WaitGroup
-	for i := range due {
-		if d := &due[i]; s.ReportsExpired() && s.n.state.IsFirst(d.Key.Token) {
-			reads.Add(1)
-			s.n.coord.ConfirmExpiry(d.Key, d.Deadline, func(confirmed bool) {
-				d.Confirmed = confirmed
-				reads.Done()
-			})
-		}
-	}
-	s.n.EndTurn()
-	reads.Wait()
-}
-
 // peerUp exchanges interest with a node that has connected.
 func (s *notices) peerUp(id ring.NodeID) {
 	if n := s.n; n.wired.wait(n.work.Done()) {
@@ -124,31 +103,4 @@ func (s *notices) start() {
 	s.n.work.Go(func() { s.Run(s.n.work.Context()) })
 	s.n.work.Go(func() { s.SendDelayed(s.n.work.Context()) })
 	s.n.work.Go(s.reportExpired)
-}
-
-// reportExpired reports expired keys until the node ends.
-func (s *notices) reportExpired() {
-	n := s.n
-	for {
-		var due <-chan time.Time
-		wanted := s.wanted
-		if s.deadlines.Load() {
-			due, wanted = time.After(expireEvery), nil
-		}
-		select {
-		case <-n.work.Done():
-			return
-		case <-wanted:
-		case <-due:
-		}
-		err := n.replica.ReportExpired(s.confirm, func() bool {
-			for n.EndTurn(); s.Congested() && n.work.Err() == nil; {
-				time.Sleep(time.Millisecond)
-			}
-			return n.work.Err() == nil
-		})
-		if n.work.Jobs.Note("reporting expired keys", err); err != nil {
-			n.log.Warn().Err(err).Msg("some expired keys are not reported")
-		}
-	}
 }

@@ -81,6 +81,11 @@ func (h *Hub) Expired(k replica.Key, confirmed bool) {
 	}
 }
 
+// TellReported passes a body to Options.Reported of a node, behind the events so far. It may be lost.
+func (h *Hub) TellReported(node ring.NodeID, body []byte) {
+	h.peer(node).out.send(noticeReported, body)
+}
+
 // Stored reports that the local copy of a key has changed; see replica.Observer.
 func (h *Hub) Stored(k replica.Key, reported bool) {
 	h.wakeQueues(k.Token)

@@ -17,6 +17,8 @@ type Subscriber interface {
 	// result of one of them.
 	Encode(channel, payload []byte) []byte
 	Deliver(encoded []byte)
+	// Missed reports that a message may be lost. The subscriber must lose its connection.
+	Missed()
 }
 
 // Subscription is a subscriber's interest in a channel or a pattern.
@@ -36,6 +38,10 @@ func (h *Hub) Subscribe(kind Kind, name string, to Subscriber, held int) (*Subsc
 		h.closeIfUnused(t)
 		return nil, ErrTooMany
 	}
+	if len(t.subscriptions) == 0 {
+		h.serial, h.subscribed = h.serial+1, h.subscribed+1
+		t.serial = h.serial
+	}
 	s := &Subscription{to, t, len(t.subscriptions)}
 	t.subscriptions = append(t.subscriptions, s)
 	h.setLocal(t, interest{clients: len(t.subscriptions)})
@@ -50,7 +56,9 @@ func (h *Hub) Unsubscribe(s *Subscription) {
 	n := len(t.subscriptions) - 1
 	last := t.subscriptions[n]
 	t.subscriptions[s.index], last.index = last, s.index
-	t.subscriptions = slices.Delete(t.subscriptions, n, n+1)
+	if t.subscriptions = slices.Delete(t.subscriptions, n, n+1); n == 0 {
+		h.subscribed--
+	}
 	h.setLocal(t, interest{clients: n})
 }
 
@@ -67,7 +75,7 @@ func (h *Hub) publish(kind Kind, channel, payload []byte, everywhere bool) (rece
 
 // publishExcept leaves out the nodes of an envelope. sent says that another node gets the message.
 func (h *Hub) publishExcept(e Envelope, kind Kind, channel, payload []byte, everywhere bool) (receivers int, sent bool) {
-	peers := make([]*peer, 0, 16)
+	interests := make([]*remoteInterest, 0, 16)
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	for t := range h.matching(kind, channel) {
@@ -79,16 +87,27 @@ func (h *Hub) publishExcept(e Envelope, kind Kind, channel, payload []byte, ever
 			}
 			h.Metrics.Delivered.Add(uint64(len(t.subscriptions)))
 		}
-		for _, r := range t.remote {
-			if everywhere && !slices.Contains(peers, r.peer) && !e.has(r.peer.out.to) {
-				peers = append(peers, r.peer)
-			}
+		if everywhere {
+			interests = t.appendRemote(interests)
 		}
 	}
-	for _, p := range peers {
-		p.out.sendMessage(appendHead(make([]byte, 0, 16), kind, channel), channel, payload)
+	for i, r := range interests {
+		isRepeated := slices.ContainsFunc(interests[:i], func(earlier *remoteInterest) bool { return earlier.peer == r.peer })
+		if !isRepeated && !e.has(r.peer.out.to) {
+			r.peer.out.sendMessage(interests[i:], appendHead(make([]byte, 0, 16), kind, channel), channel, payload)
+			sent = sent || r.peer.connected
+		}
 	}
-	return receivers, len(peers) > 0
+	return receivers, sent
+}
+
+// interestsIn returns the interests of other nodes that get the messages of a channel. The caller holds mu, and they
+// are valid until it unlocks.
+func (h *Hub) interestsIn(kind Kind, channel []byte) (all []*remoteInterest) {
+	for t := range h.matching(kind, channel) {
+		all = t.appendRemote(all)
+	}
+	return all
 }
 
 // appendHead appends what precedes the channel in a noticeMessage.

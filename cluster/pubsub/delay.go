@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"kvstore/cluster/internal/codec"
 )
 
 // The writes of a data centre with its own primaries reach the others late, and by other ways than notices. So a
@@ -25,20 +27,18 @@ const (
 	lookShare = 4
 )
 
-// sendMessage sends a noticeMessage, or delays it.
-func (s *stream) sendMessage(fields ...[]byte) {
+// sendMessage is putMessage for a noticeMessage, which it may delay. The caller holds the hub's lock.
+func (s *stream) sendMessage(interests []*remoteInterest, fields ...[]byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.delayed) == 0 && !s.hub.o.IsApart(s.to) {
-		s.sendLocked(noticeMessage, fields...)
-		return
-	}
-	if s.state == streamClosed {
+	if s.state == streamClosed || len(s.delayed) == 0 && !s.hub.o.IsApart(s.to) {
+		s.putMessage(noticeMessage, interests, fields...)
 		return
 	}
 	m := delayedMessage{time.Now(), slices.Concat(fields...)}
 	if s.sent-s.acked+s.delayedSize+m.size() > maxBehind {
-		s.hub.Metrics.Dropped.Add(1)
+		s.drop()
+		s.noteMessage(interests)
 		return
 	}
 	s.delayed, s.delayedSize = append(s.delayed, m), s.delayedSize+m.size()
@@ -50,13 +50,26 @@ func (s *stream) sendMessage(fields ...[]byte) {
 
 // release sends the delayed messages from before a time.
 func (s *stream) release(before time.Time) {
+	s.hub.mu.RLock()
+	defer s.hub.mu.RUnlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for ; len(s.delayed) > 0 && s.delayed[0].at.Before(before); s.delayed = s.delayed[1:] {
-		s.sendLocked(noticeMessage, s.delayed[0].body)
-		s.delayedSize -= s.delayed[0].size()
-		s.delayed[0].body = nil
+	n, _ := slices.BinarySearchFunc(s.delayed, before, func(m delayedMessage, t time.Time) int { return m.at.Compare(t) })
+	if n > 0 && s.state == streamBroken && s.sent-s.acked <= window { // it was only the backlog that had no room
+		s.restart()
 	}
+	s.sendDelayed(n)
+}
+
+// sendDelayed sends the first n delayed messages. The caller holds mu and the hub's lock.
+func (s *stream) sendDelayed(n int) {
+	for _, m := range s.delayed[:n] {
+		r := codec.NewReader(m.body)
+		s.putMessage(noticeMessage, s.hub.interestsIn(Kind(r.Uvarint()), r.Bytes()), m.body)
+		s.delayedSize -= m.size()
+	}
+	clear(s.delayed[:n])
+	s.delayed = s.delayed[n:]
 }
 
 // longestDelay returns how long the oldest delayed message has waited, and whether there is one.

@@ -72,7 +72,7 @@ func TestDelayedMessagesAreBounded(t *testing.T) {
 		if from.Congested() {
 			t.Error("publishers wait")
 		}
-		if got := s.advance(time.Now().Add(1)); len(got) != fitting || from.Metrics.Dropped.Load() != 2 {
+		if got := s.advance(time.Now().Add(1)); len(got) != 1+fitting || got[0] != "closed" || from.Metrics.Dropped.Load() != 2 {
 			t.Errorf("%d messages arrive, and %d are dropped", len(got), from.Metrics.Dropped.Load())
 		}
 	})

@@ -26,6 +26,9 @@
 // order and at most once. Nothing is stored or sent again. After a loss the stream begins anew with
 // the sender's whole interest, and Cache.Reset reports that changes may have been missed.
 //
+// Subscribers that may have missed a message are closed then, and no others (gap.go). The streams between two
+// nodes whose link is cut go through a third one (detour.go).
+//
 // A node that falls behind makes the hub Congested, so that publishers wait. A node that does not
 // answer for silentAfter delays nobody; notices for it are dropped at maxBehind.
 //

@@ -30,7 +30,7 @@ func (e Envelope) has(id ring.NodeID) bool {
 	return false
 }
 
-// Address returns an envelope for the nodes that have subscribers of a channel, except those that are apart.
+// Address returns an envelope for the nodes that have subscribers of a channel, except those that are apart or lost.
 func (h *Hub) Address(kind Kind, channel []byte) (e Envelope) {
 	add := func(id ring.NodeID) {
 		if e == nil {
@@ -47,7 +47,7 @@ func (h *Hub) Address(kind Kind, channel []byte) (e Envelope) {
 			add(h.o.Self)
 		}
 		for _, r := range t.remote {
-			if !h.o.IsApart(r.peer.out.to) {
+			if r.peer.connected && !h.o.IsApart(r.peer.out.to) {
 				add(r.peer.out.to)
 			}
 		}
@@ -66,11 +66,19 @@ func (h *Hub) PublishTo(e Envelope, kind Kind, channel, payload []byte) {
 	}
 	h.mu.RLock()
 	defer h.mu.RUnlock()
+	interests := h.interestsIn(kind, channel)
 	for at := numberSize; at+8 <= len(e); at += 8 {
 		if p := h.peers[ring.NodeID(binary.LittleEndian.Uint64(e[at:]))]; p != nil {
-			p.out.send(noticeNumbered, head, channel, payload)
+			p.out.sendNumbered(interests, head, channel, payload)
 		}
 	}
+}
+
+// sendNumbered sends a noticeNumbered. The caller holds the hub's lock.
+func (s *stream) sendNumbered(interests []*remoteInterest, fields ...[]byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.putMessage(noticeNumbered, interests, fields...)
 }
 
 // PublishBeside is Publish for all other nodes. It reports whether it has sent the message to any node but this one.
@@ -131,7 +139,7 @@ func (h *Hub) Arrived() <-chan struct{} {
 		if within := p.out.arrivesWithin(); within > 0 && !h.o.IsApart(id) {
 			longest = max(longest, within)
 			left.Add(1)
-			p.out.sync(arrive)
+			p.out.sync(0, arrive)
 		}
 	}
 	h.mu.RUnlock()

@@ -60,7 +60,7 @@ func (h *Hub) Deposit(pieces ...[]byte) []Receipt {
 		}
 	}
 	arrived := make(chan struct{})
-	holder.out.sync(func() { close(arrived) })
+	holder.out.sync(0, func() { close(arrived) })
 	h.o.EndTurn()
 	select {
 	case <-arrived:

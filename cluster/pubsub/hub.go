@@ -21,8 +21,14 @@ type Options struct {
 	EndTurn func()
 	// Demand is called when the hub needs to hear more, or less, about the keys of this node.
 	Demand func(Demand)
-	// Living returns the nodes that gossip knows as alive.
+	// Living returns the members that gossip knows as alive.
 	Living func() []ring.NodeID
+	// IsFinal reports whether the notices of protocol 14 may be used. It may be nil, which means no.
+	IsFinal func() bool
+	// IsCutOff reports whether this node reaches too few others to serve. It may be nil.
+	IsCutOff func() bool
+	// Reported takes what another node has given to TellReported. It must not block.
+	Reported func(body []byte)
 	// IsApart reports whether a node is in another data centre with primaries of its own. No client waits for such a
 	// node, nor behind its clients. It may be nil.
 	IsApart func(ring.NodeID) bool
@@ -52,15 +58,21 @@ type Hub struct {
 	started     uint64        // when the hub was made, in Unix nanoseconds
 	lastDeposit atomic.Uint64 // the numbers of deposits follow started
 
-	mu        sync.RWMutex // guards the rest
-	topics    [kinds]map[string]*topic
-	sources   map[Queue][]string // the topics of the kind moves, by destination
-	peers     map[ring.NodeID]*peer
-	size      int // of this node's interest; see admits
-	listeners int // number of topics that may match keyspace events
-	demand    Demand
-	cache     Cache
-	lastSince uint64 // the latest time at which a known client began to wait
+	// Only check uses these.
+	cutOff time.Duration // for how long this node has been so
+	knocks int
+
+	mu         sync.RWMutex // guards the rest
+	topics     [kinds]map[string]*topic
+	sources    map[Queue][]string // the topics of the kind moves, by destination
+	peers      map[ring.NodeID]*peer
+	size       int    // of this node's interest; see admits
+	subscribed int    // number of topics with subscribers at this node
+	serial     uint64 // of the last topic that has got its first one
+	listeners  int    // number of topics that may match keyspace events
+	demand     Demand
+	cache      Cache
+	lastSince  uint64 // the latest time at which a known client began to wait
 }
 
 // Metrics counts what a hub does.
@@ -73,6 +85,11 @@ type Metrics struct {
 func New(o Options) *Hub {
 	if o.IsApart == nil {
 		o.IsApart = func(ring.NodeID) bool { return false }
+	}
+	for _, report := range []*func() bool{&o.IsFinal, &o.IsCutOff} {
+		if *report == nil {
+			*report = func() bool { return false }
+		}
 	}
 	h := &Hub{o: o, peers: make(map[ring.NodeID]*peer), sources: make(map[Queue][]string), started: uint64(time.Now().UnixNano())}
 	h.delays = make(chan struct{}, 1)
@@ -134,9 +151,10 @@ func (h *Hub) Sync(done func()) {
 	left.Store(int32(len(h.peers)) + 1)
 	for id, p := range h.peers {
 		if h.o.IsApart(id) {
+			p.out.sync(h.serial, func() {})
 			arrive()
 		} else {
-			p.out.sync(arrive)
+			p.out.sync(h.serial, arrive)
 		}
 	}
 	h.mu.RUnlock()
@@ -165,11 +183,13 @@ func (h *Hub) Run(ctx context.Context) {
 // check maintains the streams, and reports whether it has sent anything.
 func (h *Hub) check() (sent bool) {
 	h.checkMeeting()
+	h.checkCutOff()
+	sent = h.checkDetours()
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	isProbed := h.probed()
 	for _, p := range h.peers {
-		sent = p.out.check(isProbed(p)) || sent
+		sent = p.out.check(isProbed(p) || p.out.third() != 0) || sent
 		sent = h.askAgain(p) || sent
 	}
 	return sent

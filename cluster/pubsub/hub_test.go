@@ -49,6 +49,9 @@ func TestSilentNodeDelaysNobodyForLong(t *testing.T) {
 		n.stopped = 0
 		n.pass(silentAfter)
 		cache.expect(t, "reset")
+		if r.got[len(r.got)-1] != "closed" {
+			t.Error("the subscriber has missed a message, and stays")
+		}
 		r.got = nil
 		h.Publish(Channel, []byte("c"), []byte("again"))
 		n.settle()
@@ -91,6 +94,7 @@ func TestStreamsRecover(t *testing.T) {
 					t.Errorf("seed %d: node %d knows %d of %d subscribers", seed, i, got, want)
 				}
 			}
+			all.got = slices.DeleteFunc(all.got, func(got string) bool { return got == "closed" })
 			all.expect(t, slices.Compact(slices.Sorted(slices.Values(all.got)))...)
 		})
 	}
@@ -182,15 +186,16 @@ func TestWaitersWakeInOrder(t *testing.T) {
 	})
 }
 
-// FuzzNotice checks that nothing a node has sent outlasts its connection.
+// FuzzNotice checks that nothing a node has sent outlasts its membership.
 func FuzzNotice(f *testing.F) {
-	for what := range uint8(noticeRestart) {
+	for what := range uint8(noticeReported + 1) {
 		f.Add(what, []byte("\x05\x01k\x01\x00\x00\x00\x01c\x01\x00\x00\x01\xff"))
 	}
 	f.Fuzz(func(t *testing.T, what uint8, body []byte) {
 		h := newNetwork(t, 2).hubs[0]
 		h.process(h.peer(2), notice(what), body)
 		h.PeerDown(2)
+		h.MeetOnly(nil)
 		for kind, topics := range h.topics {
 			if len(topics) > 0 {
 				t.Errorf("topics of kind %d remain", kind)

@@ -57,13 +57,24 @@ func (h *Hub) Meet(members []ring.Member) {
 	h.excuse(h.o.Self)
 }
 
-// MeetOnly stops waiting for the nodes that a later ring has lost. Nobody dials them, so they would never be away.
+// MeetOnly stops waiting for the nodes that a later ring has lost. Nobody dials them, so they would never be away. Their
+// interest ends with their connection.
 func (h *Hub) MeetOnly(members []ring.Member) {
+	stays := make(map[ring.NodeID]bool, len(members))
+	for i := range members {
+		stays[members[i].ID] = members[i].State != ring.Removed
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for id := range h.meeting.missing {
-		if !slices.ContainsFunc(members, func(m ring.Member) bool { return m.ID == id && m.State != ring.Removed }) {
+		if !stays[id] {
 			h.excuse(id)
+		}
+	}
+	for id, p := range h.peers {
+		hadLeft := p.hasLeft
+		if p.hasLeft = !stays[id]; p.hasLeft && !hadLeft && !p.connected {
+			h.learn(p, nil, true)
 		}
 	}
 }

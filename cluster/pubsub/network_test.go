@@ -18,6 +18,8 @@ type network struct {
 	queue   []packet
 	refuses func() bool // makes Send fail; may be nil
 	stopped ring.NodeID // receives nothing for now
+	cut     map[[2]ring.NodeID]bool
+	isFinal bool
 }
 
 type packet struct {
@@ -25,23 +27,51 @@ type packet struct {
 	m        wire.Message
 }
 
-func newNetwork(t testing.TB, size int) *network {
-	n := &network{demands: make([]Demand, size)}
+func newNetwork(t testing.TB, size int) *network { return (&network{isFinal: true}).start(t, size) }
+
+// newHub returns the hub of a new process.
+func (n *network) newHub(t testing.TB, i int) *Hub {
+	self := ring.NodeID(i + 1)
+	return New(Options{
+		Self: self, Demand: func(d Demand) { n.demands[i] = d }, ClientOf: func(request uint64) uint64 { return request + 100 },
+		IsFinal: func() bool { return n.isFinal }, IsCutOff: func() bool { return true },
+		Living: func() (all []ring.NodeID) {
+			for _, h := range n.hubs {
+				all = append(all, h.Self())
+			}
+			return all
+		},
+		Send: func(to ring.NodeID, m *wire.Message) error {
+			if wire.Bound(m) > wire.PacketTarget {
+				t.Errorf("a message of %d bytes may be overtaken", len(m.Body))
+			}
+			if n.cut[[2]ring.NodeID{self, to}] || n.refuses != nil && n.refuses() {
+				return errors.New("the message is not taken")
+			}
+			n.queue = append(n.queue, packet{self, to, wire.Message{Method: m.Method, ID: m.ID, Body: slices.Clone(m.Body)}})
+			return nil
+		},
+	})
+}
+
+// setLink ends or begins the connection between two hubs. What is on its way is lost.
+func (n *network) setLink(a, b int, isUp bool) {
+	for _, way := range [][2]ring.NodeID{{n.hubs[a].Self(), n.hubs[b].Self()}, {n.hubs[b].Self(), n.hubs[a].Self()}} {
+		n.cut[way] = !isUp
+		n.queue = slices.DeleteFunc(n.queue, func(p packet) bool { return way == [2]ring.NodeID{p.from, p.to} })
+	}
+	change := (*Hub).PeerDown
+	if isUp {
+		change = (*Hub).PeerUp
+	}
+	change(n.hubs[a], n.hubs[b].Self())
+	change(n.hubs[b], n.hubs[a].Self())
+}
+
+func (n *network) start(t testing.TB, size int) *network {
+	n.demands, n.cut = make([]Demand, size), make(map[[2]ring.NodeID]bool)
 	for i := range size {
-		self := ring.NodeID(i + 1)
-		n.hubs = append(n.hubs, New(Options{
-			Self: self, Demand: func(d Demand) { n.demands[i] = d }, ClientOf: func(request uint64) uint64 { return request + 100 },
-			Send: func(to ring.NodeID, m *wire.Message) error {
-				if wire.Bound(m) > wire.PacketTarget {
-					t.Errorf("a message of %d bytes may be overtaken", len(m.Body))
-				}
-				if n.refuses != nil && n.refuses() {
-					return errors.New("the queue is full")
-				}
-				n.queue = append(n.queue, packet{self, to, wire.Message{Method: m.Method, ID: m.ID, Body: slices.Clone(m.Body)}})
-				return nil
-			},
-		}))
+		n.hubs = append(n.hubs, n.newHub(t, i))
 	}
 	for _, a := range n.hubs {
 		for _, b := range n.hubs {
@@ -51,6 +81,9 @@ func newNetwork(t testing.TB, size int) *network {
 		}
 	}
 	n.settle()
+	for _, h := range n.hubs {
+		h.Meet(nil)
+	}
 	return n
 }
 
@@ -88,6 +121,7 @@ func (r *recorder) Encode(channel, payload []byte) []byte {
 func (r *recorder) Deliver(b []byte)              { r.got = append(r.got, string(b)) }
 func (r *recorder) Changed(key []byte, by uint64) { r.Deliver(fmt.Appendf(nil, "%s by %d", key, by)) }
 func (r *recorder) Read(key []byte, by uint64)    { r.Deliver(fmt.Appendf(nil, "%d reads %s", by, key)) }
+func (r *recorder) Missed()                       { r.got = slices.Compact(append(r.got, "closed")) }
 func (r *recorder) Reset()                        { r.got = slices.Compact(append(r.got, "reset")) }
 
 func (r *recorder) expect(t *testing.T, want ...string) {
@@ -104,6 +138,7 @@ func (n *network) subscribe(t *testing.T, node int, kind Kind, name string) *rec
 	if _, err := n.hubs[node].Subscribe(kind, name, r, 0); err != nil {
 		t.Fatal(err)
 	}
+	n.hubs[node].Sync(func() {})
 	n.settle()
 	return r
 }

@@ -8,7 +8,7 @@ import "encoding/binary"
 type notice uint8
 
 const (
-	noticeBegin    notice = 1  // the stream begins anew at this offset: Hub.started
+	noticeBegin    notice = 1  // the stream begins anew at this offset: Hub.started ‖ from protocol 14 on, stream.met or stillMeets
 	noticeSnapshot notice = 2  // the sender's whole interest; see topic.appendInterest
 	noticeInterest notice = 3  // its interest in one topic
 	noticeProbe    notice = 4  // asks for noticeAck
@@ -24,6 +24,12 @@ const (
 
 	noticeRedirected notice = 14 // the receiver's client ‖ an invalidation for it
 	noticeNoListener notice = 15 // the sender's client that a noticeRedirected has not found
+
+	// From protocol 14 on:
+	noticeLastMessages notice = 16 // follows noticeBegin: (kind ‖ name ‖ the offset after its last message) for topics of the receiver
+	noticePassOn       notice = 17 // outside of the stream: a notice for a further node; see detourHead
+	noticePassed       notice = 18 // likewise, from a further node
+	noticeReported     notice = 19 // the body of Hub.TellReported
 )
 
 func appendField(dst, b []byte) []byte {

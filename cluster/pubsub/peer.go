@@ -12,7 +12,8 @@ import (
 // peer is another node.
 type peer struct {
 	out       stream
-	connected bool // guarded by Hub.mu
+	connected bool // directly or by a detour; changes under mu and Hub.mu
+	hasLeft   bool // it is no member; guarded by Hub.mu
 	known     bool // its whole interest has arrived; guarded by Hub.mu
 	// awaited is since when that interest is missed. Hub.check may write it under the read lock.
 	awaited time.Time
@@ -21,6 +22,7 @@ type peer struct {
 	expected  uint64     // the offset of its next message; 0 until its stream begins
 	partial   []byte     // the parts of a long notice
 	restarted time.Time  // when it was last asked to begin anew
+	heard     hearing
 	escrow    escrow
 }
 
@@ -45,8 +47,15 @@ func (h *Hub) PeerUp(id ring.NodeID) {
 	p := h.peer(id)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	h.connect(p, 0)
+}
+
+// connect begins the streams with a node, through a third one unless that is 0. The caller holds p.mu.
+func (h *Hub) connect(p *peer, via ring.NodeID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	p.out.close() // that of a detour
+	p.out.via.Store(uint64(via))
 	p.out.begin(true)
 	p.connected, p.awaited = true, time.Now()
 	h.meet(p)
@@ -56,18 +65,23 @@ func (h *Hub) PeerUp(id ring.NodeID) {
 	}
 }
 
-// PeerDown forgets the interest of a node whose connection is lost.
+// PeerDown ends the streams with a node whose connection is lost.
 func (h *Hub) PeerDown(id ring.NodeID) {
 	p := h.peer(id)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	h.disconnect(p)
+}
+
+// disconnect reverses connect. The caller holds p.mu.
+func (h *Hub) disconnect(p *peer) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	p.expected, p.partial = 0, nil
 	p.connected, p.known = false, false
 	p.escrow.lost = time.Now()
 	p.out.close()
-	h.learn(p, nil, true)
+	h.forget(p, func(t *topic) bool { return t.kind.outlastsLoss() && !p.hasLeft })
 	h.reportMissed(p)
 }
 
@@ -84,29 +98,44 @@ func (h *Hub) askAgain(p *peer) bool {
 
 // answer sends a notice outside of the stream. If it is lost, the other node probes again.
 func (h *Hub) answer(p *peer, what notice, offset uint64) {
-	_ = h.o.Send(p.out.to, &wire.Message{Kind: wire.Notice, Method: uint8(what), ID: offset})
+	_ = h.transmit(p.out.to, p.out.third(), &wire.Message{Kind: wire.Notice, Method: uint8(what), ID: offset})
 }
 
 // Receive processes a wire.Notice.
 func (h *Hub) Receive(from ring.NodeID, m *wire.Message) {
-	p, what := h.peer(from), notice(m.Method)
+	if what := notice(m.Method); what == noticePassOn || what == noticePassed {
+		h.receiveWrapped(from, m)
+		return
+	}
+	p := h.peer(from)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	switch what {
-	case noticeAck:
-		if p.out.acknowledged(m.ID) {
+	h.receive(p, notice(m.Method), m.ID, m.Body)
+}
+
+// receive processes a message of a node. The caller holds p.mu.
+func (h *Hub) receive(p *peer, what notice, offset uint64, body []byte) {
+	switch {
+	case what == noticeAck:
+		if p.out.acknowledged(offset) {
 			h.Flushed() // until now the node may not have reported its writes
 		}
+		h.mu.RLock()
+		defer h.mu.RUnlock()
+		h.closeDoubted(p)
 		return
-	case noticeRestart:
+	case what == noticeRestart:
 		h.mu.RLock()
 		defer h.mu.RUnlock()
 		p.out.begin(false)
 		return
-	case noticeBegin:
-		p.expected, p.partial = m.ID, nil
+	case p.expected != 0 && p.heard.isOvertaken(what, offset, body):
+		return
+	case what == noticeBegin:
+		p.expected, p.partial = offset, nil
+		h.hearBeginning(p, offset, body)
 	}
-	if m.ID != p.expected || len(p.partial) > maxBehind {
+	if offset != p.expected || len(p.partial) > maxBehind {
 		p.expected, p.partial = 0, nil
 		if time.Since(p.restarted) >= checkEvery {
 			p.restarted = time.Now()
@@ -114,15 +143,15 @@ func (h *Hub) Receive(from ring.NodeID, m *wire.Message) {
 		}
 		return
 	}
-	p.expected += uint64(len(m.Body)) + messageSize
+	p.expected += uint64(len(body)) + messageSize
 	switch {
 	case what == noticePart:
-		p.partial = append(p.partial, m.Body...)
+		p.partial = append(p.partial, body...)
 	case p.partial != nil:
-		h.process(p, what, append(p.partial, m.Body...))
+		h.process(p, what, append(p.partial, body...))
 		p.partial = nil
 	default:
-		h.process(p, what, m.Body)
+		h.process(p, what, body)
 	}
 }
 
@@ -142,14 +171,26 @@ func (h *Hub) process(p *peer, what notice, body []byte) {
 		defer h.mu.Unlock()
 		if h.learn(p, body, what == noticeSnapshot); what == noticeSnapshot {
 			h.reportMissed(p)
-			p.known = true
+			if p.known = true; h.Acquaintance() != Met {
+				p.out.met = p.heard.process
+			}
 			h.meet(p)
+			h.closeDoubted(p)
+		}
+	case noticeLastMessages:
+		h.closeBehind(p, body)
+		p.heard.upTo = p.expected
+	case noticeReported:
+		if h.o.Reported != nil {
+			h.o.Reported(body)
 		}
 	case noticeMessage:
+		p.heard.upTo = p.expected
 		if kind, channel := Kind(r.Uvarint()), r.Bytes(); !r.Failed() && (kind == Channel || kind == Shard) {
 			h.publish(kind, channel, r.Rest(), false)
 		}
 	case noticeNumbered:
+		p.heard.upTo = p.expected
 		if number, kind, channel := r.LittleUint64(), Kind(r.Uvarint()), r.Bytes(); !r.Failed() && (kind == Channel || kind == Shard) {
 			h.deliverOnce(number, kind, channel, r.Rest())
 		}

@@ -13,7 +13,7 @@ import (
 
 func TestPinnedNotices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, n := pinned.Open(t), newNetwork(t, 2)
+		p, n := pinned.Open(t), new(network).start(t, 2)
 		a, b := n.hubs[0], n.hubs[1]
 		a.o.EndTurn = func() {}
 		step := func(name string, do func()) {

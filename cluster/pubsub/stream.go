@@ -1,7 +1,6 @@
 package pubsub
 
 import (
-	"encoding/binary"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,7 +36,9 @@ const (
 type stream struct {
 	hub    *Hub
 	to     ring.NodeID
-	silent atomic.Bool // changes under mu
+	silent atomic.Bool   // changes under mu
+	via    atomic.Uint64 // see third
+	met    uint64        // the process whose interest arrived before this node served, or 0; guarded by Hub.mu
 
 	mu    sync.Mutex // guards the rest
 	state streamState
@@ -50,6 +51,7 @@ type stream struct {
 	lastProbe           time.Time
 	roundTrip           time.Duration // the shortest on this connection
 	syncs               []pendingSync
+	doubt               doubt
 	congested           bool
 	delayed             []delayedMessage // by age
 	delayedSize         uint64
@@ -60,6 +62,7 @@ type stream struct {
 // pendingSync is a call of Hub.Sync that waits for the answer to a probe.
 type pendingSync struct {
 	offset uint64
+	serial uint64 // see Hub.serial; 0 if no subscriber waits
 	done   func()
 }
 
@@ -81,17 +84,21 @@ func (s *stream) begin(connected bool) {
 // restart sends the whole interest. The caller holds mu and the hub's lock.
 func (s *stream) restart() {
 	s.state = streamOpen
-	s.put(noticeBegin, binary.AppendUvarint(nil, s.hub.started))
+	s.put(noticeBegin, s.beginning())
+	if last := s.lastMessages(); len(last) > 0 && s.hub.o.IsFinal() {
+		s.putParts(noticeLastMessages, last)
+	}
 	s.putParts(noticeSnapshot, s.hub.snapshot())
 	s.begun = s.sent
 	s.probe()
 }
 
-// close ends the stream with its connection.
+// close ends the stream with its connection. The caller holds the hub's lock.
 func (s *stream) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.state, s.delayed, s.delayedSize = streamClosed, nil, 0
+	s.state = streamClosed
+	s.sendDelayed(len(s.delayed))
 	s.settle()
 }
 
@@ -129,8 +136,7 @@ func (s *stream) sendLocked(what notice, fields ...[]byte) {
 		return
 	}
 	if s.state == streamBroken || s.sent-s.acked+uint64(size) > maxBehind {
-		s.state = streamBroken
-		s.hub.Metrics.Dropped.Add(1)
+		s.drop()
 		return
 	}
 	if s.putParts(what, fields...); what == noticeMessage || what == noticeNumbered {
@@ -139,6 +145,32 @@ func (s *stream) sendLocked(what notice, fields ...[]byte) {
 	if s.sent-s.probed >= window/4 {
 		s.probe()
 		s.settle()
+	}
+}
+
+// drop notes that the other node does not get a notice. The caller holds mu.
+func (s *stream) drop() {
+	s.state = streamBroken
+	s.hub.Metrics.Dropped.Add(1)
+}
+
+// putMessage sends a notice with a message, and notes it in those of some interests that the other node has. The caller
+// holds mu and the hub's lock.
+func (s *stream) putMessage(what notice, interests []*remoteInterest, fields ...[]byte) {
+	s.sendLocked(what, fields...)
+	s.noteMessage(interests)
+}
+
+// noteMessage follows the sending of a message, or its drop.
+func (s *stream) noteMessage(interests []*remoteInterest) {
+	last := s.published
+	if s.state != streamOpen {
+		last = s.sent + 1
+	}
+	for _, r := range interests {
+		if &r.peer.out == s {
+			r.lastMessage = last
+		}
 	}
 }
 
@@ -162,9 +194,8 @@ func (s *stream) putParts(what notice, fields ...[]byte) {
 func (s *stream) put(what notice, body []byte) {
 	s.msg.Kind, s.msg.Method, s.msg.ID, s.msg.Body = wire.Notice, uint8(what), s.sent, body
 	s.sent += uint64(len(body)) + messageSize
-	if s.hub.o.Send(s.to, &s.msg) != nil && s.state == streamOpen {
-		s.state = streamBroken
-		s.hub.Metrics.Dropped.Add(1)
+	if s.hub.transmit(s.to, s.third(), &s.msg) != nil && s.state == streamOpen {
+		s.drop()
 	}
 }
 
@@ -178,13 +209,13 @@ func (s *stream) probe() {
 }
 
 // sync calls done once the other node has everything so far, or is not waited for.
-func (s *stream) sync(done func()) {
+func (s *stream) sync(serial uint64, done func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.state == streamOpen && s.probed < s.sent {
 		s.probe()
 	}
-	s.syncs = append(s.syncs, pendingSync{s.sent, done})
+	s.syncs = append(s.syncs, pendingSync{s.sent, serial, done})
 	s.settle()
 }
 
@@ -212,6 +243,7 @@ func (s *stream) acknowledged(offset uint64) (caughtUp bool) {
 func (s *stream) settle() {
 	awaited := s.state == streamOpen && !s.silent.Load()
 	for len(s.syncs) > 0 && (!awaited || s.syncs[0].offset <= s.acked) {
+		s.noteSync(s.syncs[0].serial, s.state == streamOpen && s.syncs[0].offset <= s.acked)
 		s.syncs[0].done()
 		s.syncs[0] = pendingSync{}
 		s.syncs = s.syncs[1:]

@@ -34,6 +34,7 @@ type topic struct {
 	remote []remoteInterest
 
 	subscriptions []*Subscription // of this node
+	serial        uint64          // see Hub.serial
 	queue         list.List       // of this node's *Waiter, the oldest first
 	barriers      []*Barrier
 
@@ -51,6 +52,29 @@ type interest struct {
 type remoteInterest struct {
 	interest
 	peer *peer
+	// lastMessage is the offset after the topic's last message in the stream to that node. If the message was dropped, it
+	// lies beyond all that was sent. The stream's mu guards it, together with the hub's read lock.
+	lastMessage uint64
+}
+
+// outlastsLoss reports whether a node's interest of a kind is kept without a connection; see gap.go.
+func (k Kind) outlastsLoss() bool { return k <= Shard || k == settings }
+
+func (t *topic) appendRemote(dst []*remoteInterest) []*remoteInterest {
+	for i := range t.remote {
+		dst = append(dst, &t.remote[i])
+	}
+	return dst
+}
+
+// interestOf returns the interest of the node to which a stream goes, or nil.
+func (t *topic) interestOf(s *stream) *remoteInterest {
+	for i := range t.remote {
+		if &t.remote[i].peer.out == s {
+			return &t.remote[i]
+		}
+	}
+	return nil
 }
 
 // open returns a topic, and creates it if necessary. The caller holds mu.
@@ -104,9 +128,13 @@ func (h *Hub) setLocal(t *topic, i interest) {
 
 // setRemote changes another node's interest in a topic. The caller holds mu.
 func (h *Hub) setRemote(t *topic, p *peer, i interest) {
-	t.remote = slices.DeleteFunc(t.remote, func(r remoteInterest) bool { return r.peer == p })
-	if i.clients > 0 {
-		t.remote = append(t.remote, remoteInterest{i, p})
+	switch r := t.interestOf(&p.out); {
+	case i.clients <= 0:
+		t.remote = slices.DeleteFunc(t.remote, func(r remoteInterest) bool { return r.peer == p })
+	case r != nil:
+		r.interest = i
+	default:
+		t.remote = append(t.remote, remoteInterest{interest: i, peer: p})
 	}
 	h.lastSince = max(h.lastSince, i.latest)
 	h.wakeFirst(t)
@@ -146,24 +174,30 @@ func (h *Hub) learn(p *peer, b []byte, whole bool) {
 			h.setRemote(t, p, i)
 		}
 	}
-	if !whole {
-		return
+	if whole {
+		h.forget(p, func(t *topic) bool { return named[t] })
 	}
+}
+
+// forget ends the interests of a node, except some. The caller holds mu.
+func (h *Hub) forget(p *peer, stays func(*topic) bool) {
 	for _, topics := range h.topics {
 		for _, t := range topics {
-			if !named[t] {
+			if !stays(t) {
 				h.setRemote(t, p, interest{})
 			}
 		}
 	}
 }
 
-// clients returns the number of interested clients, of this node or of all.
+// clients returns the number of interested clients, of this node or of all that are connected.
 func (t *topic) clients(everywhere bool) int {
 	n := t.local.clients
 	if everywhere {
 		for _, r := range t.remote {
-			n += r.clients
+			if r.peer.connected {
+				n += r.clients
+			}
 		}
 	}
 	return n

@@ -18,8 +18,10 @@ import (
 // the following ones.
 type deadlines struct {
 	// next is, by slot, a Unix millisecond before which nothing is to be done there.
-	next  [ring.Slots]atomic.Int64
-	slots [ring.Slots]dueList
+	next   [ring.Slots]atomic.Int64
+	slots  [ring.Slots]dueList
+	since  expiry       // earlier deadlines are not followed
+	looked atomic.Int64 // when ReportExpired has last begun
 }
 
 const (
@@ -145,6 +147,7 @@ func (r *Replica) ObserveDeadlines(on bool) {
 		return
 	}
 	d, now := new(deadlines), moment{at: expiry(time.Now().UnixMilli())}
+	d.since = now.at
 	for i := range d.slots {
 		d.slots[i].reported, d.slots[i].bound = now, now
 		d.next[i].Store(math.MaxInt64)
@@ -187,13 +190,14 @@ type Due struct {
 	Key       Key
 	Deadline  int64
 	Confirmed bool
+	Stays     bool // it is not reported yet, and is due again in the next call
 }
 
 // dueBatch is how many keys are confirmed together.
 const dueBatch = 1024
 
 // ReportExpired calls Observer.Expired for the keys whose deadlines have passed. It reads the disk. It
-// passes batches of keys to confirm first, which may block and set Confirmed. After each batch it calls
+// passes batches of keys to confirm first, which may block and set Confirmed or Stays. After each batch it calls
 // pace, and stops if that returns false. Keys that cannot be read are not reported. Only one goroutine
 // may call it at a time.
 func (r *Replica) ReportExpired(confirm func([]Due), pace func() bool) (err error) {
@@ -201,6 +205,7 @@ func (r *Replica) ReportExpired(confirm func([]Due), pace func() bool) (err erro
 	if d == nil {
 		return nil
 	}
+	d.looked.Store(int64(now))
 	var slots []ring.Slot
 	for slot := range ring.Slot(ring.Slots) {
 		if d.next[slot].Load() < int64(now) {
@@ -210,10 +215,13 @@ func (r *Replica) ReportExpired(confirm func([]Due), pace func() bool) (err erro
 	var due []Due
 	for _, scans := range [...]bool{false, true} { // one scan at most, so that a slot with many keys does not hold up the others
 		for i, slot := range slots {
-			if scans && d.next[slot].Load() < int64(now) {
+			if scans && d.needsScan(slot, now) {
 				err = cmp.Or(r.scanDue(d, slot, now), err)
+				due = d.appendDue(due, slot, now)
+			} else if !scans {
+				due = d.appendDue(due, slot, now)
 			}
-			if due = d.appendDue(due, slot, now); len(due) < dueBatch && i < len(slots)-1 {
+			if len(due) < dueBatch && i < len(slots)-1 {
 				continue
 			}
 			for batch := range slices.Chunk(due, dueBatch) {
@@ -226,6 +234,25 @@ func (r *Replica) ReportExpired(confirm func([]Due), pace func() bool) (err erro
 		}
 	}
 	return err
+}
+
+// needsScan reports whether a slot may have expired keys that are not listed, and has room for them.
+func (d *deadlines) needsScan(slot ring.Slot, now expiry) (needs bool) {
+	d.edit(slot, func(l *dueList) { needs = l.bound.at < now && len(l.keys) < maxDue/2 })
+	return needs
+}
+
+// ReportedSpan returns the Unix milliseconds [from, to) in which ReportExpired has left no deadline of some slots.
+func (r *Replica) ReportedSpan(first, last ring.Slot) (from, to int64) {
+	d := r.observed.deadlines.Load()
+	if d == nil {
+		return 0, 0
+	}
+	to = d.looked.Load()
+	for slot := int(first); slot <= int(last); slot++ {
+		to = min(to, d.next[slot].Load())
+	}
+	return int64(d.since), to
 }
 
 // appendDue appends the listed keys of a slot that have expired. They stay listed.
@@ -244,6 +271,9 @@ func (r *Replica) reportDue(d *deadlines, due []Due) {
 	s := r.borrow()
 	defer r.giveBack(s)
 	for _, k := range due {
+		if k.Stays {
+			continue
+		}
 		// The record decides: it may have been flushed, or replaced during a scan. A write after
 		// this load takes the key off the list, and reports it.
 		_, err := r.load(s, k.Key, true)

@@ -19,6 +19,7 @@ func brokerSampler(b *push.Broker) admin.Sampler {
 		m := &b.Hub.Metrics
 		emit(admin.Sample{Name: "kvstore_pubsub_delivered_total", Help: "Messages given to subscribers of this node.", Value: float64(m.Delivered.Load())})
 		emit(admin.Sample{Name: "kvstore_pubsub_dropped_total", Help: "Messages and invalidations dropped because another node did not take them.", Value: float64(m.Dropped.Load())})
+		emit(admin.Sample{Name: "kvstore_pubsub_gaps_total", Help: "Subscribers closed because they may have missed a message of another node.", Value: float64(b.ClosedAtGaps())})
 		emit(admin.Sample{Name: "kvstore_tracked_keys", Help: "Keys that clients of this node cache.", Kind: admin.Gauge, Value: float64(b.TableStats().Keys)})
 	}
 }

@@ -18,7 +18,8 @@ type Broker struct {
 	Hub     *pubsub.Hub
 	limit   atomic.Int64
 	feed    feed
-	lagging atomic.Int32 // number of inboxes that are lagging
+	missed  atomic.Uint64 // see ClosedAtGaps
+	lagging atomic.Int32  // number of inboxes that are lagging
 
 	mu      sync.Mutex
 	clients map[uint64]*Client // guarded by mu
@@ -50,6 +51,9 @@ func (b *Broker) Open(id uint64, wake func()) *Client {
 // Congested reports whether publishers should wait for an event loop or a node that has fallen
 // behind. They never wait for a client.
 func (b *Broker) Congested() bool { return b.lagging.Load() > 0 || b.Hub.Congested() }
+
+// ClosedAtGaps returns how many subscribers were closed because they may have missed a message of another node.
+func (b *Broker) ClosedAtGaps() uint64 { return b.missed.Load() }
 
 // Has reports whether a client exists.
 func (b *Broker) Has(id uint64) bool {

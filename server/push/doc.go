@@ -4,7 +4,8 @@
 // A node has one Broker, and each connection a Client. Any goroutine may put an item into a client's
 // inbox. The first item wakes the connection's event loop, which moves the items to its output with
 // Drain. All subscribers of a message share its memory until then. A client whose unread items
-// exceed the limit has Overflowed, and its connection must be closed.
+// exceed the limit IsBroken, and its connection must be closed. So is a subscriber that may have missed a
+// message of another node.
 //
 // # Tracking
 //

@@ -43,10 +43,11 @@ const (
 
 // inbox is the queue of a client's items. Client.mu guards it.
 type inbox struct {
-	items  []item // items[head:] wait
-	head   int
-	queued int // their size
-	state  inboxState
+	items     []item // items[head:] wait
+	head      int
+	queued    int // their size
+	state     inboxState
+	hasMissed bool // it was discarded because a message may not have reached this node
 }
 
 type inboxState uint8
@@ -130,6 +131,13 @@ func (c *Client) Queued() int {
 
 // Overflowed reports whether items were lost because the client reads too slowly.
 func (c *Client) Overflowed() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.state == inboxDiscarded && !c.hasMissed
+}
+
+// IsBroken reports whether items may be lost, for whatever reason. The connection must then be closed.
+func (c *Client) IsBroken() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.state == inboxDiscarded

@@ -34,6 +34,19 @@ func (s *subscription) Encode(channel, payload []byte) []byte {
 // Deliver implements pubsub.Subscriber.
 func (s *subscription) Deliver(encoded []byte) { s.client.put(item{data: encoded, from: s}) }
 
+// Missed implements pubsub.Subscriber.
+func (s *subscription) Missed() {
+	c := s.client
+	c.mu.Lock()
+	if c.state != inboxDiscarded {
+		c.discard()
+		c.hasMissed = true
+		c.broker.missed.Add(1)
+	}
+	c.mu.Unlock()
+	c.wake()
+}
+
 // Subscribe adds a subscription, unless the client has it. The error is pubsub.ErrTooMany.
 func (c *Client) Subscribe(kind pubsub.Kind, name string) (err error) {
 	if c.subscriptions[kind][name] != nil {

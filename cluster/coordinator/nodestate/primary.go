@@ -37,6 +37,16 @@ func (n *Node) WithoutAvoided(v *quorum.View, p ring.Partition, prompt uint64) u
 	return prompt
 }
 
+// IsPrimary reports whether this node is the replica that it takes for the soft primary of a partition in the whole cluster.
+func (n *Node) IsPrimary(v *quorum.View, p ring.Partition) bool {
+	if v.Ring.EffectiveN() == 0 || v.Local[p] < 0 {
+		return false
+	}
+	usable, prompt, unknown := v.Survey(p)
+	member, _ := n.SoftPrimary(v, p, op.Levels{W: op.Quorum, Mode: op.Strict}, usable, prompt&usable, unknown, 0)
+	return member == int(v.Local[p])
+}
+
 // IsFirst reports whether this node is the first replica of a key that can be reached.
 func (n *Node) IsFirst(token ring.Token) bool {
 	v := n.View()

@@ -80,7 +80,7 @@ func (r *ownRead) ReadDone(o *vclock.Object, err error) { r.then(o, err) }
 // ConfirmExpiry reads a quorum, and tells then whether a key has a deadline that has passed here. That is
 // false too if the read fails. No fallback counts: it holds nothing, and would agree with any copy.
 // then must not block. The key is borrowed until it is called.
-func (c *Coordinator) ConfirmExpiry(k replica.Key, deadline int64, then func(confirmed bool)) {
+func (c *Coordinator) ConfirmExpiry(k replica.Key, deadline int64, then func(confirmed bool, err error)) {
 	levels, timeout := c.node.LevelsAndTimeout(op.Levels{}, false)
 	level := op.Quorum
 	if levels.R == op.LocalOne || levels.R == op.LocalQuorum {
@@ -91,6 +91,6 @@ func (c *Coordinator) ConfirmExpiry(k replica.Key, deadline int64, then func(con
 		if err == nil {
 			_, shown = o.Shown()
 		}
-		then(shown == deadline)
+		then(shown == deadline, err)
 	})
 }

@@ -1,0 +1,124 @@
+package node
+
+import (
+	"maps"
+	"math/bits"
+	"slices"
+	"sync"
+	"time"
+
+	"kvstore/cluster/node/expiry"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+)
+
+const (
+	// expireEvery is how often a node looks for expired keys while they are wanted.
+	expireEvery = 100 * time.Millisecond
+	// confirmFor is how long after its deadline a node tries to get a quorum for a key. It bounds the work in an outage.
+	confirmFor = 30 * time.Second
+)
+
+// Expired implements replica.Observer. Caches are told without a confirmation, so one replica suffices.
+func (s *notices) Expired(k replica.Key, confirmed bool) {
+	if v := s.n.state.View(); confirmed || v != nil && s.n.state.IsPrimary(v, v.Ring.PartitionOf(k.Token)) {
+		s.Hub.Expired(k, confirmed)
+	}
+}
+
+// dutyFor returns what this node does with a key that is due; see package expiry.
+func (s *notices) dutyFor(d *replica.Due, now time.Time) expiry.Duty {
+	v := s.n.state.View()
+	if v == nil {
+		return expiry.Strike
+	}
+	p := v.Ring.PartitionOf(d.Key.Token)
+	isPrimary := s.n.state.IsPrimary(v, p)
+	switch duty := s.reported.Duty(d.Key.Token.Slot(), d.Deadline, isPrimary, now); {
+	case !isPrimary && !s.n.AllSpeak(gapProtocol):
+		return expiry.Strike
+	case v.Leaving && duty == expiry.Report: // its events might not leave any more
+		return expiry.Wait
+	default:
+		return duty
+	}
+}
+
+// confirm asks other replicas about the keys that this node has to report.
+func (s *notices) confirm(due []replica.Due) {
+	var reads sync.WaitGroup
+	now := time.Now()
+	for i := range due {
+		switch d := &due[i]; s.dutyFor(d, now) {
+		case expiry.Wait:
+			d.Stays = true
+		case expiry.Report:
+			if !s.ReportsExpired() {
+				d.Confirmed = true // for caches only
+				continue
+			}
+			reads.Add(1)
+			s.n.coord.ConfirmExpiry(d.Key, d.Deadline, func(confirmed bool, err error) {
+				d.Confirmed, d.Stays = confirmed, err != nil && now.Sub(time.UnixMilli(d.Deadline)) < confirmFor
+				if d.Stays {
+					s.Hub.Expired(d.Key, false)
+				}
+				reads.Done()
+			})
+		}
+	}
+	s.n.EndTurn()
+	reads.Wait()
+}
+
+// tellReported tells the other replicas of this node's partitions how far it has got.
+func (s *notices) tellReported() {
+	v := s.n.state.View()
+	if v == nil || !s.n.AllSpeak(gapProtocol) {
+		return
+	}
+	spans := make(map[ring.NodeID][]byte)
+	for p := range ring.Partition(v.Ring.Q) {
+		if !s.n.state.IsPrimary(v, p) {
+			continue
+		}
+		var span expiry.Span
+		span.First, span.Last = v.Ring.SlotRange(p)
+		span.From, span.To = s.n.replica.ReportedSpan(span.First, span.Last)
+		for others := v.Placements[p].Writers() &^ (1 << v.Local[p]); others != 0; others &= others - 1 {
+			id := v.IDAt(p, bits.TrailingZeros64(others))
+			spans[id] = span.Append(spans[id])
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(spans)) {
+		s.TellReported(id, spans[id])
+	}
+}
+
+// reportExpired reports expired keys until the node ends.
+func (s *notices) reportExpired() {
+	n := s.n
+	for {
+		var due <-chan time.Time
+		wanted := s.wanted
+		if s.deadlines.Load() {
+			due, wanted = time.After(expireEvery), nil
+		}
+		select {
+		case <-n.work.Done():
+			return
+		case <-wanted:
+		case <-due:
+		}
+		err := n.replica.ReportExpired(s.confirm, func() bool {
+			s.tellReported()
+			for n.EndTurn(); s.Congested() && n.work.Err() == nil; {
+				time.Sleep(time.Millisecond)
+			}
+			return n.work.Err() == nil
+		})
+		if n.work.Jobs.Note("reporting expired keys", err); err != nil {
+			n.log.Warn().Err(err).Msg("some expired keys are not reported")
+		}
+	}
+}

@@ -1,0 +1,244 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"kvstore/cluster/op"
+)
+
+var gapSeeds = flag.Uint64("gaps", 1, "how many seeds TestSubscriberGetsAllOrIsClosed runs, from -seed on")
+
+// audience has subscribers at all machines, which come back when they are closed, and the messages that they are owed.
+type audience struct {
+	s      *scene
+	all    []*hearer
+	sent   int
+	isOver bool
+}
+
+// hearer is one connection with one subscription.
+type hearer struct {
+	at          *process
+	topic       string
+	isConfirmed bool
+	isClosed    bool
+	got         map[string]int
+	owed        map[string]bool
+}
+
+// subscriptions has a command for each kind of topic, with a command that publishes # there.
+var subscriptions = map[string]string{
+	"subscribe news":                "publish news #",
+	"psubscribe p*":                 "publish pattern #",
+	"ssubscribe shard":              "spublish shard #",
+	"subscribe script":              `eval "redis.call('incr', KEYS[1]) return redis.call('publish', 'script', ARGV[1])" 1 n #`,
+	"subscribe __keyevent@0__:sadd": "sadd # member",
+	"subscribe quiet":               "",
+}
+
+func (a *audience) subscribe(m *machine, subscription string) {
+	if m.process == nil || m.process.frontend == nil {
+		a.s.loop.after(100*time.Millisecond, func() { a.subscribe(m, subscription) })
+		return
+	}
+	h := &hearer{at: m.process, topic: subscription, got: map[string]int{}, owed: map[string]bool{}}
+	a.all = append(a.all, h)
+	f := m.process.frontend
+	f.loops.all[0].open(f.events, func(b []byte) {
+		b = slices.Clone(b)
+		a.s.loop.after(clientLatency, func() { h.receive(b) })
+	}, func() {
+		a.s.loop.after(10*time.Millisecond, func() {
+			if h.isClosed = true; !a.isOver {
+				a.subscribe(m, subscription)
+			}
+		})
+	}).receive([]byte(subscription + "\r\n"))
+}
+
+func (h *hearer) receive(b []byte) {
+	for len(b) > 0 {
+		n, reply := redcon.ReadNextRESP(b)
+		if b = b[n:]; lastOf(reply).Type == redcon.Integer {
+			h.isConfirmed = true
+		} else {
+			h.got[lastOf(reply).String()]++
+		}
+	}
+}
+
+// publish sends a message to a topic at a machine. Once that is acknowledged, the present subscribers are owed it.
+func (a *audience) publish(m *machine, subscription string) {
+	if m.process == nil || m.process.frontend == nil || subscriptions[subscription] == "" {
+		return
+	}
+	a.sent++
+	message, l := fmt.Sprint("m", a.sent), a.s.listen(m.index)
+	hearers := slices.DeleteFunc(slices.Clone(a.all), func(h *hearer) bool { return h.topic != subscription || !h.isConfirmed })
+	l.send(strings.ReplaceAll(subscriptions[subscription], "#", message), func(reply redcon.RESP) {
+		if l.socket.leave(); reply.Type != redcon.Error {
+			for _, h := range hearers {
+				h.owed[message] = true
+			}
+		}
+	})
+}
+
+// talk publishes at all machines for some time.
+func (a *audience) talk(random *rand.Rand, length time.Duration) {
+	topics := slices.Sorted(maps.Keys(subscriptions))
+	for end := time.Now().Add(length); time.Now().Before(end); a.s.runFor(60 * time.Millisecond) {
+		a.publish(a.s.machines[random.IntN(len(a.s.machines))], topics[random.IntN(len(topics))])
+	}
+}
+
+// check is the invariant: a subscriber that is still connected has each message once. It returns the closed ones.
+func (a *audience) check(when string) (closed []*hearer) {
+	for _, h := range a.all {
+		if h.isClosed {
+			closed = append(closed, h)
+			continue
+		}
+		for message := range h.owed {
+			if h.got[message] != 1 {
+				a.s.t.Errorf("%s: after %q a client has got %s %d times", when, h.topic, message, h.got[message])
+			}
+		}
+		clear(h.owed)
+	}
+	a.all = slices.DeleteFunc(a.all, func(h *hearer) bool { return h.isClosed })
+	return closed
+}
+
+// inAudienceScene runs a scene in which each machine has each subscription.
+func inAudienceScene(t *testing.T, seed uint64, act func(a *audience, random *rand.Rand)) {
+	runScene(t, func(c *Config) {
+		c.Seed, c.Machines, c.Pipeliners, c.Loops, c.Events = seed, 3+2*int(seed/2%2), 1, 2, "Esx"
+		if c.Redis, c.StrictOnly = seed%2 == 1, seed%2 == 1; !c.Redis {
+			c.Mode = op.Sloppy
+		}
+	}, func(s *scene) {
+		s.awaitSettled()
+		a := &audience{s: s}
+		for _, m := range s.machines {
+			for _, subscription := range slices.Sorted(maps.Keys(subscriptions)) {
+				a.subscribe(m, subscription)
+			}
+		}
+		s.runFor(time.Second)
+		act(a, rand.New(rand.NewPCG(seed, 2)))
+		a.isOver = true
+	})
+}
+
+func TestSubscriberGetsAllOrIsClosed(t *testing.T) {
+	for seed := *fromSeed; seed < *fromSeed+*gapSeeds; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			inAudienceScene(t, seed, func(a *audience, random *rand.Rand) {
+				for _, fault := range []Fault{Pause, Between, OneWay, Cut, Isolate} {
+					strike := Strike{Fault: fault, Machine: random.IntN(len(a.s.machines)), Draw: random.Uint64()}
+					strike.Length = time.Duration(500+random.IntN(5000)) * time.Millisecond
+					a.s.strike(strike)
+					a.talk(random, strike.Length+time.Second)
+					a.s.awaitWhole("to be whole")
+					a.s.runFor(3 * time.Second)
+					for _, h := range a.check(fmt.Sprint(fault, " for ", strike.Length)) {
+						if mayBeCutOff := fault == Isolate; subscriptions[h.topic] == "" && !mayBeCutOff {
+							a.s.t.Errorf("%v has closed a subscriber of a channel without messages", fault)
+						}
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestSubscribersHearAcrossACutLink(t *testing.T) {
+	inAudienceScene(t, 1, func(a *audience, random *rand.Rand) {
+		a.s.separate(0, 1)
+		a.talk(random, 4*time.Second)
+		a.s.runFor(2 * time.Second)
+		a.check("at the cut")
+		a.talk(random, 5*time.Second)
+		a.s.runFor(2 * time.Second)
+		if closed := a.check("during the cut"); len(closed) > 0 {
+			a.s.t.Errorf("%d subscribers are closed although the cut is old", len(closed))
+		}
+		a.s.heal()
+	})
+}
+
+func TestDeadNodeClosesNoSubscriberElsewhere(t *testing.T) {
+	inAudienceScene(t, 1, func(a *audience, random *rand.Rand) {
+		m := a.s.machines[0]
+		a.all = slices.DeleteFunc(a.all, func(h *hearer) bool { return h.at == m.process })
+		dead := m.process
+		m.kill()
+		a.subscribe(a.s.machines[1], "subscribe late")
+		a.talk(random, 5*time.Second)
+		m.start()
+		a.s.awaitWhole("to be whole")
+		a.talk(random, 2*time.Second)
+		a.s.runFor(2 * time.Second)
+		if closed := slices.DeleteFunc(a.check("after a restart"), func(h *hearer) bool { return h.at == dead }); len(closed) > 0 {
+			a.s.t.Errorf("%d subscribers are closed", len(closed))
+		}
+	})
+}
+
+// Keys expire all the time while nodes restart in order, and while one joins. Some are written while a replica is away.
+func TestPlannedChangesLoseNoExpiry(t *testing.T) {
+	for _, isRedis := range []bool{true, false} {
+		t.Run(fmt.Sprint("redis ", isRedis), func(t *testing.T) {
+			runScene(t, func(c *Config) {
+				c.Seed, c.Machines, c.Members, c.Pipeliners, c.Loops, c.Events, c.Partitions = *fromSeed, 4, 3, 1, 2, "Ex", 8
+				if c.Redis, c.StrictOnly = isRedis, isRedis; !isRedis {
+					c.Mode = op.Sloppy
+				}
+			}, (*scene).expireThroughChanges)
+		})
+	}
+}
+
+func (s *scene) expireThroughChanges() {
+	s.awaitSettled()
+	heard, writer := map[string]int{}, s.listen(0)
+	s.subscribe(s.machines[0], "__keyevent@0__:expired", func(_, key string) { heard[key]++ })
+	s.runFor(time.Second)
+	var written []string
+	for _, strike := range []Strike{{Fault: Restart, Machine: 1}, {Fault: Restart, Machine: 2}, {Fault: Join, Machine: 3}} {
+		strike.Length = 2 * time.Second
+		s.loop.after(2*time.Second, func() { s.strike(strike) })
+		for i := range 250 {
+			key := fmt.Sprint("e", strike.Machine, ":", i)
+			writer.send("set "+key+" x px 1500", func(reply redcon.RESP) {
+				if reply.Type != redcon.Error {
+					written = append(written, key)
+				}
+			})
+			s.runFor(30 * time.Millisecond)
+		}
+		s.awaitWhole("to be whole")
+	}
+	s.runFor(10 * time.Second)
+	repeats := 0
+	lost := slices.DeleteFunc(slices.Clone(written), func(key string) bool {
+		repeats += max(heard[key]-1, 0)
+		return heard[key] > 0
+	})
+	if s.t.Logf("%d keys, %d repeats", len(written), repeats); len(lost) > 0 || repeats > len(written)/10 {
+		s.t.Errorf("%d of %d keys have had no event: %.10q", len(lost), len(written), lost)
+	}
+	if members := len(s.machines[0].up().Ring().Members); members != 4 {
+		s.t.Errorf("the ring has %d members", members)
+	}
+}
