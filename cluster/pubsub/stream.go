@@ -44,7 +44,7 @@ type stream struct {
 	state streamState
 	// Offsets: the end of the last message, of the last probe, and of the last answered probe.
 	sent, probed, acked uint64
-	published           uint64    // the end of the last message for subscribers
+	published           uint64    // the end of the last message for subscribers; check probes for it, so that its loss shows
 	redirected          uint64    // the end of the last noticeRedirected; check probes for it, because no turn may follow it
 	begun               uint64    // the end of the last snapshot
 	asked               time.Time // since when an answer is due
@@ -268,7 +268,7 @@ func (s *stream) check(probe bool) (sent bool) {
 	case s.state == streamClosed:
 	case s.state == streamBroken && s.acked == s.sent:
 		s.restart()
-	case s.state == streamBroken, s.acked < max(s.probed, s.redirected), probe:
+	case s.state == streamBroken, s.acked < max(s.probed, s.redirected, s.published), probe:
 		s.probe()
 		s.silent.Store(time.Since(s.asked) >= silentAfter)
 		s.settle()
