@@ -26,15 +26,14 @@ func (s *notices) Expired(k replica.Key, confirmed bool) {
 	}
 }
 
-// dutyFor returns what this node does with a key that is due; see package expiry.
-func (s *notices) dutyFor(d *replica.Due, now time.Time) expiry.Duty {
+// dutyFor returns what this node does with a deadline that has passed; see package expiry.
+func (s *notices) dutyFor(slot ring.Slot, deadline int64, now time.Time) expiry.Duty {
 	v := s.n.state.View()
 	if v == nil {
 		return expiry.Strike
 	}
-	p := v.Ring.PartitionOf(d.Key.Token)
-	isPrimary := s.n.state.IsPrimary(v, p)
-	switch duty := s.reported.Duty(d.Key.Token.Slot(), d.Deadline, isPrimary, now); {
+	isPrimary := s.n.state.IsPrimary(v, v.Ring.OfSlot(slot))
+	switch duty := s.reported.Duty(slot, deadline, isPrimary, now); {
 	case !isPrimary && !s.n.AllSpeak(gapProtocol):
 		return expiry.Strike
 	case v.Leaving && duty == expiry.Report: // its events might not leave any more
@@ -44,12 +43,17 @@ func (s *notices) dutyFor(d *replica.Due, now time.Time) expiry.Duty {
 	}
 }
 
-// confirm asks other replicas about the keys that this node has to report.
-func (s *notices) confirm(due []replica.Due) {
+// Waits implements replica.Reporter.
+func (s *notices) Waits(slot ring.Slot, deadline int64) bool {
+	return s.dutyFor(slot, deadline, time.Now()) == expiry.Wait
+}
+
+// Confirm implements replica.Reporter. It asks other replicas about the keys that this node has to report.
+func (s *notices) Confirm(due []replica.Due) {
 	var reads sync.WaitGroup
 	now := time.Now()
 	for i := range due {
-		switch d := &due[i]; s.dutyFor(d, now) {
+		switch d := &due[i]; s.dutyFor(d.Key.Token.Slot(), d.Deadline, now) {
 		case expiry.Wait:
 			d.Stays = true
 		case expiry.Report:
@@ -69,6 +73,15 @@ func (s *notices) confirm(due []replica.Due) {
 	}
 	s.n.EndTurn()
 	reads.Wait()
+}
+
+// Pace implements replica.Reporter.
+func (s *notices) Pace() bool {
+	s.tellReported()
+	for s.n.EndTurn(); s.Congested() && s.n.work.Err() == nil; {
+		time.Sleep(time.Millisecond)
+	}
+	return s.n.work.Err() == nil
 }
 
 // tellReported tells the other replicas of this node's partitions how far it has got.
@@ -110,13 +123,7 @@ func (s *notices) reportExpired() {
 		case <-wanted:
 		case <-due:
 		}
-		err := n.replica.ReportExpired(s.confirm, func() bool {
-			s.tellReported()
-			for n.EndTurn(); s.Congested() && n.work.Err() == nil; {
-				time.Sleep(time.Millisecond)
-			}
-			return n.work.Err() == nil
-		})
+		err := n.replica.ReportExpired(s)
 		if n.work.Jobs.Note("reporting expired keys", err); err != nil {
 			n.log.Warn().Err(err).Msg("some expired keys are not reported")
 		}

@@ -196,11 +196,19 @@ type Due struct {
 // dueBatch is how many keys are confirmed together.
 const dueBatch = 1024
 
-// ReportExpired calls Observer.Expired for the keys whose deadlines have passed. It reads the disk. It
-// passes batches of keys to confirm first, which may block and set Confirmed or Stays. After each batch it calls
-// pace, and stops if that returns false. Keys that cannot be read are not reported. Only one goroutine
-// may call it at a time.
-func (r *Replica) ReportExpired(confirm func([]Due), pace func() bool) (err error) {
+// Reporter takes the keys whose deadlines have passed.
+type Reporter interface {
+	// Waits reports whether a slot is left for a later call. No key in it has an earlier deadline.
+	Waits(slot ring.Slot, deadline int64) bool
+	// Confirm takes a batch of keys. It may block, and set Confirmed or Stays.
+	Confirm([]Due)
+	// Pace follows each advance of ReportedSpan. After false nothing more is reported.
+	Pace() bool
+}
+
+// ReportExpired passes the keys whose deadlines have passed to a reporter, and then to Observer.Expired. It reads the
+// disk. Keys that cannot be read are not reported. Only one goroutine may call it at a time.
+func (r *Replica) ReportExpired(to Reporter) (err error) {
 	d, now := r.observed.deadlines.Load(), expiry(time.Now().UnixMilli())
 	if d == nil {
 		return nil
@@ -208,7 +216,7 @@ func (r *Replica) ReportExpired(confirm func([]Due), pace func() bool) (err erro
 	d.looked.Store(int64(now))
 	var slots []ring.Slot
 	for slot := range ring.Slot(ring.Slots) {
-		if d.next[slot].Load() < int64(now) {
+		if next := d.next[slot].Load(); next < int64(now) && !to.Waits(slot, next) {
 			slots = append(slots, slot)
 		}
 	}
@@ -225,13 +233,16 @@ func (r *Replica) ReportExpired(confirm func([]Due), pace func() bool) (err erro
 				continue
 			}
 			for batch := range slices.Chunk(due, dueBatch) {
-				confirm(batch)
-				if r.reportDue(d, batch); !pace() {
+				to.Confirm(batch)
+				if r.reportDue(d, batch); !to.Pace() {
 					return err
 				}
 			}
 			due = due[:0]
 		}
+	}
+	if len(slots) > 0 { // a scan that finds nothing advances the span too
+		to.Pace()
 	}
 	return err
 }

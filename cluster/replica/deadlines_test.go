@@ -61,8 +61,12 @@ func TestEachExpiryIsReportedOnce(t *testing.T) {
 					}
 				}
 				write(minDue)
-				if err := r.ReportExpired(func([]Due) {}, func() bool { return true }); err != nil || !maps.Equal(got, want) {
+				reporter := &spanReporter{r: r}
+				if err := r.ReportExpired(reporter); err != nil || !maps.Equal(got, want) {
 					t.Fatalf("seed %d: %v\n got %v\nwant %v", seed, err, got, want)
+				}
+				if _, to := r.ReportedSpan(0, ring.Slots-1); reporter.told != 0 && reporter.told != to {
+					t.Fatalf("seed %d: the span ends at %d, and the reporter has seen %d", seed, to, reporter.told)
 				}
 				if listed := len(r.observed.deadlines.Load().slots[ring.SlotOf([]byte("slot"))].keys); listed > len(living)/2 {
 					t.Fatalf("seed %d: %d of %d keys are in memory", seed, listed, len(living))
@@ -70,4 +74,44 @@ func TestEachExpiryIsReportedOnce(t *testing.T) {
 			}
 		})
 	}
+}
+
+// spanReporter notes the end of the span at each Pace.
+type spanReporter struct {
+	r    *Replica
+	told int64
+}
+
+func (*spanReporter) Waits(ring.Slot, int64) bool { return false }
+func (*spanReporter) Confirm([]Due)               {}
+
+func (s *spanReporter) Pace() bool {
+	_, s.told = s.r.ReportedSpan(0, ring.Slots-1)
+	return true
+}
+
+// The keys that a slot has listed get longer lives, so its scan at their old deadline finds nothing.
+func TestReporterHearsOfAScanWithoutKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := New(newDisk(), Options{})
+		defer r.Close()
+		r.SetObserver(expiries{})
+		r.ObserveDeadlines(true)
+		for _, life := range []time.Duration{time.Minute, time.Hour} {
+			for i := range 2 * minDue {
+				name := fmt.Appendf(nil, "{slot}%d", i)
+				key := Key{Token: ring.TokenOf(0, name), Name: name}
+				r.Do(&setUntil{change: change{key: key, done: func(error) {}}, deadline: time.Now().Add(life).UnixMilli()})
+			}
+			time.Sleep(time.Second)
+			if err := r.ReportExpired(&spanReporter{r: r}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(2 * time.Minute)
+		reporter := &spanReporter{r: r}
+		if err := r.ReportExpired(reporter); err != nil || reporter.told != time.Now().UnixMilli() {
+			t.Errorf("the reporter has seen a span up to %d: %v", reporter.told, err)
+		}
+	})
 }
