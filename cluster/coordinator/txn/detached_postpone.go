@@ -32,16 +32,17 @@ func (d *detached) postpone(s *op.Step, token ring.Token) bool {
 
 // runHere runs the postponed steps, and then others.
 func (d *detached) runHere(steps []*op.Step) error {
+	if len(d.postponed) == 0 { // the reader would be allocated
+		return d.local.runClaimed(steps, nil)
+	}
 	var earlier []*op.Step
 	for r := codec.NewReader(d.postponed); r.More(); {
 		if earlier = append(earlier, message.ReadStep(&r, d.c.node.Options.Ops)); r.Failed() {
 			return wire.ErrMalformed
 		}
 	}
-	if d.postponed = nil; len(earlier) > 0 {
-		steps = append(earlier, steps...)
-	}
-	if err := d.local.runClaimed(steps, nil); err != nil {
+	d.postponed = nil
+	if err := d.local.runClaimed(append(earlier, steps...), nil); err != nil {
 		return err
 	}
 	for _, s := range earlier {
