@@ -30,7 +30,7 @@ const (
 	longReplyEnds     excuse = "A long reply ends with a closed connection"
 	collectionLags    excuse = "A large collection gives `NOQUORUM`"
 	sideWithoutQuorum excuse = "Requests get `NOQUORUM`, and write nothing"
-	messagesGetLost   excuse = "[Pub/Sub messages and keyspace events]"
+	messagesGetLost   excuse = "Its last [Pub/Sub messages and keyspace events]"
 	modesMix          excuse = "A client uses a [strict key]"
 )
 
