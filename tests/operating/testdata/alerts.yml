@@ -271,3 +271,16 @@ tests:
           - {labels: '{alertname="KvstoreFewPartitions", job="kvstore", severity="warning"}', value: 1}
           - {labels: '{alertname="KvstoreClientsWait", job="kvstore", severity="info"}', value: 1}
           - {labels: '{alertname="KvstoreScriptsWait", job="kvstore", severity="info"}', value: 1}
+
+  - name: the keys of one node outgrow its memory
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kvstore", instance="n1"}', values: 1+0x70}
+      - {series: 'kvstore_storage_levels_over_memory{job="kvstore", instance="n1"}', values: 1.2+0x70}
+      - {series: 'kvstore_storage_levels_over_memory{job="kvstore", instance="n2"}', values: 0.9+0x70}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 55m, exp_samples: []}
+      - expr: *firing
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{alertname="KvstoreKeysOutgrowMemory", job="kvstore", severity="warning"}', value: 1}
