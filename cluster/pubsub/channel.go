@@ -91,6 +91,9 @@ func (h *Hub) publishExcept(e Envelope, kind Kind, channel, payload []byte, ever
 			interests = t.appendRemote(interests)
 		}
 	}
+	if everywhere {
+		h.publishing.note()
+	}
 	for i, r := range interests {
 		isRepeated := slices.ContainsFunc(interests[:i], func(earlier *remoteInterest) bool { return earlier.peer == r.peer })
 		if !isRepeated && !e.has(r.peer.out.to) {

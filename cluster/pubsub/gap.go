@@ -2,6 +2,8 @@ package pubsub
 
 import (
 	"encoding/binary"
+	"math"
+	"sync/atomic"
 	"time"
 
 	"kvstore/cluster/internal/codec"
@@ -12,7 +14,7 @@ import (
 //   - It was lost or dropped. A sender keeps the interest of a node without a connection, and notes where in the stream
 //     each topic's last message lies. When the stream begins anew, the receiver compares that with what has arrived.
 //   - Its sender did not know the topic, because Sync has not waited for that node. The receiver doubts such topics, and
-//     closes their subscribers once the sender has caught up.
+//     closes their subscribers once the sender has caught up, unless that has published nothing meanwhile.
 //
 // A process that has ended tells nothing, and its successor has met this node before it served. So a death closes nobody.
 
@@ -24,10 +26,11 @@ const stillMeets = 1
 
 // hearing is what has arrived from another process. peer.mu guards it.
 type hearing struct {
-	process  uint64 // see Hub.started
-	begun    uint64 // the offset of its last noticeBegin
-	upTo     uint64 // each message before this offset has arrived, or its subscribers are closed
-	isWarned bool   // it has told that it has served without knowing this process
+	process   uint64    // see Hub.started
+	begun     uint64    // the offset of its last noticeBegin
+	upTo      uint64    // each message before this offset has arrived, or its subscribers are closed
+	published time.Time // it has published nothing from then to its last noticeAck; zero if it never has
+	isWarned  bool      // it has told that it has served without knowing this process
 }
 
 // isOvertaken reports whether a message of the process belongs to a stream before its last one. A new connection is
@@ -40,7 +43,8 @@ func (g *hearing) isOvertaken(what notice, offset uint64, body []byte) bool {
 // doubt has the topics of this node that another one may have learnt too late: those with a serial in (known, upTo].
 type doubt struct {
 	known, upTo uint64
-	ends        uint64 // the other node has them all once it has acknowledged this offset
+	since       time.Time // of the first of them; zero if any time counts
+	ends        uint64    // the other node has them all once it has acknowledged this offset
 }
 
 // beginning returns the body of a noticeBegin. The caller holds the hub's lock.
@@ -66,7 +70,7 @@ func (h *Hub) hearBeginning(p *peer, offset uint64, body []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if process != p.heard.process {
-		p.heard, s.doubt = hearing{process: process}, doubt{known: h.serial}
+		p.heard, s.doubt = hearing{process: process, published: p.heard.published}, doubt{known: h.serial}
 	}
 	if p.heard.begun = offset; !r.More() { // before the upgrade is final it tells nothing, and afterwards nothing new
 		p.heard.isWarned = true
@@ -102,14 +106,65 @@ func (h *Hub) closeBehind(p *peer, body []byte) {
 	}
 }
 
-// noteSync follows a Sync that has come after the topic with a serial. The caller holds mu.
-func (s *stream) noteSync(serial uint64, isAcknowledged bool) {
-	switch d := &s.doubt; {
-	case serial <= max(d.known, d.upTo):
-	case isAcknowledged && d.upTo <= d.known:
-		d.known = serial
+// noteSync follows the end of a Sync. The caller holds mu.
+func (s *stream) noteSync(ended *pendingSync) {
+	d, isAcknowledged := &s.doubt, s.state == streamOpen && ended.offset <= s.acked
+	switch isFirst := d.upTo <= d.known; {
+	case ended.serial <= max(d.known, d.upTo):
+	case isAcknowledged && isFirst:
+		d.known = ended.serial
+	case isFirst:
+		d.upTo, d.ends, d.since = ended.serial, s.sent, ended.began
 	case !isAcknowledged:
-		d.upTo, d.ends = serial, s.sent
+		d.upTo, d.ends = ended.serial, s.sent
+	}
+}
+
+// publishing tells about when this node has last published anything. A message pays no clock for that.
+type publishing struct {
+	isRecent atomic.Bool  // since the last look
+	seen     atomic.Int64 // when a look has last found that, in nanoseconds after the hub's start; 0 if none has
+}
+
+func (p *publishing) note() {
+	if !p.isRecent.Load() {
+		p.isRecent.Store(true)
+	}
+}
+
+// lookAtPublishing is called at each check.
+func (h *Hub) lookAtPublishing() {
+	if p := &h.publishing; p.isRecent.Load() {
+		p.seen.Store(math.MaxInt64) // for those who ask meanwhile
+		p.isRecent.Store(false)
+		p.seen.Store(int64(time.Since(h.made)) + 1)
+	}
+}
+
+// quiet returns the body of a noticeAck: 0 if this node has never published, or 1 + the nanoseconds for which it has not.
+func (h *Hub) quiet() []byte {
+	p, quiet := &h.publishing, int64(0)
+	if !h.o.IsFinal() {
+		return nil
+	}
+	if p.isRecent.Load() {
+		quiet = 1
+	} else if seen := p.seen.Load(); seen > 0 {
+		quiet = 1 + max(int64(time.Since(h.made))-seen, 0)
+	}
+	return binary.AppendUvarint(nil, uint64(quiet))
+}
+
+// hearQuiet takes the body of a noticeAck.
+func (g *hearing) hearQuiet(body []byte) {
+	r := codec.NewReader(body)
+	switch quiet := r.Uvarint(); {
+	case r.Failed():
+		g.published = time.Now()
+	case quiet == 0:
+		g.published = time.Time{}
+	default:
+		g.published = time.Now().Add(-time.Duration(quiet - 1))
 	}
 }
 
@@ -123,21 +178,26 @@ func (s *stream) takeDoubt() (d doubt) {
 	return d
 }
 
-// closeDoubted closes the subscribers of the topics that a node has just learnt too late. The caller holds mu.
+// closeDoubted closes the subscribers of the topics that a node has just learnt too late. The caller holds p.mu and mu.
 func (h *Hub) closeDoubted(p *peer) {
 	if !p.known { // it may be a new process
 		return
 	}
-	if d := p.out.takeDoubt(); d.upTo > d.known {
-		h.closeBetween(d.known, d.upTo)
+	d := p.out.takeDoubt()
+	if d.upTo <= d.known {
+		return
 	}
+	hasPublished := !p.heard.published.IsZero() && !p.heard.published.Before(d.since)
+	h.closeIf(func(t *topic) bool { // a node that knows of no listener makes no events
+		return t.serial > d.known && t.serial <= d.upTo && (hasPublished || t.mayGetEvents())
+	})
 }
 
-// closeBetween closes the subscribers of the topics with a serial in (after, upTo]. The caller holds mu.
-func (h *Hub) closeBetween(after, upTo uint64) {
+// closeIf closes the subscribers of some topics. The caller holds mu.
+func (h *Hub) closeIf(matches func(*topic) bool) {
 	for _, topics := range h.topics[:Shard+1] {
 		for _, t := range topics {
-			if t.serial > after && t.serial <= upTo {
+			if matches(t) {
 				t.closeSubscribers()
 			}
 		}
@@ -167,6 +227,6 @@ func (h *Hub) checkCutOff() {
 	if h.cutOff == cutOffFor {
 		h.mu.RLock()
 		defer h.mu.RUnlock()
-		h.closeBetween(0, h.serial)
+		h.closeIf(func(*topic) bool { return true })
 	}
 }

@@ -59,6 +59,7 @@ func TestNewProcessClosesSubscribersOnlyIfItHasServedWithoutThem(t *testing.T) {
 			var want []string
 			if n.hubs[0].Meet([]ring.Member{{ID: 2}}); hasServed {
 				n.hubs[0].PeerAway(2)
+				n.publish(0, Channel, "any", "")
 				want = []string{"closed"}
 			}
 			for range 2 {
@@ -71,6 +72,21 @@ func TestNewProcessClosesSubscribersOnlyIfItHasServedWithoutThem(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestNodeThatHasPublishedNothingClosesNoNewSubscriber(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 2)
+		n.publish(0, Channel, "c", "before")
+		n.setLink(0, 1, false)
+		n.pass(time.Second)
+		messages, events := n.subscribe(t, 1, Channel, "c"), n.subscribe(t, 1, Pattern, "__key*")
+		n.pass(time.Minute)
+		n.setLink(0, 1, true)
+		n.settle()
+		messages.expect(t)
+		events.expect(t, "closed")
+	})
 }
 
 func TestMessagesGoRoundACutLink(t *testing.T) {

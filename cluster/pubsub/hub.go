@@ -50,12 +50,14 @@ type Hub struct {
 	awaited [4096]atomic.Int32
 	queues  atomic.Int32 // the sum of awaited
 
-	redirects atomic.Pointer[Listeners]
-	meeting   meeting
-	delivered numbers
-	delays    chan struct{} // holds a token after a message was delayed
+	redirects  atomic.Pointer[Listeners]
+	meeting    meeting
+	publishing publishing
+	delivered  numbers
+	delays     chan struct{} // holds a token after a message was delayed
 
-	started     uint64        // when the hub was made, in Unix nanoseconds
+	made        time.Time
+	started     uint64        // made, in Unix nanoseconds
 	lastDeposit atomic.Uint64 // the numbers of deposits follow started
 
 	// Only check uses these.
@@ -91,7 +93,8 @@ func New(o Options) *Hub {
 			*report = func() bool { return false }
 		}
 	}
-	h := &Hub{o: o, peers: make(map[ring.NodeID]*peer), sources: make(map[Queue][]string), started: uint64(time.Now().UnixNano())}
+	h := &Hub{o: o, peers: make(map[ring.NodeID]*peer), sources: make(map[Queue][]string), made: time.Now()}
+	h.started = uint64(h.made.UnixNano())
 	h.delays = make(chan struct{}, 1)
 	h.lastDeposit.Store(h.started)
 	if h.meeting.over = make(chan struct{}); o.Send != nil {
@@ -184,6 +187,7 @@ func (h *Hub) Run(ctx context.Context) {
 func (h *Hub) check() (sent bool) {
 	h.checkMeeting()
 	h.checkCutOff()
+	h.lookAtPublishing()
 	sent = h.checkDetours()
 	h.mu.RLock()
 	defer h.mu.RUnlock()

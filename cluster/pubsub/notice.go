@@ -17,7 +17,7 @@ const (
 	noticeRead     notice = 7  // the receiver's client that read in a transaction ‖ key
 	noticeStored   notice = 8  // a Queue whose key was written
 	noticePart     notice = 9  // bytes that precede the body of the next notice
-	noticeAck      notice = 10 // outside of the stream: the receiver's stream has arrived up to ID
+	noticeAck      notice = 10 // outside of the stream: the receiver's stream has arrived up to ID; from protocol 14 on, Hub.quiet
 	noticeRestart  notice = 11 // outside of the stream: the receiver's stream has to begin anew
 	noticeDeposit  notice = 12 // its number ‖ its data, or nothing to withdraw it
 	noticeNumbered notice = 13 // the number of an Envelope (8) ‖ the body of a noticeMessage

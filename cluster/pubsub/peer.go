@@ -61,7 +61,7 @@ func (h *Hub) connect(p *peer, via ring.NodeID) {
 	h.meet(p)
 	// The node's stream may have begun before this node noticed the end of the last connection.
 	if p.expected == 0 {
-		h.answer(p, noticeRestart, 0)
+		h.answer(p, noticeRestart, 0, nil)
 	}
 }
 
@@ -92,13 +92,13 @@ func (h *Hub) askAgain(p *peer) bool {
 		return false
 	}
 	p.awaited = time.Now()
-	h.answer(p, noticeRestart, 0)
+	h.answer(p, noticeRestart, 0, nil)
 	return true
 }
 
 // answer sends a notice outside of the stream. If it is lost, the other node probes again.
-func (h *Hub) answer(p *peer, what notice, offset uint64) {
-	_ = h.transmit(p.out.to, p.out.third(), &wire.Message{Kind: wire.Notice, Method: uint8(what), ID: offset})
+func (h *Hub) answer(p *peer, what notice, offset uint64, body []byte) {
+	_ = h.transmit(p.out.to, p.out.third(), &wire.Message{Kind: wire.Notice, Method: uint8(what), ID: offset, Body: body})
 }
 
 // Receive processes a wire.Notice.
@@ -117,7 +117,10 @@ func (h *Hub) Receive(from ring.NodeID, m *wire.Message) {
 func (h *Hub) receive(p *peer, what notice, offset uint64, body []byte) {
 	switch {
 	case what == noticeAck:
-		if p.out.acknowledged(offset) {
+		if offset == 0 { // a knock
+			return
+		}
+		if p.heard.hearQuiet(body); p.out.acknowledged(offset) {
 			h.Flushed() // until now the node may not have reported its writes
 		}
 		h.mu.RLock()
@@ -139,7 +142,7 @@ func (h *Hub) receive(p *peer, what notice, offset uint64, body []byte) {
 		p.expected, p.partial = 0, nil
 		if time.Since(p.restarted) >= checkEvery {
 			p.restarted = time.Now()
-			h.answer(p, noticeRestart, 0)
+			h.answer(p, noticeRestart, 0, nil)
 		}
 		return
 	}
@@ -165,7 +168,7 @@ func (h *Hub) process(p *peer, what notice, body []byte) {
 		number := r.Uvarint()
 		p.escrow.set(number, r.Rest())
 	case noticeProbe:
-		h.answer(p, noticeAck, p.expected)
+		h.answer(p, noticeAck, p.expected, h.quiet())
 	case noticeSnapshot, noticeInterest:
 		h.mu.Lock()
 		defer h.mu.Unlock()

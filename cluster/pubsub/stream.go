@@ -63,6 +63,7 @@ type stream struct {
 type pendingSync struct {
 	offset uint64
 	serial uint64 // see Hub.serial; 0 if no subscriber waits
+	began  time.Time
 	done   func()
 }
 
@@ -215,7 +216,7 @@ func (s *stream) sync(serial uint64, done func()) {
 	if s.state == streamOpen && s.probed < s.sent {
 		s.probe()
 	}
-	s.syncs = append(s.syncs, pendingSync{s.sent, serial, done})
+	s.syncs = append(s.syncs, pendingSync{s.sent, serial, time.Now(), done})
 	s.settle()
 }
 
@@ -243,7 +244,7 @@ func (s *stream) acknowledged(offset uint64) (caughtUp bool) {
 func (s *stream) settle() {
 	awaited := s.state == streamOpen && !s.silent.Load()
 	for len(s.syncs) > 0 && (!awaited || s.syncs[0].offset <= s.acked) {
-		s.noteSync(s.syncs[0].serial, s.state == streamOpen && s.syncs[0].offset <= s.acked)
+		s.noteSync(&s.syncs[0])
 		s.syncs[0].done()
 		s.syncs[0] = pendingSync{}
 		s.syncs = s.syncs[1:]

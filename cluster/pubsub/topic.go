@@ -107,10 +107,15 @@ func (h *Hub) count(t *topic, n int) {
 		if h.queues.Add(int32(n)); t.kind == moves {
 			h.indexMove(t, n > 0)
 		}
-	case t.kind == Channel && strings.HasPrefix(t.name, eventPrefix), t.kind == Pattern && mayMatchEvents(t.name):
+	case t.mayGetEvents():
 		h.listeners += n
 	}
 	h.updateDemand()
+}
+
+// mayGetEvents reports whether the topic may match keyspace events.
+func (t *topic) mayGetEvents() bool {
+	return t.kind == Channel && strings.HasPrefix(t.name, eventPrefix) || t.kind == Pattern && mayMatchEvents(t.name)
 }
 
 // setLocal changes this node's interest in a topic, and tells the other nodes. The caller holds mu.

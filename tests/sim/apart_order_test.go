@@ -71,7 +71,7 @@ func (f *follower) sendInTurn(commands []string, then func()) {
 	})
 }
 
-// subscribe lets a client of a data centre read the keys of each message.
+// subscribe lets a client of a data centre read the keys of each message. It comes back if it is closed.
 func (f *follower) subscribe(dc int) {
 	subscriber, reader := f.listenIn(dc), f.listenIn(dc)
 	subscriber.pushed = func(r redcon.RESP) {
@@ -88,8 +88,13 @@ func (f *follower) subscribe(dc int) {
 			}
 		})
 	}
-	subscriber.do("psubscribe news")
-	subscriber.do("psubscribe __keyevent@0__:lpush")
+	subscriber.closed = func() {
+		if !f.ends {
+			f.subscribe(dc)
+		}
+	}
+	subscriber.send("psubscribe news", nil)
+	subscriber.send("psubscribe __keyevent@0__:lpush", nil)
 }
 
 // follow reads the stream after an ID, again and again.

@@ -21,6 +21,7 @@ type listener struct {
 	in      []byte // the beginning of a reply
 	waiting []func(redcon.RESP)
 	pushed  func(redcon.RESP)
+	closed  func() // or nil
 }
 
 // toRESP2 rewrites those parts of RESP3 that listeners get.
@@ -32,7 +33,11 @@ func (s *scene) listen(m int) *listener {
 	l.socket = f.loops.all[f.opened%len(f.loops.all)].open(f.events, func(b []byte) {
 		b = []byte(toRESP2.Replace(string(b)))
 		l.later(func() { l.receive(b) })
-	}, func() {})
+	}, func() {
+		if l.closed != nil {
+			l.later(l.closed)
+		}
+	})
 	return l
 }
 
