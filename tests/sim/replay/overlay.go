@@ -33,6 +33,9 @@ import (
 )
 
 func (c *cancelCtx) childrenByAge() []canceler {
+	if len(c.children) == 0 { // sorting allocates, which the pinned costs would count
+		return nil
+	}
 	return slices.SortedFunc(maps.Keys(c.children), func(a, b canceler) int { return c.children[a] - c.children[b] })
 }
 `
