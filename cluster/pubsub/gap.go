@@ -189,7 +189,8 @@ func (h *Hub) closeDoubted(p *peer) {
 	}
 	hasPublished := !p.heard.published.IsZero() && !p.heard.published.Before(d.since)
 	h.closeIf(func(t *topic) bool { // a node that knows of no listener makes no events
-		return t.serial > d.known && t.serial <= d.upTo && (hasPublished || t.mayGetEvents())
+		isDoubted := t.serial > d.known && t.serial <= d.upTo
+		return isDoubted && (hasPublished || t.mayGetEvents())
 	})
 }
 

@@ -115,7 +115,10 @@ func (h *Hub) count(t *topic, n int) {
 
 // mayGetEvents reports whether the topic may match keyspace events.
 func (t *topic) mayGetEvents() bool {
-	return t.kind == Channel && strings.HasPrefix(t.name, eventPrefix) || t.kind == Pattern && mayMatchEvents(t.name)
+	if t.kind == Pattern {
+		return mayMatchEvents(t.name)
+	}
+	return t.kind == Channel && strings.HasPrefix(t.name, eventPrefix)
 }
 
 // setLocal changes this node's interest in a topic, and tells the other nodes. The caller holds mu.
