@@ -111,7 +111,7 @@ func TestDamagedCopyIsASourceOutsideItsLoss(t *testing.T) {
 	})
 }
 
-// What a repair in place leaves is filled only while quorums can do without the copy.
+// Damage that outlasts a repair in place is filled only while quorums can do without the copy.
 func TestFillForDamageWaitsForAnotherFill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newDamageScene(t, func(*damageScene) {})

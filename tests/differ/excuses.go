@@ -67,7 +67,8 @@ func (s step) flushes() bool { return s.has("FLUSHDB", "FLUSHALL") }
 func (p *play) spoiltByFlush() map[*request]bool {
 	spoilt := map[*request]bool{}
 	for _, flush := range p.requests {
-		if !flush.flushes() || !flush.meetsFault || !flush.isUnknown() && flush.Return-flush.Call < 2*catchUp {
+		wasPrompt := !flush.isUnknown() && flush.Return-flush.Call < 2*catchUp
+		if !flush.flushes() || !flush.meetsFault || wasPrompt {
 			continue
 		}
 		var keys []string

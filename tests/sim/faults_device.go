@@ -84,7 +84,8 @@ func (w *World) failDevice(s Strike, m *machine) {
 	p.outage.set(uncached)
 	w.loop.after(s.Length, func() { p.outage.set(nil) })
 	w.loop.after(s.Length+salvagedWithin, func() {
-		if m.process == p && m.up() != nil && !m.hasRotted && m.up().Storage().TablesMended > 0 {
+		stillRuns := m.process == p && m.up() != nil
+		if stillRuns && !m.hasRotted && m.up().Storage().TablesMended > 0 {
 			w.fail("durable", "%s has replaced sound tables after an outage of its device", m.name())
 		}
 	})
