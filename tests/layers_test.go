@@ -52,7 +52,7 @@ cluster/replica/engine cluster/replica/datadir
 cluster/replica
 cluster/replica/hold
 cluster/op
-cluster/owner cluster/owner/journal
+cluster/owner cluster/owner/election cluster/owner/journal
 cluster/owner/term
 cluster/types/document cluster/types/stream
 cluster/types/collection

@@ -7,25 +7,14 @@ import (
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/owner"
-	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 )
-
-// travel returns how much longer than owner.Patience a transaction may keep its grant. The writes that wait
-// for the lead keep half of their time.
-func (c *Coordinator) travel() time.Duration {
-	v := c.node.View()
-	if v == nil {
-		return 0
-	}
-	return min(quorum.RoundTrips*v.RoundTrip(), max(c.node.WriteTimeout()/2-owner.Patience, 0))
-}
 
 // GiveLead answers a request of another node for leads. Together with what a quorum holds, the unfinished
 // writes are all that the other node has to see. After an error it has to ask again.
 func (c *Coordinator) GiveLead(to ring.NodeID, r *owner.Request) (answers []owner.Answer, unfinished []replicate.UnfinishedWrite, err error) {
 	c.node.Expect(c.node.PeerOf(to))
-	answers = c.node.Step(owner.Event{Kind: owner.Asked, Node: to, Request: r, Travel: c.travel()}).Answers
+	answers = c.node.Step(owner.Event{Kind: owner.Asked, Node: to, Request: r, Travel: c.node.Travel()}).Answers
 	given, v := make(map[ring.Partition]bool), c.node.View()
 	for i, p := range r.Partitions {
 		if v != nil && answers[i] != owner.Later {
@@ -43,7 +32,8 @@ func (c *Coordinator) GiveLead(to ring.NodeID, r *owner.Request) (answers []owne
 func (c *Coordinator) StopLeading(ctx context.Context) error {
 	c.node.Leave()
 	for ; ctx.Err() == nil; time.Sleep(inflight.Tick) {
-		if !c.node.Owner.HasHolds() && !c.txns.HasOpen() && !c.replicas.IsReplicating() {
+		leads := c.node.Owner.HasHolds() || c.node.LeadsAny()
+		if !leads && !c.txns.HasOpen() && !c.replicas.IsReplicating() {
 			return nil
 		}
 	}

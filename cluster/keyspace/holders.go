@@ -39,8 +39,8 @@ func (k *Keyspace) firstPrompt(r *ring.Ring, p ring.Partition, replicas []ring.N
 	if v == nil || v.Ring.Q != r.Q {
 		return replicas[0]
 	}
-	_, prompt := v.Reachable(p)
-	prompt = k.o.Requests.WithoutAvoided(v, p, prompt)
+	usable, prompt := v.Reachable(p)
+	prompt = k.o.Requests.Preferred(v, p, usable, prompt)
 	for _, id := range replicas {
 		if pos := v.ReplicaPosition(p, id); pos >= 0 && prompt&(1<<pos) != 0 {
 			return id

@@ -52,6 +52,7 @@ func (n *Node) connect() error {
 	n.work.Go(n.collections.sweep)
 	n.evictor.Start()
 	n.work.Go(n.leads.Run)
+	n.work.Go(func() { n.state.Leaders.Run(n.work.Context()) })
 	settler := &settler{self: n.id.Node, ring: n.ring, requests: n.state, keeper: n.keeper, work: n.work}
 	n.work.Go(settler.run)
 	if n.o.AutoWeight {

@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/vclock"
 	"kvstore/storage"
 	"kvstore/storage/key"
 )
@@ -91,3 +92,12 @@ func (h termHost) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte,
 	}
 	return h.n.calls.Ask(ctx, id, call.Terms, body)
 }
+
+// campaigns implements nodestate.Campaigns.
+type campaigns struct{ n *Node }
+
+func (c campaigns) Campaign(known map[ring.Partition]vclock.Term) { c.n.strict.Campaign(known) }
+
+func (c campaigns) Tell(to ring.NodeID, body []byte) { c.n.calls.Tell(to, call.Election, body) }
+
+func (c campaigns) Ping(id ring.NodeID) { c.n.ping(id) }

@@ -29,6 +29,7 @@ func (n *Node) watch() {
 			n.reach.Tick(now)
 			n.votes.Tick(now)
 			n.prefixes.Refresh()
+			n.state.ReviewElections()
 			n.restored.save()
 			n.restored.noteFill(n.keeper.LastFill)
 			n.backups.flushed.Tick()

@@ -31,6 +31,8 @@
 // Where each data centre has its own primaries, its replicas of a partition also have a lead among themselves, for
 // operations at local levels (local.go). Strict keys never use it.
 //
+// Where all writes are strict, package election decides instead, and a lead ends only by Deposed, Ring and Stop (elected.go).
+//
 // # Events
 //
 // The table shows the effect of each event on a synced partition whose lead this node has. A trust only
@@ -59,12 +61,14 @@
 //	Asked     another node asks for the lead                ends   synced
 //	Asked     it asks again after Patience                  lost   synced
 //	Stop      this node is about to stop                    ends   synced
+//	Deposed   this node is no leader any more               ends   synced
 //
 // These events bring the lead, or raise the trust:
 //
 //	event     what has happened                             lead   trust
 //	Answered  all have given up the lead, none has used it  comes  synced
 //	Answered  one of them has used it                       comes  inherited
+//	Elected   this node succeeds another leader             comes  inherited
 //	Filled    the copy has its lost records again           stays  unsettled
 //	CaughtUp  it has all that the replaced copy had         stays  unsettled
 //	Compared  all replicas were compared, and none changed  stays  settled

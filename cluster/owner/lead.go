@@ -256,14 +256,18 @@ func (t *Table) conclude(now time.Time, s *partition, a *Actions) {
 		s.notBefore = now.Add(again)
 		a.Due = s.notBefore
 	default:
-		if s.othersRan {
-			s.unsettle(inherited)
-		}
-		a.Wake = append(a.Wake, s.waiters...)
-		s.lead = lead{state: holding, changed: now, ran: true, holderEpoch: s.holderEpoch, former: s.former}
-		s.word.Add(leadUnit + leads)
-		t.noteRivals(s)
+		t.take(now, s, a)
 	}
+}
+
+func (t *Table) take(now time.Time, s *partition, a *Actions) {
+	if s.othersRan {
+		s.unsettle(inherited)
+	}
+	a.Wake = append(a.Wake, s.waiters...)
+	s.lead = lead{state: holding, changed: now, ran: true, holderEpoch: s.holderEpoch, former: s.former}
+	s.word.Add(leadUnit + leads)
+	t.noteRivals(s)
 }
 
 // asked answers a request of another node.

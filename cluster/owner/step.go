@@ -28,6 +28,8 @@ const (
 	Timer                // Stamp
 	Asked                // Node, Request, Travel
 	Stop
+	Deposed  // Partition
+	Elected  // Partition, OthersRan
 	Answered // Node, Request, Answers
 	Filled   // Partition
 	CaughtUp // Partition
@@ -41,6 +43,7 @@ type Event struct {
 	Kind      Kind
 	Partition ring.Partition
 	Count     uint32 // of disturbances, before the comparison began
+	OthersRan bool   // operations may have run at another node
 	Node      ring.NodeID
 	Waiter    uint64        // names the operation in Actions.Wake
 	Stamp     hlc.Timestamp // the present time
@@ -91,7 +94,7 @@ func (t *Table) Step(now time.Time, e Event) (a Actions) {
 			t.unsettleShared(e.Node)
 		}
 	case Outlier, Well:
-		if t.outliers[e.Node] = e.Kind == Outlier; e.Kind == Outlier && e.Node == t.o.Self {
+		if t.outliers[e.Node] = e.Kind == Outlier; e.Kind == Outlier && e.Node == t.o.Self && !t.hasElections() {
 			t.abandonAll(now, &a)
 		}
 	case Beat:
@@ -137,6 +140,10 @@ func (t *Table) stepOne(now time.Time, s *partition, e Event, a *Actions) {
 		t.compared(e.Partition, e.Count)
 	case Equal:
 		s.equal(e.Count)
+	case Elected:
+		t.elect(now, s, e.OthersRan, a)
+	case Deposed:
+		s.abandon(now, a)
 	case Wanted:
 		t.want(now, s, e.Waiter, a)
 	}
@@ -184,7 +191,9 @@ func (t *Table) place(now time.Time, s *partition, is Placement, members []ring.
 // stay. To get them again, they would have to wait for the outlier.
 func (t *Table) reconnect(now time.Time, id ring.NodeID, a *Actions) {
 	t.prompt[id] = false
-	t.unsettleShared(id)
+	if t.unsettleShared(id); t.hasElections() {
+		return
+	}
 	for _, s := range t.all {
 		switch {
 		case !slices.Contains(s.writers(), id) && !slices.Contains(s.former, id):
@@ -203,19 +212,34 @@ func (t *Table) beat(now time.Time, a *Actions) {
 	late := max(now.Sub(t.lastBeat), now.Round(0).Sub(t.lastBeat.Round(0)))
 	if !t.lastBeat.IsZero() && late > PauseAfter {
 		t.pauses.Add(1)
-		t.unsettleShared(t.o.Self)
-		for _, s := range t.all {
-			s.end(now)
-			for w := s; w != nil; w = w.whole {
-				w.endEra(true)
-			}
-			t.askAgain(now, s, a)
+		t.resumedAt.Store(new(now))
+		if t.unsettleShared(t.o.Self); !t.hasElections() {
+			t.revokeAll(now, a)
 		}
 	}
 	if late > 0 { // the caller may have read the clock before another one
 		t.lastBeat = now
 		t.beatAt.Store(now.UnixNano())
 	}
+}
+
+// revokeAll ends all leads, and makes their grants Lost.
+func (t *Table) revokeAll(now time.Time, a *Actions) {
+	for _, s := range t.all {
+		s.end(now)
+		for w := s; w != nil; w = w.whole {
+			w.endEra(true)
+		}
+		t.askAgain(now, s, a)
+	}
+}
+
+// RanFor returns for how long the process has run without a pause. It takes no lock.
+func (t *Table) RanFor(now time.Time) time.Duration {
+	if t.IsBeatLate(now) {
+		return 0
+	}
+	return now.Sub(*t.resumedAt.Load())
 }
 
 // IsBeatLate reports whether a Beat would find a pause. A write may run before the first Beat after one.

@@ -95,6 +95,7 @@ var rows = map[string]func(s *scene){
 	"Asked: another node asks for the lead":              func(s *scene) { s.askedBy(2) },
 	"Asked: it asks again after Patience":                func(s *scene) { s.askedBy(2); s.pass(Patience); s.askedBy(2) },
 	"Stop: this node is about to stop":                   only(Event{Kind: Stop}),
+	"Deposed: this node is no leader any more":           only(Event{Kind: Deposed}),
 
 	"Answered: all have given up the lead, none has used it": func(s *scene) { s.answer(s.ask(), Unused) },
 	"Answered: one of them has used it": func(s *scene) {
@@ -102,6 +103,7 @@ var rows = map[string]func(s *scene){
 		s.answer(asks[:1], Used)
 		s.answer(asks[1:], Unused)
 	},
+	"Elected: this node succeeds another leader":  only(Event{Kind: Elected, OthersRan: true}),
 	"Filled: the copy has its lost records again": func(s *scene) { s.step(Event{Kind: Emptied}); s.step(Event{Kind: Filled}) },
 	"CaughtUp: it has all that the replaced copy had": func(s *scene) {
 		s.place(Placement{Replicas: []ring.NodeID{1, 2, 3}, Since: 2, Replacing: true})
@@ -124,7 +126,7 @@ func TestPackageCommentListsTheEvents(t *testing.T) {
 			t.Fatalf("no test of the row %q", name)
 		}
 		var g Grant
-		if m[1] != "Answered" {
+		if m[3] != "comes" {
 			s.lead().Admit(&g, 0, Intent{Depends: true})
 		}
 		rows[name](s)

@@ -15,17 +15,20 @@ type Options struct {
 	Self ring.NodeID
 	// Terms may be nil if no Intent is Strict.
 	Terms *term.Table
+	// HasElections reports whether package election decides who leads. It takes no lock, and may be nil.
+	HasElections func() bool
 }
 
 // Table has the lead and the trust of all partitions.
 type Table struct {
-	o      Options
-	parts  atomic.Pointer[[]partition]
-	locals atomic.Pointer[[]partition] // see Local; empty until a ring has local leads
-	beatAt atomic.Int64                // of the last Beat, in Unix nanoseconds; 0 before the first
-	pauses atomic.Uint64               // see Pauses
-	broken rule                        // see breaks
-	none   partition                   // stands for partitions that the ring does not have
+	o         Options
+	parts     atomic.Pointer[[]partition]
+	locals    atomic.Pointer[[]partition] // see Local; empty until a ring has local leads
+	beatAt    atomic.Int64                // of the last Beat, in Unix nanoseconds; 0 before the first
+	pauses    atomic.Uint64               // see Pauses
+	resumedAt atomic.Pointer[time.Time]   // the end of the last pause, or the zero time
+	broken    rule                        // see breaks
+	none      partition                   // stands for partitions that the ring does not have
 
 	mu       sync.Mutex // guards all below, and is held by Step
 	epoch    ring.Epoch
@@ -84,6 +87,7 @@ type Placement struct {
 // New returns a table without partitions.
 func New(o Options) *Table {
 	t := &Table{o: o, prompt: map[ring.NodeID]bool{o.Self: true}, outliers: map[ring.NodeID]bool{}}
+	t.resumedAt.Store(new(time.Time))
 	t.parts.Store(new([]partition))
 	t.locals.Store(new([]partition))
 	return t

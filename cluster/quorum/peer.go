@@ -35,6 +35,7 @@ type Peer struct {
 	diskRefuses atomic.Bool
 	// leaving says that the peer has turned a write away because it is about to stop. It still answers.
 	leaving atomic.Bool
+	parted  atomic.Bool // see HasParted
 	// expected is until when the peer counts as running although it cannot be used, as uptime.
 	expected atomic.Int64
 	outlier  atomic.Bool   // see IsOutlier
@@ -55,6 +56,7 @@ func (p *Peer) SetReach(r Reach) {
 	}
 	if before := Reach(p.reach.Swap(uint32(r))); before < Slow {
 		p.leaving.Store(false)
+		p.parted.Store(false)
 	}
 }
 
@@ -84,6 +86,12 @@ func (p *Peer) NoteLeaving() { p.leaving.Store(true) }
 
 // IsLeaving reports whether NoteLeaving was called since the peer last came back.
 func (p *Peer) IsLeaving() bool { return p.leaving.Load() }
+
+// NoteParted notes that the peer has finished its work, and stops.
+func (p *Peer) NoteParted() { p.parted.Store(true) }
+
+// HasParted reports whether NoteParted was called since the peer last came back.
+func (p *Peer) HasParted() bool { return p.parted.Load() }
 
 // BypassCount returns the count of its bypasses that the peer has last told this node.
 func (p *Peer) BypassCount() uint64 { return p.heard.Load() }

@@ -1,10 +1,11 @@
 package cli
 
 import (
+	"maps"
+
 	"kvstore/cluster"
 	"kvstore/cluster/coordinator/deadline"
 	"kvstore/server/admin"
-	"maps"
 )
 
 // clusterSampler emits the metrics of requests and of the ring.
@@ -40,6 +41,7 @@ func clusterSampler(n *cluster.Node) admin.Sampler {
 			{"claims_expired_total", "Claims of keys that ended before their transaction did.", m.ClaimsExpired.Load()},
 			{"lead_waits_total", "Writes that waited for the lead of their partition.", m.LeadWaits.Load()},
 			{"quorum_first_writes_total", "Writes that had to read a quorum first.", m.QuorumFirst.Load()},
+			{"elections_total", "Terms that this node has begun as the leader of a partition.", n.Terms().Begun.Load()},
 			{"strict_writes_total", "Versions of strict keys that this node has made as their leader.", m.StrictWrites.Load()},
 			{"strict_collects_total", "Strict commands that had to read a majority first.", m.StrictCollects.Load()},
 			{"strict_carries_total", "Strict keys written again without a change, by a new leader or to settle a timeout.", m.StrictCarries.Load()},

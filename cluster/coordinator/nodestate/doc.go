@@ -2,7 +2,7 @@
 // and requests consult it. It runs no request, and calls no layer that does.
 //
 //	its settings    options.go levels.go
-//	the cluster     view.go peers.go reach_wait.go primary.go
+//	the cluster     view.go peers.go reach_wait.go primary.go leader.go
 //	its own copies  trust.go lead.go strict.go journal.go bypass.go incarnation.go foreign.go health.go
 //	its messages    send.go sending.go hint.go
 //	its reports     change.go hot.go metrics.go

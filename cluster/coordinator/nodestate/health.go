@@ -78,6 +78,9 @@ func (n *Node) NoteStored() {
 	}
 }
 
+// DiskRefusal returns why this node's store would refuse a write that frees no space, or nil.
+func (n *Node) DiskRefusal() error { return n.Options.Replica.WriteError(func() bool { return false }) }
+
 // RefusedLastWrite reports whether this node's store has refused the last write.
 func (n *Node) RefusedLastWrite() bool { return n.diskRefuses.Load() }
 

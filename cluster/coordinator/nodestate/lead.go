@@ -5,6 +5,7 @@ import (
 
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/quorum"
 )
 
 // Package owner decides who has the lead of a partition. This file tells it what happens, and finds the
@@ -33,6 +34,16 @@ func (n *Node) Resume(waiters []uint64) {
 	n.Options.EndTurn()
 }
 
+// Travel returns how much longer than owner.Patience a transaction may keep its grant. The writes that wait
+// for the lead keep half of their time.
+func (n *Node) Travel() time.Duration {
+	v := n.View()
+	if v == nil {
+		return 0
+	}
+	return min(quorum.RoundTrips*v.RoundTrip(), max(n.WriteTimeout()/2-owner.Patience, 0))
+}
+
 // Leave gives up all leads for good. The node then refuses the writes that other nodes forward.
 func (n *Node) Leave() {
 	n.mu.Lock()
@@ -41,6 +52,7 @@ func (n *Node) Leave() {
 	}
 	n.mu.Unlock()
 	n.Step(owner.Event{Kind: owner.Stop})
+	n.ReviewElections()
 }
 
 // NoteHandover notes that partitions or their leads move, which delays the holders of keys.

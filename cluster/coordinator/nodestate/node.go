@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/coordinator/progress"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/owner/election"
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
@@ -25,7 +26,8 @@ import (
 // set by New.
 type Node struct {
 	Options  Options
-	Owner    *owner.Table // the lead and the trust of the partitions; events with actions have to pass Step
+	Owner    *owner.Table     // the lead and the trust of the partitions; events with actions have to pass Step
+	Leaders  *election.Keeper // in use while HasElections
 	Timers   *inflight.Timers
 	Tasks    *inflight.Tasks
 	Links    *lineage.Log // that other nodes have sent
@@ -45,6 +47,8 @@ type Node struct {
 	// readTimeout and writeTimeout apply to requests without a timeout, in nanoseconds.
 	readTimeout, writeTimeout atomic.Int64
 
+	elects      atomic.Bool   // see HasElections
+	othersElect atomic.Bool   // another node has sent a message about leaders
 	slowDisk    atomic.Bool   // this node's disk is slow
 	strained    atomic.Bool   // this node is short of processor time
 	outlier     atomic.Bool   // see SetOutlier
@@ -87,7 +91,8 @@ type copyState struct {
 func New(o Options) *Node {
 	o.setDefaults()
 	n := &Node{Options: o, created: time.Now(), peers: make(map[ring.NodeID]*quorum.Peer), hot: hot.New(uint64(o.Self), o.HotReads)}
-	n.Owner = owner.New(owner.Options{Self: o.Self, Terms: o.Terms})
+	n.Owner = owner.New(owner.Options{Self: o.Self, Terms: o.Terms, HasElections: n.HasElections})
+	n.Leaders = election.NewKeeper(electionHost{n, o.Campaigns})
 	n.Links, n.Progress = lineage.NewLog(o.LinkBytes), progress.New(tickerHost{n})
 	n.Outbox = outbox.New(outbox.Options{Hint: n.Hint, Lost: o.Unshipped})
 	n.SetDefaults(o.Defaults)

@@ -99,6 +99,8 @@ type Options struct {
 	// Terms and Elections serve strict keys.
 	Terms     *term.Table
 	Elections Elections
+	// Campaigns serves Node.Leaders, which the caller runs. Nil: no leaders are elected.
+	Campaigns Campaigns
 	// Protocols refuses operations that a member does not know. Nil: all members run this release.
 	Protocols Protocols
 	// EndTurn is called after timers have fired, so that the messages they have sent leave.

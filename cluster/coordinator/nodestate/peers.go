@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"kvstore/cluster/owner"
+	"kvstore/cluster/owner/election"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/ping"
@@ -64,6 +65,9 @@ func (n *Node) SetReach(id ring.NodeID, reach quorum.Reach) {
 	}
 	if reach == quorum.Up {
 		n.Step(owner.Event{Kind: owner.Prompt, Node: id})
+	}
+	if reach >= quorum.Slow && before < quorum.Slow && n.HasElections() {
+		n.Leaders.Notify(election.Event{Cause: election.Connected, Node: id})
 	}
 	n.reachChanged()
 }

@@ -13,7 +13,7 @@ import (
 func (n *Node) SoftPrimary(v *quorum.View, partition ring.Partition, l op.Levels, usable, prompt, unknown, gone uint64) (member int, bad uint64) {
 	place := &v.Placements[partition]
 	candidates := place.All() & place.Scope(l.W)
-	if prompt = n.WithoutAvoided(v, partition, prompt&candidates); prompt == 0 {
+	if prompt = n.Preferred(v, partition, usable, prompt&candidates); prompt == 0 {
 		prompt = v.WithoutOutliers(partition, usable&candidates)
 	}
 	member, bad = quorum.First(0, prompt), place.Writers()&^usable
@@ -26,6 +26,14 @@ func (n *Node) SoftPrimary(v *quorum.View, partition ring.Partition, l op.Levels
 		member = place.N + int(assigned.Fallback[bits.TrailingZeros64(filled)]) - 1
 	}
 	return member, bad &^ filled
+}
+
+// Preferred returns the position of the elected leader as a set, if that is usable. Otherwise it is WithoutAvoided.
+func (n *Node) Preferred(v *quorum.View, p ring.Partition, usable, prompt uint64) uint64 {
+	if pos := n.leaderToAsk(v, p); pos >= 0 && usable>>uint(pos)&1 != 0 {
+		return 1 << uint(pos)
+	}
+	return n.WithoutAvoided(v, p, prompt)
 }
 
 // WithoutAvoided takes this node out of a set of positions while other replicas are preferred to it.
@@ -61,6 +69,9 @@ func (n *Node) IsFirst(token ring.Token) bool {
 // LeadHolder returns the position of another replica that has the lead and can run writes at a level, or -1.
 // An outlier leaves the lead to the soft primary, wherever it is now.
 func (n *Node) LeadHolder(v *quorum.View, p ring.Partition, l op.Level) (pos int) {
+	if n.HasElections() {
+		return n.Followed(v, p)
+	}
 	if place := &v.Placements[p]; n.outlier.Load() && !isBoundHere(place, l) {
 		usable, prompt := v.Reachable(p)
 		others := n.WithoutAvoided(v, p, place.All()&place.Scope(l))

@@ -14,7 +14,7 @@ import (
 
 // noteRival follows the loss of a term. A node that can be reached would have asked for the lead first.
 func (n *Node) noteRival(v *quorum.View, p ring.Partition) {
-	if _, hasLead := n.Owner.Lead(p); !hasLead {
+	if _, hasLead := n.Owner.Lead(p); !hasLead || n.HasElections() {
 		return
 	}
 	usable, _ := v.Reachable(p)

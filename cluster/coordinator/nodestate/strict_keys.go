@@ -15,6 +15,7 @@ func (n *Node) SetStrictKeys(inForce, agreed op.StrictKeys) {
 	} else {
 		n.strictKeys.Store(&strictKeys{inForce, agreed})
 	}
+	n.ReviewElections()
 }
 
 // HasStrictKeys reports whether IsAlwaysStrict holds for any key.

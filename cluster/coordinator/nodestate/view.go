@@ -26,6 +26,7 @@ func (n *Node) AdoptRing(r *ring.Ring, settled bool) {
 	if !due.IsZero() {
 		n.Options.LeadsDue()
 	}
+	n.ReviewElections()
 	n.Options.Replica.Exclusively(func() {})
 	n.bypassChanged(before, v) // again, for what was stored by the old view meanwhile
 	if settled {

@@ -192,6 +192,7 @@ func (c *Coordinator) acceptJournal(v *quorum.View, from ring.NodeID, m *wire.Me
 	if !c.node.Tasks.Go(0, func() {
 		yes, err := c.serveJournal(journalRequest{method: method, partition: parts[0], id: id})
 		if reply.Body = appendBool(nil, yes); err != nil {
+			c.node.Redirect(parts[0], from)
 			reply.Status, reply.Body = message.StatusOf(err), []byte(err.Error())
 		}
 		_ = c.node.Send(from, c.node.View(), reply) // the other node notices a lost connection

@@ -13,13 +13,14 @@ const maxRuns = 64
 
 // endedRun is what decides whether a detached transaction runs again.
 type endedRun struct {
-	err        error
-	number     int   // from 1
-	isLast     bool  // another run would reply differently
-	isLate     bool  // the transaction's time is over
-	hasLearnt  bool  // the next run has more keys, more time or fewer guesses
-	refusal    error // of the last disk that has refused a write of any run, or nil
-	newRefusal bool  // this run has met such a disk
+	err          error
+	number       int   // from 1
+	isLast       bool  // another run would reply differently
+	isLate       bool  // the transaction's time is over
+	hasLearnt    bool  // the next run has more keys, more time or fewer guesses
+	refusal      error // of the last disk that has refused a write of any run, or nil
+	newRefusal   bool  // this run has met such a disk
+	hasElections bool  // a leader with such a disk is about to hand over
 }
 
 // nextRun says what follows a run.
@@ -67,7 +68,7 @@ func (r endedRun) afterConflict() (nextRun, error) {
 }
 
 func (r endedRun) afterFailure() (nextRun, error) {
-	lacksNodes := r.err == message.ErrMoved || r.err == op.ErrNoQuorum
+	lacksNodes := r.err == message.ErrMoved && !r.hasElections || r.err == op.ErrNoQuorum
 	switch {
 	case r.newRefusal && message.IsDiskRefusal(r.err):
 		return runAtOnce, nil

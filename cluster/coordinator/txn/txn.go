@@ -179,7 +179,9 @@ func (t *txn) finish(err error) {
 }
 
 // belongsElsewhere reports whether the request came to this node as a soft primary, and has to go to another.
-func (t *txn) belongsElsewhere() bool { return t.routed && t.job.BelongsElsewhere() }
+func (t *txn) belongsElsewhere() bool {
+	return t.routed && (t.job.BelongsElsewhere() || t.job.IsMisrouted())
+}
 
 // isHome reports whether the request came to this node as the soft primary of a partition.
 func (t *txn) isHome(partition ring.Partition) bool {

@@ -166,6 +166,9 @@ func (j *Job) Finish(err error) {
 // answer answers the client or the node that has forwarded the job, or brings the job to another node. Then it
 // releases the job.
 func (j *Job) answer(err error) {
+	if err != nil && j.home == nil {
+		j.c.node.Redirect(j.To.Partition, j.To.Origin)
+	}
 	switch c, r := j.c, j.req; {
 	case r == nil:
 		j.answerOrigin(err)

@@ -37,6 +37,10 @@ func (j *Job) transact(from Arrival) {
 		j.Finish(j.turnedAway())
 		return
 	}
+	if from != Keyless && j.IsMisrouted() {
+		j.Finish(j.c.node.NotLeader())
+		return
+	}
 	j.c.txns.Transact(j, from)
 }
 

@@ -110,7 +110,7 @@ func (c *Coordinator) query(ctx context.Context, r *op.Request, q *wire.Message)
 		}
 	}
 	usable, prompt := v.Reachable(partition)
-	prompt, place := c.node.WithoutAvoided(v, partition, prompt), &v.Placements[partition]
+	prompt, place := c.node.Preferred(v, partition, usable, prompt), &v.Placements[partition]
 	for usable &= place.All() & place.Scope(op.Level(q.R)); usable != 0; {
 		pos := quorum.First(usable, prompt&usable)
 		usable &^= 1 << uint(pos)

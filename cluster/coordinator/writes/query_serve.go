@@ -108,12 +108,15 @@ func (c *Coordinator) KeepRest(rest op.Pages) uint64 {
 func (c *Coordinator) DropRest(number uint64) { c.queries.take(number).close() }
 
 // ServeQuery serves a query of another node.
-func (c *Coordinator) ServeQuery(_ context.Context, _ ring.NodeID, request []byte) ([]byte, error) {
+func (c *Coordinator) ServeQuery(_ context.Context, from ring.NodeID, request []byte) ([]byte, error) {
 	var q wire.Message
 	if _, err := q.Decode(request); err != nil {
 		return nil, err
 	}
 	a, err := c.answerQuery(c.node.Options.Ops[string(q.Op)], &q)
+	if err == op.ErrChanging {
+		c.node.Redirect(c.node.View().Ring.PartitionOf(q.Token), from)
+	}
 	if a.Kind = wire.WriteReply; err != nil {
 		a.Status, a.Body = message.StatusOf(err), []byte(err.Error())
 	}

@@ -95,6 +95,10 @@ func (c *Coordinator) route(r *op.Request, key []byte, args [][]byte, way route,
 			}
 			return
 		}
+		if c.node.IsLeaderSilent(v, partition) {
+			c.hold(r, key, args, way, err, func(id uint64) { c.node.Leaders.Await(partition, id) })
+			return
+		}
 		if !r.Proceed(c.path(&way, primary)) {
 			r.Out, r.Err = r.Out[:0], op.ErrBehind
 			r.Owner.Complete(r)
@@ -130,12 +134,18 @@ func (c *Coordinator) holdRoute(r *op.Request, key []byte, args [][]byte, way ro
 	if way.deadline.Left(time.Now()) <= 0 || !mayChange {
 		return false
 	}
+	c.hold(r, key, args, way, err, func(id uint64) { c.node.AwaitReach(id, count) })
+	return true
+}
+
+// hold routes a write again when it is woken. await gets its id.
+func (c *Coordinator) hold(r *op.Request, key []byte, args [][]byte, way route, err error, await func(id uint64)) {
 	// The write is on no path, so later writes wait for it. It has to wait for the one before it,
 	// too.
 	if r.After != nil && !r.After.Track.Follow(op.NoPath) {
 		r.Out, r.Err = r.Out[:0], op.ErrBehind
 		r.Owner.Complete(r)
-		return true
+		return
 	}
 	r.After = nil
 	r.Track.Take(op.NoPath)
@@ -154,10 +164,9 @@ func (c *Coordinator) holdRoute(r *op.Request, key []byte, args [][]byte, way ro
 	}), inflight.SizeOf(key, args))
 	if !ok {
 		c.node.Refuse(r, op.ErrOverloaded)
-		return true
+		return
 	}
 	c.node.Metrics.Held.Add(1)
 	c.node.Timers.Set(id, inflight.WakeDeadline, left)
-	c.node.AwaitReach(id, count)
-	return true
+	await(id)
 }

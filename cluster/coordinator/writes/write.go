@@ -100,6 +100,8 @@ type purpose interface {
 	isStrict(w *writeOp, found bool) bool
 	// withoutLead goes on with a write that lacks the lead. It returns false if the write is to wait for the lead.
 	withoutLead(w *writeOp) bool
+	// follow goes on with a write whose elected leader is at a position.
+	follow(w *writeOp, leader int)
 	// finish takes the outcome, and releases the write.
 	finish(w *writeOp, err error)
 }

@@ -107,7 +107,7 @@ func (w *writeOp) getGrant(held *vclock.Object) error {
 		w.read, w.agreed = false, nil // another node may have replaced what was read
 	}
 	switch {
-	case need == owner.GetLead:
+	case need == owner.GetLead, need == owner.GetTerm && w.c.node.HasElections():
 		return errNeedsLead
 	case need == owner.GetTerm, w.To.Strict && !w.c.txns.JournalAdmits(&w.To, w.To.Key):
 		return errNeedsTerm

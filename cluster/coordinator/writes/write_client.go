@@ -76,19 +76,21 @@ type delegated struct {
 
 // Complete implements Completer: it is the step of the state leading when the other node has answered.
 // Where that node has done nothing, this one gets the lead. If that node has another ring or is about
-// to stop, the write first waits for a ring that may bring it elsewhere.
+// to stop, the write first waits for a ring that may bring it elsewhere. It waits as long for an elected leader
+// to hand over.
 func (d *delegated) Complete(r *op.Request) {
 	w := d.w
 	w.noteDelegated(false)
 	w.c.queues.delegated.Add(-1)
+	isRefused := message.IsDiskRefusal(r.Err) || errors.Is(r.Err, op.ErrNoQuorum)
 	switch {
-	case message.IsDiskRefusal(r.Err), errors.Is(r.Err, op.ErrNoQuorum):
+	case isRefused && !w.c.node.HasElections():
 		w.refused |= d.node
 		w.enter(writeLeading)
 		return
-	case errors.Is(r.Err, op.ErrChanging):
+	case errors.Is(r.Err, op.ErrChanging), isRefused && w.c.node.DiskRefusal() == nil:
 		w.refused |= d.node
-		left := w.To.Deadline.Left(time.Now())
+		left := w.To.Deadline.RefusesIn(time.Now())
 		if id, ok := w.park(); ok {
 			w.c.node.Timers.Set(id, inflight.WakeDeadline, left)
 			w.c.node.Timers.Set(id, inflight.WakeRing, inflight.RingWait)

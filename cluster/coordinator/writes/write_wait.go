@@ -21,6 +21,10 @@ func (w *writeOp) awaitLead() {
 		w.enter(w.end(w.turnedAway()))
 		return
 	}
+	if c.node.HasElections() && !c.node.Options.Replica.IsFrozen() {
+		w.awaitLeader()
+		return
+	}
 	if w.purpose.withoutLead(w) {
 		return
 	}

@@ -16,7 +16,7 @@ func (t *Table) halve(wholes []*State, q int) []*State {
 	for p, w := range wholes {
 		w.mu.Lock()
 		for i := p + len(wholes); i < q; i += len(wholes) {
-			s, d := &State{table: t, part: ring.Partition(i), edition: rand.Uint32()}, w.load()
+			s, d := &State{table: t, part: ring.Partition(i), edition: rand.Uint32(), vote: w.vote}, w.load()
 			if t.save(s.part, d) != nil {
 				d.Role = Abstains
 			} else {

@@ -11,6 +11,7 @@ import (
 
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 )
 
@@ -112,7 +113,7 @@ func (k *Keeper) Want(p ring.Partition, waiter uint64) {
 
 func (k *Keeper) electWanted() {
 	for ps := k.takeWanted(); len(ps) > 0; ps = k.takeWanted() {
-		k.elect(k.host.Ring(), ps)
+		k.elect(k.host.Ring(), ps, nil)
 		var failed []ring.Partition
 		for _, p := range ps {
 			if lead, _ := k.host.Lead(p); k.table.At(p).Tenure(lead) != nil {
@@ -153,9 +154,16 @@ func (k *Keeper) resume(ps ...ring.Partition) {
 	k.host.Resume(waiters)
 }
 
+// Campaign makes one attempt to get tenures for a candidate of package election. known has the highest term that the
+// candidate knows of each partition. If a replica has promised a higher one, this node only takes that promise.
+func (k *Keeper) Campaign(known map[ring.Partition]vclock.Term) {
+	k.elect(k.host.Ring(), slices.Sorted(maps.Keys(known)), known)
+	signal(k.table.due[1])
+}
+
 // elect renews the tenures of partitions, or begins new ones. The survey comes first, so that a node
-// without a majority deposes no leader.
-func (k *Keeper) elect(r *ring.Ring, ps []ring.Partition) {
+// without a majority deposes no leader. known is that of Campaign, or nil.
+func (k *Keeper) elect(r *ring.Ring, ps []ring.Partition, known map[ring.Partition]vclock.Term) {
 	leads := make(map[ring.Partition]uint32)
 	for _, p := range ps {
 		if int(p) >= r.Q {
@@ -173,12 +181,15 @@ func (k *Keeper) elect(r *ring.Ring, ps []ring.Partition) {
 	for _, p := range k.survey(r, ps, (*poll).carried) {
 		s := k.table.At(p.Partition)
 		count, _ := k.host.Lead(p.Partition)
+		highest := max(p.highest(), known[p.Partition])
 		switch t := s.tenure.Load(); {
 		case !p.carried() || count != leads[p.Partition]:
-		case t != nil && t.Term == p.highest():
+		case known != nil && highest > known[p.Partition]:
+			_ = s.Raise(highest) // the next pre-vote tells it too
+		case t != nil && t.Term == highest:
 			s.install(t, p.own.Edition, count)
 		default:
-			candidates = append(candidates, newPoll(r, question{p.Partition, p.highest() + 1, true}))
+			candidates = append(candidates, newPoll(r, question{p.Partition, highest + 1, true}))
 		}
 	}
 	now := time.Now()

@@ -74,7 +74,7 @@ func (n *node) start(incarnation uint64) {
 
 // lead returns the term that the node has after an election, or 0.
 func (n *node) lead() vclock.Term {
-	n.elect(n.ring, []ring.Partition{0})
+	n.elect(n.ring, []ring.Partition{0}, nil)
 	synctest.Wait()
 	if t := n.Tenure(0); t != nil {
 		return t.Term
@@ -133,7 +133,7 @@ func TestElections(t *testing.T) {
 		expect(t, "takeover", n[1].lead(), 2)
 		n[2].start(1)
 		expect(t, "old leader, after a restart", n[2].Obey(1), ErrSuperseded)
-		expect(t, "second candidate", n[2].grant(2), false)
+		expect(t, "second candidate", n[2].grant(2, 1), false)
 		n[1].catchUp()
 		expect(t, "swept", n[1].Tenure(0).Swept() && slices.Equal(n[1].compared, []ring.NodeID{n[2].self}), true)
 		expect(t, "rival", n[0].lead(), 3)

@@ -61,7 +61,7 @@ func (k *Keeper) Serve(_ context.Context, from ring.NodeID, body []byte) ([]byte
 	if slices.ContainsFunc(questions, func(q question) bool { return int(q.Partition) >= r.Q }) {
 		return nil, errMalformed // or of a doubled ring, which this node fetches now
 	}
-	return encode(encode(nil, k.header(r)), k.answer(h.Epoch, questions)), nil
+	return encode(encode(nil, k.header(r)), k.answer(from, h.Epoch, questions)), nil
 }
 
 func (k *Keeper) header(r *ring.Ring) header {
@@ -78,7 +78,7 @@ func (k *Keeper) hear(r *ring.Ring, from ring.NodeID, h header) error {
 }
 
 // answer makes the promises. When it returns, all writes of lower terms are stored or refused.
-func (k *Keeper) answer(epoch ring.Epoch, questions []question) []answer {
+func (k *Keeper) answer(from ring.NodeID, epoch ring.Epoch, questions []question) []answer {
 	defer k.host.AwaitWrites(func(p ring.Partition) bool {
 		return k.changed(p, epoch) || slices.ContainsFunc(questions, func(q question) bool { return q.Partition == p })
 	})
@@ -89,7 +89,7 @@ func (k *Keeper) answer(epoch ring.Epoch, questions []question) []answer {
 			continue
 		}
 		if q.Candidate {
-			a.Granted = s.grant(q.Term)
+			a.Granted = s.grant(q.Term, from)
 		} else if s.Raise(q.Term) != nil {
 			continue
 		}
@@ -144,7 +144,7 @@ func (k *Keeper) ask(r *ring.Ring, polls []*poll, enough func(*poll) bool) {
 		return
 	}
 	byNode := make(map[ring.NodeID][]*poll)
-	for i, own := range k.answer(k.host.Epoch(r), questionsOf(polls)) {
+	for i, own := range k.answer(k.self, k.host.Epoch(r), questionsOf(polls)) {
 		p := polls[i]
 		if p.own, p.answers = (answer{}), make(map[ring.NodeID]answer); !own.Valid {
 			continue

@@ -39,10 +39,27 @@ type State struct {
 	part  ring.Partition
 
 	mu        sync.Mutex
+	vote      vote        // guarded by mu: the last one of this process
 	edition   uint32      // guarded by mu: changes with each start, loss and change of the list
 	rounds    int         // guarded by mu: comparisons since the last late record
 	fence     vclock.Term // guarded by mu: see Keeper.rejoin
 	notBefore time.Time   // guarded by mu: see deposedPause
+}
+
+// vote is the promise of a term to a candidate.
+type vote struct {
+	term vclock.Term
+	to   ring.NodeID
+}
+
+// Vote returns the promised term, and the candidate that has got it from this process, or 0.
+func (s *State) Vote() (promised vclock.Term, to ring.NodeID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if promised = s.Promised(); s.vote.term == promised {
+		to = s.vote.to
+	}
+	return promised, to
 }
 
 // durable is what the store has of a State.
@@ -106,10 +123,10 @@ func (s *State) Obey(t vclock.Term) error {
 }
 
 // grant promises a new term to a candidate. It does so once for each term.
-func (s *State) grant(t vclock.Term) (granted bool) {
+func (s *State) grant(t vclock.Term, to ring.NodeID) (granted bool) {
 	err := s.change(func(d *durable) {
 		if granted = t > d.Promised || t == d.Promised && !s.table.Keeps(Holder); granted {
-			d.Promised = t
+			d.Promised, s.vote = t, vote{t, to}
 		}
 	})
 	return granted && err == nil

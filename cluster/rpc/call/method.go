@@ -81,6 +81,8 @@ const (
 	Spread Method = 54
 	// Terms asks for promises; see package term.
 	Terms Method = 60
+	// Election carries messages of package election. The caller does not wait for the answer. Since protocol 14.
+	Election Method = 62
 	// Yield makes the callee finish its transactions in partitions that it is about to lose; see package lead.
 	Yield Method = 71
 	// Owed lists the nodes that the caller owes hints. It does not wait for the answer. See package reach.

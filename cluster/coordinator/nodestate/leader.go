@@ -1,0 +1,112 @@
+package nodestate
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/owner/election"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+)
+
+// This file tells requests what package election has decided.
+
+// HasElections reports whether partitions have elected leaders. Otherwise each node chooses soft primaries by itself.
+func (n *Node) HasElections() bool { return n.elects.Load() }
+
+// ReviewElections begins or ends elections, and lets them see new facts. It has to be called a few times a second.
+func (n *Node) ReviewElections() {
+	v, keys := n.View(), n.strictKeys.Load()
+	isAllStrict := keys != nil && keys.inForce.All
+	isPossible := v != nil && !v.Ring.LocalPrimaries && n.Options.Campaigns != nil
+	isFinal := n.othersElect.Load() || n.AllSpeak(election.Protocol)
+	elects := isAllStrict && isPossible && isFinal
+	if n.elects.Swap(elects) || elects {
+		n.Leaders.Notify(election.Event{Cause: election.Tick})
+	}
+}
+
+// ServeElection takes the messages of another node's keeper. They prove that the upgrade is final.
+func (n *Node) ServeElection(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+	if !n.othersElect.Swap(true) {
+		n.ReviewElections()
+	}
+	return nil, n.Leaders.Serve(from, body)
+}
+
+// contactWith judges another node. A pause of this process does not count as its silence.
+func (n *Node) contactWith(p *quorum.Peer) election.Contact {
+	if p.Reach() < quorum.Slow || p.HasParted() {
+		return election.Lost
+	}
+	switch silent := n.Options.Silent(p.ID) - p.RoundTrip(); {
+	case min(silent, n.Owner.RanFor(time.Now())) >= election.Timeout:
+		return election.Lost
+	case silent >= quorum.SilentAfter, p.IsLeaving():
+		return election.Silent
+	case p.Reach() == quorum.Up:
+		return election.Fit
+	}
+	return election.Heard
+}
+
+// leaderAt returns the position of the replica that is known to lead a partition, or -1.
+func (n *Node) leaderAt(v *quorum.View, p ring.Partition) (pos int) {
+	if !n.HasElections() {
+		return -1
+	}
+	if pos = v.ReplicaPosition(p, n.Leaders.Leader(p)); pos >= v.Placements[p].N {
+		return -1
+	}
+	return pos
+}
+
+// leaderToAsk is leaderAt if requests are to go there. Otherwise they go to the soft primary, which is the first
+// candidate. Only a leader that some request has waited for needs a closer look.
+func (n *Node) leaderToAsk(v *quorum.View, p ring.Partition) (pos int) {
+	if pos = n.leaderAt(v, p); pos < 0 || pos == int(v.Local[p]) {
+		return pos
+	}
+	if at := v.PeerAt(p, pos); at.Reach() == quorum.Up && !at.IsLeaving() {
+		return pos
+	}
+	return n.Followed(v, p)
+}
+
+// Followed returns the position of another replica that leads a partition and answers, or -1.
+func (n *Node) Followed(v *quorum.View, p ring.Partition) (pos int) {
+	pos = n.leaderAt(v, p)
+	if pos < 0 || pos == int(v.Local[p]) || n.contactWith(v.PeerAt(p, pos)) < election.Heard {
+		return -1
+	}
+	return pos
+}
+
+// IsLeaderSilent reports whether new requests had better wait at this node. If the leader turned out to be lost, the
+// outcome of those that it has got would be unknown.
+func (n *Node) IsLeaderSilent(v *quorum.View, p ring.Partition) bool {
+	pos := n.leaderAt(v, p)
+	if pos < 0 || n.leaderToAsk(v, p) == pos {
+		return false
+	}
+	at := v.PeerAt(p, pos)
+	return !at.IsLeaving() && n.contactWith(at) == election.Silent
+}
+
+// Redirect tells the sender of a request who leads a partition, unless this node does. The sender may be 0 for this node.
+func (n *Node) Redirect(p ring.Partition, sender ring.NodeID) {
+	if n.HasElections() && n.Leaders.Leader(p) != n.Options.Self {
+		n.Leaders.Redirect(p, cmp.Or(sender, n.Options.Self))
+	}
+}
+
+// NotLeader returns the error with which a follower turns a request away. The request may have come because the disk of
+// the leader has refused it. If this one would too, it must not go back there.
+func (n *Node) NotLeader() error { return cmp.Or(n.DiskRefusal(), message.ErrMoved) }
+
+// LeadsAny reports whether this node has not handed all its partitions over yet.
+func (n *Node) LeadsAny() bool {
+	return len(n.replicated(func(_ *quorum.View, p ring.Partition) bool { return n.Leaders.Role(p) >= election.Candidate })) > 0
+}
