@@ -1,8 +1,7 @@
 package server
 
 import (
-	"errors"
-
+	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 )
 
@@ -33,7 +32,7 @@ func (s *session) noteOutcome(err error) {
 	if err == nil || s.server.availability == nil {
 		return
 	}
-	if errors.Is(err, op.ErrNoQuorum) || errors.Is(err, op.ErrTimeout) {
+	if message.TraitsOf(err).Has(message.Unanswered) {
 		s.outage.share(s.input.received)
 	}
 }

@@ -3,12 +3,12 @@ package server
 import (
 	"errors"
 	"math"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/tidwall/redcon"
 
+	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/resp"
@@ -253,7 +253,7 @@ func (w *waiter) taken(reply []byte, err error) bool {
 	}
 	switch w.delivery.receipt.Withdraw(); {
 	case err == nil && !command.IsNull(reply):
-	case err == nil, w.place != nil && (isPassing(err) || timedOutEmpty(reply, err)):
+	case err == nil, w.place != nil && (message.TraitsOf(err).MayWaitOn() || timedOutEmpty(reply, err)):
 		w.key++
 		return w.look()
 	default:
@@ -266,12 +266,6 @@ func (w *waiter) taken(reply []byte, err error) bool {
 // timedOutEmpty reports whether a timeout has ended a transaction that had taken nothing.
 func timedOutEmpty(reply []byte, err error) bool {
 	return errors.Is(err, op.ErrTimeout) && (len(reply) == 0 || reply[0] == '-' || command.IsNull(reply))
-}
-
-// isPassing reports whether an error says that nothing was written, and may be gone soon.
-func isPassing(err error) bool {
-	return slices.ContainsFunc([]error{op.ErrNoQuorum, op.ErrNotReady, op.ErrChanging, op.ErrOverloaded, op.ErrContended},
-		func(passing error) bool { return errors.Is(err, passing) })
 }
 
 // endPass ends a pass in vain.

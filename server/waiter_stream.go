@@ -1,6 +1,7 @@
 package server
 
 import (
+	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
@@ -69,7 +70,7 @@ func (w *waiter) streamAnswered() bool {
 	case w.state == waiterLooking && !failed:
 		isQuiet := w.Read.Resolve(w.key, reply)
 		w.hasNews = w.hasNews || !isQuiet
-	case command.IsNull(reply) && w.Read.Blocks, failed && waits && (!w.cmd.Writes() || isPassing(r.Err)):
+	case command.IsNull(reply) && w.Read.Blocks, failed && waits && (!w.cmd.Writes() || message.TraitsOf(r.Err).MayWaitOn()):
 		w.endPass()
 		return false
 	default:

@@ -39,7 +39,7 @@ cluster/coordinator/txn cluster/coordinator/retry
 cluster/coordinator/reread
 cluster/coordinator/guess cluster/coordinator/writes
 cluster/coordinator/reads cluster/coordinator/replicate
-cluster/coordinator/judge
+cluster/coordinator/judge cluster/coordinator/repeat
 cluster/coordinator/nodestate
 cluster/coordinator/progress cluster/coordinator/inflight cluster/coordinator/outbox
 cluster/coordinator/deadline cluster/coordinator/hot cluster/coordinator/message

@@ -6,11 +6,13 @@ import (
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/reads"
+	"kvstore/cluster/coordinator/repeat"
 	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/coordinator/reread"
 	"kvstore/cluster/coordinator/retry"
 	"kvstore/cluster/coordinator/txn"
 	"kvstore/cluster/coordinator/writes"
+	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/storage/invariant"
@@ -33,8 +35,9 @@ type Coordinator struct {
 func New(o Options) *Coordinator {
 	c := &Coordinator{node: nodestate.New(o)}
 	c.replicas = replicate.New(c.node)
-	c.reads = reads.New(c.node)
-	c.writes = writes.New(c.node, c.replicas, c.reads)
+	repeats := repeat.New(c.node, c.Submit, func() op.Programs { return c.writes.Programs() })
+	c.reads = reads.New(c.node, repeats)
+	c.writes = writes.New(c.node, c.replicas, c.reads, repeats)
 	c.rereads = reread.New(c.node, c.reads, c.writes)
 	c.txns = txn.New(c.node, c.replicas, c.reads, c.writes, c.rereads)
 	c.retries = retry.New(c.node, c.writes, c.Submit)

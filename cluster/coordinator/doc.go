@@ -8,6 +8,7 @@
 //	writes       routes, queues and runs the writes of single keys
 //	reads        reads R replicas and repairs them; answers and merges as a replica
 //	replicate    makes a version and brings it to W replicas; it and reads do not know each other
+//	repeat       submits a request again after an attempt that has stored nothing
 //	judge        says whether a copy may answer a read
 //	nodestate    what the node knows between requests
 //	quorum       preference lists, fallbacks and tallies (cluster/quorum)

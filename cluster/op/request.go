@@ -63,7 +63,7 @@ type Request struct {
 
 	// The coordinator keeps these while it has the request.
 	Effective Levels // Levels, or those that its keys need
-	Submitted int64  // of a write, as the uptime of the node
+	Submitted int64  // as the uptime of the node; a read sets it only when it fails or becomes a query
 	Track     Track
 	afterUse  uint64 // of After's Track, when this request was submitted
 

@@ -197,3 +197,13 @@ func (v *View) Undecided(p ring.Partition, mode op.Mode, l op.Level) bool {
 	}
 	return unknown != 0 || c.Undecided
 }
+
+// Serves reports whether enough replicas and fallbacks of a partition can be reached for a write at some levels.
+func (v *View) Serves(p ring.Partition, l op.Levels) bool {
+	t, possible := NewWriteTally(l.W, &v.Placements[p])
+	usable, _, unknown := v.SurveyAt(p, l.W)
+	if t.Bad = v.Placements[p].Writers() &^ usable; t.Bad != 0 && l.Mode == op.Sloppy {
+		t.Bad &^= v.AssignFallbacks(p, t.Bad, unknown, new(Assignment), l.W)
+	}
+	return possible && !t.Hopeless()
+}

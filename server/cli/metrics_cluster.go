@@ -49,6 +49,7 @@ func clusterSampler(n *cluster.Node) admin.Sampler {
 			{"strict_overruled_total", "Writes of the default mode that were lost because their key had become strict.", m.StrictOverruled.Load()},
 			{"read_repairs_total", "Replicas repaired by a read.", m.Repairs.Load()},
 			{"silent_forwards_total", "Forwarded writes with an unknown outcome, because the other node stopped responding.", m.AbandonedForwards.Load()},
+			{"requests_repeated_total", "Further attempts of requests that had stored nothing. Clients only wait longer.", m.Repeated.Load()},
 			{"retries_found_total", "Writes that got their reply from the replicas, because the node that ran them had failed.", m.RetriesFound.Load()},
 			{"retries_run_total", "Writes that another node ran, because the first one had failed before they took effect.", m.RetriesRun.Load()},
 			{"relayed_total", "Objects forwarded within the data centre for a node in another one.", m.Relayed.Load()},

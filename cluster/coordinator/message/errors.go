@@ -143,10 +143,3 @@ func BranchError(m *wire.Message) error {
 
 // IsDamage reports whether an error of the store says that a record is damaged.
 func IsDamage(err error) bool { return err != nil && errors.Is(StoreError(err), op.ErrCorrupt) }
-
-// IsDiskRefusal reports whether an error says that a soft primary's disk takes no writes. Nothing was written
-// then, so another node may run the write.
-func IsDiskRefusal(err error) bool {
-	lacksRoom := errors.Is(err, op.ErrFull) || errors.Is(err, op.ErrShortage)
-	return lacksRoom || errors.Is(err, op.ErrReadOnly) || errors.Is(err, op.ErrSlow)
-}

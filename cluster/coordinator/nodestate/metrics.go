@@ -36,6 +36,7 @@ type Metrics struct {
 	Relayed           atomic.Uint64 // objects passed on within this data centre for nodes of other ones
 	Unrelayed         atomic.Uint64 // objects sent directly because their relay had not passed them on
 	Rerouted          atomic.Uint64 // requests begun again because the ring had changed
+	Repeated          atomic.Uint64 // further attempts of requests that had stored nothing
 	Held              atomic.Uint64 // requests that waited until the reach of a node was known
 	Recounted         atomic.Uint64 // stored writes that were counted again because the ring had changed
 	AbandonedForwards atomic.Uint64 // forwarded writes given up because their soft primary was silent

@@ -127,7 +127,7 @@ type Options struct {
 // setDefaults replaces options that are not set by their defaults.
 func (o *Options) setDefaults() {
 	if o.ReadTimeout == 0 {
-		o.ReadTimeout = 500 * time.Millisecond
+		o.ReadTimeout = defaultReadTimeout
 	}
 	if o.WriteTimeout == 0 {
 		o.WriteTimeout = time.Second

@@ -15,11 +15,11 @@ import (
 type reachWaiters struct {
 	// changes counts the changes of any node's reach. It changes under mu.
 	changes atomic.Uint64
-	// refusals counts the calls of RefuseHeld, for transactions, which wait on their own goroutines.
-	refusals atomic.Uint64
-	mu       sync.Mutex
-	ids      []uint64      // guarded by mu: requests to wake
-	next     chan struct{} // guarded by mu: closed at the next change; nil if no goroutine waits for it
+	// refusedAt is the Uptime of the last RefuseHeld, for the requests that wait elsewhere.
+	refusedAt atomic.Int64
+	mu        sync.Mutex
+	ids       []uint64      // guarded by mu: requests to wake
+	next      chan struct{} // guarded by mu: closed at the next change; nil if no goroutine waits for it
 }
 
 // ReachChanged returns a channel that is closed at the next change by SetReach or SetStarting.
@@ -36,8 +36,10 @@ func (n *Node) ReachChanged() <-chan struct{} {
 // ReachChanges returns how often the reach of any node has changed.
 func (n *Node) ReachChanges() uint64 { return n.reachWaiters.changes.Load() }
 
-// HeldRefusals returns how often RefuseHeld was called.
-func (n *Node) HeldRefusals() uint64 { return n.reachWaiters.refusals.Load() }
+// HasRefusedHeldSince reports whether RefuseHeld was called after an Uptime.
+func (n *Node) HasRefusedHeldSince(uptime int64) bool {
+	return n.reachWaiters.refusedAt.Load() > uptime
+}
 
 // AwaitReach wakes a request with inflight.WakeReach at the next change of reach. It does so at once if a
 // change has happened since the caller read count from ReachChanges.
@@ -75,7 +77,7 @@ func (n *Node) reachChanged() {
 // RefuseHeld ends the writes and transactions that wait for a change of reach, with ErrNoQuorum.
 func (n *Node) RefuseHeld() {
 	d := &n.reachWaiters
-	d.refusals.Add(1)
+	d.refusedAt.Store(int64(n.Uptime()))
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, id := range d.ids {

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
-	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
@@ -94,13 +93,8 @@ func (n *Node) Unserved() (count int) {
 		return 0
 	}
 	l := n.Defaults()
-	for p := range v.Placements {
-		t, possible := quorum.NewWriteTally(l.W, &v.Placements[p])
-		usable, _, unknown := v.SurveyAt(ring.Partition(p), l.W)
-		if t.Bad = v.Placements[p].Writers() &^ usable; t.Bad != 0 && l.Mode == op.Sloppy {
-			t.Bad &^= v.AssignFallbacks(ring.Partition(p), t.Bad, unknown, new(quorum.Assignment), l.W)
-		}
-		if !possible || t.Hopeless() {
+	for p := range ring.Partition(v.Ring.Q) {
+		if !v.Serves(p, l) {
 			count++
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/coordinator/repeat"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
@@ -15,9 +16,10 @@ import (
 // Coordinator runs the reads of a node, and lets other nodes read and update its copies. All methods may be
 // called concurrently.
 type Coordinator struct {
-	node   *nodestate.Node
-	writes Writes
-	txns   Transactions
+	node    *nodestate.Node
+	repeats *repeat.Repeater
+	writes  Writes
+	txns    Transactions
 
 	beats    atomic.Int64                      // calls of Beat
 	declined quorum.PerPartition[atomic.Int64] // 1 + beats when a peer last declined to validate reads
@@ -46,8 +48,8 @@ type Transactions interface {
 }
 
 // New returns the coordinator of a node's reads.
-func New(node *nodestate.Node) *Coordinator {
-	c := &Coordinator{node: node}
+func New(node *nodestate.Node, repeats *repeat.Repeater) *Coordinator {
+	c := &Coordinator{node: node, repeats: repeats}
 	c.readOps.New = func() any { return &readOp{c: c} }
 	c.merges.New = func() any { return &mergeTask{c: c} }
 	c.groupMerges.New = func() any { return &groupMerge{c: c, group: node.Options.Replica.NewGroup()} }

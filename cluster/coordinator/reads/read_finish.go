@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/repeat"
 	"kvstore/cluster/vclock"
 	"kvstore/storage/budget"
 )
@@ -58,6 +59,10 @@ func (o *readOp) finish() {
 		c.putRead(o)
 		return
 	}
+	if err != nil && o.repeat() {
+		c.putRead(o)
+		return
+	}
 	r := o.req
 	c.node.Metrics.Count(err)
 	r.Err = err
@@ -66,6 +71,12 @@ func (o *readOp) finish() {
 	}
 	c.putRead(o)
 	r.Owner.Complete(r)
+}
+
+// repeat reports whether a client's read that has failed gets another attempt.
+func (o *readOp) repeat() bool {
+	o.req.Submitted = o.c.node.UptimeAt(o.submitted)
+	return o.c.repeats.Take(repeat.Failure{Request: o.req, Key: o.key.Name, Args: o.args, Epoch: o.v.Epoch, Err: o.err})
 }
 
 // putRead gives a read back for its next use.

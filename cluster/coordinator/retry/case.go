@@ -2,7 +2,6 @@ package retry
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"time"
 
@@ -269,7 +268,7 @@ func (k *keyCase) runAgain(ws []*write) (ended bool) {
 			k.finish(w, nil, op.ErrTimeout)
 		case w.lost.Refusal != nil:
 			k.finish(w, second.Out, second.Err)
-		case isPassing(second.Err):
+		case second.Err == message.ErrLost, message.TraitsOf(second.Err).MayRepeat(false):
 			w.state, ended = inDoubt, false
 		case w.lost.Levels.Mode == op.Strict:
 			k.finish(w, second.Out, second.Err)
@@ -278,11 +277,6 @@ func (k *keyCase) runAgain(ws []*write) (ended bool) {
 		}
 	}
 	return ended
-}
-
-// isPassing reports whether an error says that nothing was written, and may be gone soon.
-func isPassing(err error) bool {
-	return err == message.ErrLost || errors.Is(err, op.ErrNoQuorum) || errors.Is(err, op.ErrChanging)
 }
 
 // expire gives up the writes that have had their timeout once more, and one further round. The first inquiry may

@@ -26,7 +26,7 @@ func newLoneCoordinator(t *testing.T) *Coordinator {
 	t.Cleanup(func() { node.Timers.Close(); node.Options.Replica.Close() })
 	node.AdoptRing(r, true)
 	replicas := replicate.New(node)
-	return New(node, replicas, nil, writes.New(node, replicas, nil), nil)
+	return New(node, replicas, nil, writes.New(node, replicas, nil, nil), nil)
 }
 
 func TestWorkingCopiesOfANodeAreBounded(t *testing.T) {

@@ -115,7 +115,7 @@ func (d *detached) settleGuesses() {
 	if d.err == nil && !d.aborted {
 		d.err = d.checkGuesses()
 	}
-	isFinal := d.err != nil && !mayPass(d.err) && !d.local.hasSeveralClients()
+	isFinal := d.err != nil && !isVoid(d.err) && !d.local.hasSeveralClients()
 	if isFinal && d.unchecked > 0 {
 		d.err = d.refute(askEach)
 	}

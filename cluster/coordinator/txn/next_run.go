@@ -74,7 +74,7 @@ func (r endedRun) afterFailure() (nextRun, error) {
 		return runAtOnce, nil
 	case r.refusal != nil && lacksNodes:
 		return noRun, r.refusal
-	case !mayPass(r.err):
+	case !isVoid(r.err):
 		return noRun, r.err
 	case r.err == message.ErrMoved:
 		return r.unlessLate(runAfterRing, op.ErrChanging)
@@ -90,7 +90,4 @@ func (r endedRun) unlessLate(next nextRun, outcome error) (nextRun, error) {
 }
 
 // isConflict reports whether a run has met another one.
-func isConflict(err error) bool { return err == message.ErrConflict || err == message.ErrGaveWay }
-
-// mayPass reports whether another run may succeed after an error.
-func mayPass(err error) bool { return isVoid(err) || err == message.ErrPeerLost }
+func isConflict(err error) bool { return message.TraitsOf(err) == message.Contended|message.VoidsRun }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -154,9 +153,7 @@ func (t *txn) committed(err error) {
 }
 
 // isVoid reports whether an error says that a run has stored nothing, and that another one may succeed.
-func isVoid(err error) bool {
-	return slices.Contains([]error{errDetach, message.ErrConflict, message.ErrGaveWay, message.ErrMoved, message.ErrUndecided}, err)
-}
+func isVoid(err error) bool { return err == errDetach || message.TraitsOf(err).Has(message.VoidsRun) }
 
 // finish answers the request.
 func (t *txn) finish(err error) {

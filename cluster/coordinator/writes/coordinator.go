@@ -6,6 +6,7 @@ import (
 
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/reads"
+	"kvstore/cluster/coordinator/repeat"
 	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
@@ -23,6 +24,7 @@ type Coordinator struct {
 	reads    *reads.Coordinator
 	txns     Transactions
 	retries  Retries
+	repeats  *repeat.Repeater
 	programs atomic.Pointer[op.Programs]
 
 	writeOps, jobs, aloneWrites, forwards sync.Pool
@@ -48,8 +50,8 @@ type Transactions interface {
 }
 
 // New returns the coordinator of a node's writes.
-func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordinator) *Coordinator {
-	c := &Coordinator{node: node, replicas: replicas, reads: r}
+func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordinator, repeats *repeat.Repeater) *Coordinator {
+	c := &Coordinator{node: node, replicas: replicas, reads: r, repeats: repeats}
 	c.queries.running, c.queries.replies = make(chan struct{}, runningQueries), make(map[uint64]*reply)
 	c.queries.views.last = make(map[viewKind]*viewRound)
 	c.batcher.ended.L = &c.batcher.mu

@@ -159,7 +159,7 @@ func (f *forwardOp) complete(out []byte, err error) {
 		if err == message.ErrClockSkew && isFirstAttempt(r) {
 			c.noteRefused(&lost, err)
 		}
-		if err = c.retry(lost, &f.way.deadline, err); err == nil {
+		if err = c.retry(lost, f.way.v, &f.way.deadline, err); err == nil {
 			c.putForward(f)
 			return
 		}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"errors"
 	"slices"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/repeat"
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
@@ -54,13 +54,13 @@ func (c *Coordinator) attemptOf(v *quorum.View, r *op.Request, l op.Levels, now 
 	return lineage.Attempt{}
 }
 
-// retry hands a client's write that has failed to package retry, and returns nil. Otherwise it returns the error
-// of the request. The memory of w is borrowed.
-func (c *Coordinator) retry(w Lost, d *deadline.Deadline, err error) error {
-	if c.hasWaitedInVain(&w, err) {
-		w.Refusal = err
+// retry hands a client's write that has failed to package repeat or retry, and returns nil. Otherwise it returns the
+// error of the request. The memory of w is borrowed.
+func (c *Coordinator) retry(w Lost, v *quorum.View, d *deadline.Deadline, err error) error {
+	if w.Refusal == nil && c.repeat(w.Request, w.Key, w.Args, v, err) {
+		return nil
 	}
-	if w.Name.IsSet() && (w.Refusal != nil || w.isFailover(d, err)) {
+	if w.Name.IsSet() && (w.Refusal != nil || c.needsInquiry(&w, d, err)) {
 		isKeyless := w.Key == nil
 		_, w.Key, w.Args = inflight.Keep(nil, w.Key, slices.Clone(w.Args))
 		if w.Home.Name, w.Reply = bytes.Clone(w.Home.Name), append([]byte(nil), w.Reply...); isKeyless {
@@ -76,6 +76,11 @@ func (c *Coordinator) retry(w Lost, d *deadline.Deadline, err error) error {
 	return err
 }
 
+// repeat offers a write that has failed by a view to package repeat. Package retry repeats its inquiries by itself.
+func (c *Coordinator) repeat(r *op.Request, key []byte, args [][]byte, v *quorum.View, err error) bool {
+	return r.Op != lineage.Inquire && c.repeats.Take(repeat.Failure{Request: r, Key: key, Args: args, Epoch: v.Epoch, Err: err})
+}
+
 // isFirstAttempt reports whether a request comes from a client. Package retry waits for its own, so it cannot take them.
 func isFirstAttempt(r *op.Request) bool { return r.Rerun == nil && r.Op != lineage.Inquire }
 
@@ -87,22 +92,20 @@ func (c *Coordinator) noteRefused(w *Lost, err error) {
 	}
 }
 
-// hasWaitedInVain reports whether a transaction was refused because it has spent its time on a silent node.
-func (c *Coordinator) hasWaitedInVain(w *Lost, err error) bool {
-	r, isLate := w.Request, errors.Is(err, op.ErrContended) || errors.Is(err, op.ErrNoQuorum)
-	if !isLate || r.Op != op.Transaction || r.Levels.Timeout != 0 {
+// needsInquiry reports whether the failure of a node has left a write in doubt. A write that has used up its time
+// without a pause of any node gets no inquiry, because that would add work to a cluster that has too much. In the default
+// mode, a timeout may also say that a concurrent write has won.
+func (c *Coordinator) needsInquiry(w *Lost, d *deadline.Deadline, err error) bool {
+	r, isStrict := w.Request, w.Levels.Mode == op.Strict
+	switch {
+	case !message.TraitsOf(err).Has(message.InDoubt), !isStrict && err != message.ErrLost:
+		return false
+	case r.Patience > 0, d.Left(time.Now()) > 0:
+		return true
+	case r.Levels.Timeout != 0:
 		return false
 	}
-	return c.node.Uptime()-time.Duration(r.Submitted) > quorum.AbandonAfter && c.node.HasPeerPausedSince(r.Submitted)
-}
-
-// isFailover reports whether an error comes from the failure of a node. A write that has used up its time is not
-// retried, because that would add work to a cluster that has too much. In the default mode, a timeout may also say
-// that a concurrent write has won.
-func (w *Lost) isFailover(d *deadline.Deadline, err error) bool {
-	mayRunLong := w.Request.Op == op.Transaction && w.Request.Levels.Timeout == 0 || w.Request.Patience > 0
-	isUnknown := err == message.ErrLost || w.Levels.Mode == op.Strict && errors.Is(err, op.ErrTimeout)
-	return isUnknown && (mayRunLong || d.Left(time.Now()) > 0)
+	return r.Op == op.Transaction || isStrict && c.node.HasAnyPausedSince(r.Submitted)
 }
 
 // retry is Coordinator.retry for the job of a client of this node.
@@ -116,7 +119,7 @@ func (j *Job) retry(err error) error {
 			w.Name = lineage.Name{}
 		}
 	}
-	return j.c.retry(w, &j.To.Deadline, err)
+	return j.c.retry(w, j.To.View, &j.To.Deadline, err)
 }
 
 // suspectSilent follows the inquiry of another node, which has waited for a replica in vain. This node may have had

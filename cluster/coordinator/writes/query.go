@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/reads"
+	"kvstore/cluster/coordinator/repeat"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
@@ -56,7 +57,10 @@ func (c *Coordinator) Rest(t op.Ticket) op.Pages { return &replyRest{c, t.Node, 
 
 // StartQuery continues a client's read as a query. It copies key and arguments. A query may wait behind the
 // writes of its key, so it has at least their time. That of a strict key has no more, unless the key is large.
-func (c *Coordinator) StartQuery(r *op.Request, read reads.Query) {
+func (c *Coordinator) StartQuery(r *op.Request, read reads.Query) { c.startQuery(r, read, false) }
+
+// startQuery begins an attempt. lackedLead says that no replica has led in the last one.
+func (c *Coordinator) startQuery(r *op.Request, read reads.Query, lackedLead bool) {
 	key, strict := read.Key, read.Strict
 	if c.queries.count.Add(1) > maxQueries {
 		c.queries.count.Add(-1)
@@ -76,26 +80,51 @@ func (c *Coordinator) StartQuery(r *op.Request, read reads.Query) {
 	if read.Pending {
 		q.Flags |= queryPending
 	}
+	if lackedLead && (strict || levels.Mode == op.Strict) {
+		c.insist(q)
+	}
 	if read.Large || !strict {
 		timeout += queryWithin
 	}
 	now := time.Now()
-	c.runQuery(r, q, strict, deadline.Attempt{Sent: now, Began: now, Timeout: timeout}, c.node.Deadline(now, timeout))
+	r.Submitted = c.node.UptimeAt(now)
+	c.node.Options.Collections.Go(now.Add(timeout), func(ctx context.Context) { c.runQuery(ctx, r, q, read) })
 }
 
-// runQuery gives a query one timeout, and another while it waits for a moving backlog.
-func (c *Coordinator) runQuery(r *op.Request, q *wire.Message, strict bool, a deadline.Attempt, d deadline.Deadline) {
-	c.node.Options.Collections.Go(d.At(), func(ctx context.Context) {
-		r.Err = c.queryThroughRings(ctx, r, q, strict)
-		if isUnanswered(r.Err) && c.node.AllowRepeat(&d, a) {
-			c.runQuery(r, q, strict, deadline.Attempt{Sent: a.Sent, Began: time.Now(), Timeout: a.Timeout}, d)
-			return
-		}
-		c.queries.count.Add(-1)
-		c.node.Metrics.Count(r.Err)
-		r.Owner.Complete(r)
-		c.node.Options.EndTurn()
-	})
+// runQuery makes one attempt, and completes the request unless it gets another.
+func (c *Coordinator) runQuery(ctx context.Context, r *op.Request, q *wire.Message, read reads.Query) {
+	defer c.node.Options.EndTurn()
+	epoch, strict := c.node.View().Epoch, read.Strict
+	if strict && q.ID == 0 {
+		c.node.Metrics.StrictLeaderReads.Add(1)
+	}
+	err := c.queryWithMemory(ctx, r, q)
+	c.queries.count.Add(-1)
+	if err != nil && c.repeatQuery(read, repeat.Failure{Request: r, Key: q.Key, Args: q.Args, Epoch: epoch, Err: err}) {
+		return
+	}
+	if r.Err = err; err == op.ErrChanging && (strict || op.Mode(q.Mode) == op.Strict) { // no replica leads
+		r.Err = op.ErrNoQuorum
+	}
+	c.node.Metrics.Count(r.Err)
+	r.Owner.Complete(r)
+}
+
+func (c *Coordinator) repeatQuery(read reads.Query, f repeat.Failure) bool {
+	f.NeedsLeader, f.Again = read.Strict, func(next *op.Request) {
+		read.Key.Name, read.Args = next.Key, next.Args
+		c.startQuery(next, read, f.Err == op.ErrChanging)
+	}
+	return c.repeats.Take(f)
+}
+
+// insist follows an attempt in which no replica has had the lead of a strict key.
+func (c *Coordinator) insist(q *wire.Message) {
+	if v := c.node.View(); !c.isBusyWith(q.Token) {
+		q.Flags |= queryInsists
+	} else if c.node.IsLinearizable(v, v.Ring.PartitionOf(q.Token), op.Mode(q.Mode), op.Level(q.R)) {
+		q.Flags |= queryPending
+	}
 }
 
 // query asks one replica after another. The local copy comes first if it has the agreed head.
@@ -173,28 +202,8 @@ func (p *replyRest) Close() {
 	})
 }
 
-// queryThroughRings runs a query, and repeats it if its partition has changed meanwhile, here or at a replica. Like
-// other reads, it has the time of a handover for that, as far as ctx allows. Other queries run in between.
-func (c *Coordinator) queryThroughRings(ctx context.Context, r *op.Request, q *wire.Message, strict bool) error {
-	for d := c.node.Deadline(time.Now(), q.Timeout); ; time.Sleep(inflight.RingWait) {
-		m, v := *q, c.node.View()
-		err := c.queryWithMemory(ctx, r, &m, strict)
-		hasMoved := errors.Is(err, op.ErrChanging) || isUnanswered(err) && c.node.View().Changed(v.Ring.PartitionOf(q.Token), v)
-		if hasMoved && r.Levels.Timeout == 0 {
-			c.node.AllowHandover(&d, q.Timeout)
-		}
-		if !hasMoved || d.Left(time.Now()) <= 2*inflight.RingWait || ctx.Err() != nil {
-			return err
-		}
-	}
-}
-
-func isUnanswered(err error) bool {
-	return errors.Is(err, op.ErrTimeout) || errors.Is(err, op.ErrNoQuorum)
-}
-
 // queryWithMemory runs a query, and repeats it while a node is short of memory. Other queries run meanwhile.
-func (c *Coordinator) queryWithMemory(ctx context.Context, r *op.Request, q *wire.Message, strict bool) error {
+func (c *Coordinator) queryWithMemory(ctx context.Context, r *op.Request, q *wire.Message) error {
 	hasTried := false
 	return budget.Retry(ctx, func() error {
 		if hasTried && budget.TryReserve(budget.Large-1) != nil { // an attempt would read the record for nothing
@@ -203,35 +212,9 @@ func (c *Coordinator) queryWithMemory(ctx context.Context, r *op.Request, q *wir
 		hasTried = true
 		c.queries.running <- struct{}{}
 		defer func() { <-c.queries.running }()
-		if r.Out = r.Out[:0]; !strict {
-			// A strict read whose replicas agreed needs the leader after all, if the key has changed since.
-			if err := c.query(ctx, r, q); q.Mode != uint8(op.Strict) || !errors.Is(err, op.ErrChanging) {
-				return err
-			}
-		}
-		return c.queryLeader(ctx, r, q)
+		r.Out = r.Out[:0]
+		return c.query(ctx, r, q)
 	})
-}
-
-// queryLeader is query for a strict key. It asks again while the leader changes.
-func (c *Coordinator) queryLeader(ctx context.Context, r *op.Request, q *wire.Message) error {
-	if q.ID == 0 {
-		c.node.Metrics.StrictLeaderReads.Add(1)
-	}
-	for end := time.Now().Add(q.Timeout); ; time.Sleep(inflight.RingWait) {
-		err := c.query(ctx, r, q)
-		if errors.Is(err, op.ErrChanging) { // a replica does not lead, or has another ring
-			err = op.ErrNoQuorum
-			if v := c.node.View(); !c.isBusyWith(q.Token) {
-				q.Flags |= queryInsists
-			} else if c.node.IsLinearizable(v, v.Ring.PartitionOf(q.Token), op.Mode(q.Mode), op.Level(q.R)) {
-				q.Flags |= queryPending
-			}
-		}
-		if q.Timeout = time.Until(end); !errors.Is(err, op.ErrNoQuorum) || q.Timeout <= 2*inflight.RingWait || ctx.Err() != nil {
-			return err
-		}
-	}
 }
 
 // isBusyWith reports whether a replica of a key works off a backlog, and all can be reached. The leader is then among

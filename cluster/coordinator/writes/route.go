@@ -153,7 +153,9 @@ func (c *Coordinator) hold(r *op.Request, key []byte, args [][]byte, way route, 
 	left := way.deadline.Left(time.Now())
 	id, ok := c.node.Waiters.Park(inflight.ResumeFunc(func(why inflight.Reason) {
 		if why == inflight.WakeDeadline {
-			c.node.Refuse(r, op.ErrNoQuorum)
+			if !c.repeat(r, key, args, way.v, op.ErrNoQuorum) {
+				c.node.Refuse(r, op.ErrNoQuorum)
+			}
 			return
 		}
 		if v := c.node.View(); v != way.v {

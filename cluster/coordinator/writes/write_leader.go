@@ -58,5 +58,7 @@ func (ProbeDone) follow(w *writeOp, _ int) {
 
 func (queryView) follow(w *writeOp, _ int) { w.enter(w.end(op.ErrChanging)) }
 
-// IsMisrouted reports whether another node leads the partition of a transaction.
-func (j *Job) IsMisrouted() bool { return j.c.node.Followed(j.To.View, j.To.Partition) >= 0 }
+// IsMisrouted reports whether the job is a transaction, and another node leads its partition.
+func (j *Job) IsMisrouted() bool {
+	return j.write == nil && j.c.node.Followed(j.To.View, j.To.Partition) >= 0
+}

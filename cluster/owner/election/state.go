@@ -33,6 +33,7 @@ type State struct {
 	granted     []ring.NodeID // have granted the pre-vote
 	preVoteAt   time.Time     // the next PreVote leaves no earlier
 	askLeaderAt time.Time     // likewise, the next question to the leader
+	askedAbout  ring.NodeID   // in the last one
 	transfers
 }
 
@@ -268,10 +269,10 @@ func (t *step) stepLeader() {
 	}
 }
 
-// askLeader sends a question to the leader, unless the last one may be under way.
+// askLeader sends a question to the leader, unless the same one may be under way.
 func (t *step) askLeader(k Kind, subject ring.NodeID) {
-	if !t.Now.Before(t.askLeaderAt) {
-		t.Ping, t.askLeaderAt = t.Leader, t.Now.Add(again/2+t.RoundTrip)
+	if subject != t.askedAbout || !t.Now.Before(t.askLeaderAt) {
+		t.Ping, t.askedAbout, t.askLeaderAt = t.Leader, subject, t.Now.Add(again/2+t.RoundTrip)
 		t.send(t.Leader, k, subject)
 	}
 }

@@ -1,0 +1,237 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"kvstore/cluster/ring"
+
+	"github.com/tidwall/redcon"
+)
+
+// everyWay has a request for each way of the coordinator. # stands for the number of the client. Those with n# count.
+var everyWay = [][]string{
+	{"get a"},
+	{"mget a b c"},
+	{"hlen large", "hgetall large"},
+	{"get expiring"},
+	{"set expiring 1 px 30 nx"},
+	{"incr n#"},
+	{"get b", "incr n#", "incr popular"},
+	{"multi", "incr n#", "get a", "exec"},
+	{`eval "redis.call('incr', 'popular') return redis.call('incr', 'n#')" 0`},
+	{"rpush q# 1", "blpop q# 0"},
+}
+
+// electorate is a cluster with the profile redis, and patient clients of every way.
+type electorate struct {
+	*scene
+	terms   int // at the last call of expectElections
+	ends    bool
+	counts  []int
+	busy    int
+	longest time.Duration // of all requests
+}
+
+// inElectorates runs a scene on three and five members, beside a spare machine. It gets the leader of the key "a".
+func inElectorates(t *testing.T, act func(e *electorate, leader *machine)) {
+	for _, members := range []int{3, 5} {
+		t.Run(fmt.Sprint(members, " nodes"), func(t *testing.T) {
+			limitGC(t)
+			c := sceneConfig(*fromSeed)
+			c.Machines, c.Members, c.Timeout, c.HintBytes, c.Unrecorded = members+1, members, 0, 0, true
+			c.Redis, c.StrictOnly, c.Storage.MemtableSize = true, true, 16<<20
+			inBubble(t, c, func(t *testing.T, c Config) {
+				e := &electorate{scene: &scene{newWorld(c), t}}
+				defer e.close()
+				if !e.awaitFormed() {
+					t.Fatal("no cluster has formed")
+				}
+				e.prepare()
+				act(e, e.machines[e.preferenceList("a")[0]])
+				e.checkCounts()
+			})
+		})
+	}
+}
+
+func (e *electorate) prepare() {
+	e.awaitSettled()
+	e.runFor(6 * time.Second)
+	l := e.listen(0)
+	for i := range 64 {
+		l.do(fmt.Sprint("mset a 1 b 2 c 3 key", i, " 4"))
+		l.do(fmt.Sprint("hset large field", i, " ", strings.Repeat("v", 20)))
+	}
+	e.runFor(3 * time.Second)
+	e.terms = e.sumOfTerms()
+}
+
+// serveBut begins the clients of all members but one, which may be nil.
+func (e *electorate) serveBut(spared *machine) {
+	for _, m := range e.machines[:e.c.Members] {
+		for i := 0; m != spared && i < len(everyWay); i++ {
+			e.counts, e.busy = append(e.counts, 0), e.busy+1
+			e.request(e.listen(m.index), everyWay[i], len(e.counts)-1)
+		}
+	}
+	e.runFor(time.Second)
+}
+
+func (e *electorate) request(l *listener, way []string, client int) {
+	if e.ends || e.t.Failed() {
+		e.busy--
+		return
+	}
+	commands, began := fillIn(way, client), time.Now()
+	for i, command := range commands {
+		e.counts[client] += strings.Count(way[i], "n#")
+		l.waiting = append(l.waiting, func(r redcon.RESP) {
+			if r.Type == redcon.Error {
+				e.t.Errorf("%s, after %v: %.60q", command, time.Since(began), r.Raw)
+			}
+			if e.longest = max(e.longest, time.Since(began)); i == len(commands)-1 {
+				e.loop.after(time.Duration(150+3*client)*time.Millisecond, func() { e.request(l, way, client) })
+			}
+		})
+	}
+	l.later(func() { l.socket.receive([]byte(strings.Join(commands, "\r\n") + "\r\n")) })
+}
+
+func (e *electorate) checkCounts() {
+	e.ends = true
+	e.await(time.Minute, "the last replies", func() bool { return e.busy == 0 })
+	for client, want := range e.counts {
+		if got := e.listen(e.preferenceList("a")[2]).do(fmt.Sprint("incrby n", client, " 0")).Int(); int(got) != want && !e.t.Failed() {
+			e.t.Errorf("client %d has counted to %d, want %d", client, got, want)
+		}
+	}
+	if e.failed() {
+		e.t.Error(e.failures)
+	}
+}
+
+// sumOfTerms grows by one with each election of any partition.
+func (e *electorate) sumOfTerms() (sum int) {
+	for p := range ring.Partition(e.newest.Q) {
+		highest := 0
+		for _, m := range e.machines {
+			if node := m.up(); node != nil && e.newest.Holds(p, m.nodeID) {
+				highest = max(highest, int(node.Terms().At(p).Promised()))
+			}
+		}
+		sum += highest
+	}
+	return sum
+}
+
+// expectElections checks that there were so many since its last call, for each partition whose first replica is m.
+func (e *electorate) expectElections(each int, m *machine) {
+	e.t.Helper()
+	before, want := e.terms, 0
+	for p := range ring.Partition(e.newest.Q) {
+		if e.newest.Replicas(p)[0] == m.nodeID {
+			want += each
+		}
+	}
+	if e.terms = e.sumOfTerms(); e.terms-before != want {
+		e.t.Errorf("%d elections, want %d", e.terms-before, want)
+	}
+}
+
+func (e *electorate) expectGap(most time.Duration) {
+	e.t.Helper()
+	if e.t.Logf("the longest request has taken %v", e.longest); e.longest > most {
+		e.t.Errorf("want at most %v", most)
+	}
+}
+
+func (e *electorate) stall(m int, length time.Duration) {
+	e.net.Pause(m)
+	e.loop.after(length, func() { e.net.Resume(m) })
+}
+
+func TestShortStallsCostNoElectionAndNoError(t *testing.T) {
+	inElectorates(t, func(e *electorate, leader *machine) {
+		e.serveBut(nil)
+		random := rand.New(rand.NewPCG(*fromSeed, 1))
+		for m := range e.c.Members {
+			for at := time.Duration(0); at < 12*time.Second; {
+				at += time.Duration(1750+random.IntN(2500)) * time.Millisecond
+				e.loop.after(at, func() { e.stall(m, 500*time.Millisecond) })
+			}
+		}
+		e.runFor(17 * time.Second)
+		e.expectElections(0, leader)
+	})
+}
+
+func TestStallOfAMajorityCostsNoError(t *testing.T) {
+	inElectorates(t, func(e *electorate, _ *machine) {
+		e.serveBut(nil)
+		for _, pair := range [][]int{e.preferenceList("a")[1:3], e.preferenceList("a")[:2]} {
+			e.stall(pair[0], 1200*time.Millisecond)
+			e.stall(pair[1], 1200*time.Millisecond)
+			e.runFor(3 * time.Second)
+		}
+	})
+}
+
+func TestRestartCostsTwoElections(t *testing.T) {
+	for name, end := range map[string]func(*machine){"stop": func(m *machine) { m.stop(func() {}) }, "kill": (*machine).kill} {
+		t.Run(name, func(t *testing.T) {
+			inElectorates(t, func(e *electorate, leader *machine) {
+				e.serveBut(leader)
+				end(leader)
+				e.runFor(4 * time.Second)
+				leader.start()
+				e.runFor(8 * time.Second)
+				e.expectElections(1, leader)
+				e.runFor(28 * time.Second)
+				e.expectElections(1, leader)
+				e.expectGap(150 * time.Millisecond)
+			})
+		})
+	}
+}
+
+func TestHungLeaderCostsOneElection(t *testing.T) {
+	inElectorates(t, func(e *electorate, leader *machine) {
+		e.serveBut(leader)
+		e.stall(leader.index, 3*time.Second)
+		e.runFor(6 * time.Second)
+		e.expectElections(1, leader)
+		e.expectGap(1200 * time.Millisecond)
+	})
+}
+
+func TestLeaderMovesAroundACutLink(t *testing.T) {
+	inElectorates(t, func(e *electorate, leader *machine) {
+		e.serveBut(nil)
+		e.net.Block(leader.index, e.preferenceList("a")[1])
+		e.runFor(6 * time.Second)
+		e.terms, e.longest = e.sumOfTerms(), 0
+		e.runFor(4 * time.Second)
+		e.expectElections(0, leader)
+		e.expectGap(150 * time.Millisecond)
+	})
+}
+
+func TestLeadersFollowANewRing(t *testing.T) {
+	inElectorates(t, func(e *electorate, _ *machine) {
+		e.serveBut(nil)
+		e.machines[e.c.Members].join()
+		e.runFor(15 * time.Second)
+		firsts := map[ring.NodeID]int{}
+		for p := range ring.Partition(e.newest.Q) {
+			firsts[e.newest.Replicas(p)[0]]++
+		}
+		if leaders := e.machines[0].up().Leaders(); len(e.newest.Members) == e.c.Members || !maps.Equal(leaders, firsts) {
+			e.t.Errorf("%d members have the leaders %v, and the first replicas %v", len(e.newest.Members), leaders, firsts)
+		}
+	})
+}
