@@ -12,7 +12,6 @@ import (
 
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
-	"kvstore/cluster/coordinator/reread"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/rpc/wire"
@@ -29,16 +28,6 @@ func TestPinned040Bodies(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
 		s.pinBodies(p, "two slots", func() { s.expect(s.run(s.a, "alone A1; set A1 x; set B1 y; get B1"), "OK,OK,y,") })
 		s.pinBodies(p, "one slot", func() { s.expect(s.run(s.b, "set A1 x; incr A2"), "OK,1,") })
-		s.pinBodies(p, "snapshot", func() { // only older nodes ask
-			body := message.AppendString(message.AppendString(nil, []byte("get {10}3")), []byte("get {10}4"))
-			for _, n := range []*testNode{s.a, s.b} {
-				m := &wire.Message{Kind: wire.Branch, Method: reread.SnapshotMethod, ID: 1 << 20, R: int16(op.All), Flags: wire.DigestOnly, Body: body}
-				if err := s.c.node.Send(n.id, s.c.node.View(), m); err != nil {
-					t.Error(err)
-				}
-			}
-			s.flow()
-		})
 	})
 	syncTest(t, func(_ *testing.T, sc *syncCluster) {
 		sc.pinBodies(p, "shared read", func() { sc.expect(sc.a.get(), "old") })

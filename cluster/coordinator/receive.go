@@ -65,8 +65,6 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 		c.writes.Accept(v, from, m)
 	case wire.Branch:
 		switch m.Method {
-		case reread.SnapshotMethod:
-			c.rereads.AcceptSnapshot(from, m)
 		case writes.WithdrawMethod:
 			c.writes.AcceptWithdrawal(from, m)
 		case reread.Method:

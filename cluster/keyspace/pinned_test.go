@@ -21,7 +21,7 @@ func TestPinned050Scans(t *testing.T) {
 	p := pinned.Open(t)
 	p.Check("request", scanRequest{db: 18, lo: 1, hi: 2, limit: 3, selects: matchingKeys, pattern: []byte("k*")}.append(nil))
 	p.Check("selections and flag", []byte{byte(allRecords), byte(matchingRecords), byte(matchingKeys), flagUnmatched})
-	p.Check("cursor", fmt.Append(nil, shortCursor().at(0x0102030405060708)))
+	p.Check("cursor", fmt.Append(nil, cursorAt(0x0102030405060708)))
 }
 
 func TestPinned060Scans(t *testing.T) {

@@ -63,7 +63,7 @@ func (k *Keyspace) Scan(ctx context.Context, q Query) (Page, error) {
 		return Page{}, op.ErrNotReady
 	}
 	q.Levels = q.Levels.Or(k.o.Requests.Defaults())
-	place, form := parseCursor(q.Cursor)
+	place := parseCursor(q.Cursor)
 	from, _, ok := q.rest(place)
 	begin := from
 	count := min(max(q.Count, 1), maxPage-1) + 1 // the last group is mostly left for the next page
@@ -89,7 +89,7 @@ func (k *Keyspace) Scan(ctx context.Context, q Query) (Page, error) {
 	if !ok {
 		return Page{Keys: names(page)}, nil
 	}
-	return Page{Cursor: form.at(from), Keys: names(page)}, nil
+	return Page{Cursor: cursorAt(from), Keys: names(page)}, nil
 }
 
 // scanned is the result of reading up to a token.

@@ -11,8 +11,6 @@ import (
 )
 
 const (
-	// clientsProtocol is the first protocol with call.Clients.
-	clientsProtocol = 13
 	// clientsWithin bounds the wait for a member that hangs. Gossip takes about as long to call it dead.
 	clientsWithin = 2 * time.Second
 	// clientsAtMost bounds the wait for a member that answers pings. It may be waiting for the writes of its clients.
@@ -32,13 +30,12 @@ func (n *Node) serveClients(_ context.Context, from ring.NodeID, request []byte)
 }
 
 // AskClients sends a request about their clients to all other members, and yields the answers as they arrive.
-// A member that is not down and gives no answer has nil; an empty answer is not nil. Members that are down or run an
-// earlier release are left out.
+// A member that is not down and gives no answer has nil; an empty answer is not nil. Members that are down are left out.
 func (n *Node) AskClients(ctx context.Context, request []byte) iter.Seq2[ring.NodeID, []byte] {
 	return n.askOthers(ctx, func(ctx context.Context, id ring.NodeID) ([]byte, bool) {
 		ctx, cancel := n.unlessHanging(ctx, id)
 		defer cancel()
-		if n.awaitReach(ctx, id) <= quorum.Down || n.calls.Speaks(id) < clientsProtocol {
+		if n.awaitReach(ctx, id) <= quorum.Down || !n.calls.Connected(id) {
 			return nil, false
 		}
 		answer, err := n.calls.Ask(ctx, id, call.Clients, request)

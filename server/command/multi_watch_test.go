@@ -11,7 +11,7 @@ import (
 	"kvstore/cluster/vclock/hlc"
 )
 
-// shortMark returns what a node before protocol 12 makes and reads of a mark.
+// shortMark returns the fields that a mark has had since release 0.2.0.
 func shortMark(mark []byte) []byte {
 	return slices.Concat(mark[:changesAt], mark[markSize-digestSize:])
 }
@@ -60,42 +60,41 @@ func TestMarksShowOnlyWhatClientsSee(t *testing.T) {
 	const expired, fields = "SET k v PX 5; wait", "HSET k f v; HSETEX k PX 5 FIELDS 1 g v"
 	for _, w := range []struct {
 		before, between string
-		same, sameShort bool
+		same            bool
 	}{
-		{expired, "drop", true, true},
-		{expired, "drop; collect", true, true},
-		{expired, "drop; carry", true, true},
-		{expired + "; drop", "collect", true, true},
-		{"RPUSH k v; PEXPIRE k 5; wait", "drop", true, true},
-		{"INCR k; PEXPIRE k 5; wait", "drop", true, true},
-		{"HSETEX k PX 5 FIELDS 1 g v; wait", "drop", true, true},
-		{fields + "; wait", "drop", true, false},
-		{"SET k v", "carry", true, true},
-		{"SET k v", "old tombstone", true, false},
-		{"SET k v; DEL k", "old tombstone", true, true},
+		{expired, "drop", true},
+		{expired, "drop; collect", true},
+		{expired, "drop; carry", true},
+		{expired + "; drop", "collect", true},
+		{"RPUSH k v; PEXPIRE k 5; wait", "drop", true},
+		{"INCR k; PEXPIRE k 5; wait", "drop", true},
+		{"HSETEX k PX 5 FIELDS 1 g v; wait", "drop", true},
+		{fields + "; wait", "drop", true},
+		{"SET k v", "carry", true},
+		{"SET k v", "old tombstone", true},
+		{"SET k v; DEL k", "old tombstone", true},
 
-		{expired, "SET k v; DEL k", false, false},
-		{expired, expired, false, false},
-		{expired, expired + "; drop", false, false},
-		{expired + "; drop", expired + "; drop", false, false},
-		{"", expired + "; drop", false, false},
-		{"SET k v PX 5", "wait", false, false},
-		{"SET k v PX 5", "wait; drop", false, false},
-		{"SET k v", "SET k v", false, false},
-		{"SET k v", "EXPIRE k 99; PERSIST k", false, false},
-		{"INCR k", "old value", false, false},
-		{fields, "wait", false, true},
-		{fields, "wait; drop", false, false},
-		{fields + "; wait; drop", "HSET k f v", false, false},
-		{fields + "; wait", "HSETEX k PX 5 FIELDS 1 g v; wait; drop", false, false},
+		{expired, "SET k v; DEL k", false},
+		{expired, expired, false},
+		{expired, expired + "; drop", false},
+		{expired + "; drop", expired + "; drop", false},
+		{"", expired + "; drop", false},
+		{"SET k v PX 5", "wait", false},
+		{"SET k v PX 5", "wait; drop", false},
+		{"SET k v", "SET k v", false},
+		{"SET k v", "EXPIRE k 99; PERSIST k", false},
+		{"INCR k", "old value", false},
+		{fields, "wait", false},
+		{fields, "wait; drop", false},
+		{fields + "; wait; drop", "HSET k f v", false},
+		{fields + "; wait", "HSETEX k PX 5 FIELDS 1 g v; wait; drop", false},
 	} {
 		c := newFakeClient(t)
 		c.happen(t, w.before)
 		mark := c.onKey(opMark, markOfWatch...)
 		c.happen(t, w.between)
-		isSame := func(mark []byte) bool { return string(c.onKey(opMark, wordOfExec, mark)) == ":1\r\n" }
-		if long, short := isSame(mark), isSame(shortMark(mark)); long != w.same || short != w.sameShort {
-			t.Errorf("%s; WATCH; %s: unchanged: %v, and by the mark of an older node: %v", w.before, w.between, long, short)
+		if same := string(c.onKey(opMark, wordOfExec, mark)) == ":1\r\n"; same != w.same {
+			t.Errorf("%s; WATCH; %s: unchanged: %v", w.before, w.between, same)
 		}
 	}
 }

@@ -49,8 +49,8 @@ func (s *Series) AppendProgram(dst [][]byte, header []byte, from, to int) [][]by
 	return append(dst, header, seriesWord, s.between(from, to))
 }
 
-// misfitProtocol is the first protocol whose nodes know the output that names a call: its index, in misfitSize bytes.
-const misfitProtocol, misfitSize = 13, 2
+// misfitSize is that of the output that names a call by its index.
+const misfitSize = 2
 
 // HasRun reports whether the calls of a series with some output have run.
 func HasRun(out []byte) bool { return len(out) > misfitSize }
@@ -156,9 +156,7 @@ func (p *Programs) endSeries(short *shortRun, plain *Tx, out []byte, from int) [
 	if p.end(plain); short.err == nil {
 		return out
 	}
-	if short.Tx.Abort(); !p.Env.Cluster.AllSpeak(misfitProtocol) {
-		return out[:from]
-	}
+	short.Tx.Abort()
 	return binary.LittleEndian.AppendUint16(out[:from], uint16(short.calls))
 }
 

@@ -81,7 +81,6 @@ type member struct {
 	Master, Sentinel string
 	ReadySince       int64 // Unix milliseconds; 0 while it cannot serve, or stops
 	Proven           bool  // its probation is over
-	Steady           bool  // always true; without it, release 0.4.0 hashes all names
 
 	NoMaster, NoReplica bool
 }
@@ -118,7 +117,7 @@ type Server struct {
 }
 
 func newServer(o Options) *Server {
-	s := &Server{o: o, self: member{ID: o.ID, Master: o.Master, Sentinel: o.Sentinel, Steady: true, NoMaster: o.NoMaster, NoReplica: o.NoReplica},
+	s := &Server{o: o, self: member{ID: o.ID, Master: o.Master, Sentinel: o.Sentinel, NoMaster: o.NoMaster, NoReplica: o.NoReplica},
 		urgent: make(chan struct{}, 1), listed: map[string][]string{}, witnesses: map[uint64]bool{},
 		peers: map[uint64]member{}, greeting: map[uint64]bool{}, greeted: map[uint64]int{}, masters: map[string]member{}, conns: map[*conn]bool{}}
 	s.ctx, s.stop = context.WithCancel(context.Background())

@@ -8,9 +8,6 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// MarkerProtocol is the first version of the protocol whose nodes ask for markers.
-const MarkerProtocol = 13
-
 // Marker returns the name of a key that stands in for the key of a token, in the same slot:
 //
 //	{ ‖ a hash tag of the slot (3) ‖ } ‖ token (8)

@@ -9,16 +9,13 @@ import (
 // for which the clients of a group need not wait: reads of its keys obey journal.Pending, writes wait for its entries,
 // and scans (nodestate.Node.AwaitEffects) and flushes (hold.Answered) wait for its effects.
 
-// earlyProtocol is the first protocol whose nodes let scans wait for a run on several partitions.
-const earlyProtocol = 13
-
 // answerEarly answers the transactions of a committed run if it is shared, and reports whether it has. The caller then
 // ends it in hold.Answered. Events and messages come before a reply, and a level above a majority asks for more than
 // the votes prove.
 func (d *detached) answerEarly() bool {
 	p, isShared := d.programs.(*sharedProgram)
 	isQuiet := len(d.after) == 0 && d.publication == nil && d.c.node.Notifies() == 0
-	isAllowed := d.job.To.Levels.W == op.Quorum && d.c.node.AllSpeak(earlyProtocol)
+	isAllowed := d.job.To.Levels.W == op.Quorum
 	mayAnswer := isShared && isQuiet && isAllowed && !vary.Ride.IsSkipped()
 	if !mayAnswer || !d.c.node.Options.Replica.Holds().Answered.TryBegin() {
 		return false

@@ -20,9 +20,6 @@ import (
 //
 // Only the order depends on this. Each wait has a bound, after which the messages leave anyway.
 
-// publishProtocol is the first protocol version whose nodes publish in this way.
-const publishProtocol = 13
-
 // publication has the places of a run with messages. The methods of a nil publication do nothing.
 type publication struct {
 	c      *Coordinator
@@ -35,7 +32,7 @@ type publication struct {
 // Publish implements Tx. The messages of a client in a data centre with its own primaries stay behind its earlier ones,
 // which may be waiting at its node.
 func (t *txn) Publish(send func()) bool {
-	if v := t.local.v; !t.c.node.AllSpeak(publishProtocol) || v.Ring.AreApart(v.Self, t.client()) {
+	if v := t.local.v; v.Ring.AreApart(v.Self, t.client()) {
 		return false
 	}
 	t.after, t.publisher = append(t.after, send), t.job

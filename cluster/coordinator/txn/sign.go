@@ -34,7 +34,7 @@ func (t *txn) sign() bool {
 		return true
 	case j.HasLocalClient() && !isSpread: // no other node runs a part of it, which spares the write
 		return false
-	case t.routed && j.To.Levels.Mode == op.Strict && t.c.node.AllSpeak(lineage.MarkerProtocol):
+	case t.routed && j.To.Levels.Mode == op.Strict:
 		home.Key = lineage.Marker(j.To.Key.Token)
 	}
 	home.Args = [][]byte{lineage.AppendSignature(nil, j.Cmd.Attempt.Name, j.Reply())}
