@@ -90,6 +90,7 @@ func strictConfigOn(seed uint64, hasFive bool) Config {
 		c.Plan.add(&c, r, time.Duration(100+700*i+r.IntN(500))*time.Millisecond, 300*time.Millisecond).Fault = f
 	}
 	c.Plan.number()
+	c.StrictOnly = *redis || rand.New(rand.NewPCG(seed, 30)).IntN(2) == 0 // so leaders are elected
 	return c
 }
 

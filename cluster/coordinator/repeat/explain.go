@@ -1,6 +1,7 @@
 package repeat
 
 import (
+	"cmp"
 	"time"
 
 	"kvstore/cluster/coordinator/deadline"
@@ -13,17 +14,18 @@ import (
 // allowTime gives the request the time that the explanation of a failure earns. It returns false if there is none.
 func (p *repetition) allowTime(f *Failure) bool {
 	n, r := p.node, p.request
-	a := deadline.Attempt{Sent: n.TimeAt(r.Submitted), Began: n.TimeAt(f.Request.Submitted), Timeout: n.Timeout(r)}
+	hasMoved := message.TraitsOf(f.Err).Has(message.Moving) || f.Epoch != n.View().Epoch
+	if !hasMoved && !p.hasReplicas(f) {
+		return false
+	}
 	isPatient := r.Levels.Timeout == 0
 	switch {
-	case message.TraitsOf(f.Err).Has(message.Moving), f.Epoch != n.View().Epoch:
-	case !p.hasReplicas(f):
-		return false
-	case n.AllowRepeat(&p.deadline, a):
+	case p.allowBacklog():
 		return true
+	case hasMoved, r.Op == op.Transaction && p.hasWaitedForPause(f.Request.Submitted):
 	case p.isStrict(f):
 		isPatient = isPatient && (r.Op.Write || n.HasDefaultReadTimeout())
-	case r.Op != op.Transaction, !p.hasWaitedForPause(a):
+	default:
 		return false
 	}
 	if isPatient {
@@ -32,12 +34,22 @@ func (p *repetition) allowTime(f *Failure) bool {
 	return true
 }
 
+// allowBacklog gives the request another timeout if a backlog has moved since it got the last one.
+func (p *repetition) allowBacklog() bool {
+	n, sent := p.node, p.node.TimeAt(p.request.Submitted)
+	if !n.AllowRepeat(&p.deadline, deadline.Attempt{Sent: sent, Began: cmp.Or(p.excusedAt, sent), Timeout: n.Timeout(p.request)}) {
+		return false
+	}
+	p.excusedAt = time.Now()
+	return true
+}
+
 func (p *repetition) isStrict(f *Failure) bool {
 	return f.NeedsLeader || f.Request.Effective.Or(p.node.Defaults()).Mode == op.Strict
 }
 
-func (p *repetition) hasWaitedForPause(a deadline.Attempt) bool {
-	return time.Since(a.Began) > quorum.AbandonAfter && p.node.HasPeerPausedSince(p.node.UptimeAt(a.Began))
+func (p *repetition) hasWaitedForPause(since int64) bool {
+	return p.node.Uptime()-time.Duration(since) > quorum.AbandonAfter && p.node.HasPeerPausedSince(since)
 }
 
 // hasReplicas reports whether enough nodes are connected for all keys that a request may use. So dead nodes cost no wait.

@@ -63,13 +63,14 @@ func New(node *nodestate.Node, submit func(*op.Request), programs func() op.Prog
 // repetition is a client's request from its first failure on. It owns the requests of the further attempts.
 type repetition struct {
 	*Repeater
-	request  *op.Request
-	key      []byte
-	args     [][]byte
-	err      error // of the last attempt
-	again    func(*op.Request)
-	deadline deadline.Deadline
-	pause    work.Backoff
+	request   *op.Request
+	key       []byte
+	args      [][]byte
+	err       error // of the last attempt
+	again     func(*op.Request)
+	deadline  deadline.Deadline
+	excusedAt time.Time // see allowBacklog
+	pause     work.Backoff
 }
 
 // Take takes over a request, unless it returns false. It does not block.
