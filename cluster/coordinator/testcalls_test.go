@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // This file has the parts that package node puts around a coordinator: leads, terms, lineage and turns. Their calls
@@ -200,4 +201,8 @@ func (h termHost) Compare(_ context.Context, p ring.Partition, with ring.NodeID)
 		}
 	}
 	return nil
+}
+
+func (h termHost) Sweep(ctx context.Context, p ring.Partition, with ring.NodeID) (hlc.Timestamp, error) {
+	return term.AllLate, h.Compare(ctx, p, with)
 }

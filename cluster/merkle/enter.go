@@ -238,29 +238,39 @@ func (k *Keeper) give(ctx context.Context, r *ring.Ring, n ring.Partition, to ri
 // Compare gives this node's copy of a partition and that of another replica what either had at the
 // call. Both must be whole.
 func (k *Keeper) Compare(ctx context.Context, n ring.Partition, with ring.NodeID) error {
+	_, err := k.compareBy(ctx, k.o.Ring(), n, with)
+	return err
+}
+
+// Sweep is Compare for a new leader. The other copy has had each strict record of this one that is older than lacksFrom,
+// or all of them if that is 0.
+func (k *Keeper) Sweep(ctx context.Context, n ring.Partition, with ring.NodeID) (lacksFrom hlc.Timestamp, err error) {
 	return k.compareBy(ctx, k.o.Ring(), n, with)
 }
 
-func (k *Keeper) compareBy(ctx context.Context, r *ring.Ring, n ring.Partition, with ring.NodeID) error {
+func (k *Keeper) compareBy(ctx context.Context, r *ring.Ring, n ring.Partition, with ring.NodeID) (lacksFrom hlc.Timestamp, err error) {
 	ctx = byRing(ctx, r)
 	l := leavesOf(r, n)
 	if err := k.makeExact(ctx, l); err != nil {
-		return err
+		return 0, err
 	}
 	states, err := k.states(ctx, with, []ring.Partition{n}, new(Tally))
 	if err != nil {
-		return err
+		return 0, err
 	}
 	own, other := k.stateOf(r, n), states[0]
 	c := k.newPair(n, with, other)
 	c.own, c.deathHorizon, c.skipRecheck = own.edition, max(own.collected, other.collected), true
 	if min(own.clean, other.clean) < c.deathHorizon {
-		return errBehind
+		return 0, errBehind
 	}
 	if err := errors.Join(unfit(own), unfit(other)); err != nil || own.sum == other.sum {
-		return err
+		return 0, err
 	}
-	return c.repair(ctx, l)
+	if err = c.repair(ctx, l); c.skipped {
+		return 1, err
+	}
+	return c.sentFrom, err
 }
 
 // Appoint starts to fill the partitions in which a ring makes this node the replacement of a dead

@@ -52,6 +52,7 @@ type pair struct {
 	limit     *pace.Limit                 // nil for that of repair
 
 	differing map[uint32]bool // leaves with different records
+	sentFrom  hlc.Timestamp   // the earliest time of the strict records that the other copy has lacked, or 0
 	skipped   bool            // records were skipped
 }
 

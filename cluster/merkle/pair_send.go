@@ -32,6 +32,8 @@ func (c *pair) send(ctx context.Context, entries []entry, has map[entry]bool) er
 			if has[entry{e.token, r.sum}] || dead(&o, r.value, c.deathHorizon) || !c.isLater(r.value) {
 				continue
 			}
+			_, written := vclock.PeekStrict(r.value)
+			c.sentFrom = vclock.Earlier(c.sentFrom, written)
 			if vclock.IsPaged(r.value) {
 				if err := c.pushElements(ctx, r.key); err != nil {
 					return err

@@ -1,10 +1,13 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 
 	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/owner/election"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica/datadir"
@@ -12,6 +15,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage"
 	"kvstore/storage/key"
 )
@@ -83,6 +87,28 @@ func (h termHost) AwaitWrites(isIn func(ring.Partition) bool) {
 
 func (h termHost) Compare(ctx context.Context, p ring.Partition, with ring.NodeID) error {
 	return h.n.keeper.Compare(ctx, p, with)
+}
+
+// Sweep asks for the late records last, so that the answer covers all that the comparison has seen.
+func (h termHost) Sweep(ctx context.Context, p ring.Partition, with ring.NodeID) (doubtsFrom hlc.Timestamp, err error) {
+	lacksFrom, err := h.n.keeper.Sweep(ctx, p, with)
+	if err != nil || !h.AllSpeak(election.Protocol) {
+		return term.AllLate, err
+	}
+	answer, err := h.n.calls.Ask(ctx, with, call.Late, binary.BigEndian.AppendUint16(nil, uint16(p)))
+	if len(answer) != 8 {
+		return term.AllLate, cmp.Or(err, call.ErrMalformed)
+	}
+	return vclock.Earlier(lacksFrom, hlc.Timestamp(binary.BigEndian.Uint64(answer))), nil
+}
+
+func (n *Node) serveLate(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
+	in, v := codec.NewReader(body), n.state.View()
+	p := ring.Partition(in.Uint16())
+	if in.Failed() || v == nil || int(p) >= v.Ring.Q {
+		return nil, call.ErrMalformed
+	}
+	return binary.BigEndian.AppendUint64(nil, uint64(n.strict.table.At(p).LateFrom())), nil
 }
 
 // Ask uses only nodes that requests may use. Before that, either disk may turn out to be an old one.

@@ -28,5 +28,6 @@ func (n *Node) NoteDecided(t ring.Token, o *vclock.Object) {
 // those from before the horizon.
 func (n *Node) IsDecided(t ring.Token, o *vclock.Object) bool {
 	cell, hash := n.decided.of(t, o)
-	return cell.Load() == hash || o.Time() <= n.Options.Replica.Collected(t) && n.Vouches(t, o)
+	isAgreed := o.Time() <= n.Options.Replica.Collected(t) && n.Vouches(t, o)
+	return cell.Load() == hash || isAgreed || n.Options.Terms.Of(t).HasSweptDecided(o)
 }

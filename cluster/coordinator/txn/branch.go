@@ -44,39 +44,40 @@ type branch struct {
 
 // branchUse is the state of a branch that is not reused.
 type branchUse struct {
-	v            *quorum.View
-	levels       op.Levels
-	client       ring.NodeID       // its data centre is the local one
-	now          time.Time         // the time that all steps see
-	timedAt      hlc.Timestamp     // the clock's later timestamps begin here; 0 unless now is the instant of a run with claims
-	claimedFirst []ring.Token      // see awaitKeys
-	txn          *txn              // nil if the program runs at another node
-	sending      nodestate.Sending // of the transaction, or of the request to commit
-	claim        *writes.Claim     // nil if the branch holds locks
-	roundTrip    time.Duration     // see quorum.View.RoundTrip; 0 without a claim
-	index        map[message.KeyName]*workingCopy
-	byPartition  map[ring.Partition]*partitionWrite
-	counted      int64 // in Coordinator.copies
-	loaded       int   // bytes of records
-	written      int   // bytes of effects
-	edits        int   // of elements
-	replied      int   // bytes of replies: to the present steps under a claim, else to all
-	state        branchState
-	effect       effect
-	runs         content
-	company      company
-	trust        trust
-	replies      []replicate.ReplyList // of a batch, if they may travel with the effects
-	rider        inflight.Rider        // answers the present request of another node
-	reclaimed    bool                  // its first claim has ended, so other writes may have run
-	isShared     bool                  // other clients wait for its steps, so these must be brief; see errLeaves
-	isHalfMoved  bool                  // the destination of the run's move is committed, and the commit of its source has failed
-	metHeldKey   bool                  // a write or a claim holds a key that the branch would lock
-	cold         []replica.Wanted      // the keys of a step under locks that needs the disk, and of those behind it
-	large        bool                  // set by end; see isSmall
-	longestKey   int                   // of those that were written
-	source       ring.Token            // of CommitLast, or noSource
-	then         committer
+	v             *quorum.View
+	levels        op.Levels
+	client        ring.NodeID       // its data centre is the local one
+	now           time.Time         // the time that all steps see
+	timedAt       hlc.Timestamp     // the clock's later timestamps begin here; 0 unless now is the instant of a run with claims
+	claimedFirst  []ring.Token      // see awaitKeys
+	txn           *txn              // nil if the program runs at another node
+	sending       nodestate.Sending // of the transaction, or of the request to commit
+	claim         *writes.Claim     // nil if the branch holds locks
+	roundTrip     time.Duration     // see quorum.View.RoundTrip; 0 without a claim
+	index         map[message.KeyName]*workingCopy
+	byPartition   map[ring.Partition]*partitionWrite
+	counted       int64 // in Coordinator.copies
+	loaded        int   // bytes of records
+	written       int   // bytes of effects
+	edits         int   // of elements
+	replied       int   // bytes of replies: to the present steps under a claim, else to all
+	state         branchState
+	effect        effect
+	runs          content
+	company       company
+	trust         trust
+	replies       []replicate.ReplyList // of a batch, if they may travel with the effects
+	rider         inflight.Rider        // answers the present request of another node
+	reclaimed     bool                  // its first claim has ended, so other writes may have run
+	isShared      bool                  // other clients wait for its steps, so these must be brief; see errLeaves
+	isHalfMoved   bool                  // the destination of the run's move is committed, and the commit of its source has failed
+	metHeldKey    bool                  // a write or a claim holds a key that the branch would lock
+	metUnknownKey bool                  // a strict key has needed a probe in this term
+	cold          []replica.Wanted      // the keys of a step under locks that needs the disk, and of those behind it
+	large         bool                  // set by end; see isSmall
+	longestKey    int                   // of those that were written
+	source        ring.Token            // of CommitLast, or noSource
+	then          committer
 	branchChanges
 	branchVotes
 }

@@ -21,7 +21,7 @@ func (k *workingCopy) needsProbe(present vclock.Term) bool {
 		return o.Term > present
 	}
 	isDecided := k.isProbed() && k.isAgreed() || k.p.c.node.IsDecided(k.key.Token, o)
-	return !isDecided || !k.mayKeep(o)
+	return !isDecided || (k.mustCarry || o.Paged()) && !k.mayKeep(o) // most steps on other records have an effect
 }
 
 // readsInherited reports whether the steps rely on a record of an earlier term. The only replica has no rival.

@@ -107,7 +107,12 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 		if m.leaves = m.leaves || !isAsAsked || m.isLate(); m.leaves {
 			continue
 		}
-		if m.runIn(t); t.err != nil {
+		hadMet := b.metUnknownKey
+		if m.runIn(t); t.err == nil && b.metUnknownKey != hadMet {
+			t.err = d.probeTogether(p.txns[i+1:])
+			began = time.Now()
+		}
+		if t.err != nil {
 			break
 		}
 	}

@@ -18,8 +18,8 @@ func (k *workingCopy) checkStrict() error {
 		return err
 	}
 	isKnown := need == owner.Nothing || need == owner.ReadQuorum && k.isProbed()
-	isKnown = isKnown && p.c.JournalAdmits(&p.to, k.key)
-	if !isKnown || k.needsProbe(p.to.Grant.Tenure.Term) {
+	if isKnown = isKnown && !k.needsProbe(p.to.Grant.Tenure.Term); !isKnown || !p.c.JournalAdmits(&p.to, k.key) {
+		p.b.metUnknownKey = p.b.metUnknownKey || !isKnown
 		k.read, k.loaded = false, false
 		return errUnprepared
 	}

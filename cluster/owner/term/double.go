@@ -40,7 +40,10 @@ func (t *Tenure) renewed() *Tenure {
 		return nil
 	}
 	next := &Tenure{Term: t.Term, began: t.began, wall: t.wall}
-	next.swept.Store(t.Swept())
+	if t.Swept() {
+		next.doubtsFrom.Store(t.doubtsFrom.Load())
+		next.swept.Store(true)
+	}
 	return next
 }
 

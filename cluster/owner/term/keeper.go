@@ -34,6 +34,9 @@ type Host interface {
 	Complete(p ring.Partition) bool
 	// Compare returns nil once the local copy has all that another one had at the call.
 	Compare(ctx context.Context, p ring.Partition, with ring.NodeID) error
+	// Sweep is Compare for a leader. The other replica has had, and vouches for, each strict record of the local copy
+	// that is older than doubtsFrom. With 0 that holds for all of them, and with AllLate for none.
+	Sweep(ctx context.Context, p ring.Partition, with ring.NodeID) (doubtsFrom hlc.Timestamp, err error)
 	// AwaitWrites returns when the lock of every key in some partitions has been free.
 	AwaitWrites(isIn func(ring.Partition) bool)
 	// Resume continues the operations that were passed to Keeper.Want.

@@ -64,6 +64,10 @@ func (n *node) Compare(_ context.Context, _ ring.Partition, with ring.NodeID) er
 	return nil
 }
 
+func (n *node) Sweep(ctx context.Context, p ring.Partition, with ring.NodeID) (hlc.Timestamp, error) {
+	return n.all[with].LateFrom(), n.Compare(ctx, p, with)
+}
+
 func (n *node) start(incarnation uint64) {
 	n.options.Incarnation = func() uint64 { return incarnation }
 	t := NewTable(n.options)

@@ -112,10 +112,12 @@ func (k *Keeper) changed(p ring.Partition, since ring.Epoch) bool {
 type poll struct {
 	question
 	list
-	answers map[ring.NodeID]answer
-	own     answer
-	differs bool    // a node has answered by another list
-	tenure  *Tenure // that a candidate would get; else nil
+	answers    map[ring.NodeID]answer
+	own        answer
+	differs    bool          // a node has answered by another list
+	sweeps     bool          // the copies are compared for a leader
+	doubtsFrom hlc.Timestamp // the earliest that Host.Sweep has returned
+	tenure     *Tenure       // that a candidate would get; else nil
 }
 
 func newPoll(r *ring.Ring, q question) *poll { return &poll{question: q, list: listOf(r, q.Partition)} }

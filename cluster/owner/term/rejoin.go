@@ -3,8 +3,10 @@ package term
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
 )
 
 // others returns the other replicas that have answered a poll with at least a role.
@@ -130,7 +132,7 @@ func (k *Keeper) sweep(r *ring.Ring, ps []ring.Partition) {
 	var polls []*poll
 	for _, p := range ps {
 		if s := k.table.At(p); s.Role() == Votes && k.host.Complete(p) {
-			polls = append(polls, newPoll(r, question{Partition: p, Term: s.Promised()}))
+			polls = append(polls, &poll{question: question{Partition: p, Term: s.Promised()}, list: listOf(r, p), sweeps: true})
 		}
 	}
 	sources := func(p *poll) ([]ring.NodeID, bool) {
@@ -143,7 +145,9 @@ func (k *Keeper) sweep(r *ring.Ring, ps []ring.Partition) {
 	})
 	k.compare(r, polls, sources, func(p *poll) {
 		if t := k.table.At(p.Partition).tenure.Load(); t != nil && t.Term == p.Term {
+			t.doubtsFrom.Store(uint64(p.doubtsFrom))
 			t.swept.Store(true)
+			k.log.Debug().Uint16("partition", uint16(p.Partition)).Dur("after", time.Since(t.began)).Msg("term is swept")
 		}
 	})
 }
@@ -184,7 +188,7 @@ func (k *Keeper) compare(r *ring.Ring, polls []*poll, sources func(*poll) ([]rin
 // Near sources come first, so that a record crosses no line in vain.
 func (k *Keeper) catchUp(r *ring.Ring, p *poll, sources []ring.NodeID) bool {
 	for _, id := range r.NearestFirst(k.self, sources) {
-		if k.host.Compare(k.work.Context(), p.Partition, id) != nil {
+		if k.compareWith(p, id) != nil {
 			return false
 		}
 	}
@@ -194,4 +198,13 @@ func (k *Keeper) catchUp(r *ring.Ring, p *poll, sources []ring.NodeID) bool {
 		})
 	}
 	return unchanged(k.survey(r, []ring.Partition{p.Partition}, unchanged)[0])
+}
+
+func (k *Keeper) compareWith(p *poll, source ring.NodeID) error {
+	if !p.sweeps {
+		return k.host.Compare(k.work.Context(), p.Partition, source)
+	}
+	doubtsFrom, err := k.host.Sweep(k.work.Context(), p.Partition, source)
+	p.doubtsFrom = vclock.Earlier(p.doubtsFrom, doubtsFrom)
+	return err
 }

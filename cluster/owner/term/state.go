@@ -69,8 +69,8 @@ type durable struct {
 	LateFrom hlc.Timestamp
 }
 
-// allLate is the lateFrom of a copy whose records were all copied from others.
-const allLate = 1
+// AllLate is the lateFrom of a copy whose records were all copied from others.
+const AllLate = 1
 
 // Promised returns the term below which the replica refuses leaders.
 func (s *State) Promised() vclock.Term { return vclock.Term(s.promised.Load()) }
@@ -180,6 +180,9 @@ func (s *State) Vouches(o *vclock.Object) bool {
 // HasLate reports whether the copy may hold late records.
 func (s *State) HasLate() bool { return s.lateFrom.Load() != 0 }
 
+// LateFrom returns the time of the earliest late record, or 0.
+func (s *State) LateFrom() hlc.Timestamp { return hlc.Timestamp(s.lateFrom.Load()) }
+
 // lateRounds is the number of comparisons after which a late record is decided or replaced. The first
 // may have begun before the record came. After the second, every leader builds on the record. The third
 // brings here what a leader has written without it.
@@ -214,7 +217,7 @@ func (s *State) promote(edition uint32, to Role, promised vclock.Term) {
 	_ = s.change(func(d *durable) { // after an error the keeper tries again
 		if s.edition == edition && to > d.Role {
 			d.Role, d.Promised = to, max(d.Promised, promised)
-			s.noteLate(d, allLate)
+			s.noteLate(d, AllLate)
 		}
 	})
 }

@@ -267,7 +267,7 @@ func (s *State) follow(d *durable, before, r *ring.Ring, empty bool) {
 			s.tenure.Store(nil) // the new replicas have not inherited its term
 		}
 		if len(is.replicas) < len(was.replicas) {
-			s.noteLate(d, allLate) // a minority may have become a majority
+			s.noteLate(d, AllLate) // a minority may have become a majority
 		}
 	case empty && !moved && !moves, !s.table.Keeps(Enter):
 		d.Role = Votes // only a cluster without data changes lists without a transfer

@@ -24,7 +24,8 @@ const (
 type Tenure struct {
 	Term vclock.Term
 
-	swept atomic.Bool
+	swept      atomic.Bool
+	doubtsFrom atomic.Uint64 // an hlc.Timestamp, once it is swept; see Host.Sweep
 	// surveyed is 1 more than the count of the lead under which a majority last had this term. It is 0
 	// after a change of the list.
 	surveyed atomic.Uint64
@@ -58,6 +59,17 @@ func (s *State) Tenure(lead uint32) *Tenure {
 		return t
 	}
 	return nil
+}
+
+// HasSweptDecided reports whether the sweep of the present tenure has found a majority that vouches for a stored record
+// of an earlier term. A record that has arrived since is late, so this replica does not vouch for it.
+func (s *State) HasSweptDecided(o *vclock.Object) bool {
+	t := s.tenure.Load()
+	if t == nil || !t.Swept() || o.Term >= t.Term {
+		return false
+	}
+	from := hlc.Timestamp(t.doubtsFrom.Load())
+	return (from == 0 || o.Time() < from) && s.Vouches(o)
 }
 
 // Holds reports whether this replica still accepts the writes of its tenure.

@@ -83,6 +83,8 @@ const (
 	Terms Method = 60
 	// Election carries messages of package election. The caller does not wait for the answer. Since protocol 14.
 	Election Method = 62
+	// Late asks for term.State.LateFrom (8) of a partition (2), both big endian. Since protocol 14.
+	Late Method = 63
 	// Yield makes the callee finish its transactions in partitions that it is about to lose; see package lead.
 	Yield Method = 71
 	// Owed lists the nodes that the caller owes hints. It does not wait for the answer. See package reach.
