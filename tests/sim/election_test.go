@@ -45,6 +45,7 @@ func inElectorates(t *testing.T, act func(e *electorate, leader *machine)) {
 			c := sceneConfig(*fromSeed)
 			c.Machines, c.Members, c.Timeout, c.HintBytes, c.Unrecorded = members+1, members, 0, 0, true
 			c.Redis, c.StrictOnly, c.Storage.MemtableSize = true, true, 16<<20
+			c.Delay = time.Hour // the default; an inquiry can tell nothing of the time before the horizon
 			inBubble(t, c, func(t *testing.T, c Config) {
 				e := &electorate{scene: &scene{newWorld(c), t}}
 				defer e.close()
@@ -207,6 +208,31 @@ func TestHungLeaderCostsOneElection(t *testing.T) {
 		e.expectElections(1, leader)
 		e.expectGap(1200 * time.Millisecond)
 	})
+}
+
+func TestSweptTermReadsInheritedKeysAsTheyAre(t *testing.T) {
+	inElectorates(t, func(e *electorate, leader *machine) {
+		l := e.listen(e.preferenceList("a")[1])
+		l.do(`eval "for i = 1, 20 do redis.call('set', '{a}s' .. i, i) redis.call('hset', '{a}h' .. i, 'f', i) end" 1 a`)
+		e.runFor(time.Second)
+		leader.kill()
+		l.do("mset a 1 {a}b 2")
+		e.runFor(2 * time.Second)
+		before := e.collectsAndCarries()
+		sum := l.do(`eval "for i = 1, 20 do redis.call('incrby', 'a', redis.call('get', '{a}s' .. i) + redis.call('hincrby', '{a}h' .. i, 'f', 1)) end return redis.call('decr', 'a')" 1 a`)
+		if cost := e.collectsAndCarries() - before; sum.Int() != 440 || cost != 0 {
+			e.t.Errorf("the sum is %q after %d collects and carries, want 440 after none", sum.Raw, cost)
+		}
+	})
+}
+
+func (e *electorate) collectsAndCarries() (sum uint64) {
+	for _, m := range e.machines {
+		if node := m.up(); node != nil {
+			sum += node.Requests().StrictCollects.Load() + node.Requests().StrictCarries.Load()
+		}
+	}
+	return sum
 }
 
 func TestLeaderMovesAroundACutLink(t *testing.T) {
