@@ -256,6 +256,17 @@ groups:
           description: "{{ $labels.instance }} dropped hints for {{ $labels.node }}"
           guide: docs/failures.md#hints-pile-up
 
+      # A restart of all nodes takes two or three for each partition.
+      - alert: KvstoreManyElections
+        expr: sum by (job) (increase(kvstore_elections_total[30m])) / max by (job) (kvstore_ring_partitions) > 6
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Leaders change often
+          description: '{{ $value | printf "%.0f" }} elections for each partition in 30 minutes'
+          guide: docs/failures.md#leaders-change-often
+
       - alert: KvstoreModesDiffer
         expr: count by (job) (count by (job, mode) (kvstore_mode)) > 1
         for: 15m

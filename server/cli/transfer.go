@@ -101,6 +101,9 @@ func transferSampler(n *cluster.Node) admin.Sampler {
 		if fewPartitions(n.Ring()) != "" {
 			sparse = 1
 		}
+		if r := n.Ring(); r != nil {
+			emit(admin.Sample{Name: "kvstore_ring_partitions", Help: "Partitions of the ring.", Kind: admin.Gauge, Value: float64(r.Q)})
+		}
 		emit(admin.Sample{Name: "kvstore_few_partitions", Help: "1 if a member has so few partition replicas that the shares are uneven.", Kind: admin.Gauge, Value: sparse})
 		overdue, removed := n.Removals()
 		emit(admin.Sample{Name: "kvstore_removal_overdue_nodes", Help: "Members that are dead for longer than cluster.remove_after.", Kind: admin.Gauge, Value: float64(overdue)})

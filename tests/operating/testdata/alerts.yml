@@ -284,3 +284,16 @@ tests:
         eval_time: 65m
         exp_samples:
           - {labels: '{alertname="KvstoreKeysOutgrowMemory", job="kvstore", severity="warning"}', value: 1}
+
+  - name: all nodes restart, and later one stalls again and again
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kvstore", instance="n1"}', values: 1+0x70}
+      - {series: 'kvstore_ring_partitions{job="kvstore", instance="n1"}', values: 8+0x70}
+      - {series: 'kvstore_elections_total{job="kvstore", instance="n1"}', values: 0+4x6 24+0x33 24+3x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 20m, exp_samples: []}
+      - expr: *firing
+        eval_time: 70m
+        exp_samples:
+          - {labels: '{alertname="KvstoreManyElections", job="kvstore", severity="warning"}', value: 1}
