@@ -41,6 +41,7 @@ type delegate struct {
 	self       Meta
 	encoded    []byte
 	known      map[ring.NodeID]Member // other nodes, dead ones until they are forgotten; at most ring.MaxMembers
+	living     map[string]ring.NodeID // those of known that are alive, by name
 	changes    map[ring.NodeID]change
 	order      []ring.NodeID // of changes
 	objections []error       // the last keepObjections errors of NotifyMerge
@@ -51,7 +52,8 @@ type delegate struct {
 }
 
 func newDelegate(self Meta, refuse func(Meta) error, log zerolog.Logger) (*delegate, error) {
-	d := &delegate{log: log, refuse: refuse, wake: make(chan struct{}, 1), known: make(map[ring.NodeID]Member), changes: make(map[ring.NodeID]change), announced: make(map[ring.NodeID]Meta)}
+	d := &delegate{log: log, refuse: refuse, wake: make(chan struct{}, 1), known: make(map[ring.NodeID]Member), living: make(map[string]ring.NodeID),
+		changes: make(map[ring.NodeID]change), announced: make(map[ring.NodeID]Meta)}
 	return d, d.setSelf(self)
 }
 
@@ -169,10 +171,8 @@ func (d *delegate) reasonToRefuse(name string, b []byte) (Meta, error) {
 	if m.Name == d.self.Name {
 		return m, &nameError{fmt.Sprintf("node %v at %s is named %q like this node; set node.name", m.NodeID, m.Gossip, m.Name)}
 	}
-	for id, other := range d.known {
-		if id != m.NodeID && other.Alive && other.Name == m.Name {
-			return m, &nameError{fmt.Sprintf("node %v at %s is named %q like the member %v at %s; set node.name", m.NodeID, m.Gossip, m.Name, id, other.Gossip)}
-		}
+	if id, taken := d.living[m.Name]; taken && id != m.NodeID {
+		return m, &nameError{fmt.Sprintf("node %v at %s is named %q like the member %v at %s; set node.name", m.NodeID, m.Gossip, m.Name, id, d.known[id].Gossip)}
 	}
 	if _, ok := d.known[m.NodeID]; !ok && len(d.known) >= ring.MaxMembers {
 		return m, fmt.Errorf("node %q (%v) is over the limit of %d members", m.Name, m.NodeID, ring.MaxMembers)
@@ -248,7 +248,12 @@ func (d *delegate) updateMember(n *memberlist.Node, what changeKind) {
 		now.Heartbeat = time.Now()
 		delete(d.announced, m.NodeID)
 	}
-	d.known[m.NodeID] = now
+	if name := d.known[m.NodeID].Name; d.living[name] == m.NodeID {
+		delete(d.living, name)
+	}
+	if d.known[m.NodeID] = now; now.Alive {
+		d.living[m.Name] = m.NodeID
+	}
 	if !now.Alive && m.ClusterID == 0 && d.self.ClusterID != 0 {
 		// The node was about to join, and was in no ring. No node misses it, and its address may
 		// soon belong to another node.
