@@ -55,6 +55,7 @@ type Network struct {
 	distance        time.Duration              // guarded by mu: see SetDistance
 	loss            map[int]float64            // guarded by mu: see Lose
 	bytes           map[[2]int]int             // guarded by mu: see Bytes
+	callBytes       map[int]int                // guarded by mu: what each machine has sent outside of sessions
 	busy            time.Duration              // guarded by mu: mean extra delay of messages that are sent together
 	steady          time.Duration              // guarded by mu: see Steady
 	stall           time.Duration              // guarded by mu: see Stall
@@ -110,7 +111,8 @@ func newNetwork(l *loop, seed uint64) *Network {
 		blocked: make(map[[2]int]bool), unacknowledged: make(map[[2]int][]func()),
 		slowLinks: make(map[[2]int]time.Duration),
 		slow:      make(map[int]time.Duration), loss: make(map[int]float64), killDuringBatch: make(map[int]func()),
-		bytes: make(map[[2]int]int), paused: make(map[int]*pause), incarnations: make(map[peerKey]rpc.Life), rejections: make(map[[2]int]int),
+		callBytes: make(map[int]int),
+		bytes:     make(map[[2]int]int), paused: make(map[int]*pause), incarnations: make(map[peerKey]rpc.Life), rejections: make(map[[2]int]int),
 		fail: func(invariant, format string, args ...any) { panic(invariant + ": " + fmt.Sprintf(format, args...)) },
 	}
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -17,28 +18,28 @@ const (
 
 // probePeers makes a transport detect which of its peers do not answer. The caller holds mu.
 func (n *Network) probePeers(t *Transport) {
-	ids := make([]ring.NodeID, 0, len(t.peers))
-	for id := range t.peers {
-		ids = append(ids, id)
+	for _, id := range slices.Sorted(maps.Keys(t.peers)) {
+		n.probe(t, id)
 	}
-	slices.Sort(ids)
-	for _, id := range ids {
-		if n.answers(t, id) {
-			continue
-		}
-		began, within := time.Now(), refusedAfter
-		if n.transports[id] != nil {
-			within = unansweredAfter
-		}
-		n.loop.after(within, func() {
-			n.mu.Lock()
-			away := !t.closed && t.peers[id] && n.paused[t.machine] == nil && !n.answers(t, id)
-			n.mu.Unlock()
-			if away {
-				t.o.DialFailed(id, began)
-			}
-		})
+}
+
+// probe is probePeers for one node. The caller holds mu.
+func (n *Network) probe(t *Transport, id ring.NodeID) {
+	if !t.peers[id] || n.answers(t, id) {
+		return
 	}
+	began, within := time.Now(), refusedAfter
+	if n.transports[id] != nil {
+		within = unansweredAfter
+	}
+	n.loop.after(within, func() {
+		n.mu.Lock()
+		away := !t.closed && t.peers[id] && n.paused[t.machine] == nil && !n.answers(t, id)
+		n.mu.Unlock()
+		if away {
+			t.o.DialFailed(id, began)
+		}
+	})
 }
 
 // answers reports whether a process of the peer listens and can be reached. The caller holds mu.

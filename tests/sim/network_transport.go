@@ -220,6 +220,7 @@ func (t *Transport) Call(ctx context.Context, addr string, m *wire.Message) (*wi
 		n.lastCaller++
 		id = callerBit | ring.NodeID(n.lastCaller)
 		other.callers[id] = answer
+		n.callBytes[t.machine] += len(bytes)
 	}
 	n.mu.Unlock()
 	if !reachable {
@@ -277,11 +278,16 @@ func (t *Transport) Speaks(id ring.NodeID) uint16 {
 }
 
 // Kick implements cluster.Transport.
-func (t *Transport) Kick(ring.NodeID) {
-	t.net.mu.Lock()
-	defer t.net.mu.Unlock()
-	if !t.closed {
-		t.net.reconnect(t, 20*time.Millisecond)
+func (t *Transport) Kick(id ring.NodeID) {
+	n := t.net
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if t.closed || id == t.id {
+		return
+	}
+	n.probe(t, id)
+	if other := n.transports[id]; other != nil {
+		n.connect(t, other, 20*time.Millisecond)
 	}
 }
 
