@@ -30,6 +30,7 @@ func (m *Member) adopt(r *ring.Ring) error {
 		if err := m.save(before, r); err != nil {
 			return err
 		}
+		m.recent.Add(r)
 		if err := m.data.Follow(before, r); err != nil {
 			return err
 		}
@@ -96,6 +97,7 @@ func (m *Member) Resume(data Data) error {
 	if known == nil {
 		return nil
 	}
+	m.recent.Add(known)
 	m.warnReplication(nil, known)
 	m.warnWaiting(known)
 	m.planned.load(known)

@@ -3,6 +3,7 @@ package member
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -44,12 +45,17 @@ func newFetcher(f *fetcher) *fetcher {
 	return f
 }
 
-// serve answers with this node's ring.
-func (f *fetcher) serve(context.Context, ring.NodeID, []byte) ([]byte, error) {
-	if r := f.ring.Load(); r != nil {
-		return r.Encode(), nil
+// serve answers with this node's ring. The body may be the hash of the caller's ring, 8 bytes, big
+// endian. The answer may then be a delta.
+func (f *fetcher) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
+	r := f.ring.Load()
+	switch {
+	case r == nil:
+		return nil, call.ErrNoRing
+	case len(body) == 8:
+		return f.recent.Delta(r, f.recent.Find(binary.BigEndian.Uint64(body))), nil
 	}
-	return nil, call.ErrNoRing
+	return r.Encode(), nil
 }
 
 // notify has run look for a newer ring, and announce tell gossip of this node's.
@@ -163,11 +169,16 @@ func isNewer(m gossip.Meta, r *ring.Ring) bool {
 func (f *fetcher) fetch(m gossip.Meta) error {
 	ctx, cancel := context.WithTimeout(f.work.Context(), fetchWithin)
 	defer cancel()
-	b, err := f.calls.AskAt(ctx, m.Name, m.RPC, call.Ring, nil)
+	var has []byte
+	own := f.ring.Load()
+	if own != nil && f.o.Deltas() {
+		has = binary.BigEndian.AppendUint64(nil, own.Hash())
+	}
+	b, err := f.calls.AskAt(ctx, m.Name, m.RPC, call.Ring, has)
 	if err != nil {
 		return err
 	}
-	r, err := ring.Decode(b)
+	r, err := ring.DecodeDelta(b, func(uint64) *ring.Ring { return own })
 	if err != nil {
 		return fmt.Errorf("ring from node %s: %w", m.Name, err)
 	}

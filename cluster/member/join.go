@@ -147,6 +147,7 @@ func (j *joiner) askMember(ctx context.Context, m gossip.Meta, method call.Metho
 	if err := r.CheckPartitions(j.o.Ring.Partitions); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
+	j.recent.Add(r) // members that have only this ring will fetch the next one here
 	if err := j.o.Prepare(ctx, m, r); err != nil {
 		return nil, err
 	}

@@ -42,6 +42,7 @@ type shared struct {
 	id     *datadir.Identity
 	dir    datadir.Dir
 	ring   *View
+	recent ring.Recent // has each ring before the View does
 	calls  *call.Calls
 	work   *work.Group
 	log    zerolog.Logger

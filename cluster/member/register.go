@@ -36,7 +36,7 @@ var ErrMajority = errors.New("a majority of the voters answers: there is nothing
 // none continues in a new incarnation, because nothing tells what the present one has promised.
 func (g *register) open(known *ring.Ring, now hlc.Timestamp) error {
 	file := datadir.Register{Dir: g.dir}
-	o := consensus.AcceptorOptions{Self: g.id.Node, Incarnation: g.id.Incarnation, Store: file, Ring: g.ring.Load, Adopt: g.adopt}
+	o := consensus.AcceptorOptions{Self: g.id.Node, Incarnation: g.id.Incarnation, Store: file, Ring: g.ring.Load, Adopt: g.adopt, Recent: &g.recent}
 	a, fresh, err := consensus.NewAcceptor(o)
 	if errors.Is(err, consensus.ErrState) {
 		g.log.Error().Err(err).Msg("the promises of the node as a voter are lost")
@@ -61,6 +61,7 @@ func (g *register) open(known *ring.Ring, now hlc.Timestamp) error {
 	g.acceptor = a
 	g.proposer = consensus.NewProposer(consensus.Options{
 		Self: g.id.Node, Ring: g.ring.Load, Adopt: g.adopt, Ask: g.ask, Random: datadir.Random64, Logger: g.log,
+		Recent: &g.recent, Deltas: g.o.Deltas,
 	})
 	g.calls.Handle(call.Consensus, g.serve)
 	return nil

@@ -67,7 +67,30 @@ var ErrCorrupt = errors.New("corrupt ring")
 var ErrNewer = errors.New("ring of a newer version")
 
 // Append appends the ring's encoding to dst.
-func (r *Ring) Append(dst []byte) []byte {
+func (r *Ring) Append(dst []byte) []byte { return r.append(dst, byIndex) }
+
+// naming is how an encoding refers to members.
+type naming bool
+
+const (
+	byIndex naming = false
+	// byID has an id of 8 bytes in the place of each member index, and 0 for none. A new member
+	// shifts the indexes, but leaves most of this encoding as it is. Only deltas use it.
+	byID naming = true
+)
+
+// appendRef appends a reference to the member with an index, which may be noMember.
+func (r *Ring) appendRef(dst []byte, m uint16, refs naming) []byte {
+	switch {
+	case refs == byIndex:
+		return binary.BigEndian.AppendUint16(dst, m)
+	case m == noMember:
+		return binary.BigEndian.AppendUint64(dst, 0)
+	}
+	return binary.BigEndian.AppendUint64(dst, uint64(r.Members[m].ID))
+}
+
+func (r *Ring) append(dst []byte, refs naming) []byte {
 	start := len(dst)
 	relieved := r.relieved()
 	version := byte(2)
@@ -113,11 +136,11 @@ func (r *Ring) Append(dst []byte) []byte {
 		dst = binary.BigEndian.AppendUint64(dst, uint64(g.ID))
 		dst = appendText(appendBool(dst, g.Removed), g.Name)
 	}
-	dst = r.appendTable(dst)
+	dst = r.appendTable(dst, refs)
 	if version > 2 {
 		dst = binary.BigEndian.AppendUint16(dst, uint16(len(relieved)))
 		for _, i := range relieved {
-			dst = binary.BigEndian.AppendUint16(dst, uint16(i))
+			dst = r.appendRef(dst, uint16(i), refs)
 			dst = binary.BigEndian.AppendUint64(dst, math.Float64bits(r.Members[i].Full))
 		}
 	}
@@ -186,12 +209,12 @@ func (r *Ring) relieved() (indexes []int) {
 }
 
 // appendTable appends the preference lists and the transfers.
-func (r *Ring) appendTable(dst []byte) []byte {
+func (r *Ring) appendTable(dst []byte, refs naming) []byte {
 	for p := range Partition(r.Q) {
 		list := r.ReplicaIndexes(p)
 		dst = append(dst, byte(len(list)))
 		for _, m := range list {
-			dst = binary.BigEndian.AppendUint16(dst, m)
+			dst = r.appendRef(dst, m, refs)
 		}
 	}
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(r.Transfers)))
@@ -202,7 +225,7 @@ func (r *Ring) appendTable(dst []byte) []byte {
 			if at, found := r.Index(id); found {
 				m = at
 			}
-			dst = binary.BigEndian.AppendUint16(dst, uint16(m))
+			dst = r.appendRef(dst, uint16(m), refs)
 		}
 		dst = append(dst, byte(t.Step))
 	}

@@ -11,7 +11,9 @@ import (
 )
 
 // Decode decodes a ring and checks it like a newly built one. The ring shares no memory with b.
-func Decode(b []byte) (*Ring, error) {
+func Decode(b []byte) (*Ring, error) { return decode(b, byIndex) }
+
+func decode(b []byte, refs naming) (*Ring, error) {
 	if len(b) < len(codecMagic)+1+8 || string(b[:len(codecMagic)]) != codecMagic {
 		return nil, fmt.Errorf("%w: not a ring", ErrCorrupt)
 	}
@@ -26,7 +28,7 @@ func Decode(b []byte) (*Ring, error) {
 	case version > codecVersion:
 		return nil, fmt.Errorf("%w: %d", ErrNewer, version)
 	}
-	d := decoder{codec.NewReader(body[len(codecMagic)+1:])}
+	d := decoder{codec.NewReader(body[len(codecMagic)+1:]), refs}
 	r := &Ring{ClusterID: d.Uint64(), ClusterName: d.text()}
 	d.ring(r)
 	if version > 2 {
@@ -86,7 +88,25 @@ func Decode(b []byte) (*Ring, error) {
 }
 
 // decoder reads the fields of a ring.
-type decoder struct{ codec.Reader }
+type decoder struct {
+	codec.Reader
+	refs naming
+}
+
+// ref reads a reference to a member, and returns its index or noMember.
+func (d *decoder) ref(r *Ring) uint16 {
+	if d.refs == byIndex {
+		return d.Uint16()
+	}
+	id := NodeID(d.Uint64())
+	if at, found := r.Index(id); found {
+		return uint16(at)
+	}
+	if id != 0 {
+		d.Fail()
+	}
+	return noMember
+}
 
 func (d *decoder) ring(r *Ring) {
 	r.Generation = d.Uint64()
@@ -105,7 +125,7 @@ func (d *decoder) ring(r *Ring) {
 	r.starts = make([]uint32, 1, r.Q+1)
 	for range r.Q {
 		for range d.count(int(d.Byte()), 2) {
-			r.table = append(r.table, d.Uint16())
+			r.table = append(r.table, d.ref(r))
 		}
 		r.starts = append(r.starts, uint32(len(r.table)))
 	}
@@ -128,7 +148,7 @@ func (d *decoder) replication() (n int, perDC []DCReplicas) {
 func (d *decoder) relieved(r *Ring) {
 	before := -1
 	for range d.count(int(d.Uint16()), relievedSize) {
-		at, full := int(d.Uint16()), math.Float64frombits(d.Uint64())
+		at, full := int(d.ref(r)), math.Float64frombits(d.Uint64())
 		if at <= before || at >= len(r.Members) || full == 0 {
 			d.Fail()
 			return
@@ -179,9 +199,9 @@ func (d *decoder) count(n, size int) int {
 	return n
 }
 
-// id reads a member index and returns the node's id.
+// id reads a reference to a member and returns the node's id.
 func (d *decoder) id(r *Ring) NodeID {
-	switch m := d.Uint16(); {
+	switch m := d.ref(r); {
 	case m == noMember:
 		return 0
 	case int(m) < len(r.Members):

@@ -29,6 +29,8 @@ type AcceptorOptions struct {
 	Ring func() *ring.Ring
 	// Adopt stores a chosen ring as the node's own, if it is newer than the present one.
 	Adopt func(*ring.Ring) error
+	// Recent has the last rings that the node has adopted.
+	Recent *ring.Recent
 }
 
 // Acceptor is a node's vote. Its methods may be called concurrently.
@@ -90,7 +92,7 @@ func (s *state) decode(b []byte) (err error) {
 	}
 	*s = state{incarnation: binary.BigEndian.Uint64(b[1:]), base: readBase(b[9:]),
 		promised: readBallot(b[9+baseSize:]), accepted: readBallot(b[9+baseSize+ballotSize:])}
-	if s.ring, err = readRing(body[stateHead:]); errors.Is(err, ring.ErrNewer) {
+	if s.ring, err = readRing(body[stateHead:], noBases); errors.Is(err, ring.ErrNewer) {
 		return fmt.Errorf("%w: %w", ErrNewer, err)
 	} else if err != nil {
 		return fmt.Errorf("%w: %w", ErrState, err)
@@ -150,12 +152,17 @@ func (a *Acceptor) save(next state) error {
 // returns. An error means that the request cannot be decoded, or that the state cannot be stored.
 func (a *Acceptor) Handle(body []byte) ([]byte, error) {
 	var r Request
-	if err := r.Decode(body); err != nil {
+	if err := r.decode(body, a.o.Recent.Find); errors.Is(err, ring.ErrNoBase) {
+		return encodeNoBase(a.o.Ring()), nil
+	} else if err != nil {
 		return nil, err
 	}
 	answer, err := a.answer(&r)
 	if err != nil {
 		return nil, err
+	}
+	if body[1]&flagDeltas != 0 {
+		return answer.encodeDelta(&r, a.o.Recent), nil
 	}
 	return answer.Encode(), nil
 }

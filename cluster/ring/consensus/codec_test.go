@@ -53,7 +53,7 @@ func TestMalformedMessages(t *testing.T) {
 	prepare, accept := requests[0].Encode(), requests[1].Encode()
 	for name, b := range map[string][]byte{
 		"empty": nil, "short": prepare[:requestHead-1], "kind": append([]byte{9}, prepare[1:]...),
-		"flags": append([]byte{1, 2}, prepare[2:]...), "a ring too many": append(prepare[:len(prepare):len(prepare)], accept[requestHead:]...),
+		"flags": append([]byte{1, 4}, prepare[2:]...), "a ring too many": append(prepare[:len(prepare):len(prepare)], accept[requestHead:]...),
 		"no ring": accept[:requestHead], "half a ring": accept[:len(accept)-1],
 	} {
 		var r Request

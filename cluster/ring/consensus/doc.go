@@ -22,6 +22,9 @@
 // it is newer, the acceptor asks for it. So no node votes on the successor of a ring that it does
 // not know to be chosen.
 //
+// Rings travel as deltas (message_delta.go), so a proposer's bytes for each member follow the size of
+// the change. Acceptors store whole rings.
+//
 // # Why an epoch has one ring, though the voters change
 //
 // The voters of ring e decide on its successor, whoever proposes it, by one run of Paxos. Ballots,

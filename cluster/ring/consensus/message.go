@@ -23,7 +23,7 @@ const (
 //
 //	kind 1 | flags 1 | base: generation 8, epoch 8, hash 8 | ballot: counter 8, node 8 | ring (the rest, may be empty)
 //
-// Integers are big endian. Flag 1 is Forced; the others are zero.
+// Integers are big endian. Flag 1 is Forced, and message_delta.go explains flag 2. The others are zero.
 type Request struct {
 	Kind Kind
 	// Forced means that the majority is lost for good. The acceptor then votes even if the ring
@@ -65,6 +65,7 @@ const (
 	requestHead = 2 + baseSize + ballotSize
 	answerHead  = 1 + ballotSize
 	flagForced  = 1
+	flagDeltas  = 2
 )
 
 // ErrMessage is wrapped by errors about requests and answers that cannot be decoded.
@@ -84,15 +85,17 @@ func (r *Request) Encode() []byte {
 }
 
 // Decode decodes the output of Encode.
-func (r *Request) Decode(b []byte) (err error) {
+func (r *Request) Decode(b []byte) error { return r.decode(b, noBases) }
+
+func (r *Request) decode(b []byte, find bases) (err error) {
 	if len(b) < requestHead {
 		return fmt.Errorf("%w: request of %d bytes", ErrMessage, len(b))
 	}
-	*r = Request{Kind: Kind(b[0]), Forced: b[1] == flagForced, Base: readBase(b[2:]), Ballot: readBallot(b[2+baseSize:])}
-	if r.Kind < Prepare || r.Kind > Learn || b[1] > flagForced {
+	*r = Request{Kind: Kind(b[0]), Forced: b[1]&flagForced != 0, Base: readBase(b[2:]), Ballot: readBallot(b[2+baseSize:])}
+	if r.Kind < Prepare || r.Kind > Learn || b[1] > flagForced|flagDeltas {
 		return fmt.Errorf("%w: request of kind %d, flags %d", ErrMessage, b[0], b[1])
 	}
-	if r.Ring, err = readRing(b[requestHead:]); err != nil {
+	if r.Ring, err = readRing(b[requestHead:], find); err != nil {
 		return err
 	}
 	if (r.Ring == nil) != (r.Kind == Prepare) {
@@ -107,7 +110,9 @@ func (a *Answer) Encode() []byte {
 }
 
 // Decode decodes the output of Encode.
-func (a *Answer) Decode(b []byte) (err error) {
+func (a *Answer) Decode(b []byte) error { return a.decode(b, noBases) }
+
+func (a *Answer) decode(b []byte, find bases) (err error) {
 	if len(b) < answerHead {
 		return fmt.Errorf("%w: answer of %d bytes", ErrMessage, len(b))
 	}
@@ -115,7 +120,7 @@ func (a *Answer) Decode(b []byte) (err error) {
 	if a.Verdict < Yes || a.Verdict > NoVoter {
 		return fmt.Errorf("%w: verdict %d", ErrMessage, b[0])
 	}
-	if a.Ring, err = readRing(b[answerHead:]); err != nil {
+	if a.Ring, err = readRing(b[answerHead:], find); err != nil {
 		return err
 	}
 	if a.Verdict == Superseded && a.Ring == nil {
@@ -131,11 +136,11 @@ func appendRing(dst []byte, r *ring.Ring) []byte {
 	return r.Append(dst)
 }
 
-func readRing(b []byte) (*ring.Ring, error) {
+func readRing(b []byte, find bases) (*ring.Ring, error) {
 	if len(b) == 0 {
 		return nil, nil
 	}
-	r, err := ring.Decode(b)
+	r, err := ring.DecodeDelta(b, find)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrMessage, err)
 	}

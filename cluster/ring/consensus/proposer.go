@@ -25,6 +25,10 @@ type Options struct {
 	// this node, and may be in a ring that no node has adopted yet. Calls are concurrent. Ask
 	// gives up by itself on a member that does not answer.
 	Ask func(ctx context.Context, m *ring.Member, body []byte) ([]byte, error)
+	// Recent has the last rings that the node has adopted. Deltas reports whether all members
+	// decode deltas from them.
+	Recent *ring.Recent
+	Deltas func() bool
 	// Random returns a random number for the pause after a lost attempt.
 	Random func() uint64
 	Logger zerolog.Logger
@@ -338,12 +342,12 @@ func (a *attempt) sendChosen(ctx context.Context, rd *round) (outcome, error) {
 // send sends the request of a round to members, each on its own goroutine. The channel has room
 // for all answers, and is never closed.
 func (a *attempt) send(ctx context.Context, rd *round, members []*ring.Member) <-chan reply {
-	request := rd.request()
-	body, base := request.Encode(), rd.base
+	request := a.outgoing(rd.request(), rd.base)
+	learn := a.outgoing(Request{Kind: Learn, Ring: rd.base}, rd.base)
 	heard := make(chan reply, len(members))
 	for _, m := range members {
 		a.wg.Go(func() {
-			answer, err := a.ask(ctx, m, base, body)
+			answer, err := a.ask(ctx, m, request, learn)
 			heard <- reply{m.ID, answer, err}
 		})
 	}
@@ -388,25 +392,43 @@ func (a *attempt) listen(ctx context.Context, rd *round, heard <-chan reply, mem
 	return hopeless, reason
 }
 
-// ask asks one member. If that does not know the base yet, ask sends it first.
-func (a *attempt) ask(ctx context.Context, m *ring.Member, base *ring.Ring, body []byte) (Answer, error) {
-	answer, err := a.askOnce(ctx, m, body)
+// outgoing is a request for many members.
+type outgoing struct {
+	Request
+	base *ring.Ring    // of the round
+	body func() []byte // encodes the request once
+}
+
+func (a *attempt) outgoing(r Request, base *ring.Ring) *outgoing {
+	return &outgoing{r, base, sync.OnceValue(func() []byte {
+		if !a.o.Deltas() {
+			return r.Encode()
+		}
+		return r.encodeDelta(a.o.Recent.Before(cmp.Or(r.Ring, base)), a.o.Recent)
+	})}
+}
+
+// ask asks one member. If that does not know the base yet, ask sends learn first.
+func (a *attempt) ask(ctx context.Context, m *ring.Member, request, learn *outgoing) (Answer, error) {
+	answer, err := a.askOnce(ctx, m, request)
 	if err != nil || answer.Verdict != Behind {
 		return answer, err
 	}
-	learn := Request{Kind: Learn, Ring: base}
-	if _, err := a.askOnce(ctx, m, learn.Encode()); err != nil {
+	if _, err := a.askOnce(ctx, m, learn); err != nil {
 		return answer, err
 	}
-	return a.askOnce(ctx, m, body)
+	return a.askOnce(ctx, m, request)
 }
 
-func (a *attempt) askOnce(ctx context.Context, m *ring.Member, body []byte) (answer Answer, err error) {
-	b, err := a.o.Ask(ctx, m, body)
-	if err != nil {
-		return answer, err
+func (a *attempt) askOnce(ctx context.Context, m *ring.Member, r *outgoing) (answer Answer, err error) {
+	b, err := a.o.Ask(ctx, m, r.body())
+	if has, lacks := decodeNoBase(b); lacks {
+		b, err = a.o.Ask(ctx, m, r.encodeDelta(a.o.Recent.Find(has), a.o.Recent))
 	}
-	return answer, answer.Decode(b)
+	if err == nil {
+		err = answer.decode(b, func(uint64) *ring.Ring { return cmp.Or(r.Ring, r.base) })
+	}
+	return answer, err
 }
 
 // nameIn returns the name of a member of a round's rings.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"kvstore/cluster/ring"
@@ -21,6 +22,10 @@ type cluster struct {
 	// before, if set, is called for each request; its error drops the request. Guarded by mu.
 	before func(from, to ring.NodeID, r *Request) error
 	seed   uint64 // guarded by mu
+
+	wholeRings bool         // the upgrade is not final
+	carried    sync.Map     // has the rings of all nodes by hash
+	bytes      atomic.Int64 // of all requests and answers
 }
 
 type clusterNode struct {
@@ -30,6 +35,7 @@ type clusterNode struct {
 	mu          sync.Mutex
 	disk        []byte     // guarded by mu
 	adopted     *ring.Ring // guarded by mu
+	recent      *ring.Recent
 	acceptor    *Acceptor
 	proposer    *Proposer
 }
@@ -52,19 +58,25 @@ func (n *clusterNode) adopt(r *ring.Ring) error {
 	if err := n.acceptor.Adopting(r); err != nil {
 		return err
 	}
+	n.cluster.carried.Store(r.Hash(), r)
+	n.recent.Add(r)
 	n.adopted = r
 	return nil
 }
 
 // restart restarts the node from its disk.
 func (n *clusterNode) restart() {
+	if n.recent = new(ring.Recent); n.ring() != nil {
+		n.recent.Add(n.ring())
+	}
 	var err error
-	n.acceptor, _, err = NewAcceptor(AcceptorOptions{Self: n.id, Incarnation: n.incarnation, Store: n, Ring: n.ring, Adopt: n.adopt})
+	n.acceptor, _, err = NewAcceptor(AcceptorOptions{Self: n.id, Incarnation: n.incarnation, Store: n, Ring: n.ring, Adopt: n.adopt, Recent: n.recent})
 	if err != nil {
 		n.cluster.t.Fatal(err)
 	}
 	n.proposer = NewProposer(Options{
 		Self: n.id, Ring: n.ring, Adopt: n.adopt, Random: n.cluster.random,
+		Recent: n.recent, Deltas: func() bool { return !n.cluster.wholeRings },
 		Ask: func(ctx context.Context, m *ring.Member, body []byte) ([]byte, error) {
 			return n.cluster.ask(ctx, n.id, m.ID, body)
 		},
@@ -82,7 +94,11 @@ var errDown = errors.New("it is down")
 
 func (h *cluster) ask(_ context.Context, from, to ring.NodeID, body []byte) ([]byte, error) {
 	var r Request
-	if err := r.Decode(body); err != nil {
+	find := func(hash uint64) *ring.Ring {
+		base, _ := h.carried.Load(hash)
+		return base.(*ring.Ring)
+	}
+	if err := r.decode(body, find); err != nil {
 		return nil, err
 	}
 	h.mu.Lock()
@@ -96,7 +112,9 @@ func (h *cluster) ask(_ context.Context, from, to ring.NodeID, body []byte) ([]b
 			return nil, err
 		}
 	}
-	return n.acceptor.Handle(body)
+	answer, err := n.acceptor.Handle(body)
+	h.bytes.Add(int64(len(body) + len(answer)))
+	return answer, err
 }
 
 func (h *cluster) setDown(ids ...ring.NodeID) {
