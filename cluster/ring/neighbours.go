@@ -7,8 +7,63 @@ import "slices"
 // replica share spareFallbacks.
 type fallbackRoom struct {
 	dcs   [MaxReplicas]string
-	left  [MaxReplicas + 1]int // by index in dcs; the next one is for all other data centres
-	count int                  // of dcs
+	left  dcCounts
+	count int // of dcs
+}
+
+// dcCounts has a number for each index in fallbackRoom.dcs. The next one is for all other data centres.
+type dcCounts [MaxReplicas + 1]int
+
+// memberSet is a set of indexes of members, or of numbers of racks.
+type memberSet [MaxMembers / 64]uint64
+
+func (s *memberSet) add(m uint16)      { s[m/64] |= 1 << (m % 64) }
+func (s *memberSet) remove(m uint16)   { s[m/64] &^= 1 << (m % 64) }
+func (s *memberSet) has(m uint16) bool { return s[m/64]>>(m%64)&1 != 0 }
+
+// census counts the members that may be fallbacks. So a search knows how many it will find, and stops there.
+type census struct {
+	all    int
+	byDC   map[string]int
+	byRack []int
+}
+
+func (r *Ring) takeCensus() {
+	r.census = census{byDC: map[string]int{}, byRack: make([]int, int(slices.Max(r.racks))+1)}
+	for m, rack := range r.racks {
+		if r.eligible.has(uint16(m)) {
+			r.census.all++
+			r.census.byDC[r.Members[m].DC]++
+			r.census.byRack[rack]++
+		}
+	}
+}
+
+// countCandidates counts the possible fallbacks outside and inside the crowded racks, without the writers.
+// Each crowded rack has a writer.
+func (r *Ring) countCandidates(room *fallbackRoom, writers []uint16, crowded memberSet) (apart, beside dcCounts) {
+	apart[room.count] = r.census.all
+	for at, dc := range room.dcs[:room.count] {
+		apart[at] = r.census.byDC[dc]
+		apart[room.count] -= apart[at]
+	}
+	uncounted := crowded
+	for i, m := range writers {
+		at, rack := room.index(r.Members[m].DC), r.racks[m]
+		if uncounted.has(rack) {
+			uncounted.remove(rack)
+			apart[at] -= r.census.byRack[rack]
+			beside[at] += r.census.byRack[rack]
+		}
+		switch {
+		case !r.eligible.has(m), slices.Contains(writers[:i], m):
+		case crowded.has(rack):
+			beside[at]--
+		default:
+			apart[at]--
+		}
+	}
+	return apart, beside
 }
 
 // spareFallbacks lets a data centre without replicas reach the default quorum while it is cut off.
@@ -32,6 +87,14 @@ func (f *fallbackRoom) index(dc string) int {
 		return at
 	}
 	return f.count
+}
+
+// fits returns for how many of some candidates there is room.
+func (f *fallbackRoom) fits(candidates dcCounts) (count int) {
+	for at, left := range f.left {
+		count += min(max(left, 0), candidates[at])
+	}
+	return count
 }
 
 // take reports whether there is room for a node of a data centre, and counts it.

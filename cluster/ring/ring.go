@@ -68,8 +68,9 @@ type Ring struct {
 	ids      []NodeID // table as ids
 	longest  int      // length of the longest list
 	partners []pairing
-	racks    []uint16                // the rack of each member, numbered in order of members
-	eligible [MaxMembers / 64]uint64 // bit set of the members that may be fallbacks
+	racks    []uint16  // the rack of each member, numbered in order of members
+	eligible memberSet // the members that may be fallbacks
+	census   census    // of those members
 	hash     uint64
 }
 
@@ -151,6 +152,7 @@ func (r *Ring) assemble() error {
 	}
 	r.derivePartners()
 	r.racks = numberRacks(r.Members)
+	r.takeCensus()
 	r.hash = xxhash.Sum64(r.Append(nil))
 	return nil
 }
@@ -235,7 +237,7 @@ func (r *Ring) fillIDs() error {
 			case r.Members[m].State == Joining:
 				return fmt.Errorf("partition %d names member %v, which is joining", p, r.Members[m].ID)
 			case r.Members[m].State != Removed:
-				r.eligible[m/64] |= 1 << (m % 64)
+				r.eligible.add(m)
 			}
 			r.ids[int(r.starts[p])+i] = r.Members[m].ID
 		}
@@ -306,33 +308,27 @@ func (r *Ring) Holds(p Partition, id NodeID) bool { return slices.Contains(r.Rep
 // partition is collected while one of them is down.
 func (r *Ring) Fallbacks(p Partition, dst []NodeID) []NodeID {
 	room := r.fallbackRoomOf(p)
-	var named, crowded [MaxMembers / 64]uint64
-	for _, m := range r.ReplicaIndexes(p) {
-		named[m/64] |= 1 << (m % 64)
-		crowded[r.racks[m]/64] |= 1 << (r.racks[m] % 64)
+	var taken [MaxReplicas + 1]uint16
+	writers := append(taken[:0], r.ReplicaIndexes(p)...)
+	var crowded memberSet // of racks
+	for _, m := range writers {
+		crowded.add(r.racks[m])
 	}
 	if len(r.partners) > 0 && r.partners[p].id != 0 {
-		m := r.partners[p].member
-		named[m/64] |= 1 << (m % 64)
+		writers = append(writers, r.partners[p].member)
 	}
-	open := 0
-	for i, w := range r.eligible {
-		named[i] |= ^w
-		open += bits.OnesCount64(^named[i])
+	open := r.eligible
+	for _, m := range writers {
+		open.remove(m)
 	}
-	for _, other := range [2]bool{true, false} {
-		seen := named
-		left := open
-		for i := int(r.starts[p+1]); left > 0; i++ {
+	apart, beside := r.countCandidates(&room, writers, crowded)
+	for pass, candidates := range [2]dcCounts{apart, beside} {
+		for i, left := int(r.starts[p+1]), room.fits(candidates); left > 0; i++ {
 			m := r.table[i%len(r.table)]
-			if seen[m/64]>>(m%64)&1 != 0 {
-				continue
-			}
-			seen[m/64] |= 1 << (m % 64)
-			left--
-			rack := r.racks[m]
-			if (crowded[rack/64]>>(rack%64)&1 == 0) == other && room.take(r.Members[m].DC) {
+			if open.has(m) && crowded.has(r.racks[m]) == (pass == 1) && room.take(r.Members[m].DC) {
+				open.remove(m)
 				dst = append(dst, r.Members[m].ID)
+				left--
 			}
 		}
 	}

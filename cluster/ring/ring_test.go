@@ -74,6 +74,9 @@ func naiveFallbacks(r *Ring, p Partition) []NodeID {
 	var far, near []NodeID
 	for i := 1; i < r.Q; i++ {
 		for _, id := range r.Replicas(Partition((int(p) + i) % r.Q)) {
+			if _, partner, _ := r.Partner(p); id == partner || r.Member(id).State == Removed {
+				continue
+			}
 			if slices.Contains(replicas, id) || slices.Contains(far, id) || slices.Contains(near, id) {
 				continue
 			}
@@ -84,8 +87,18 @@ func naiveFallbacks(r *Ring, p Partition) []NodeID {
 			}
 		}
 	}
-	all := append(far, near...)
-	return all[:min(len(all), len(replicas)+1)] // the model has one data centre
+	room := map[string]int{"other": spareFallbacks}
+	for _, id := range replicas {
+		room[r.Member(id).DC] = max(room[r.Member(id).DC], 1) + 1
+	}
+	return slices.DeleteFunc(append(far, near...), func(id NodeID) bool {
+		dc := r.Member(id).DC
+		if _, hasReplica := room[dc]; !hasReplica {
+			dc = "other"
+		}
+		room[dc]--
+		return room[dc] < 0
+	})
 }
 
 func TestFallbacksAgainstModel(t *testing.T) {
@@ -93,10 +106,12 @@ func TestFallbacksAgainstModel(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		n := 1 + rng.IntN(12)
 		r, _ := mustBuild(t, nil, cluster(n, 1+rng.IntN(n)), Options{Partitions: 1 << rng.IntN(7), N: 1 + rng.IntN(4)})
-		for p := range Partition(r.Q) {
-			got, want := r.Fallbacks(p, nil), naiveFallbacks(r, p)
-			if !slices.Equal(got, want) {
-				t.Fatalf("seed %d: partition %d: %v, want %v", seed, p, got, want)
+		for _, r := range append(randomRings(t, seed), r) {
+			for p := range Partition(r.Q) {
+				got, want := r.Fallbacks(p, nil), naiveFallbacks(r, p)
+				if !slices.Equal(got, want) {
+					t.Fatalf("seed %d: partition %d: %v, want %v", seed, p, got, want)
+				}
 			}
 		}
 	}
