@@ -23,7 +23,7 @@ cluster cluster/wire
 cluster/node
 cluster/node/backup/repository/s3
 cluster/node/backup/repository cluster/node/flushed
-cluster/node/backup cluster/node/doubling cluster/node/expiry cluster/node/load cluster/node/prefix cluster/node/release cluster/node/settings cluster/node/sideline cluster/node/spare cluster/node/votes
+cluster/node/backup cluster/node/doubling cluster/node/expiry cluster/node/greeting cluster/node/load cluster/node/prefix cluster/node/release cluster/node/settings cluster/node/sideline cluster/node/spare cluster/node/votes
 cluster/node/registry
 cluster/member cluster/member/removal
 cluster/keyspace cluster/keyspace/evict

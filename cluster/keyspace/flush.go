@@ -169,7 +169,7 @@ func (k *Keyspace) awaitFlushes(ctx context.Context) error {
 	return nil
 }
 
-// Meet gives this node and another one the same horizons. Requests must not use that node before.
+// Meet gives this node and another one the same horizons.
 func (k *Keyspace) Meet(ctx context.Context, id ring.NodeID) error {
 	if err := k.awaitFlushes(ctx); err != nil {
 		return err
@@ -178,6 +178,23 @@ func (k *Keyspace) Meet(ctx context.Context, id ring.NodeID) error {
 	if err != nil {
 		return err
 	}
+	return k.exchangeHorizons(ctx, id, answer)
+}
+
+// Greet is Meet for a caller that sends the request of call.Flushed itself. Requests must not use the node before
+// finish has taken the answer.
+func (k *Keyspace) Greet(id ring.NodeID) (request []byte, finish func(context.Context, []byte) error) {
+	standing := k.o.Replica.Holds().All()
+	return nil, func(ctx context.Context, answer []byte) error {
+		if len(standing) > 0 || len(k.o.Replica.Holds().All()) > 0 { // the answer may be older than their flushes
+			return k.Meet(ctx, id)
+		}
+		return k.exchangeHorizons(ctx, id, answer)
+	}
+}
+
+// exchangeHorizons takes the answer of serveFlushed, and applies each flush at the node that lacks it.
+func (k *Keyspace) exchangeHorizons(ctx context.Context, id ring.NodeID, answer []byte) (err error) {
 	var theirs [replica.Databases]hlc.Timestamp
 	for ; len(answer) > 0; answer = answer[9:] {
 		if len(answer) < 9 || answer[0] >= replica.Databases {

@@ -137,10 +137,10 @@ func (m *Member) OutOfDate() bool { return m.rollback.isOpen() }
 // TellTrace tells the other members how far this node is.
 func (m *Member) TellTrace() { m.rollback.tell() }
 
-// Recall compares what this node and another one remember of each other. Requests may use
-// a connection only after it has returned nil.
-func (m *Member) Recall(ctx context.Context, id ring.NodeID) error {
-	return m.rollback.recall(ctx, id)
+// Greet returns the request of call.Recall, which compares what this node and another one remember of
+// each other. Requests may use a connection only after finish has taken the answer, and returned nil.
+func (m *Member) Greet(id ring.NodeID) (request []byte, finish func(context.Context, []byte) error) {
+	return m.rollback.of(id).append(nil), func(_ context.Context, answer []byte) error { return m.rollback.recall(id, answer) }
 }
 
 // Ready returns nil once the node has a ring, and otherwise what it waits for.

@@ -122,13 +122,8 @@ func (b *rollback) isOpen() bool {
 	return b.remounted && !b.proven
 }
 
-// recall asks a node for the trace of this one, and tells it the trace that this node remembers. An
-// error says that one of both directories is an old state of itself, or that nothing is known yet.
-func (b *rollback) recall(ctx context.Context, id ring.NodeID) error {
-	answer, err := b.calls.Ask(ctx, id, call.Recall, b.of(id).append(nil))
-	if err != nil {
-		return err
-	}
+// recall takes the trace of this node that another one has answered with.
+func (b *rollback) recall(id ring.NodeID, answer []byte) error {
 	t, err := decodeTrace(answer)
 	if err != nil {
 		return err
@@ -140,7 +135,7 @@ func (b *rollback) recall(ctx context.Context, id ring.NodeID) error {
 	return nil
 }
 
-// serveRecall answers recall.
+// serveRecall takes the trace of this node that the caller remembers, and answers with the caller's.
 func (b *rollback) serveRecall(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 	t, err := decodeTrace(body)
 	if err != nil {

@@ -53,18 +53,23 @@ func (k *Keeper) send(ctx context.Context, to ring.NodeID, body []byte) ([]byte,
 	if pace.IsUrgent(ctx) && k.o.AllSpeak != nil && k.o.AllSpeak(urgentProtocol) {
 		body = append([]byte{opUrgent}, body...)
 	}
-	if r != nil && r.Doublings > 0 {
-		head := binary.BigEndian.AppendUint64([]byte{opDoubled, byte(r.Doublings)}, uint64(quorum.EpochOf(r)))
-		body = append(head, body...)
-	}
 	if to != k.o.Self {
 		ask = k.o.Peers.Ask
 	}
-	answer, err := ask(ctx, to, body)
+	answer, err := ask(ctx, to, withDoublings(r, body))
 	if err == nil {
 		err = k.checkSize(r)
 	}
 	return answer, err
+}
+
+// withDoublings makes a request say by which partitions it goes. r may be nil.
+func withDoublings(r *ring.Ring, body []byte) []byte {
+	if r == nil || r.Doublings == 0 {
+		return body
+	}
+	head := binary.BigEndian.AppendUint64([]byte{opDoubled, byte(r.Doublings)}, uint64(quorum.EpochOf(r)))
+	return append(head, body...)
 }
 
 // Serve answers another node's request.

@@ -43,6 +43,24 @@ func (k *Keeper) NewIntroduction(id ring.NodeID) *Introduction {
 	return &Introduction{k: k, id: id, contacts: make(map[ring.NodeID]*contact)}
 }
 
+// Greet returns the first request of Run for Keeper.Serve of the new node, so that it can share a call
+// with others. Run does without it once finish has taken the answer. Both are nil without a ring.
+func (in *Introduction) Greet(ring.NodeID) (request []byte, finish func(context.Context, []byte) error) {
+	k, r := in.k, in.k.o.Ring()
+	if r == nil || !k.loaded() || k.checkSize(r) != nil {
+		return nil, nil
+	}
+	met := in.contactsBy(r)[0]
+	return withDoublings(r, k.appendKnown([]byte{opKnown}, met.ps)), func(_ context.Context, answer []byte) error {
+		if err := k.checkSize(r); err != nil {
+			return err
+		}
+		knows, err := k.takeKnown(met.id, met.ps, answer)
+		maps.Copy(met.knows, knows)
+		return err
+	}
+}
+
 // Run returns nil when none of the nodes trusts an older copy, and none keeps outdated foreign
 // records. After an error, the next call asks only the nodes that have not answered.
 func (in *Introduction) Run(ctx context.Context) error {

@@ -105,6 +105,11 @@ func (k *Keeper) exchangeKnown(id ring.NodeID, ps []ring.Partition) (map[ring.Pa
 	if err != nil {
 		return nil, err
 	}
+	return k.takeKnown(id, ps, answer)
+}
+
+// takeKnown takes the answer of serveKnown.
+func (k *Keeper) takeKnown(id ring.NodeID, ps []ring.Partition, answer []byte) (map[ring.Partition]hlc.Timestamp, error) {
 	m, knows := &reader{codec.NewReader(answer)}, make(map[ring.Partition]hlc.Timestamp, len(ps))
 	for _, p := range ps {
 		if knows[p] = m.horizon(); m.Failed() {

@@ -30,20 +30,6 @@ func (n *Node) openFunctions() error {
 	return err
 }
 
-// exchangeRegistries gives this node and a member that has connected the same users, prefixes, settings and functions.
-func (n *Node) exchangeRegistries(id ring.NodeID) error {
-	if err := n.users.Exchange(id); err != nil {
-		return err
-	}
-	if err := n.exchangePrefixes(id); err != nil {
-		return err
-	}
-	if err := n.exchangeSettings(id); err != nil {
-		return err
-	}
-	return n.functions.Exchange(id)
-}
-
 // spreadRegistries gives all members that answer the users, settings and functions of a majority.
 func (n *Node) spreadRegistries(r *ring.Ring) error {
 	registries := []*registry.Registry{n.users, n.settings.Registry, n.functions}

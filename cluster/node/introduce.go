@@ -7,6 +7,7 @@ import (
 
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/merkle"
+	"kvstore/cluster/node/greeting"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -29,6 +30,27 @@ type introduction struct {
 	horizons *merkle.Introduction
 }
 
+// openGreeter connects package greeting to the node.
+func (n *Node) openGreeter() {
+	n.greeter = greeting.Greeter{Ask: n.calls.Ask, Handle: n.calls.Serve, IsFinal: func() bool { return n.AllSpeak(greeting.Protocol) }}
+	n.calls.Handle(call.Greeting, n.greeter.Serve)
+}
+
+// topics returns what the greeting compares. Those whose handlers may wait come last.
+func (in *introduction) topics() []greeting.Topic {
+	n := in.n
+	return []greeting.Topic{
+		{Method: call.Users, Open: n.users.Greet},
+		{Method: call.Prefixes, Open: n.prefixes.Greet},
+		{Method: call.Settings, Open: n.settings.Greet}, // so a node that returns evicts nothing by an old policy
+		{Method: call.Functions, Open: n.functions.Greet},
+		{Method: call.Recall, Open: n.member.Greet},
+		{Method: call.Flushed, Open: n.keyspace.Greet},
+		{Method: call.Cleared, Open: n.cleared.Greet, Optional: true},
+		{Method: call.AntiEntropy, Open: in.horizons.Greet, Optional: true}, // attempt asks for the missing horizons
+	}
+}
+
 // attempt continues at the step that has failed last.
 func (in *introduction) attempt() (err error) {
 	ctx, cancel := context.WithTimeout(in.n.work.Context(), introduceWithin)
@@ -41,15 +63,16 @@ func (in *introduction) attempt() (err error) {
 	if err != nil && !call.IsClockRefusal(err) {
 		return err
 	}
-	in.n.notices.awaitMet(ctx)
+	if in.n.notices.awaitMet(ctx); err == nil && ctx.Err() != nil {
+		return ctx.Err()
+	}
 	return errors.Join(err, in.horizons.Run(ctx))
 }
 
 // introduce lets requests use a node that has just been connected, once it is introduced.
 func (n *Node) introduce(id ring.NodeID, connection uint64) {
-	registries := func(_ context.Context, id ring.NodeID) error { return n.exchangeRegistries(id) }
 	in := &introduction{n: n, id: id, horizons: n.keeper.NewIntroduction(id)}
-	in.steps = append(in.steps, n.remover.Greet, n.gate.Meet, registries, n.member.Recall, n.keyspace.Meet)
+	in.steps = append(in.steps, n.remover.Greet, n.gate.Meet, n.greeter.New(in.topics()).Run)
 	n.work.TryGo(func() {
 		began, compared := time.Now(), false
 		backoff := work.Backoff{Least: introduceAgain, Most: introduceSeldom}

@@ -27,6 +27,7 @@ import (
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/merkle/clearance"
 	"kvstore/cluster/node/doubling"
+	"kvstore/cluster/node/greeting"
 	"kvstore/cluster/node/load"
 	"kvstore/cluster/node/prefix"
 	"kvstore/cluster/node/registry"
@@ -76,6 +77,8 @@ type Node struct {
 	reach  *reach.Monitor
 	health *health.Monitor
 	skew   clockSkew
+
+	greeter greeting.Greeter
 
 	scripts  scriptRelay
 	clients  atomic.Pointer[func(ring.NodeID, []byte) ([]byte, error)] // see ServeClients

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/node/prefix"
 	"kvstore/cluster/node/registry"
 	"kvstore/cluster/op"
@@ -18,7 +19,7 @@ func (n *Node) openPrefixes() error {
 	}
 	n.prefixes, err = prefix.Open(registry.Options{
 		What: "strict prefixes", Self: n.id.Node, Ring: n.ring.Load, Save: n.dir.SavePrefixes, Work: n.work, Logger: n.log,
-		Connected: n.calls.Connected, Outdated: func() {},
+		Connected: n.calls.Connected, Outdated: func() {}, OwnFirst: func() bool { return n.AllSpeak(registry.OwnProtocol) },
 		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 			return n.calls.Ask(ctx, to, call.Prefixes, body)
 		},
@@ -29,11 +30,11 @@ func (n *Node) openPrefixes() error {
 	return err
 }
 
-// exchangePrefixes puts the prefixes into force that a member knows which has connected.
-func (n *Node) exchangePrefixes(id ring.NodeID) error {
-	if !n.calls.Connected(id) {
-		return nil
-	}
+// copyPrefixes copies the entries of all members from one of them, before this node joins. Each of them would
+// otherwise send all entries with its greeting.
+func (n *Node) copyPrefixes(ctx context.Context, m gossip.Meta) error {
 	defer n.prefixes.Refresh()
-	return n.prefixes.Exchange(id)
+	return n.prefixes.CopyFrom(func(body []byte) ([]byte, error) {
+		return n.calls.AskAt(ctx, m.Name, m.RPC, call.Prefixes, body)
+	})
 }

@@ -34,14 +34,6 @@ func (n *Node) openSettings() error {
 	return err
 }
 
-// exchangeSettings comes before requests use a connection, so that a node that returns evicts nothing by an old policy.
-func (n *Node) exchangeSettings(id ring.NodeID) error {
-	if len(n.o.Shared) == 0 || !n.calls.Connected(id) {
-		return nil
-	}
-	return n.settings.Exchange(id)
-}
-
 // configuredWithin bounds the wait for a member that hangs. The caller of AllConfigure asks again.
 const configuredWithin = 2 * time.Second
 

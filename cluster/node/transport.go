@@ -62,10 +62,10 @@ func (e events) PeerUp(id ring.NodeID) {
 	n.functions.PeerUp(id)
 	n.prefixes.PeerUp(id)
 	n.settings.PeerUp(id)
+	n.cleared.PeerUp(id)
 	n.introduce(id, n.reach.Connected(id))
 	n.greetScripts(id)
 	n.handoff.PeerUp(id)
-	n.cleared.PeerUp(id)
 	n.spare.PeerUp(id)
 	n.log.Info().Str("node", n.ring.Name(id)).Msg("connected")
 }

@@ -113,8 +113,8 @@ func (n *Node) AwaitUsers() {
 	}
 }
 
-// prepareToJoin copies the key of the members, the state of an upgrade, the functions and the users from a member of
-// the cluster that this node is about to join.
+// prepareToJoin copies the key of the members, the state of an upgrade, the functions, the prefixes and the users
+// from a member of the cluster that this node is about to join.
 func (n *Node) prepareToJoin(ctx context.Context, m gossip.Meta, r *ring.Ring) error {
 	if err := n.member.Gossip().FetchKey(m.Gossip); err != nil {
 		return err
@@ -123,6 +123,9 @@ func (n *Node) prepareToJoin(ctx context.Context, m gossip.Meta, r *ring.Ring) e
 		return err
 	}
 	if err := n.copyFunctions(ctx, m); err != nil {
+		return err
+	}
+	if err := n.copyPrefixes(ctx, m); err != nil {
 		return err
 	}
 	return n.users.CopyFrom(func(body []byte) ([]byte, error) {

@@ -16,6 +16,7 @@
 package prefix
 
 import (
+	"context"
 	"encoding/hex"
 	"slices"
 	"strconv"
@@ -58,6 +59,15 @@ func Open(o registry.Options, saved []byte, own op.StrictKeys, apply func(inForc
 func (s *Set) Refresh() {
 	s.Assert(nameOf(s.o.Self), encode(s.own))
 	s.derive()
+}
+
+// Greet is that of the registry, followed by Refresh.
+func (s *Set) Greet(id ring.NodeID) (request []byte, finish func(context.Context, []byte) error) {
+	request, exchange := s.Registry.Greet(id)
+	return request, func(ctx context.Context, answer []byte) error {
+		defer s.Refresh()
+		return exchange(ctx, answer)
+	}
 }
 
 // derive puts the prefixes of the present members into force.

@@ -28,8 +28,12 @@ func TestPrefixesFollowTheMembers(t *testing.T) {
 	}
 	meet := func(when string, id, other ring.NodeID, want ...string) {
 		t.Helper()
-		err := sets[id].Exchange(other)
-		if sets[id].Refresh(); err != nil || !slices.Equal(inForce[id], want) {
+		request, finish := sets[id].Greet(other)
+		answer, err := sets[other].Serve(t.Context(), id, request)
+		if err == nil {
+			err = finish(t.Context(), answer)
+		}
+		if err != nil || !slices.Equal(inForce[id], want) {
 			t.Errorf("%s, node %d has %q, want %q; %v", when, id, inForce[id], want, err)
 		}
 	}

@@ -18,7 +18,7 @@
 // Majorities meet, so a change builds on every change that succeeded before it began. Concurrent
 // changes of one name build on each other if they have the same arbiter. Otherwise the later one wins.
 //
-// Two nodes make an Exchange before requests use their connection, and repeat it until both have the
+// Two nodes exchange entries before requests use their connection (Greet), and repeat that until both have the
 // same digest. A joining node copies the registry before it gets a ring, and Spread precedes the vote of one that has
 // waited without data.
 //

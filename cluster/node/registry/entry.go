@@ -75,6 +75,26 @@ func (all entries) size() (bytes int) {
 	return bytes
 }
 
+// writtenBy returns the entries whose version is that of a node.
+func (all entries) writtenBy(id ring.NodeID) entries {
+	return all.where(func(_ string, e entry) bool { return e.node == id })
+}
+
+// newerThan returns the entries that would change other.
+func (all entries) newerThan(other entries) entries {
+	return all.where(func(name string, e entry) bool { return e.after(other[name].version) })
+}
+
+func (all entries) where(meets func(name string, e entry) bool) entries {
+	some := entries{}
+	for name, e := range all {
+		if meets(name, e) {
+			some[name] = e
+		}
+	}
+	return some
+}
+
 // message is a request or an answer:
 //
 //	flags (1) ‖ digest of the sender's entries (8) ‖ entries
@@ -90,7 +110,11 @@ const (
 	conditional = 1 << iota // request: store the entries only if there is none after their bases
 	conflict                // answer: that condition did not hold
 	unsaved                 // answer: the entries are in force, but not on disk
+	ownOnly                 // both: in place of all entries, the answer has those that its sender has written
 )
+
+// OwnProtocol is the first protocol that has the flag ownOnly.
+const OwnProtocol = 14
 
 func (m message) encode() []byte {
 	return m.entries.append(binary.BigEndian.AppendUint64([]byte{m.flags}, m.digest))

@@ -14,6 +14,9 @@ const (
 	askWithin = 5 * time.Second
 	// retryEvery is the time between attempts to bring a member or the disk up to date.
 	retryEvery = 500 * time.Millisecond
+	// updateAtOnce bounds the exchanges that begin at each of these attempts. All members pass a change on, so
+	// it still reaches a large cluster within a few.
+	updateAtOnce = ring.FewMembers
 )
 
 // peer is what this node knows of a member since their last connection began.
@@ -27,12 +30,8 @@ var errUnreachable = errors.New("no connection")
 // PeerUp notes a new connection. The member may have missed changes, or lost its disk.
 func (r *Registry) PeerUp(id ring.NodeID) {
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.peers[id] = new(peer)
-	r.mu.Unlock()
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
 }
 
 // Run keeps the members and the disk up to date. It returns when the node ends.
@@ -43,7 +42,6 @@ func (r *Registry) Run() {
 			return
 		case <-retry.C:
 			r.merge(message{}) // repeats a failed save
-		case <-r.wake:
 		}
 		if s := r.state.Load(); len(s.entries) > 0 {
 			r.updatePeers(s.digest)
@@ -51,13 +49,17 @@ func (r *Registry) Run() {
 	}
 }
 
-// updatePeers starts an exchange with each connected member that is not known to have this digest.
+// updatePeers starts an exchange with some connected members that are not known to have this digest.
 func (r *Registry) updatePeers(digest uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	left := updateAtOnce
 	for id, p := range r.peers {
 		if p.busy || p.digest == digest || !r.o.Connected(id) {
 			continue
+		}
+		if left--; left < 0 {
+			return
 		}
 		p.busy = r.o.Work.TryGo(func() {
 			theirs, _ := r.exchange(id) // after an error the digest is 0, and Run tries again
@@ -68,19 +70,52 @@ func (r *Registry) updatePeers(digest uint64) {
 	}
 }
 
-// Exchange gives this node and a connected member the newer entries of each other.
-func (r *Registry) Exchange(id ring.NodeID) error {
-	_, err := r.exchange(id)
-	return err
+// Greet returns the request for Serve of a member that has connected. finish takes the answer, and gives both
+// nodes the newer entries of each other.
+func (r *Registry) Greet(id ring.NodeID) (request []byte, finish func(context.Context, []byte) error) {
+	r.mu.Lock()
+	p := r.peers[id]
+	r.mu.Unlock()
+	return message{flags: r.firstFlags(), digest: r.Digest()}.encode(), func(_ context.Context, body []byte) error {
+		answer, err := r.take(body)
+		if err == nil {
+			answer, err = r.complete(id, answer)
+		}
+		if err == nil && p != nil {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			p.digest = answer.digest
+		}
+		return err
+	}
+}
+
+// firstFlags returns the flags of the request that begins an exchange.
+func (r *Registry) firstFlags() byte {
+	if r.o.OwnFirst != nil && r.o.OwnFirst() {
+		return ownOnly
+	}
+	return 0
 }
 
 // exchange returns the digest that the member has afterwards.
 func (r *Registry) exchange(id ring.NodeID) (uint64, error) {
-	answer, err := r.send(id, 0, nil)
-	if s := r.state.Load(); err == nil && answer.digest != s.digest {
-		answer, err = r.send(id, 0, s.entries)
+	answer, err := r.send(id, r.firstFlags(), nil)
+	if err == nil {
+		answer, err = r.complete(id, answer)
 	}
 	return answer.digest, err
+}
+
+// complete continues an exchange after its first answer, which is merged. It returns the last answer.
+func (r *Registry) complete(id ring.NodeID, answer message) (_ message, err error) {
+	if s := r.state.Load(); answer.digest != s.digest && answer.flags&ownOnly != 0 {
+		answer, err = r.send(id, 0, s.writtenBy(r.o.Self))
+	}
+	if s := r.state.Load(); err == nil && answer.digest != s.digest {
+		return r.send(id, 0, s.newerThan(answer.entries))
+	}
+	return answer, err
 }
 
 // send sends entries to a member, and merges those of its answer.
@@ -94,6 +129,11 @@ func (r *Registry) send(to ring.NodeID, flags byte, list entries) (message, erro
 	if err != nil {
 		return message{}, err
 	}
+	return r.take(body)
+}
+
+// take merges the entries of an answer.
+func (r *Registry) take(body []byte) (message, error) {
 	answer, err := decodeMessage(body)
 	if err != nil {
 		return message{}, err

@@ -15,7 +15,7 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// Options configure a Registry. All fields are required.
+// Options configure a Registry. All fields but OwnFirst are required.
 type Options struct {
 	// What names the entries in errors, as in "users".
 	What string
@@ -28,6 +28,9 @@ type Options struct {
 	Ask func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error)
 	// Outdated is called after updates of which one is Late.
 	Outdated func()
+	// OwnFirst is for a registry with an entry of each member. It reports whether two nodes that differ may
+	// try their own entries before all. That needs OwnProtocol.
+	OwnFirst func() bool
 	// Save stores the argument of the next Open durably.
 	Save   func([]byte) error
 	Work   *work.Group
@@ -46,7 +49,6 @@ type Registry struct {
 	o        Options
 	opened   time.Time
 	state    atomic.Pointer[state]
-	wake     chan struct{} // holds a token when Run has work
 	changing chan struct{} // holds a token during a Change
 
 	storing chan struct{}  // holds a token while state is replaced and saved
@@ -76,7 +78,7 @@ func Open(o Options, saved []byte) (*Registry, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Registry{o: o, opened: time.Now(), wake: make(chan struct{}, 1), changing: make(chan struct{}, 1),
+	r := &Registry{o: o, opened: time.Now(), changing: make(chan struct{}, 1),
 		storing: make(chan struct{}, 1), watch: func([]Update) {}, peers: map[ring.NodeID]*peer{}}
 	r.state.Store(newState(all))
 	return r, nil
@@ -136,7 +138,11 @@ func (r *Registry) Serve(ctx context.Context, _ ring.NodeID, body []byte) ([]byt
 	}
 	answer := message{flags: r.store(request)}
 	s := r.state.Load()
-	if answer.digest = s.digest; s.digest != request.digest {
+	switch answer.digest = s.digest; {
+	case s.digest == request.digest:
+	case request.flags&ownOnly != 0:
+		answer.flags, answer.entries = answer.flags|ownOnly, s.writtenBy(r.o.Self)
+	default:
 		answer.entries = s.entries
 	}
 	return answer.encode(), nil

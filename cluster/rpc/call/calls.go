@@ -141,7 +141,7 @@ func (c *Calls) Ask(ctx context.Context, to ring.NodeID, method Method, body []b
 	ctx, cancel := bounded(ctx)
 	defer cancel()
 	if to == c.o.Self {
-		return c.serve(ctx, to, method, body)
+		return c.Serve(ctx, to, method, body)
 	}
 	reply, err := c.ask(ctx, to, method, body)
 	if err != nil {
@@ -357,7 +357,7 @@ func (c *Calls) Receive(from ring.NodeID, m *wire.Message) {
 		defer func() { <-c.serving }()
 		ctx, cancel := context.WithTimeout(c.o.Work.Context(), timeout)
 		defer cancel()
-		out, err := c.serve(ctx, from, method, body)
+		out, err := c.Serve(ctx, from, method, body)
 		if reply.ID == 0 && !rpc.IsCaller(from) {
 			return // the call was told, and no node waits for its answer
 		}
@@ -377,8 +377,8 @@ func (c *Calls) Receive(from ring.NodeID, m *wire.Message) {
 	}
 }
 
-// serve runs the handler of a method.
-func (c *Calls) serve(ctx context.Context, from ring.NodeID, method Method, body []byte) ([]byte, error) {
+// Serve runs the handler of a method.
+func (c *Calls) Serve(ctx context.Context, from ring.NodeID, method Method, body []byte) ([]byte, error) {
 	if h := c.handlers[method].handler; h != nil {
 		return h(ctx, from, body)
 	}
