@@ -68,49 +68,65 @@ func TestWorkFallsWithTheNodes(t *testing.T) {
 func heapBytes() int {
 	var stats runtime.MemStats
 	runtime.GC()
+	runtime.GC() // pools keep the machines of the last scene for one more cycle
 	runtime.ReadMemStats(&stats)
 	return int(stats.HeapAlloc + stats.StackInuse)
 }
 
-// bytesSent returns what each machine has sent to all others.
-func (s *scene) bytesSent() []int {
-	sums := make([]int, len(s.machines))
-	for from := range s.machines {
-		for to := range s.machines {
-			sums[from] += s.net.Bytes(from, to)
-		}
-	}
-	return sums
+// Machines with data take writes while one joins, and after one is killed.
+func TestManyMachinesServeThroughAJoinAndAKill(t *testing.T) {
+	n := *scaleMachines
+	t.Run("redis", func(t *testing.T) {
+		serveThroughAJoinAndAKill(t, quorums, func(c *Config) {
+			c.Redis, c.StrictOnly, c.Mode, c.Keys = true, true, op.Strict, elements("e", 8*n, Strictly)
+		})
+	})
+	t.Run("dynamo", func(t *testing.T) {
+		serveThroughAJoinAndAKill(t, op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Sloppy}, func(c *Config) {
+			c.Mode, c.Keys = op.Sloppy, elements("e", 8*n, Sloppily)
+			for c.Partitions = 1; c.Partitions*c.N < 8*n; { // eight replicas for each machine
+				c.Partitions *= 2
+			}
+		})
+	})
 }
 
-// Machines with the profile redis and with data take writes while one joins, and after one is killed.
-func TestManyMachinesServeThroughAJoinAndAKill(t *testing.T) {
+// joinBytes bounds what a machine sends during a join, for each member and ring, at any size.
+const joinBytes = 1500
+
+func serveThroughAJoinAndAKill(t *testing.T, levels op.Levels, profile func(*Config)) {
 	n, heap := *scaleMachines, heapBytes()
-	runAtScale(t, 1, func(c *Config) { c.Redis, c.Mode, c.Keys = true, op.Strict, elements("e", 8*n, Strictly) }, func(s *scene) {
-		s.runFor(20*time.Second + time.Duration(n)*time.Second/4)
+	runAtScale(t, 1, profile, func(s *scene) {
+		s.limitIntroductions(6) // with strict_only, all machines differ in their prefixes
 		s.writeAll()
 		t.Logf("%d machines with %d partitions have %d KiB of memory each", n, s.newest.Q, (heapBytes()-heap)/n>>10)
-		s.limitMessages("idle", 35, func() { s.runFor(10 * time.Second) })
+		if n <= 100 { // with more, the wait would be most of the run
+			s.awaitCalm()
+			s.limitMessages("idle", 35, func() { s.runFor(10 * time.Second) })
+		}
 
 		written := 0
 		writeWhile := func(holds func() bool) {
 			for end := time.Now().Add(time.Minute); holds() && time.Now().Before(end) && !s.failed(); written++ {
-				if o := s.do(s.anyUp(uint64(written)).index, quorums, "set", s.c.Keys[written%len(s.c.Keys)].Name); o.Outcome != Acknowledged {
+				if o := s.do(s.anyUp(uint64(written)).index, levels, "set", s.c.Keys[written%len(s.c.Keys)].Name); o.Outcome != Acknowledged {
 					t.Errorf("%v", o)
 				}
 				s.runFor(20 * time.Millisecond)
 			}
 		}
-		began, first, before := time.Now(), s.newest.Epoch, s.bytesSent()
+		began, first, before := time.Now(), s.newest.Epoch, s.net.BytesByMachine()
 		s.sent()
 		s.machines[n].join()
 		writeWhile(func() bool { return len(s.newest.Members) == n || len(s.newest.Transfers) > 0 })
-		calls, most := s.sent().calls, 0
-		for i, sum := range s.bytesSent() {
+		join, most := s.sent(), 0
+		for i, sum := range s.net.BytesByMachine() {
 			most = max(most, sum-before[i])
 		}
-		t.Logf("a join takes %v, %d rings of %d bytes and %d calls; the busiest machine sends %d KiB",
-			time.Since(began), s.newest.Epoch-first, len(s.newest.Encode()), calls, most>>10)
+		t.Logf("a join takes %v, %d rings of %d bytes and %d calls; the busiest machine sends %d KiB: %v",
+			time.Since(began), s.newest.Epoch-first, len(s.newest.Encode()), join.calls, most>>10, join.byClass)
+		if rings := int(s.newest.Epoch - first); most > n*rings*joinBytes {
+			t.Errorf("that is over %d bytes for each member and ring", joinBytes)
+		}
 		if !s.whole() || len(s.newest.Transfers) > 0 {
 			t.Error("the join has not ended")
 		}

@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	calls "kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
 )
 
@@ -41,13 +42,35 @@ func runAtScale(t *testing.T, further int, change func(c *Config), act func(s *s
 
 // sentCounts sums the traffic of some time.
 type sentCounts struct {
-	calls     int
-	byMachine map[int]int
-	byClass   map[string]int
+	calls       int
+	introducing int // of those
+	byMachine   map[int]int
+	byClass     map[string]int
 }
 
-// askKnown is the class of the requests for collected horizons.
-const askKnown = "call 13.17"
+// opKnown is the request of package merkle for collected horizons.
+const opKnown = 17
+
+// introduces reports whether a call is a greeting, or about one of its topics.
+func (s sending) introduces() bool {
+	topics := []calls.Method{calls.Greeting, calls.Users, calls.Prefixes, calls.Settings, calls.Functions, calls.Recall, calls.Flushed, calls.Cleared}
+	return slices.Contains(topics, s.method) || s.op == opKnown
+}
+
+// limitIntroductions limits the calls by which a machine that has just started introduces each other one.
+func (s *scene) limitIntroductions(limit float64) {
+	s.t.Helper()
+	n := *scaleMachines
+	s.runFor(5*time.Second + time.Duration(n)*time.Second/20) // a registry checks 20 members a second
+	sent := s.sent()
+	each := float64(sent.introducing) / float64(n*(n-1))
+	if s.t.Logf("an introduction took %.1f calls; all messages: %v", each, sent.byClass); each > limit {
+		s.t.Errorf("that is over %v", limit)
+	}
+}
+
+// awaitCalm follows limitIntroductions, and waits until gossip has repeated the news of each machine.
+func (s *scene) awaitCalm() { s.runFor(15*time.Second + time.Duration(*scaleMachines)*time.Second/5) }
 
 // sent returns what was sent since the last call.
 func (s *scene) sent() sentCounts {
@@ -59,6 +82,9 @@ func (s *scene) sent() sentCounts {
 			class = "gossip"
 		case wire.Control:
 			class, c.calls = fmt.Sprintf("call %d.%d", what.method, what.op), c.calls+count
+			if what.introduces() {
+				c.introducing += count
+			}
 		}
 		c.byMachine[what.machine] += count
 		c.byClass[class] += count
@@ -92,13 +118,8 @@ func TestScale(t *testing.T) {
 		if s.newest.Epoch > 5 {
 			t.Errorf("%d machines needed %d rings", n, s.newest.Epoch)
 		}
-		s.runFor(20*time.Second + time.Duration(n)*time.Second/4) // gossip repeats the news of each machine
-		sent := s.sent()
-		each := float64(sent.calls) / float64(n*(n-1))
-		t.Logf("that took %.1f calls for each connection: %v", each, sent.byClass)
-		if asked := sent.byClass[askKnown]; asked > 5*n*(n-1) {
-			t.Errorf("introductions asked %d times for horizons", asked)
-		}
+		s.limitIntroductions(4)
+		s.awaitCalm()
 		s.limitMessages("idle", 35, func() { s.runFor(30 * time.Second) })
 
 		s.writeAll()

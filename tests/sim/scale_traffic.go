@@ -22,10 +22,15 @@ type sending struct {
 	op      byte         // of a call of package merkle
 }
 
+// After a doubling, a head of doubledHead bytes precedes each request of package merkle.
+const opDoubled, doubledHead = 30, 10
+
 func sendingOf(machine int, m *wire.Message) sending {
 	s := sending{machine: machine, kind: m.Kind, method: calls.Method(m.Method)}
 	if s.kind == wire.Control && s.method == calls.AntiEntropy {
-		s.op = m.Body[0]
+		if s.op = m.Body[0]; s.op == opDoubled {
+			s.op = m.Body[doubledHead]
+		}
 	}
 	return s
 }
