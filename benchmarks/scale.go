@@ -23,8 +23,8 @@ const (
 	// calmAfter is the time in which gossip has repeated the news of the start, and the new
 	// replicas have compared their copies. idleFor is the length of the idle measurement.
 	calmAfter, idleFor = 15 * time.Second, 10 * time.Second
-	// wave is the number of nodes that start together. The work of more would keep a small machine from answering.
-	wave = 10
+	// usualNodes is the largest cluster that runs without -match.
+	usualNodes = 60
 )
 
 // scale measures what grows with the number of nodes. It prints a table with a column for each size.
@@ -40,8 +40,9 @@ func (b *bench) scale(ctx context.Context) error {
 		"commands during the join and a kill", "of those failed", "longest of those, s"} {
 		table.Add(name)
 	}
-	for _, count := range []int{3, 10, 30, 60} {
-		if !b.match.MatchString(strconv.Itoa(count)) {
+	for _, count := range []int{3, 10, 30, 60, 100} {
+		isNamed := b.match.String() != ""
+		if !b.match.MatchString(strconv.Itoa(count)) || count > usualNodes && !isNamed {
 			continue
 		}
 		b.say("scale: %d nodes", count)
@@ -60,17 +61,15 @@ func (b *bench) scale(ctx context.Context) error {
 // measureCluster returns a column of the table of scale.
 func (b *bench) measureCluster(ctx context.Context, count int) (figures []float64, err error) {
 	began := time.Now()
-	k, err := b.startNodes(ctx, b.program, filepath.Join(b.dir, fmt.Sprint("scale ", count)), min(count, wave))
+	k, err := b.startNodes(ctx, b.program, filepath.Join(b.dir, fmt.Sprint("scale ", count)), 1)
 	if err != nil {
 		return nil, err
 	}
 	defer k.Close()
-	for len(k.Nodes) < count {
-		if err := grow(ctx, k, min(count-len(k.Nodes), wave)); err != nil {
-			return nil, err
-		}
-		b.say("scale: %d nodes after %.0f s", len(k.Nodes), time.Since(began).Seconds())
+	if err := grow(ctx, k, count-1); err != nil {
+		return nil, err
 	}
+	b.say("scale: %d nodes after %.0f s", count, time.Since(began).Seconds())
 	figures = append(figures, time.Since(began).Seconds())
 	for _, step := range []func(context.Context, *harness.Kvstore) ([]float64, error){measureIdle, measureBlocked, measureDBSize, measureEvents} {
 		more, err := step(ctx, k)
