@@ -1,6 +1,7 @@
 package op
 
 import (
+	"fmt"
 	"math"
 
 	"kvstore/cluster/types/collection"
@@ -69,15 +70,24 @@ func (c *Run) MarkStrict(forced bool) { c.strict, c.forced = true, forced }
 func (c *Run) IsForced() bool { return c.forced }
 
 // Do runs an operation, if the key holds a value of the type that it needs. Only an access to a
-// collection and a reservation of memory can fail. A write on an outline fails with vclock.ErrOutline unless it
-// replaces the key.
+// collection, a reservation of memory and a new key above MaxKey can fail. A write on an outline fails with
+// vclock.ErrOutline unless it replaces the key.
 func (c *Run) Do(o *Op) error {
 	err := c.do(o)
 	if o.Write && c.Object.Omitted != 0 && !c.Replaces() {
 		return vclock.ErrOutline
 	}
+	if err == nil && len(c.Key) > MaxKey && c.creates() {
+		return fmt.Errorf("key of %d bytes: too large; the limit is %d", len(c.Key), MaxKey)
+	}
 	return err
 }
+
+// MaxKey is the length of the longest key that an operation can create. Releases up to 0.6.0 have stored slightly
+// longer ones, so the limit is not that of the store.
+const MaxKey = 64 << 10
+
+func (c *Run) creates() bool { return !c.Exists && c.effect != Removes && c.effect != NoEffect }
 
 // Replaces reports whether the effect leaves nothing of the key's value.
 func (c *Run) Replaces() bool { return c.context == nil && (c.effect == Puts || c.effect == Removes) }
@@ -149,8 +159,7 @@ func (c *Run) IsUpkeep() bool {
 
 // AllEvents returns the events of a call that has an effect.
 func (c *Run) AllEvents() []string {
-	creates := !c.Exists && c.effect != Removes && c.effect != NoEffect
-	if creates && c.Notifies&EventNew != 0 {
+	if c.creates() && c.Notifies&EventNew != 0 {
 		return append([]string{"new"}, c.Events...)
 	}
 	return c.Events

@@ -60,7 +60,7 @@ func (w *aloneWrite) Apply(s *replica.Scratch) ([]byte, error) {
 		return nil, errNotPlain
 	}
 	call.Load(o, w.now.UnixMilli(), s.Buf[:0])
-	if w.op.Run(&call.Call); call.Does() != op.Puts || call.Context() != nil {
+	if w.op.Run(&call.Call); call.Does() != op.Puts || call.Context() != nil || len(call.Key) > op.MaxKey {
 		return nil, errNotPlain
 	}
 	at, err := c.node.Options.Clock.AfterAt(o.Context.Newest(), w.now)
