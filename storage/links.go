@@ -67,7 +67,10 @@ func (d *DB) recountLinks() pinning {
 
 // HeldBytes returns about how much space the engine could free without checkpoints: the garbage in pinned tables,
 // and the files that wait for the end of a copy. It does not know of the tables that only a checkpoint has.
-func (d *DB) HeldBytes() int64 {
+func (d *DB) HeldBytes() int64 { return d.HeldBytesOf(func(string) bool { return true }) }
+
+// HeldBytesOf is HeldBytes for one checkpoint, which links the files of some names.
+func (d *DB) HeldBytesOf(links func(name string) bool) int64 {
 	s := d.acquire()
 	if s == nil {
 		return 0
@@ -76,7 +79,7 @@ func (d *DB) HeldBytes() int64 {
 	held := d.cleaner.heldBytes(d)
 	if p := d.pinningOf(s.version); p {
 		s.version.eachTable(func(t *table) {
-			if p.pins(t) {
+			if p.pins(t) && links(tableName(t.Number)) {
 				held += max(t.pinnedGarbage.Load(), values.File{Extent: t.extent(), Size: t.Size}.Garbage())
 			}
 		})

@@ -3,6 +3,7 @@ package storage
 import (
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -56,6 +57,10 @@ func TestRewritesFreeSpaceBesideACheckpoint(t *testing.T) {
 				}
 				names, err := disk.List("/copy")
 				must(t, err)
+				own := db.HeldBytesOf(func(name string) bool { return slices.Contains(names, name) })
+				if other := db.HeldBytesOf(func(string) bool { return false }); own != held || other != 0 {
+					t.Errorf("of %d bytes the checkpoint holds %d, and one without tables %d", held, own, other)
+				}
 				for _, name := range names {
 					must(t, disk.Remove(filepath.Join("/copy", name)))
 				}

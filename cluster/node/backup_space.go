@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kvstore/cluster/node/backup"
+	"kvstore/storage/vfs"
 )
 
 // errNoRoom ends a backup, because the writes of clients come first.
@@ -45,28 +46,46 @@ func (b *backups) giveWay() {
 	}
 }
 
-// heldBy returns the disk space that checkpoints keep from being freed. The engine knows that within its own tables.
-// The others count if they are in one of these directories.
-func (b *backups) heldBy(dirs ...string) int64 {
-	held, counted := b.db.HeldBytes(), map[string]bool{}
-	own, err := b.dir.FS.List(b.dir.Path)
-	if err != nil {
-		return held
-	}
-	for _, dir := range dirs {
-		names, _ := b.dir.FS.List(dir) // it may be gone by now
-		if !b.hasLinks(dir, names) {
-			continue
-		}
-		for _, name := range names {
-			if _, isOwn := slices.BinarySearch(own, name); isOwn || counted[name] || !isTable(name) {
-				continue
-			}
-			info, _ := b.dir.FS.Stat(filepath.Join(dir, name)) // likewise
-			held, counted[name] = held+info.Size, true
+// heldBy returns the disk space that the backup in a directory keeps from being freed. A replaced table that another
+// checkpoint links too does not count, because the end of this backup would not free it.
+func (b *backups) heldBy(dir string) int64 {
+	names := b.linkedIn(dir)
+	held := b.db.HeldBytesOf(func(name string) bool {
+		_, isLinked := slices.BinarySearch(names, name)
+		return isLinked
+	})
+	for _, info := range b.replacedIn(dir) {
+		if !info.Shared {
+			held += info.Size
 		}
 	}
 	return held
+}
+
+// replacedIn returns the tables that checkpoints in some directories link, and that the engine has no more, by name.
+func (b *backups) replacedIn(dirs ...string) map[string]vfs.Info {
+	own, err := b.dir.FS.List(b.dir.Path)
+	if err != nil {
+		return nil
+	}
+	tables := map[string]vfs.Info{}
+	for _, dir := range dirs {
+		for _, name := range b.linkedIn(dir) {
+			if _, isOwn := slices.BinarySearch(own, name); !isOwn && isTable(name) {
+				tables[name], _ = b.dir.FS.Stat(filepath.Join(dir, name)) // a file that is gone has no size
+			}
+		}
+	}
+	return tables
+}
+
+// linkedIn returns the sorted names of the files of a checkpoint, if it is made of links.
+func (b *backups) linkedIn(dir string) []string {
+	names, _ := b.dir.FS.List(dir) // it may be gone by now
+	if !b.hasLinks(dir, names) {
+		return nil
+	}
+	return names
 }
 
 func isTable(name string) bool { return backup.File{Name: name}.IsTable() }
@@ -96,8 +115,12 @@ func (n *Node) HeldByBackups() int64 {
 	for _, c := range n.Flushed() {
 		dirs = append(dirs, c.Dir)
 	}
+	held := n.db.HeldBytes()
 	if len(dirs) == 0 {
-		return n.db.HeldBytes()
+		return held
 	}
-	return n.backups.heldBy(dirs...)
+	for _, info := range n.backups.replacedIn(dirs...) {
+		held += info.Size
+	}
+	return held
 }

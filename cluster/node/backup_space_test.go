@@ -2,10 +2,12 @@ package node
 
 import (
 	"context"
+	"errors"
 	"io"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"kvstore/cluster/node/backup/repository"
@@ -83,4 +85,29 @@ func TestBackupGivesWayToWrites(t *testing.T) {
 		t.Errorf("the backup has ended with %v", err)
 	}
 	soon(t, "its removal", func() bool { return n.HeldByBackups() == 0 })
+}
+
+func TestBackupIsNotGivenUpForTheSpaceOfAnotherCheckpoint(t *testing.T) {
+	t.Parallel()
+	disk := &shrinkingDisk{FS: vfs.NewMem()}
+	disk.free.Store(1 << 40)
+	n := openAloneOn(t, disk)
+	var once sync.Once
+	err := backUpWatched(t, n, func(_ context.Context, name string) {
+		if !strings.Contains(name, ".sst") {
+			return
+		}
+		once.Do(func() {
+			other, own := filepath.Join(n.dir.Path, "of-another-checkpoint"), filepath.Join(n.backups.stagedDir(), "999999.sst")
+			if err := errors.Join(vfs.WriteFile(disk, other, []byte("replaced since")), disk.Link(other, own)); err != nil {
+				t.Error(err)
+			}
+			disk.free.Store(n.o.Storage.MemtableSize)
+			n.backups.giveWay()
+			disk.free.Store(1 << 40)
+		})
+	})
+	if err != nil {
+		t.Errorf("the backup has ended with %v", err)
+	}
 }
