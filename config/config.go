@@ -102,6 +102,7 @@ type Config struct {
 		Mode                      string
 		StrictPrefixes            []string
 		StrictOnly                bool
+		RefuseLargeTransactions   bool
 		ReadTimeout, WriteTimeout time.Duration
 	}
 	Hints struct {

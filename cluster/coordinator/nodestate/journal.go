@@ -139,3 +139,9 @@ func (n *Node) HasOldEffects(p ring.Partition) bool {
 	limit := hlc.FromMillis(n.Millis(time.Now().Add(-oldEffect)))
 	return err != nil || slices.ContainsFunc(entries, func(e journal.Entry) bool { return e.Made != 0 && e.Made < limit })
 }
+
+// SetRefuseLargeTransactions says whether a strict transaction fails if it is too large for the journal.
+func (n *Node) SetRefuseLargeTransactions(on bool) { n.refusesLarge.Store(on) }
+
+// RefusesLargeTransactions returns that setting.
+func (n *Node) RefusesLargeTransactions() bool { return n.refusesLarge.Load() }

@@ -46,6 +46,7 @@ type Node struct {
 	strictKeys atomic.Pointer[strictKeys] // nil for none
 	// readTimeout and writeTimeout apply to requests without a timeout, in nanoseconds.
 	readTimeout, writeTimeout atomic.Int64
+	refusesLarge              atomic.Bool
 
 	elects      atomic.Bool   // see HasElections
 	othersElect atomic.Bool   // another node has sent a message about leaders

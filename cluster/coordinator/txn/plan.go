@@ -86,10 +86,11 @@ func planCommit(s shape) commitPlan {
 }
 
 // needsJournal reports whether a failure could tear the run, and a journal can prevent that.
-func (s *shape) needsJournal() bool {
+func (s *shape) needsJournal() bool { return s.mayTear() && s.mayJournal }
+
+func (s *shape) mayTear() bool {
 	hasOtherNodes := s.remotes > 0 || s.hasStrict
-	mayTear := s.effect == strictEffect && s.severalKeys && hasOtherNodes
-	return mayTear && s.mayJournal
+	return s.effect == strictEffect && s.severalKeys && hasOtherNodes
 }
 
 // shape describes a run as far as one branch knows it.

@@ -1,0 +1,27 @@
+package coordinator
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestTransactionBeyondTheJournalIsCountedOrRefused(t *testing.T) {
+	large := strings.Repeat("x", 5<<20)
+	for _, key := range []string{"A2", "B2"} { // at the node of the program, and at another one
+		inStrictScene(t, func(s *txnScene) {
+			program, counted := "incr A1; set "+key+" "+large, &s.a.node.Metrics.LargeTransactions
+			s.a.node.SetRefuseLargeTransactions(true)
+			s.expect(s.run(s.a, "set A3 "+large), "OK,") // one key cannot tear
+			refused := s.run(s.a, program)
+			if s.flowFor(time.Second); !refused.finished() || refused.Err == nil {
+				t.Fatalf("%s: not refused: %q", key, refused.Out)
+			}
+			s.expect(s.run(s.a, "incr A1; incr "+key), "1,1,")
+			s.a.node.SetRefuseLargeTransactions(false)
+			if s.expect(s.run(s.a, program), "2,OK,"); counted.Load() != 1 {
+				t.Errorf("%s: %d are counted", key, counted.Load())
+			}
+		})
+	}
+}
