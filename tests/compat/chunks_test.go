@@ -26,7 +26,7 @@ func TestOutlinesOfLongStrings(t *testing.T) {
 // Each node reads a string whose reply has several pages, after a replica has missed some of its chunks.
 func TestLongChunkedStrings(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, process.Dynamo)
+	nodes := process.Cluster(t, 3)
 	c, block := process.Dial(t, nodes[0].Client), strings.Repeat("0123456789", 30_000)
 	c.Expect("SET k "+block, "OK")
 	c.Expect("APPEND k x", "300001")

@@ -11,7 +11,7 @@ import (
 // Documents work wherever other values do, also those that are too long for an event loop.
 func TestDocumentsOnThreeNodes(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, process.Dynamo)
+	nodes := process.Cluster(t, 3)
 	c, other := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
 	for i, mode := range []string{"sloppy", "sloppy", "sloppy", "strict", "strict", "strict"} {
 		key, items := fmt.Sprint("doc", i), []int{0, 30_000, 200_000}[i%3]

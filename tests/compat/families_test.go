@@ -64,7 +64,7 @@ func TestFamiliesMatchRedis(t *testing.T) {
 // Each kind of read is tracked, at any level, and each kind of write invalidates it from another node.
 func TestFamiliesInvalidateCaches(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 2, process.Dynamo)
+	nodes := process.Cluster(t, 2)
 	cache, writer := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
 	writer.Do("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('bit', function(k, a) return redis.call(a[1], k[1], 0, a[2]) end)\n"+
 		"redis.register_function('read', function(k) return redis.call('getbit', k[1], 0) end)")

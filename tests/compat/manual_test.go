@@ -49,10 +49,9 @@ func blocksOf(t *testing.T, file string) (blocks []block) {
 // TestManual types the sessions of all pages, and runs the recipes. Each page finds empty clusters.
 func TestManual(t *testing.T) {
 	// Not parallel: the level "all" needs nodes that answer promptly.
-	patient := []string{"replication.read_timeout=30s", "replication.write_timeout=30s"}
 	demos := map[string][]*process.Node{ // by the profile in the command
-		"":      process.Cluster(t, 3, append(patient, process.Dynamo, "cluster.partitions=8")...),
-		"redis": process.Cluster(t, 3, patient...),
+		"":      process.Cluster(t, 3, process.Dynamo, "cluster.partitions=8"),
+		"redis": process.Cluster(t, 3),
 	}
 	t.Run("recipes", func(t *testing.T) { runRecipes(t, demos["redis"]) })
 

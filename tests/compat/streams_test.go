@@ -177,7 +177,7 @@ func TestDumpAndRestoreOfStreams(t *testing.T) {
 		fill = append(fill, strings.Fields(line))
 	}
 	exchange(t, redis, fill...)
-	n := process.Cluster(t, 2, "replication.read_timeout=30s", "replication.write_timeout=30s")[0] // neither node can be spared
+	n := process.Cluster(t, 2)[0]
 	node := connect(t, n.Client)
 	describe := func(c *lab.Conn, key string) (text string) {
 		for _, r := range exchange(t, c, []string{"XRANGE", key, "-", "+"}, []string{"XPENDING", key, "g", "-", "+", "999"}, []string{"XPENDING", key, "g"},
@@ -213,7 +213,7 @@ func TestDumpAndRestoreOfStreams(t *testing.T) {
 // Clients wait at one node, and are served by writes at another.
 func TestReadersOfStreamsWait(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, process.Dynamo)
+	nodes := process.Cluster(t, 3)
 	writer, cache := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
 	writer.Expect("XGROUP CREATE s g $ MKSTREAM", "OK")
 	cache.Do("HELLO", "3")

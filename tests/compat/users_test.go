@@ -58,7 +58,7 @@ func TestRightsMatchRedis(t *testing.T) {
 // TestRightsHoldOnEveryPath checks commands that run inside others, later, or on another node.
 func TestRightsHoldOnEveryPath(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, process.Dynamo)
+	nodes := process.Cluster(t, 3)
 	root := process.Dial(t, nodes[0].Client)
 	change := func(rules string) {
 		t.Helper()

@@ -145,7 +145,7 @@ func TestRandomCommandsOnExpiringFields(t *testing.T) {
 
 func TestExpiredFieldsReachListeners(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 2, process.Dynamo)
+	nodes := process.Cluster(t, 2)
 	cache, events, writer := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
 	writer.Expect("HSET h kept 1 a 2", "2")
 	writer.Expect("HPEXPIRE h 500 FIELDS 1 a", "[1]")

@@ -233,7 +233,7 @@ func TestCheckWithoutATarget(t *testing.T) {
 
 func TestImportWhileItsNodeDies(t *testing.T) {
 	t.Parallel()
-	source, nodes := startRedis(t, firstServer(), ""), process.Cluster(t, 3, process.Dynamo)
+	source, nodes := startRedis(t, firstServer(), ""), process.Cluster(t, 3)
 	fill(source.conn)
 	grow(source.conn, "RPUSH", "list", sized(60_000, 1_100_000), 128) // above 128 MiB with -large
 	file, target := source.save(), dial(t, nodes[1].Client)
@@ -247,7 +247,7 @@ func TestImportWhileItsNodeDies(t *testing.T) {
 
 func TestMigrateFromACluster(t *testing.T) {
 	t.Parallel()
-	source, nodes := startRedisCluster(t, firstServer(), 1)[0], process.Cluster(t, 3, process.Dynamo)
+	source, nodes := startRedisCluster(t, firstServer(), 1)[0], process.Cluster(t, 3)
 	n := sized(1000, 1_000_000) // package server checks the time that a large payload gets
 	grow(source.conn, "RPUSH", "list", n, 0)
 	grow(source.conn, "SADD", "set", n, 0)

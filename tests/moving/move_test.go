@@ -79,7 +79,7 @@ func TestMoveWarnsOfLibrariesThatItDeletes(t *testing.T) {
 func TestMoveWithFailures(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
-		source, nodes, dir := startRedis(t, program, ""), process.Cluster(t, 3, process.Dynamo), t.TempDir()
+		source, nodes, dir := startRedis(t, program, ""), process.Cluster(t, 3), t.TempDir()
 		fill(source.conn)
 		source.do("ACL", "SETUSER", "app", "on", ">secret", "~app:*", "+@read", "+ping")
 		stop := work(t, source.address, "a")

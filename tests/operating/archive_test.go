@@ -122,7 +122,7 @@ func TestArchiveOfNode(t *testing.T) {
 // A cluster is backed up during strict transactions, while one node is down. That node begins empty after the restore.
 func TestArchiveWithoutOneNode(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, append([]string{"replication.mode=strict"}, smallDynamo...)...)
+	nodes := process.Cluster(t, 3)
 	awaitLevel(t, nodes)
 	if said := mustRun(t, "backup", filepath.Join(t.TempDir(), "one"), "--admin.listen="+nodes[0].Admin); !strings.Contains(said, "backup --cluster") {
 		t.Errorf("a backup of one node says %s", said)

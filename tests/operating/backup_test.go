@@ -51,7 +51,7 @@ func destroy(t *testing.T, n *process.Node) {
 // have the keys deleted since.
 func TestRestoreOneNode(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, smallDynamo...)
+	nodes := process.Cluster(t, 3)
 	w := startWriter(t, nodes[:2])
 	w.awaitWrites(200)
 	c := process.Dial(t, nodes[0].Client)

@@ -167,7 +167,7 @@ func TestChangeNodeAuthority(t *testing.T) {
 	}
 	trust(before)
 	cert, key := before.Issue()
-	nodes := process.Cluster(t, 2, append([]string{"cluster.tls_cert=" + cert, "cluster.tls_key=" + key, "cluster.tls_ca=" + ca}, smallDynamo...)...)
+	nodes := process.Cluster(t, 2, "cluster.tls_cert="+cert, "cluster.tls_key="+key, "cluster.tls_ca="+ca)
 	client := process.Dial(t, nodes[0].Client)
 	client.Expect("QUORUM CALL all all SET k 1", "OK")
 
@@ -195,7 +195,7 @@ func TestChangeNodeAuthority(t *testing.T) {
 func TestChangeClusterSecret(t *testing.T) {
 	t.Parallel()
 	const before, after = "b2xkIHNlY3JldCBvZiAxNg==", "bmV3IHNlY3JldCBvZiAyNCBieXRlcyEh"
-	nodes := process.Cluster(t, 2, append([]string{"cluster.secret=" + before}, smallDynamo...)...)
+	nodes := process.Cluster(t, 2, "cluster.secret="+before)
 	client := process.Dial(t, nodes[0].Client)
 	for _, change := range [][]string{
 		{"cluster.secret_second", after},

@@ -19,7 +19,7 @@ func checkpointsOf(n *process.Node) []string {
 func TestUndoAFlush(t *testing.T) {
 	t.Parallel()
 	const keys = 200
-	nodes := process.Cluster(t, 3, smallDynamo...)
+	nodes := process.Cluster(t, 3)
 	awaitLevel(t, nodes)
 	c := process.Dial(t, nodes[0].Client)
 	for i := range keys {

@@ -27,7 +27,7 @@ func expectFunction(t *testing.T, n *process.Node, function, want string) {
 
 func TestFunctionsReachEveryNode(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, smallDynamo...)
+	nodes := process.Cluster(t, 3)
 	c := process.Dial(t, nodes[0].Client)
 	c.Do("FUNCTION", "LOAD", library("kept", "f", "first"))
 	c.Do("FUNCTION", "LOAD", library("old", "g", "old"))
@@ -57,7 +57,7 @@ func TestFunctionsReachEveryNode(t *testing.T) {
 
 func TestOneOfConcurrentLibrariesGetsAName(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, smallDynamo...)
+	nodes := process.Cluster(t, 3)
 	for round := range 5 {
 		function, replies := fmt.Sprint("f", round), make([]string, len(nodes))
 		var loading sync.WaitGroup

@@ -148,7 +148,7 @@ func TestLaterPasswordKeepsNodesOut(t *testing.T) {
 func TestClusterWithoutAKeyWarns(t *testing.T) {
 	t.Parallel()
 	const warning = "joins without the password"
-	nodes := process.Cluster(t, 2, process.Dynamo, "server.requirepass=p")
+	nodes := process.Cluster(t, 2, "server.requirepass=p")
 	for _, n := range nodes {
 		n.Kill()
 		if err := os.Remove(filepath.Join(n.Data(), "key")); err != nil || strings.Contains(n.Output(), warning) {

@@ -12,7 +12,7 @@ import (
 
 func TestPausedNodeDropsTheCommandsOfClientsThatHaveLeft(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, process.Dynamo)
+	nodes := process.Cluster(t, 3)
 	paused, other := nodes[2], process.Dial(t, nodes[0].Client)
 	other.Expect("RPUSH jobs a", "1")
 	waits := process.Dial(t, paused.Client)

@@ -37,7 +37,7 @@ func TestNodesStayReadyWhileSomeKeysLackAQuorum(t *testing.T) {
 
 func TestANodeThatIsFilledHoldsUpTheNextStop(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, process.Dynamo, "replication.mode=strict", "cluster.partitions=8", "server.stop_wait=1h")
+	nodes := process.Cluster(t, 3, "cluster.partitions=8", "server.stop_wait=1h")
 	c, value := process.Dial(t, nodes[0].Client), text(100_000)
 	for i := range 100 {
 		c.Do("SET", keyOf(i), value)
@@ -85,7 +85,7 @@ func TestAPlanMendsARackThatHoldsAQuorum(t *testing.T) {
 
 func TestTwoOfThreeReplicasStopOnlyOnPurpose(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, process.Dynamo, "cluster.partitions=8", "server.stop_wait=1h")
+	nodes := process.Cluster(t, 3, "cluster.partitions=8", "server.stop_wait=1h")
 	const why = "only 2 of 3 replicas"
 	at, said := "--admin.listen="+nodes[0].Admin, ""
 	nodes[2].Kill()

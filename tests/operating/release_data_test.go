@@ -102,13 +102,14 @@ func runTar(t *testing.T, action, released, dir string, members ...string) {
 }
 
 func (c content) newNode(t *testing.T) *process.Node {
-	return process.New(t, "single", slices.Concat(smallDynamo, patient, c.settings)...)
+	return process.New(t, "single", slices.Concat(smallDynamo, c.settings)...)
 }
 
 // storeAndCrash has a release store the content, make a backup beside its directory, write once more, and crash.
 func (c content) storeAndCrash(t *testing.T, n *process.Node, released string) {
 	t.Helper()
-	n.Program = buildReleased(t, released)
+	own := n.Settings
+	n.Program, n.Settings = buildReleased(t, released), slices.Concat(own, patient)
 	conn := process.Dial(t, n.Start().Client)
 	expectAll(t, conn, c.writes)
 	if err := os.Rename(backUpReleased(t, n), filepath.Join(n.Dir, "backup")); err != nil {
@@ -116,7 +117,7 @@ func (c content) storeAndCrash(t *testing.T, n *process.Node, released string) {
 	}
 	conn.Expect("SET after backup", "OK")
 	n.Kill()
-	n.Program = ""
+	n.Program, n.Settings = "", own
 }
 
 // opensWhole starts this program on the directory that storeAndCrash has left, and then on the backup.

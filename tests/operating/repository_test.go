@@ -46,7 +46,7 @@ func awaitStatus(t *testing.T, n *process.Node, want string) {
 // A repository in a directory outlives the kill of the node that leads a backup, and a damaged file.
 func TestRepositoryInADirectory(t *testing.T) {
 	t.Parallel()
-	nodes, dir := process.Cluster(t, 3, smallDynamo...), filepath.Join(t.TempDir(), "repository")
+	nodes, dir := process.Cluster(t, 3), filepath.Join(t.TempDir(), "repository")
 	c := process.Dial(t, nodes[1].Client)
 	c.Expect("SET k old", "OK")
 	process.Dial(t, nodes[2].Client).Expect("CONFIG SET backup.scheduled true backup.max_age 1ms", "OK")

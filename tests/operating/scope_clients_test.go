@@ -61,7 +61,7 @@ func checkIDs(t *testing.T, here, there *process.Node) {
 
 func TestAnIDNamesItsClientAtEveryNode(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, smallDynamo...)
+	nodes := process.Cluster(t, 3)
 	checkIDs(t, nodes[0], nodes[1])
 	c, former := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[2].Client).Do("CLIENT", "ID")
 	if list := c.Do("CLIENT", "LIST"); strings.Contains(list, former) {

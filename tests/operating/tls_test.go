@@ -15,7 +15,7 @@ func TestTLSBetweenNodes(t *testing.T) {
 	t.Parallel()
 	ours, others := process.NewAuthority(t), process.NewAuthority(t)
 	cert, key := ours.Issue()
-	nodes := process.Cluster(t, 2, append([]string{"cluster.tls_cert=" + cert, "cluster.tls_key=" + key, "cluster.tls_ca=" + ours.File}, smallDynamo...)...)
+	nodes := process.Cluster(t, 2, "cluster.tls_cert="+cert, "cluster.tls_key="+key, "cluster.tls_ca="+ours.File)
 	process.Dial(t, nodes[0].Client).Expect("QUORUM CALL all all SET k v", "OK")
 	process.Dial(t, nodes[1].Client).Expect("QUORUM CALL all all GET k", "v")
 
@@ -37,7 +37,7 @@ func TestTLSBetweenNodes(t *testing.T) {
 		}
 		conn.Close()
 	}
-	n := process.New(t, "n3", process.Dynamo)
+	n := process.New(t, "n3")
 	out, err := kvstore(t, "server", "--storage.dir="+n.Data(), "--cluster.tls_cert="+cert, "--cluster.tls_key="+key, "--cluster.tls_ca="+key,
 		"--server.listen="+n.Client, "--admin.listen="+n.Admin, "--cluster.gossip="+n.Gossip, "--cluster.rpc="+n.RPC)
 	if err == nil || !strings.Contains(out, "it holds no certificate") {

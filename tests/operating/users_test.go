@@ -32,7 +32,7 @@ func login(t *testing.T, n *process.Node, credentials string) *process.Conn {
 
 func TestUsersReachEveryNode(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, smallDynamo...)
+	nodes := process.Cluster(t, 3)
 	root := process.Dial(t, nodes[0].Client)
 	root.Expect("ACL SETUSER old on >p +ping", "OK")
 	root.Expect("ACL SETUSER app on >first +ping", "OK")
@@ -181,7 +181,7 @@ func TestNamesOfUsersDoNotSteerTerminals(t *testing.T) {
 // TestDeletedUserGetsNoKeysFromANodeThatWasDown also checks that a node serves while the others are down.
 func TestDeletedUserGetsNoKeysFromANodeThatWasDown(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, smallDynamo...)
+	nodes := process.Cluster(t, 3)
 	root, away := process.Dial(t, nodes[0].Client), nodes[2]
 	root.Expect("ACL SETUSER app on >p ~* +@all", "OK")
 	login(t, away, "app p")

@@ -12,7 +12,7 @@ import (
 // The test follows "A machine loses power" of the manual.
 func TestAMissingVoteIsNamed(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, process.Dynamo, "replication.mode=strict", "cluster.partitions=8")
+	nodes := process.Cluster(t, 3, "cluster.partitions=8")
 	c := process.Dial(t, nodes[1].Client)
 	awaitReply(t, c, "SET k kept", "OK")
 	nodes[2].Stop()

@@ -146,7 +146,7 @@ func TestRejectedJoins(t *testing.T) {
 // must be refused with its name.
 func TestRejectedOperations(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, process.Dynamo, "cluster.partitions=16")
+	nodes := process.Cluster(t, 3, "cluster.partitions=16")
 	c := process.Dial(t, nodes[0].Client)
 	for i := range 50 {
 		c.Expect("SET key:"+strconv.Itoa(i)+" v", "OK")

@@ -27,7 +27,7 @@ func TestStopInTime(t *testing.T) {
 		"peers that hang": func(t *testing.T, n *process.Node) {
 			nodes := []*process.Node{n}
 			for _, name := range []string{"second", "third"} {
-				nodes = append(nodes, process.New(t, name, process.Dynamo, "cluster.join="+n.Gossip).Start())
+				nodes = append(nodes, process.New(t, name, "cluster.join="+n.Gossip).Start())
 			}
 			process.AwaitAll(t, nodes)
 			for _, peer := range nodes[1:] {
@@ -37,7 +37,7 @@ func TestStopInTime(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := process.New(t, "n1", process.Dynamo, "server.drain_timeout="+drain.String()).Start()
+			n := process.New(t, "n1", "server.drain_timeout="+drain.String()).Start()
 			prepare(t, n)
 			time.Sleep(200 * time.Millisecond) // then the request is in progress; no event outside the node signals this
 			began := time.Now()
