@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"math/big"
 	"strconv"
 
 	"kvstore/storage/pieces"
@@ -65,7 +66,15 @@ func AppendBool(out []byte, proto uint8, b bool) []byte {
 // AppendDouble appends f in the format of FormatDouble. In RESP2 it is a bulk string.
 func AppendDouble(out []byte, proto uint8, f float64) []byte {
 	var room [32]byte
-	text := FormatDouble(room[:0], f)
+	return appendDoubleText(out, proto, FormatDouble(room[:0], f))
+}
+
+// AppendLongDouble is AppendDouble in the format of FormatLongDouble.
+func AppendLongDouble(out []byte, proto uint8, x *big.Float) []byte {
+	return appendDoubleText(out, proto, FormatLongDouble(nil, x))
+}
+
+func appendDoubleText(out []byte, proto uint8, text []byte) []byte {
 	if proto >= 3 {
 		out = append(out, ',')
 	} else {

@@ -81,11 +81,11 @@ const (
 // AddFloat appends the sum of two numbers in the format of INCRBYFLOAT. It adds with a mantissa of
 // 64 bits, rounds to 17 decimals and removes trailing zeros.
 func AddFloat(dst, a, b []byte) ([]byte, error) {
-	x, err := parseLongDouble(a)
+	x, err := ParseLongDouble(a)
 	if err != nil {
 		return dst, err
 	}
-	y, err := parseLongDouble(b)
+	y, err := ParseLongDouble(b)
 	if err != nil {
 		return dst, err
 	}
@@ -96,8 +96,19 @@ func AddFloat(dst, a, b []byte) ([]byte, error) {
 	if sum.IsInf() || sum.MantExp(nil) > longDoubleMax {
 		return dst, ErrNotFinite
 	}
+	return FormatLongDouble(dst, sum), nil
+}
+
+// MaxLongDouble returns the largest finite long double.
+func MaxLongDouble() *big.Float {
+	x := new(big.Float).SetUint64(math.MaxUint64)
+	return x.SetMantExp(x, longDoubleMax-longDoubleBits)
+}
+
+// FormatLongDouble appends a finite number in the format of AddFloat.
+func FormatLongDouble(dst []byte, x *big.Float) []byte {
 	start := len(dst)
-	dst = sum.Append(dst, 'f', 17)
+	dst = x.Append(dst, 'f', 17)
 	if bytes.IndexByte(dst[start:], '.') >= 0 {
 		dst = bytes.TrimRight(dst, "0")
 		dst = bytes.TrimSuffix(dst, []byte("."))
@@ -105,11 +116,11 @@ func AddFloat(dst, a, b []byte) ([]byte, error) {
 	if string(dst[start:]) == "-0" {
 		dst = append(dst[:start], '0')
 	}
-	return dst, nil
+	return dst
 }
 
-// parseLongDouble parses a number with the precision of a long double.
-func parseLongDouble(text []byte) (*big.Float, error) {
+// ParseLongDouble parses a number with the precision of a long double.
+func ParseLongDouble(text []byte) (*big.Float, error) {
 	f, ok := ParseFloat(text)
 	if !ok {
 		// A number out of the range of float64 may still fit a long double.

@@ -79,7 +79,15 @@ func (c *Call) Remove() { c.effect = Removes }
 func (c *Call) RemoveExpired() { c.effect, c.upkeep = Removes, true }
 
 // Add increments the key by delta as a counter, and keeps its deadline.
-func (c *Call) Add(delta int64) { c.effect, c.delta, c.newValue = Adds, delta, nil }
+func (c *Call) Add(delta int64) {
+	c.effect, c.delta, c.newValue, c.newDeadline = Adds, delta, nil, 0
+	if c.Exists {
+		c.newDeadline = c.Deadline
+	}
+}
+
+// AlsoExpire follows Add, AddUpTo or Alter. It makes that effect change the deadline too; 0 removes it.
+func (c *Call) AlsoExpire(deadline int64) { c.newDeadline, c.alters = deadline, false }
 
 // AddUpTo is Alter for the result of an increment by any number. Where it can, it adds the difference as a counter,
 // so that concurrent increments all count.
@@ -90,7 +98,8 @@ func (c *Call) AddUpTo(sum []byte) {
 	}
 	if rules := collection.RulesOf(c.opener); rules.Fractions && c.shown == None {
 		if step := rules.StepTo(from, sum); step != nil {
-			c.effect, c.delta, c.newValue = Adds, 0, step
+			c.Add(0)
+			c.newValue = step
 			return
 		}
 	}

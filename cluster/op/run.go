@@ -174,10 +174,11 @@ func (c *Run) Apply(o *vclock.Object, dot vclock.Dot) (dropped int, err error) {
 	case Removes:
 		dropped, err = rules.Put(o, dot, c.context, vclock.Sibling{Kind: vclock.Tombstone}, false)
 	case Adds:
+		step := vclock.Sibling{Kind: vclock.Counter, Delta: c.delta, Value: c.newValue, Deadline: c.newDeadline}
 		if c.Exists {
-			dropped, err = rules.Add(o, dot, vclock.Sibling{Delta: c.delta, Value: c.newValue, Deadline: c.Deadline}, false)
+			dropped, err = rules.Add(o, dot, step, c.newDeadline != c.Deadline)
 		} else {
-			dropped, err = rules.Put(o, dot, nil, vclock.Sibling{Kind: vclock.Counter, Delta: c.delta, Value: c.newValue}, false)
+			dropped, err = rules.Put(o, dot, nil, step, true)
 		}
 	case Expires:
 		dropped, err = c.expire(rules, o, dot)

@@ -184,6 +184,7 @@ func counterCommands() []*Command {
 			Args:    []Arg{keyArg("key"), doubleArg("increment")},
 			Op:      &op.Op{Name: "incrbyfloat", Type: op.String, Write: true, Run: runIncrByFloat},
 		}),
+		incrExCommand(),
 	}
 }
 

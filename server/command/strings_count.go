@@ -53,6 +53,12 @@ func count(c *op.Call, delta int64) {
 		replyError(c, resp.ErrTextOverflow)
 		return
 	}
+	addTo(c, value, delta)
+	replyInt(c, value+delta)
+}
+
+// addTo is the effect of an increment of the key's value.
+func addTo(c *op.Call, value, delta int64) {
 	if c.Chunked() == nil && fitsCounter(c.Object, delta) {
 		c.Add(delta)
 	} else {
@@ -60,7 +66,6 @@ func count(c *op.Call, delta int64) {
 		c.Alter(c.Buf)
 	}
 	c.Notify(op.EventString, "incrby")
-	replyInt(c, value+delta)
 }
 
 // numberText returns the key's string, or nothing if it is chunked and too long for a number.
@@ -88,24 +93,33 @@ func overflows(a, b int64) bool {
 	return b < 0 && a < math.MinInt64-b || b > 0 && a > math.MaxInt64-b
 }
 
-func runIncrByFloat(c *op.Call) {
-	value := []byte("0")
+func numberOrZero(c *op.Call) []byte {
 	if c.Exists {
-		value = numberText(c)
+		return numberText(c)
 	}
+	return []byte("0")
+}
+
+func runIncrByFloat(c *op.Call) {
+	value := numberOrZero(c)
 	sum, err := resp.AddFloat(c.Buf[:0], value, c.Args[2])
 	if err != nil {
 		replyError(c, "ERR "+err.Error())
 		return
 	}
 	c.Buf = sum
+	addUpTo(c, value, sum)
+	c.Out = redcon.AppendBulk(c.Out, sum)
+}
+
+// addUpTo is addTo for any numbers.
+func addUpTo(c *op.Call, value, sum []byte) {
 	if delta, ok := wholeStep(value, sum); ok && c.Chunked() == nil && fitsCounter(c.Object, delta) {
 		c.Add(delta)
 	} else {
 		c.AddUpTo(sum)
 	}
 	c.Notify(op.EventString, "incrbyfloat")
-	c.Out = redcon.AppendBulk(c.Out, sum)
 }
 
 // wholeStep returns the difference of two numbers, if both are integers. Every release can store such an increment

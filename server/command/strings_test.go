@@ -262,6 +262,30 @@ func TestStrings(t *testing.T) {
 			INCRBYFLOAT k inf => -ERR increment would produce NaN or Infinity
 			SET k word => +OK
 			INCRBYFLOAT k 1 => -ERR value is not a valid float`},
+		{"increx", `
+			INCREX k UBOUND 0 EX 10 => *2 :0 :0
+			EXISTS k => :0
+			INCREX k EX 10 ENX => *2 :1 :1
+			INCREX k BYINT 3 EX 20 ENX => *2 :4 :3
+			INCREX k BYINT 3 UBOUND 5 PERSIST => *2 :4 :0
+			TTL k => :10
+			INCREX k BYINT 3 UBOUND 5 SATURATE EX 30 => *2 :5 :1
+			TTL k => :30
+			INCREX k LBOUND 0.5 BYFLOAT -9 SATURATE PERSIST => *2 $3 0.5 $4 -4.5
+			TTL k => :-1
+			INCREX k => -ERR value is not an integer or out of range
+			INCREX k BYFLOAT 1 PXAT 1 => *2 $3 1.5 $1 1
+			EXISTS k => :0
+			SET k 9223372036854775806 => +OK
+			INCREX k BYINT 2 => *2 :9223372036854775806 :0
+			INCREX k BYINT 2 SATURATE => *2 :9223372036854775807 :1
+			INCREX k UBOUND -9 SATURATE => -ERR applied increment would overflow
+			INCREX k LBOUND 2 UBOUND 1 => -ERR LBOUND can't be greater than UBOUND
+			INCREX k ENX => -ERR ENX flag requires an expiration
+			INCREX k ENX PERSIST => -ERR syntax error
+			INCREX k BYINT 1 BYFLOAT 1 => -ERR syntax error
+			INCREX k UBOUND => -ERR syntax error
+			INCREX k EX 0 => -ERR invalid expire time in 'increx' command`},
 		{"several keys", `
 			MSET a 1 b 2 a 3 => +OK
 			MGET a none b => *3 $1 3 $-1 $1 2

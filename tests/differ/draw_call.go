@@ -20,6 +20,7 @@ var forms = map[string]string{
 	"timeout": "0.002|0.03", "xread milliseconds": "2|30", "xreadgroup milliseconds": "2|30",
 	"cursor": "0", "pattern": "%1%", "keys pattern": "%@%", "scan pattern": "%@%", "sort pattern": "#|@%", "sort_ro pattern": "#|@%",
 	"type": "string|hash|list|zset", "offset": "offset|offset|offset|2048",
+	"lowerbound": "-9|0|5|integer", "upperbound": "1|8|99|integer",
 	"bit": "0|1", "setbit value": "0|1", "bitfield value": "integer", "encoding": "u8|i5|i64|u1", "bitmap offset": "offset|offset|9000",
 	"score": "score", "sorted-set amount": "score", "weight": "1|2|-1", "min": "-inf|rank", "max": "+inf|rank", "sorted-set offset": "0|1",
 	"zrange min": "rank", "zrange max": "rank", "zrangestore min": "rank", "zrangestore max": "rank",

@@ -57,7 +57,7 @@ func (e entry) run(p *part) (reply []byte, next entry) {
 		e = entry{}
 	case added:
 		n, _ := strconv.ParseInt(e.value, 10, 64) // "" counts as 0
-		e.exists, e.value = true, strconv.FormatInt(n+delta, 10)
+		e.exists, e.value, e.deadline = true, strconv.FormatInt(n+delta, 10), deadline
 	case expired:
 		e.deadline = deadline
 	case o.dots != before: // a collection or a document has changed

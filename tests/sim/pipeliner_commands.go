@@ -19,7 +19,7 @@ var (
 		"set K V keepttl", "set K V ex S", "set K N px M", "set K V exat T", "set K V pxat U",
 		"setnx K V", "setnx K N", "setex K S V", "psetex K M N", "getset K V", "getset K N", "getdel K",
 		"append K V", "append K N", "setrange K 2 V", "incr K", "incr K", "decr K", "incrby K N", "decrby K N", "incrbyfloat K 1.5",
-		"getex K", "getex K ex S", "getex K persist", "persist K",
+		"getex K", "getex K ex S", "getex K persist", "persist K", "increx K ubound 9 saturate exat T enx",
 		"expire K S", "expire K S nx", "expire K S xx", "expire K 0", "pexpire K M", "expireat K T", "pexpireat K U",
 		"del K", "del K", "del K K", "del K L", "unlink K", "unlink L K L", "mset K V", "mset K V K N", "mset L V K N",
 	}
