@@ -64,7 +64,7 @@ func (b *bench) steady(ctx context.Context, s *lab.Server, address string, looku
 		{"cold GET", steadyFor / 3, func(ctx context.Context) error { return d.work(ctx, connections, d.get) }},
 	} {
 		limited, cancel := context.WithTimeout(ctx, w.length)
-		since, reads := d.begin(), b.readsOf(s)
+		since, reads, cpu := d.begin(), b.readsOf(s), cpuOf(s)
 		var limiter sync.WaitGroup
 		limiter.Go(func() { d.limitBytes(limited, cloudBytes, s) })
 		err := w.run(limited)
@@ -73,7 +73,7 @@ func (b *bench) steady(ctx context.Context, s *lab.Server, address string, looku
 			return err
 		}
 		done := step{name: w.name, totals: since.end()}
-		done.result = fmt.Sprintf("%.2f reads from the disk for each", (b.readsOf(s)-reads)/done.commands)
+		done.result = fmt.Sprintf("%.2f reads from the disk and %.0f µs of CPU for each", (b.readsOf(s)-reads)/done.commands, (cpuOf(s)-cpu)/done.commands)
 		b.report(done)
 	}
 	size := step{name: "size", result: fmt.Sprintf("the disk has %.2f times the live data", float64(sizeOf(s.Dir))/float64(b.data))}
