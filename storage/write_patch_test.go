@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"kvstore/storage/vfs"
 )
@@ -154,6 +155,10 @@ func TestReadsBesideOverwrites(t *testing.T) {
 }
 
 func TestOverwrittenVersionThatTheLogLacks(t *testing.T) {
+	synctest.Test(t, testOverwrittenVersionThatTheLogLacks)
+}
+
+func testOverwrittenVersionThatTheLogLacks(t *testing.T) {
 	var full atomic.Bool
 	db := openPatching(t, &vfs.Faulty{FS: vfs.NewMem(), Inject: func(op vfs.Op, _ string) error {
 		if full.Load() && op == vfs.OpWrite {
@@ -168,6 +173,7 @@ func TestOverwrittenVersionThatTheLogLacks(t *testing.T) {
 	if err := db.Commit(); err != nil {
 		t.Fatal(err)
 	}
+	synctest.Wait() // or the creation of the next log may meet the full disk first
 	full.Store(true)
 	setStamped(t, db, 9, "page")
 	failed := db.Commit()
