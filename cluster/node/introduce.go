@@ -8,6 +8,8 @@ import (
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/node/greeting"
+	"kvstore/cluster/op"
+	"kvstore/cluster/pubsub"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -32,8 +34,19 @@ type introduction struct {
 
 // openGreeter connects package greeting to the node.
 func (n *Node) openGreeter() {
-	n.greeter = greeting.Greeter{Ask: n.calls.Ask, Handle: n.calls.Serve, IsFinal: func() bool { return n.AllSpeak(greeting.Protocol) }}
+	n.greeter = greeting.NewGreeter(greeting.Options{
+		Ask: n.calls.Ask, Handle: n.serveTopic, IsFinal: func() bool { return n.AllSpeak(greeting.Protocol) },
+	})
 	n.calls.Handle(call.Greeting, n.greeter.Serve)
+}
+
+// serveTopic answers a request of a greeting. It leaves out the horizons while serveAntiEntropy would wait for
+// all members, because their greetings would occupy all handlers of calls.
+func (n *Node) serveTopic(ctx context.Context, from ring.NodeID, method call.Method, request []byte) ([]byte, error) {
+	if method == call.AntiEntropy && n.notices.Acquaintance() != pubsub.Met {
+		return nil, op.ErrNotReady
+	}
+	return n.calls.Serve(ctx, from, method, request)
 }
 
 // topics returns what the greeting compares. Those whose handlers may wait come last.
@@ -63,7 +76,9 @@ func (in *introduction) attempt() (err error) {
 	if err != nil && !call.IsClockRefusal(err) {
 		return err
 	}
-	if in.n.notices.awaitMet(ctx); err == nil && ctx.Err() != nil {
+	in.n.notices.awaitMet(ctx)
+	in.n.greeter.AwaitQueued(ctx) // so that the introductions share their requests for horizons
+	if err == nil && ctx.Err() != nil {
 		return ctx.Err()
 	}
 	return errors.Join(err, in.horizons.Run(ctx))

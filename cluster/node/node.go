@@ -78,7 +78,7 @@ type Node struct {
 	health *health.Monitor
 	skew   clockSkew
 
-	greeter greeting.Greeter
+	greeter *greeting.Greeter
 
 	scripts  scriptRelay
 	clients  atomic.Pointer[func(ring.NodeID, []byte) ([]byte, error)] // see ServeClients

@@ -33,6 +33,13 @@ const Protocol = 14
 // well below the time for which requests wait for a new connection.
 const answerWithin = 200 * time.Millisecond
 
+const (
+	// maxUnderWay bounds the greetings of a node at a time. What the first ones bring does not differ in later ones.
+	maxUnderWay = 32
+	// placeFor is how long a greeting counts, so that silent or distant nodes hardly delay the others.
+	placeFor = 50 * time.Millisecond
+)
+
 // Finish takes the answer to the request of a topic, and exchanges what differs.
 type Finish = func(ctx context.Context, answer []byte) error
 
@@ -45,13 +52,43 @@ type Topic struct {
 	Optional bool
 }
 
-// Greeter greets other nodes, and answers them. All fields are required. Its methods may be called
-// concurrently.
-type Greeter struct {
+// Options configure a Greeter. All fields are required.
+type Options struct {
 	// Ask calls another node. Handle runs this node's handler of a method.
 	Ask, Handle func(ctx context.Context, id ring.NodeID, method call.Method, body []byte) ([]byte, error)
 	// IsFinal reports whether all members speak Protocol.
 	IsFinal func() bool
+}
+
+// Greeter greets other nodes, and answers them. Its methods may be called concurrently.
+type Greeter struct {
+	o      Options
+	places chan struct{} // holds a token for each greeting that counts toward maxUnderWay
+}
+
+// NewGreeter returns a Greeter.
+func NewGreeter(o Options) *Greeter { return &Greeter{o, make(chan struct{}, maxUnderWay)} }
+
+// enter waits until the greetings before this one have left a place.
+func (g *Greeter) enter(ctx context.Context) (leave func(), _ error) {
+	select {
+	case g.places <- struct{}{}:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	overdue := time.AfterFunc(placeFor, func() { <-g.places })
+	return func() {
+		if overdue.Stop() {
+			<-g.places
+		}
+	}, nil
+}
+
+// AwaitQueued waits until the greetings have begun that wait now, or until ctx ends.
+func (g *Greeter) AwaitQueued(ctx context.Context) {
+	if leave, err := g.enter(ctx); err == nil {
+		leave()
+	}
 }
 
 // opened is a topic with its request.
@@ -73,6 +110,11 @@ func (g *Greeter) New(topics []Topic) *Greeting { return &Greeting{g, topics} }
 // Run finishes the topics with a node, in order. After an error, the next call continues at the
 // topic that has failed.
 func (in *Greeting) Run(ctx context.Context, id ring.NodeID) error {
+	leave, err := in.g.enter(ctx)
+	if err != nil {
+		return err
+	}
+	defer leave()
 	all := make([]opened, len(in.left))
 	for i, t := range in.left {
 		all[i].Topic = t
@@ -100,7 +142,7 @@ func (in *Greeting) Run(ctx context.Context, id ring.NodeID) error {
 
 // askTogether returns the answers for the first topics that have a request.
 func (g *Greeter) askTogether(ctx context.Context, id ring.NodeID, all []opened) (answers [][]byte, _ error) {
-	if !g.IsFinal() {
+	if !g.o.IsFinal() {
 		return nil, nil
 	}
 	var body []byte
@@ -109,7 +151,7 @@ func (g *Greeter) askTogether(ctx context.Context, id ring.NodeID, all []opened)
 			body = appendBytes(append(body, byte(t.Method)), t.request)
 		}
 	}
-	body, err := g.Ask(ctx, id, call.Greeting, body)
+	body, err := g.o.Ask(ctx, id, call.Greeting, body)
 	in := codec.NewReader(body)
 	for in.More() {
 		answers = append(answers, in.Bytes())
@@ -121,7 +163,7 @@ func (g *Greeter) askTogether(ctx context.Context, id ring.NodeID, all []opened)
 }
 
 func (g *Greeter) askAlone(ctx context.Context, id ring.NodeID, t opened) error {
-	answer, err := g.Ask(ctx, id, t.Method, t.request)
+	answer, err := g.o.Ask(ctx, id, t.Method, t.request)
 	if err != nil {
 		return err
 	}
@@ -137,7 +179,7 @@ func (g *Greeter) Serve(ctx context.Context, from ring.NodeID, body []byte) (ans
 		if in.Failed() || method == call.Greeting {
 			return nil, call.ErrMalformed
 		}
-		answer, err := g.Handle(ctx, from, method, request)
+		answer, err := g.o.Handle(ctx, from, method, request)
 		if err != nil || ctx.Err() != nil { // the handler may have cut a wait short
 			break
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -53,8 +54,8 @@ func (p *pair) topic(m call.Method) Topic {
 }
 
 func (p *pair) greet(ctx context.Context) string {
-	g := &Greeter{Handle: p.handle, IsFinal: func() bool { return !p.isOld }}
-	g.Ask = func(ctx context.Context, id ring.NodeID, m call.Method, body []byte) ([]byte, error) {
+	g := NewGreeter(Options{Handle: p.handle, IsFinal: func() bool { return !p.isOld }})
+	g.o.Ask = func(ctx context.Context, id ring.NodeID, m call.Method, body []byte) ([]byte, error) {
 		if m == call.Greeting {
 			p.story = append(p.story, "G")
 			return g.Serve(ctx, id, body)
@@ -90,10 +91,32 @@ func TestCallsOfAGreeting(t *testing.T) {
 }
 
 func TestMalformedGreetings(t *testing.T) {
-	g := &Greeter{Handle: new(pair).handle}
+	g := NewGreeter(Options{Handle: new(pair).handle})
 	for _, body := range [][]byte{{'a'}, {'a', 2, 0}, {byte(call.Greeting), 0}} {
 		if _, err := g.Serve(t.Context(), 1, body); !errors.Is(err, call.ErrMalformed) {
 			t.Errorf("%v: %v", body, err)
 		}
 	}
+}
+
+func TestSilentNodesKeepTheirPlacesBriefly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var asked atomic.Int64
+		g := NewGreeter(Options{IsFinal: func() bool { return true }, Ask: func(ctx context.Context, _ ring.NodeID, _ call.Method, _ []byte) ([]byte, error) {
+			asked.Add(1)
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}})
+		for id := range ring.NodeID(2*maxUnderWay + 1) {
+			go g.New(nil).Run(t.Context(), id)
+		}
+		if synctest.Wait(); asked.Load() != maxUnderWay {
+			t.Errorf("%d greetings are under way", asked.Load())
+		}
+		began := time.Now()
+		g.AwaitQueued(t.Context())
+		if synctest.Wait(); asked.Load() != 2*maxUnderWay+1 || time.Since(began) != 2*placeFor {
+			t.Errorf("%d greetings have begun after %v", asked.Load(), time.Since(began))
+		}
+	})
 }
