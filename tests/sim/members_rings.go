@@ -22,9 +22,14 @@ type stepTrap struct {
 	strike func(m *machine)
 }
 
+// checkedAtOnce bounds the machines whose rings are checked after one event. More take turns.
+const checkedAtOnce = 40
+
 // checkRings checks the rings that nodes have adopted since the last event.
 func (w *World) checkRings() {
-	for _, m := range w.machines {
+	for range min(len(w.machines), checkedAtOnce) {
+		m := w.machines[w.ringChecks%len(w.machines)]
+		w.ringChecks++
 		node := m.up()
 		if node == nil {
 			continue

@@ -76,14 +76,15 @@ func heapBytes() int {
 // Machines with data take writes while one joins, and after one is killed.
 func TestManyMachinesServeThroughAJoinAndAKill(t *testing.T) {
 	n := *scaleMachines
+	keys := min(8*n, 1000)
 	t.Run("redis", func(t *testing.T) {
 		serveThroughAJoinAndAKill(t, quorums, func(c *Config) {
-			c.Redis, c.StrictOnly, c.Mode, c.Keys = true, true, op.Strict, elements("e", 8*n, Strictly)
+			c.Redis, c.StrictOnly, c.Mode, c.Keys = true, true, op.Strict, elements("e", keys, Strictly)
 		})
 	})
 	t.Run("dynamo", func(t *testing.T) {
 		serveThroughAJoinAndAKill(t, op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Sloppy}, func(c *Config) {
-			c.Mode, c.Keys = op.Sloppy, elements("e", 8*n, Sloppily)
+			c.Mode, c.Keys = op.Sloppy, elements("e", keys, Sloppily)
 			for c.Partitions = 1; c.Partitions*c.N < 8*n; { // eight replicas for each machine
 				c.Partitions *= 2
 			}

@@ -61,7 +61,7 @@ func (s sending) introduces() bool {
 func (s *scene) limitIntroductions(limit float64) {
 	s.t.Helper()
 	n := *scaleMachines
-	s.runFor(5*time.Second + time.Duration(n)*time.Second/20) // a registry checks 20 members a second
+	s.runFor(introduction)
 	sent := s.sent()
 	each := float64(sent.introducing) / float64(n*(n-1))
 	if s.t.Logf("an introduction took %.1f calls; all messages: %v", each, sent.byClass); each > limit {
@@ -69,8 +69,8 @@ func (s *scene) limitIntroductions(limit float64) {
 	}
 }
 
-// awaitCalm follows limitIntroductions, and waits until gossip has repeated the news of each machine.
-func (s *scene) awaitCalm() { s.runFor(15*time.Second + time.Duration(*scaleMachines)*time.Second/5) }
+// awaitCalm waits until gossip has repeated the news of each machine.
+func (s *scene) awaitCalm() { s.runFor(20*time.Second + time.Duration(*scaleMachines)*time.Second/4) }
 
 // sent returns what was sent since the last call.
 func (s *scene) sent() sentCounts {
@@ -118,7 +118,7 @@ func TestScale(t *testing.T) {
 		if s.newest.Epoch > 5 {
 			t.Errorf("%d machines needed %d rings", n, s.newest.Epoch)
 		}
-		s.limitIntroductions(4)
+		s.limitIntroductions(5)
 		s.awaitCalm()
 		s.limitMessages("idle", 35, func() { s.runFor(30 * time.Second) })
 

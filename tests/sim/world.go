@@ -151,6 +151,7 @@ type World struct {
 	replicas         map[string][]int
 	rings            map[ringVersion]uint64 // hashes of all rings that nodes adopted
 	newest           *ring.Ring             // the newest of rings; set only if membership changes
+	ringChecks       int                    // counts the looks of checkRings
 	stepTraps        []*stepTrap
 	gossiped         atomic.Int64 // bytes
 	metrics          map[string]uint64
