@@ -149,6 +149,12 @@ type Query struct {
 	Large   bool   // the value may take long to read
 }
 
+// In returns the query with the key and the arguments of a request that repeats it.
+func (q Query) In(r *op.Request) Query {
+	q.Key.Name, q.Args = r.Key, r.Args
+	return q
+}
+
 func (o *readOp) isLarge() bool {
 	newest := o.merged.Newest()
 	isLong := newest != nil && len(newest.Value) > op.Large

@@ -100,7 +100,7 @@ func (c *Coordinator) runQuery(ctx context.Context, r *op.Request, q *wire.Messa
 	}
 	err := c.queryWithMemory(ctx, r, q)
 	c.queries.count.Add(-1)
-	if err != nil && c.repeatQuery(read, repeat.Failure{Request: r, Key: q.Key, Args: q.Args, Epoch: epoch, Err: err}) {
+	if err != nil && c.repeatQuery(r, q, read, epoch, err) {
 		return
 	}
 	if r.Err = err; err == op.ErrChanging && (strict || op.Mode(q.Mode) == op.Strict) { // no replica leads
@@ -110,12 +110,9 @@ func (c *Coordinator) runQuery(ctx context.Context, r *op.Request, q *wire.Messa
 	r.Owner.Complete(r)
 }
 
-func (c *Coordinator) repeatQuery(read reads.Query, f repeat.Failure) bool {
-	f.NeedsLeader, f.Again = read.Strict, func(next *op.Request) {
-		read.Key.Name, read.Args = next.Key, next.Args
-		c.startQuery(next, read, f.Err == op.ErrChanging)
-	}
-	return c.repeats.Take(f)
+func (c *Coordinator) repeatQuery(r *op.Request, q *wire.Message, read reads.Query, epoch ring.Epoch, err error) bool {
+	again := func(next *op.Request) { c.startQuery(next, read.In(next), err == op.ErrChanging) }
+	return c.repeats.Take(repeat.Failure{Request: r, Key: q.Key, Args: q.Args, Epoch: epoch, Err: err, NeedsLeader: read.Strict, Again: again})
 }
 
 // insist follows an attempt in which no replica has had the lead of a strict key.
