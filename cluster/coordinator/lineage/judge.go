@@ -19,7 +19,7 @@ const (
 // Verdict is what Judge has found out about a write.
 type Verdict struct {
 	Outcome
-	Reply []byte // of a write that has run; nil if it was too long to keep
+	Reply []byte // of a write that has run; nil if its signature is bare
 }
 
 // Judge returns a verdict for each name. links are those of the key, in any order, and may repeat.

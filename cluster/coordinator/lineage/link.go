@@ -77,11 +77,14 @@ func AppendSignature(dst []byte, n Name, reply []byte) []byte {
 	if !n.IsSet() {
 		return dst
 	}
-	if dst = stamp(n).append(dst); len(reply) > MaxReply {
-		return append(dst, 0)
+	if len(reply) > MaxReply {
+		return AppendBareSignature(dst, n)
 	}
-	return append(binary.AppendUvarint(dst, uint64(1+len(reply))), reply...)
+	return append(binary.AppendUvarint(stamp(n).append(dst), uint64(1+len(reply))), reply...)
 }
+
+// AppendBareSignature appends a signature that does not keep the reply.
+func AppendBareSignature(dst []byte, n Name) []byte { return append(stamp(n).append(dst), 0) }
 
 // SignedBy returns the name in a signature, or the zero Name.
 func SignedBy(signature []byte) Name {

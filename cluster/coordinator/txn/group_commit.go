@@ -162,10 +162,11 @@ func (c *Coordinator) nextRun(g *groupCommit, last *sharedProgram) *sharedProgra
 	p.maxBytes = maxGroupedBytes(p.first.To.View.RoundTripAt(p.first.To.Levels.W))
 	for keys, size := 0, 0; n < min(len(g.waiting), vary.Grouped.Or(maxGrouped)); n++ {
 		m := g.waiting[n]
-		if keys > maxGroupedKeys || size > p.maxBytes || !p.fits(m.own.job) {
+		size += m.own.job.Size()
+		if isFull := n > 0 && size > p.maxBytes; isFull || keys > maxGroupedKeys || !p.fits(m.own.job) {
 			break
 		}
-		keys, size = keys+len(m.ties), size+m.own.job.Size()
+		keys += len(m.ties)
 	}
 	p.txns, g.waiting, g.running, g.taken = g.waiting[:n:n], g.waiting[n:], p, n
 	return p
@@ -177,11 +178,11 @@ func (s *groupCommits) end(g *groupCommit) {
 	s.open.Add(-1)
 }
 
-// maxGroupedBytes returns the bytes of arguments or effects beyond which a run takes no further transaction. Between
-// near nodes, its entry and its effects then fit into one message that is not large. Between distant ones a further
+// maxGroupedBytes bounds the effects of a run and its replies to other nodes. Its message has both twice: as entry and
+// effect, as signature and rider. Between near nodes that message is then not large. Between distant ones a further
 // run costs more than a large message.
 func maxGroupedBytes(roundTrip time.Duration) int {
-	return min(op.Large*3/8*int(max(roundTrip/distant, 1)), maxEntries/2)
+	return min(op.Large*7/16*int(max(roundTrip/distant, 1)), maxEntries/2)
 }
 
 // giveWay lets the next run begin beside this one, which may be waiting for a dead or distant node.

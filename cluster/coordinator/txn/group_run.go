@@ -99,8 +99,10 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 	d, began := t.slow, time.Now()
 	// One transaction must not change the mode of the others, or cost them their journal.
 	isAsAsked := isSameQuorum(j.To.Levels, p.first.To.Levels) && !d.direct
+	replies := 0 // bytes for the clients of other nodes
 	for i, m := range p.txns {
-		if m.began = time.Now(); i > 0 && (b.exceedsShare(began) || b.written > p.maxBytes) {
+		isFull := b.written+replies+m.own.job.Size() > p.maxBytes
+		if m.began = time.Now(); i > 0 && (isFull || b.exceedsShare(began)) {
 			p.putBack(i)
 			break
 		}
@@ -114,6 +116,9 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 		}
 		if t.err != nil {
 			break
+		}
+		if own := m.own.job; !own.HasLocalClient() {
+			replies += len(own.Reply())
 		}
 	}
 	p.completeDeferred(t)

@@ -37,7 +37,7 @@ func (t *txn) sign() bool {
 	case t.routed && j.To.Levels.Mode == op.Strict:
 		home.Key = lineage.Marker(j.To.Key.Token)
 	}
-	home.Args = [][]byte{lineage.AppendSignature(nil, j.Cmd.Attempt.Name, j.Reply())}
+	home.Args = [][]byte{j.AppendSignature(nil)}
 	steps := []op.Step{home}
 	return t.Do(steps) != nil || len(steps[0].Out) == 0
 }
@@ -63,7 +63,7 @@ func (t *txn) noteFirst(steps []op.Step) {
 // signFor adds the signature of a job to the key's link.
 func (k *workingCopy) signFor(j *writes.Job) error {
 	if name := j.Cmd.Attempt.Name; name.IsSet() {
-		k.signatures = lineage.AppendSignature(k.signatures, name, j.Reply())
+		k.signatures = j.AppendSignature(k.signatures)
 		return k.checkBar(name)
 	}
 	return nil

@@ -122,6 +122,15 @@ func (j *Job) retry(err error) error {
 	return j.c.retry(w, j.To.View, &j.To.Deadline, err)
 }
 
+// AppendSignature appends the signature of a named job that has its reply. Of a strict transaction only the last run can
+// take effect. So a local client finds its reply in Lost.Reply, and no replica needs the values that it has read.
+func (j *Job) AppendSignature(dst []byte) []byte {
+	if j.write == nil && j.HasLocalClient() && j.To.Levels.Mode == op.Strict {
+		return lineage.AppendBareSignature(dst, j.Cmd.Attempt.Name)
+	}
+	return lineage.AppendSignature(dst, j.Cmd.Attempt.Name, j.Reply())
+}
+
 // suspectSilent follows the inquiry of another node, which has waited for a replica in vain. This node may have had
 // no request there, and would wait as long again.
 func (c *Coordinator) suspectSilent(v *quorum.View, p ring.Partition) {
