@@ -6,7 +6,7 @@ import (
 	"kvstore/storage/budget"
 	"kvstore/storage/entry"
 	"kvstore/storage/memtable"
-	"kvstore/storage/pieces"
+	"kvstore/storage/recycle"
 	"kvstore/storage/sstable"
 )
 
@@ -207,5 +207,5 @@ func appendLive(dst, value []byte, kind entry.Kind, seq, deleted uint64) ([]byte
 	if kind != entry.KindSet || seq < deleted {
 		return dst, false, true, nil
 	}
-	return pieces.Append(dst, value), true, true, nil
+	return recycle.Append(dst, value), true, true, nil
 }

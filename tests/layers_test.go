@@ -74,7 +74,9 @@ storage
 storage/compaction storage/manifest storage/memtable
 storage/sstable storage/wal
 storage/cache storage/values
-storage/budget storage/corrupt storage/entry storage/jobs storage/key storage/pieces storage/prefetch storage/sum storage/tally storage/tick storage/vary storage/vfs
+storage/budget
+storage/recycle
+storage/corrupt storage/entry storage/jobs storage/key storage/pieces storage/prefetch storage/sum storage/tally storage/tick storage/vary storage/vfs
 storage/invariant
 `
 

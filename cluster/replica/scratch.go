@@ -1,6 +1,9 @@
 package replica
 
-import "kvstore/cluster/vclock"
+import (
+	"kvstore/cluster/vclock"
+	"kvstore/storage/recycle"
+)
 
 // Scratch is the working memory of one operation. It is reused, so no part of it may be retained.
 type Scratch struct {
@@ -45,7 +48,16 @@ func (r *Replica) borrow() *Scratch { return r.scratch.Get().(*Scratch) }
 
 func (r *Replica) giveBack(s *Scratch) {
 	if s.Oversized() {
-		*s = Scratch{}
+		s.Recycle()
 	}
 	r.scratch.Put(s)
+}
+
+// Recycle ends a use of the scratch, and passes its larger buffers on to others.
+func (s *Scratch) Recycle() {
+	isOversized := s.Oversized() // its objects would keep that memory
+	if s.stored = recycle.Release(s.stored); isOversized {
+		recycle.Release(s.Buf)
+		*s = Scratch{}
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/server/acl"
 	"kvstore/storage/pieces"
+	"kvstore/storage/recycle"
 )
 
 // Tx is one run of an Atomic command. Its effects are stored together when the command returns, and
@@ -64,7 +65,8 @@ func (t *Tx) reset() (small bool) {
 	size := 24 * cap(t.args)
 	for i := range t.steps[:cap(t.steps)] {
 		s := &t.steps[:i+1][i]
-		s.Key, s.Args, s.Later, size = nil, nil, nil, size+512+cap(s.Out)
+		s.Key, s.Args, s.Later, s.Out = nil, nil, nil, recycle.Release(s.Out)
+		size += 512 + cap(s.Out)
 	}
 	t.short, t.finished = nil, 0
 	t.messages, t.missBytes, t.own, t.rest = nil, 0, ownWrites{}, op.Ticket{}
@@ -297,7 +299,7 @@ func (t *Tx) appendReply(out []byte, cmd *Command, steps []op.Step) []byte {
 		return redcon.AppendInt(out, 0) // nothing reads it
 	}
 	if cmd.Op != nil {
-		return pieces.Append(out, steps[0].Out)
+		return recycle.Append(out, steps[0].Out)
 	}
 	g, size := cmd.Scatter.Begin(out, len(steps)), 0
 	for i := range steps {

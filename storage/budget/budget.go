@@ -23,6 +23,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"kvstore/storage/recycle"
 )
 
 const (
@@ -80,7 +82,12 @@ func Set(room func() int64) {
 		process.Store(nil)
 		return
 	}
-	process.Store(&ledger{room: room, heap: Heap, collect: runtime.GC})
+	process.Store(&ledger{room: room, heap: Heap, collect: collect})
+}
+
+func collect() {
+	recycle.Drop()
+	runtime.GC()
 }
 
 // Heap returns the bytes of all objects and stacks, garbage included, and all bytes allocated so far.

@@ -1,10 +1,13 @@
 package budget
 
 import (
+	"runtime/debug"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"kvstore/storage/recycle"
 )
 
 func TestReservations(t *testing.T) {
@@ -69,4 +72,20 @@ func TestPollDoesNotWait(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 	})
+}
+
+func TestIdleBuffersGiveWayToARequest(t *testing.T) {
+	const idle = 64 << 20
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	collect()
+	before, _ := Heap()
+	for range idle / recycle.Most {
+		recycle.Release(make([]byte, 0, recycle.Most))
+	}
+	Set(func() int64 { return before + idle })
+	defer Set(nil)
+	err := TryReserve(idle / 2)
+	if after, _ := Heap(); err != nil || after-before > idle/2 {
+		t.Errorf("the heap has grown by %d bytes: %v", after-before, err)
+	}
 }

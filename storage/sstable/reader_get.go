@@ -6,6 +6,7 @@ import (
 
 	"kvstore/storage/entry"
 	"kvstore/storage/pieces"
+	"kvstore/storage/recycle"
 	"kvstore/storage/values"
 )
 
@@ -86,7 +87,7 @@ func (r *Reader) copyFrom(data handle, dst, key []byte, seq uint64, cachedOnly b
 		v, where, err = r.searchData(held.data, data, key, seq)
 	}
 	if where == inBlock {
-		dst = pieces.Append(dst, v.value)
+		dst = recycle.Append(dst, v.value)
 	}
 	r.releaseData(&held)
 	return dst, v, where, err

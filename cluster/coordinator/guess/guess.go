@@ -23,6 +23,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/storage/budget"
+	"kvstore/storage/recycle"
 )
 
 const (
@@ -106,7 +107,7 @@ func (g *Guesser) Guess(s *op.Step, token ring.Token, encoded []byte) (guess Gue
 	case k.unknown:
 	case s.Needs == op.LikelyReply && (k.fetched != nil || g.hasReplica(token)):
 		if k.unknown = g.predict(&k, s, token) != nil; !k.unknown {
-			s.Out, s.Found = append(s.Out, g.call.Out...), g.call.Exists
+			s.Out, s.Found = recycle.Append(s.Out, g.call.Out), g.call.Exists
 			return Guess{reply: bytes.Clone(g.call.Out), found: s.Found, exact: true}, true
 		}
 	case !s.Op.Write:

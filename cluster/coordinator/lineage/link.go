@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage/recycle"
 )
 
 // Fixed numbers are big endian, and counts and sizes are uvarints.
@@ -80,7 +81,7 @@ func AppendSignature(dst []byte, n Name, reply []byte) []byte {
 	if len(reply) > MaxReply {
 		return AppendBareSignature(dst, n)
 	}
-	return append(binary.AppendUvarint(stamp(n).append(dst), uint64(1+len(reply))), reply...)
+	return recycle.Append(binary.AppendUvarint(stamp(n).append(dst), uint64(1+len(reply))), reply)
 }
 
 // AppendBareSignature appends a signature that does not keep the reply.

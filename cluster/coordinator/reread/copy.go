@@ -16,6 +16,7 @@ import (
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/budget"
 	"kvstore/storage/invariant"
+	"kvstore/storage/recycle"
 	"kvstore/storage/vary"
 )
 
@@ -204,7 +205,7 @@ func (r *copyReader) run(k replica.Key, s *op.Step) (version uint64, err error) 
 	} else if err != nil || c.Does() != op.NoEffect {
 		return 0, errNeedsClaims
 	}
-	s.Out, s.Found = append(s.Out, c.Out...), c.Exists
+	s.Out, s.Found = recycle.Append(s.Out, c.Out), c.Exists
 	return version, nil
 }
 

@@ -16,6 +16,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/storage/invariant"
+	"kvstore/storage/recycle"
 )
 
 // leastHedge is the least time before further replicas are asked.
@@ -305,7 +306,7 @@ func (d *round) take(from ring.NodeID, body codec.Reader) bool {
 		}
 		if finding, out := body.Uvarint(), body.Bytes(); !s.step.hasResult {
 			s.step.SetFinding(finding)
-			s.step.Out, s.step.hasResult = append(s.step.Out, out...), true
+			s.step.Out, s.step.hasResult = recycle.Append(s.step.Out, out), true
 		}
 	}
 	return !body.Failed()

@@ -91,6 +91,9 @@ func (b *branch) begin(v *quorum.View, l op.Levels, client ring.NodeID, now time
 	if b.large {
 		b.keys, b.partitions, b.ofSteps = nil, nil, nil
 	}
+	for _, k := range b.keys {
+		k.recycle()
+	}
 	b.branchUse = branchUse{v: v, levels: l, client: client, now: now, source: noSource}
 	b.keys, b.partitions = b.keys[:0], b.partitions[:0]
 	if lease > 0 {
@@ -129,12 +132,12 @@ func (b *branch) end() {
 
 // isSmall reports whether the memory of the branch is worth keeping.
 func (b *branch) isSmall() bool {
-	keys, bytes := 4*inflight.FewKeys, inflight.MaxKept
-	if b.runs == groupOfTxns { // the next run is as large, and follows at once
-		keys, bytes = maxGroupedKeys, 8*bytes
+	keys, bytes := 4*inflight.FewKeys, op.Large
+	if b.isShared { // the next run is as large, and follows at once
+		keys, bytes = maxGroupedKeys, 16*bytes
 	}
 	return len(b.keys) <= keys && b.loaded+b.written <= bytes && !slices.ContainsFunc(b.keys, func(k *workingCopy) bool {
-		return k.s.Oversized() || cap(k.values[0])+cap(k.values[1]) > inflight.MaxKept
+		return k.s.Oversized() || max(cap(k.values[0]), cap(k.values[1])) > inflight.MaxKept
 	})
 }
 

@@ -83,7 +83,7 @@ func (p *partitionWrite) end() {
 	if p.unpin(); p.b.claim != nil {
 		p.c.node.Unstored.End(p)
 	}
-	if p.runner.Reset(); cap(p.call.Out)+cap(p.call.Buf) > inflight.MaxKept {
+	if p.runner.Reset(); cap(p.call.Out)+cap(p.call.Buf) > op.Large {
 		p.call = op.Run{}
 	}
 	if p.cmd.Args = nil; !p.sent {

@@ -17,6 +17,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/storage/pieces"
+	"kvstore/storage/recycle"
 )
 
 // The methods of wire.Branch. The first request opens the branch, and an error ends it. The bodies are
@@ -233,7 +234,7 @@ func (r *remote) awaitSteps() error {
 			return wire.ErrMalformed
 		case s.waits != nil:
 			s.waits.SetFinding(finding)
-			s.waits.Out = pieces.Append(s.waits.Out, reply)
+			s.waits.Out = recycle.Append(s.waits.Out, reply)
 		case s.later != nil:
 			*s.later = bytes.Clone(reply)
 		case s.guess.Matches(finding != 0, reply):

@@ -14,13 +14,16 @@ import (
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
-	"kvstore/storage/pieces"
+	"kvstore/storage/recycle"
 	"kvstore/storage/vary"
 )
 
 // errUnprepared says that a key needs the lead, a quorum, or the repair of its record before a step
 // can run; see branch.prepare.
 var errUnprepared = op.Internal("the key is not ready for the transaction")
+
+// usualOverhead is enough for what most records have beside their value.
+const usualOverhead = 128
 
 // workingCopy is a key as a transaction sees it: the stored record, its base, with the effects of the
 // steps so far.
@@ -74,6 +77,13 @@ type copyUse struct {
 func (k *workingCopy) begin(p *partitionWrite, key replica.Key) {
 	key.Name = append(k.key.Name[:0], key.Name...)
 	k.copyUse, k.key, k.effect, k.signatures = copyUse{p: p, strict: p.asksStrict}, key, k.effect[:0], k.signatures[:0]
+}
+
+// recycle passes the larger buffers on, because the next key is unlikely to have the same size.
+func (k *workingCopy) recycle() {
+	k.s.Recycle()
+	k.values = [2][]byte{recycle.Release(k.values[0]), recycle.Release(k.values[1])}
+	k.effect, k.signatures = recycle.Release(k.effect), recycle.Release(k.signatures)
 }
 
 func (k *workingCopy) wrote() bool { return k.dot.Time != 0 }
@@ -240,7 +250,7 @@ func (k *workingCopy) run(s *op.Step) error {
 		s.IsUnwanted = err == op.ErrUnwanted
 		return k.failure(err)
 	}
-	s.Out = pieces.Append(s.Out, p.call.Out)
+	s.Out = recycle.Append(s.Out, p.call.Out)
 	if b.replied += len(p.call.Out); max(b.written, b.replied) > op.MaxTxnBytes || b.loaded > maxTxnLoaded {
 		return op.ErrTxnTooLarge
 	}
@@ -287,7 +297,7 @@ func (k *workingCopy) takeEffect(inherited int64) (err error) {
 	case c.Context() != nil: // earlier values may remain
 		*c.NewValue(), size = bytes.Clone(*c.NewValue()), size+len(*c.NewValue())
 	default:
-		k.values[0], k.values[1] = pieces.Append(k.values[1][:0], *c.NewValue()), k.values[0]
+		k.values[0], k.values[1] = recycle.Append(k.values[1][:0], *c.NewValue()), k.values[0]
 		*c.NewValue(), size = k.values[0], len(*c.NewValue())
 	}
 	if k.strict {
@@ -337,7 +347,7 @@ func (k *workingCopy) isChangedFromAfar() bool {
 // encode sets effect, and returns the record that replaces the base.
 func (k *workingCopy) encode() (write []byte, err error) {
 	if k.endLink(); !k.s.Object.Collection.Used {
-		k.effect = k.s.Object.Append(k.effect)
+		k.effect = k.s.Object.Append(recycle.Grow(k.effect, k.size+usualOverhead))
 		return k.effect, nil
 	}
 	needsEffect := k.changed || !k.p.to.IsAlone() || k.p.journal != nil

@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/recycle"
 )
 
 // A transaction stores its name with one key that it writes, its home, so that a retry can tell whether it has run;
@@ -95,7 +96,7 @@ func (k *workingCopy) sign(s *op.Step, inherited int64) error {
 		k.dot, k.size, k.carried = k.p.cmd.Dot, size, true
 		b.written, b.effect = b.written+size, strictEffect
 	}
-	k.signatures = append(k.signatures, s.Args[0]...)
+	k.signatures = recycle.Append(k.signatures, s.Args[0])
 	return nil
 }
 

@@ -237,7 +237,7 @@ func (j *Job) Release() {
 		j.holds = false
 		defer c.release(j.To.Key.Token)
 	}
-	if cap(j.mem) > inflight.MaxKept || cap(j.call.Out) > inflight.MaxKept {
+	if cap(j.mem) > inflight.MaxKept || cap(j.call.Out) > op.Large { // the reply to a pipeline is often long
 		return
 	}
 	j.To, j.Sending, j.jobState = replicate.Target{}, nodestate.Sending{}, jobState{}
