@@ -181,6 +181,7 @@ func (p publisher) Exclusively(fn func()) bool {
 	}
 	r.wrote.Store(true)
 	fn()
+	r.changeAll()
 	return true
 }
 

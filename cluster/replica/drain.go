@@ -65,6 +65,7 @@ func (r *Replica) Drain(ctx context.Context, lo, hi ring.Token) error {
 func (r *Replica) Abandon(first, last ring.Slot, drop func() error) error {
 	r.lockAll()
 	defer r.unlockAll()
+	defer r.changeAll()
 	if err := drop(); err != nil {
 		return err
 	}

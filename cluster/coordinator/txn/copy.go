@@ -45,6 +45,7 @@ type copyUse struct {
 	isCold   bool          // the last load has needed the disk
 	base     uint64        // the digest of the base; 0 for none
 	stamp    uint64        // of the base; see replica.Group.Stamp
+	mark     replica.Mark  // from before the base was read
 	horizon  hlc.Timestamp // of the database, before the base was read
 	isDead   bool          // the base shows nothing, so it may be collected at any time
 	changed  bool          // the stored record is not the base any more
@@ -170,6 +171,7 @@ func (k *workingCopy) load(s *replica.Scratch, whole bool) error {
 // it has read.
 func (k *workingCopy) open(replaces bool) error {
 	b := k.p.b
+	k.mark = b.c.node.Options.Replica.MarkOf(k.key)
 	k.horizon = b.c.node.Options.Replica.Horizon(k.key.DB)
 	needsDigest := b.claim != nil || k.read && !k.p.to.IsAlone()
 	if err := k.load(&k.s, needsDigest || !replaces); err != nil {
@@ -273,7 +275,7 @@ func (k *workingCopy) failure(err error) error {
 	if b.claim != nil && errors.Is(err, collection.ErrPage) { // pages are read without the lock
 		b.group.TryLock(k.key.Token)
 		defer b.group.Unlock()
-		if _, err := k.check(); err == nil && k.changed {
+		if _, err := k.reload(); err == nil && k.changed {
 			return message.ErrConflict
 		}
 	}
@@ -325,8 +327,21 @@ func (k *workingCopy) takeEffect(inherited int64) (err error) {
 	return nil
 }
 
-// check reads the stored record again. It sets changed, and reports whether clients would see no change.
+// isUntouched reports whether the stored record is known to be the base. The caller holds the key's lock.
+func (k *workingCopy) isUntouched() bool {
+	return k.loaded && k.p.b.v.Stores(k.p.partition) && k.mark == k.p.c.node.Options.Replica.MarkOf(k.key)
+}
+
+// check sets changed, and reports whether clients would see no change. The caller holds the key's lock.
 func (k *workingCopy) check() (same bool, err error) {
+	if k.isUntouched() {
+		return true, nil
+	}
+	return k.reload()
+}
+
+// reload is check by the stored record.
+func (k *workingCopy) reload() (same bool, err error) {
 	b := k.p.b
 	if err := k.load(&b.stored, true); err != nil {
 		return false, err

@@ -251,7 +251,7 @@ func (b *branch) storeDecided(mayWait bool) error {
 		return message.ErrConflict
 	}
 	for _, k := range b.keys {
-		if !k.wrote() {
+		if !k.wrote() || k.isUntouched() {
 			continue
 		}
 		wasWhole := len(k.s.Stored()) > 0

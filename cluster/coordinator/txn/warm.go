@@ -46,7 +46,7 @@ func (t *txn) warmOrJoin() bool {
 func (t *txn) coldKeys() (cold []replica.Wanted) {
 	t.programs.Keys(t.job.Cmd.Args, func(db uint8, name []byte) {
 		k := replica.Wanted{Key: replica.Key{Token: ring.TokenOf(db, name), DB: db, Name: name}, Whole: true}
-		if !t.c.node.Options.Replica.IsWarm(k) {
+		if !t.c.node.Options.Replica.SeemsWarm(k.Key, t.job.Cmd.Began) {
 			k.Name = bytes.Clone(name)
 			cold = append(cold, k)
 		}
