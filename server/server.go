@@ -111,6 +111,7 @@ type Server struct {
 	hub          *pubsub.Hub
 	sharedKeys   sharedKeys
 	transactor   transactor                // the cluster; nil if it runs no transactions
+	previewer    previewer                 // may be nil
 	programs     *command.Programs         // of the transactor
 	pauseCounter pauseCounter              // the cluster, or nil
 	peerWatcher  peerWatcher               // the cluster, or nil
@@ -184,6 +185,7 @@ func New(o Options) (*Server, error) {
 	s.table, s.stats = s.env.Table, s.env.Stats
 	s.hub = hubOf(s.cluster)
 	s.env.Broker = push.NewBroker(s.hub)
+	s.previewer, _ = s.cluster.(previewer)
 	if s.transactor, _ = s.cluster.(transactor); s.transactor != nil {
 		s.programs = &command.Programs{Env: s.env}
 	}

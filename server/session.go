@@ -35,6 +35,7 @@ type session struct {
 
 	hasAwaitedOrder bool // a command has waited for an earlier one since the last series
 	readBackoff     readBackoff
+	readsLongValues bool // see series.noteReads
 
 	pipeline pipeline
 	output   output

@@ -54,6 +54,9 @@ func (c *Coordinator) WithdrawGivenUp() { c.writes.WithdrawGivenUp() }
 // Rest returns the pages that a ticket names.
 func (c *Coordinator) Rest(t op.Ticket) op.Pages { return c.writes.Rest(t) }
 
+// Preview is reads.Coordinator.Preview. The node must have a ring.
+func (c *Coordinator) Preview(r *op.Request) { c.reads.Preview(c.node.View(), r) }
+
 // ServeQuery serves a query of another node.
 func (c *Coordinator) ServeQuery(ctx context.Context, from ring.NodeID, request []byte) ([]byte, error) {
 	return c.writes.ServeQuery(ctx, from, request)

@@ -7,6 +7,7 @@ import (
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
 	"kvstore/storage"
 )
 
@@ -101,6 +102,15 @@ func (n *Node) Waiting() int { return n.state.Waiting() }
 
 // Rest returns the rest of a transaction's long reply.
 func (n *Node) Rest(t op.Ticket) op.Pages { return n.coord.Rest(t) }
+
+// Follows reports whether another node is the elected leader of a key.
+func (n *Node) Follows(db uint8, key []byte) bool {
+	v := n.state.View()
+	return v != nil && n.state.Followed(v, v.Ring.PartitionOf(ring.TokenOf(db, key))) >= 0
+}
+
+// Preview runs a read on the local copy; see reads.Coordinator.Preview.
+func (n *Node) Preview(r *op.Request) { n.coord.Preview(r) }
 
 // SetPrograms sets the interpreter of transactions; see op.Transaction.
 func (n *Node) SetPrograms(p op.Programs) { n.coord.SetPrograms(p) }

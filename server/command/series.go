@@ -89,7 +89,12 @@ func (m *Multi) FitsSeries() bool {
 // onlyTakesSteps reports whether a command is operations that need no reply of each other.
 func (c *Command) onlyTakesSteps() bool { return c.InTx == nil && (c.Op != nil || c.Scatter != nil) }
 
-func isSeries(args [][]byte) bool { return len(args) == 3 && string(args[1]) == string(seriesWord) }
+// seriesArgs is the length of a program without previews.
+const seriesArgs = 3
+
+func isSeries(args [][]byte) bool {
+	return len(args) >= seriesArgs && string(args[1]) == string(seriesWord)
+}
 
 // seriesKeys is Programs.Keys for a series.
 func (p *Programs) seriesKeys(args [][]byte, fn func(db uint8, key []byte)) (open, readOnly bool) {
@@ -112,6 +117,7 @@ func (p *Programs) runSeries(run op.Tx, levels op.Levels, args [][]byte, out []b
 		run.Abort()
 		return out
 	}
+	short.previews = previewsIn(args)
 	plain := p.begin(short, levels, header)
 	for list := callList(args[2]); len(list) > 0 && short.Do(nil) == nil; {
 		at := len(plain.args)
@@ -183,6 +189,9 @@ func (t *Tx) runOutputs(short *shortRun, out []byte) []byte {
 		if err == nil {
 			t.hits, t.misses, t.messages = 0, 0, t.messages[:0]
 			t.noteRunTime(runTimeOf(own))
+			if b.cmd.Op != nil && short.previews.has(short.calls+i, own[0].Out) {
+				own[0].Out = own[0].Out[:0]
+			}
 			out = t.appendTrailer(t.appendReply(beginFrame(out), b.cmd, own))
 			endFrame(out, at)
 		}
@@ -209,9 +218,10 @@ func (p *Programs) runInSeries(short *shortRun, levels op.Levels, cmd *Command, 
 // shortRun is a run as the calls of a series see it. It refuses all that concerns more than one call.
 type shortRun struct {
 	op.Tx
-	calls int // that have fitted
-	room  int // for the bytes of further outputs
-	err   error
+	calls    int // that have fitted
+	room     int // for the bytes of further outputs
+	err      error
+	previews Previews
 	// hasAllSteps says that the last steps have gone to op.Deferrer.DoLast, so Do must not run them again.
 	hasAllSteps bool
 

@@ -43,6 +43,7 @@ const (
 	SortedFrom                      // the bytes of tables from which long values are sorted
 	SparseShare                     // the values between the bounds of a sparse table, for each of its own
 	SweepStep                       // the bytes of values that one job of a sweep moves
+	Previewed                       // the mean bytes of reads from which a series previews them
 )
 
 var thresholds = [...]struct {
@@ -87,6 +88,7 @@ var thresholds = [...]struct {
 	SortedFrom:     {"SortedFrom", 1},
 	SparseShare:    {"SparseShare", 8},
 	SweepStep:      {"SweepStep", 1},
+	Previewed:      {"Previewed", 1},
 }
 
 // FastPath is a way to run a command that only saves time.

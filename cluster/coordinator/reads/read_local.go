@@ -25,6 +25,15 @@ func (c *Coordinator) readHere(v *quorum.View, partition ring.Partition, r *op.R
 	return true
 }
 
+// Preview sets r.Out to the reply that the local copy has for a read, or empties it. That reply may be stale. It does
+// not wait, and does not complete the request.
+func (c *Coordinator) Preview(v *quorum.View, r *op.Request) {
+	key := replica.Key{Token: ring.TokenOf(r.DB, r.Key), DB: r.DB, Name: r.Key}
+	if p := v.Ring.PartitionOf(key.Token); v.Local[p] < 0 || !c.runHere(v, p, r, key, r.Args, time.Time{}) {
+		r.Out = r.Out[:0]
+	}
+}
+
 // mayGlance reports whether the local copy suffices for a glance at what is written under a lead.
 func (c *Coordinator) mayGlance(lead ring.Partition, g op.Glance) bool {
 	now := time.Now()

@@ -1,0 +1,58 @@
+package server
+
+import (
+	"kvstore/cluster/op"
+	"kvstore/storage/vary"
+)
+
+// The reply to a forwarded program crosses the network three times: to this node, and to each replica in case the
+// leader fails. But this node has most of the values itself. So it runs the reads on its own copy first, and the leader
+// sends only the replies that differ from these previews. A failover loses nothing, because the previews are here.
+
+// previewer is an optional interface of the cluster. Leaders are elected only if all nodes know previews.
+type previewer interface {
+	Follows(db uint8, key []byte) bool
+	Preview(*op.Request)
+}
+
+// previewFrom is the mean size of replies from which a lookup costs less than their way through the network.
+const previewFrom = 256
+
+func (m member) isPlainRead() bool { return m.call != nil && !m.call.Op.Write }
+
+// gainsByPreviews reports whether the program is about to be forwarded, and is likely to read long values.
+func (g *series) gainsByPreviews() bool {
+	s, r := g.session, &g.request
+	return s.readsLongValues && !r.OnlyReads && s.server.previewer.Follows(r.DB, r.Key)
+}
+
+// preview sets previews. Each read keeps its own in its call, until member.take.
+func (g *series) preview() {
+	if g.previews = g.previews[:0]; !g.gainsByPreviews() {
+		return
+	}
+	room := op.Large
+	for i, m := range g.attempted() {
+		var reply []byte
+		if c := m.call; m.isPlainRead() && room > 0 {
+			c.Args = g.argsOf(g.next + i)
+			c.Key = c.Args[c.cmd.KeyIndex(c.Args)]
+			g.session.server.previewer.Preview(&c.Request)
+			reply = c.Out
+		}
+		g.previews, room = g.previews.Add(reply), room-len(reply)
+	}
+}
+
+// noteReads expects the next reads of the client to be as long as those of the attempt.
+func (g *series) noteReads() {
+	reads, bytes := 0, 0
+	for _, m := range g.attempted() {
+		if m.isPlainRead() {
+			reads, bytes = reads+1, bytes+len(m.call.Out)
+		}
+	}
+	if s := g.session; reads > 0 && s.server.previewer != nil {
+		s.readsLongValues = bytes >= reads*vary.Previewed.Or(previewFrom)
+	}
+}
