@@ -2,8 +2,7 @@ package replica
 
 import "kvstore/cluster/vclock/hlc"
 
-// Mark tells without the store that a key has not changed. Take one before a load, and another one under the key's
-// lock. If they are equal, a second load would find the same. Otherwise only Group.Stamp can tell.
+// Mark tells without the store that a key has not changed. Take it before the key is loaded.
 type Mark struct {
 	changes            uint64 // of all keys of the stripe
 	flushed, collected hlc.Timestamp
@@ -12,6 +11,13 @@ type Mark struct {
 // MarkOf returns the present mark of a key.
 func (r *Replica) MarkOf(k Key) Mark {
 	return Mark{r.stripeOf(k.Token).changes.Load(), r.flushed.of(k.DB), hlc.Timestamp(r.deaths.horizon[k.Token.Slot()].Load())}
+}
+
+// IsUnchanged reports whether the group has the lock of a key, and a load would find the same as at a mark. After false
+// only Stamp can tell.
+func (g *Group) IsUnchanged(k Key, since Mark) bool {
+	word, bit := g.locked.place(k.Token)
+	return *word&bit != 0 && g.r.MarkOf(k) == since
 }
 
 // changeAll follows a change of many records. The caller holds their locks.

@@ -327,12 +327,12 @@ func (k *workingCopy) takeEffect(inherited int64) (err error) {
 	return nil
 }
 
-// isUntouched reports whether the stored record is known to be the base. The caller holds the key's lock.
+// isUntouched reports whether the stored record is known to be the base.
 func (k *workingCopy) isUntouched() bool {
-	return k.loaded && k.p.b.v.Stores(k.p.partition) && k.mark == k.p.c.node.Options.Replica.MarkOf(k.key)
+	return k.loaded && k.p.b.v.Stores(k.p.partition) && k.p.b.group.IsUnchanged(k.key, k.mark)
 }
 
-// check sets changed, and reports whether clients would see no change. The caller holds the key's lock.
+// check sets changed, and reports whether clients would see no change.
 func (k *workingCopy) check() (same bool, err error) {
 	if k.isUntouched() {
 		return true, nil
