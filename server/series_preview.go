@@ -2,6 +2,7 @@ package server
 
 import (
 	"kvstore/cluster/op"
+	"kvstore/storage/recycle"
 	"kvstore/storage/vary"
 )
 
@@ -31,17 +32,18 @@ func (g *series) preview() {
 	if g.previews = g.previews[:0]; !g.gainsByPreviews() {
 		return
 	}
-	room := op.Large
+	room, reply := op.Large, recycle.Grow(nil, recycle.Most)
 	for i, m := range g.attempted() {
-		var reply []byte
-		if c := m.call; m.isPlainRead() && room > 0 {
-			c.Args = g.argsOf(g.next + i)
-			c.Key = c.Args[c.cmd.KeyIndex(c.Args)]
+		if reply = reply[:0]; m.isPlainRead() && room > 0 {
+			c, args := m.call, g.argsOf(g.next+i)
+			own := recycle.Release(c.Out)
+			c.Key, c.Args, c.Out = args[c.cmd.KeyIndex(args)], args, reply
 			g.session.server.previewer.Preview(&c.Request)
-			reply = c.Out
+			reply, c.Out = c.Out, recycle.Append(own, c.Out)
 		}
 		g.previews, room = g.previews.Add(reply), room-len(reply)
 	}
+	recycle.Release(reply)
 }
 
 // noteReads expects the next reads of the client to be as long as those of the attempt.

@@ -35,7 +35,7 @@ func (d *DB) NewBatch() *Batch {
 }
 
 // maxKeptBatch bounds the memory of a batch that is kept for its next use.
-const maxKeptBatch = 256 << 10
+const maxKeptBatch = 1 << 20
 
 // ReleaseBatch takes a batch that its caller does not use any more.
 func (d *DB) ReleaseBatch(b *Batch) {

@@ -3,14 +3,25 @@ package replica
 import (
 	"fmt"
 
+	"kvstore/storage/invariant"
 	"kvstore/storage/key"
 )
 
 // load reads and decodes a key's object.
 func (r *Replica) load(s *Scratch, k Key, block bool) (ready bool, err error) {
+	r.countLoad()
 	s.begin(k)
 	return r.read(s, k, block)
 }
+
+func (r *Replica) countLoad() {
+	if invariant.Enabled {
+		r.loads.Add(1)
+	}
+}
+
+// Loads returns how often a key was looked up. Only the build with invariants counts that.
+func (r *Replica) Loads() int64 { return r.loads.Load() }
 
 // begin prepares the scratch for a key.
 func (s *Scratch) begin(k Key) {

@@ -27,6 +27,7 @@ func (r *Replica) loadFor(s *Scratch, k Key, block, whole bool) (ready bool, err
 	if whole || r.headGetter == nil {
 		return r.load(s, k, block)
 	}
+	r.countLoad()
 	s.begin(k)
 	head, known, ready := r.headGetter.GetHead(s.stored[:0], s.key, block)
 	switch s.stored = head[:0]; {

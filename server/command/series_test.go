@@ -16,6 +16,7 @@ type seriesTx struct {
 	rounds     int
 	isTooLarge bool
 	isAborted  bool
+	previews   Previews
 }
 
 func (x *seriesTx) Do(steps []op.Step) error {
@@ -33,7 +34,7 @@ func runAsSeries(f *family, x *seriesTx, calls ...string) (replies []string) {
 		s.Add(bytes.Fields([]byte(call)))
 	}
 	x.node, f.session.Account = f.node, acl.Fixed(new(acl.User))
-	program := s.AppendProgram(nil, AppendHeader(nil, f.session), 0, len(calls))
+	program := x.previews.AppendTo(s.AppendProgram(nil, AppendHeader(nil, f.session), 0, len(calls)))
 	for rest := (&Programs{Env: f.env}).Run(x, op.Levels{}, program, nil); HasRun(rest); {
 		var out []byte
 		out, rest = CutOutput(rest)
@@ -48,6 +49,15 @@ func TestPlainCommandsOfASeriesShareARound(t *testing.T) {
 	want := []string{"+OK\r\n", "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n", "*2\r\n$1\r\n1\r\n$-1\r\n", ":0\r\n", ":2\r\n", ":1\r\n"}
 	if !slices.Equal(got, want) || x.rounds != 2 {
 		t.Errorf("%q in %d rounds", got, x.rounds)
+	}
+}
+
+func TestSeriesLeavesOutOnlyWhatWasPreviewed(t *testing.T) {
+	one, x := []byte("$1\r\n1\r\n"), new(seriesTx)
+	x.previews = Previews{}.Add(nil).Add(nil).Add(one).Add(nil).Add(nil).Add(one)
+	got := runAsSeries(newFamily(t, 1), x, "set a 1", "publish c m", "get a", "get a", "incr a", "get a", "get a")
+	if want := []string{"+OK\r\n", ":0\r\n", "", string(one), ":2\r\n", "$1\r\n2\r\n", "$1\r\n2\r\n"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -25,6 +25,7 @@ const (
 type heapProfile struct {
 	lines   map[[32]uintptr]string // the results of productLine
 	counted allocations            // up to the last collection
+	bytes   int64                  // of those objects
 }
 
 func newHeapProfile(t *testing.T) *heapProfile {
@@ -55,6 +56,7 @@ func (p *heapProfile) read() allocations {
 	records := make([]runtime.MemProfileRecord, n)
 	n, _ = runtime.MemProfile(records, true)
 	all, added := allocations{}, allocations{}
+	p.bytes = 0
 	for _, r := range records[:n] {
 		line, known := p.lines[r.Stack0]
 		if !known {
@@ -64,7 +66,9 @@ func (p *heapProfile) read() allocations {
 		if line != "" && r.AllocBytes == smallBlock*r.AllocObjects {
 			line = packed + " of " + line
 		}
-		all[line] += r.AllocObjects
+		if all[line] += r.AllocObjects; line != "" {
+			p.bytes += r.AllocBytes
+		}
 	}
 	for line, count := range all {
 		if line != "" && count > p.counted[line] {

@@ -101,6 +101,9 @@ func (r *Replication) AddRider(lists []ReplyList, rider inflight.Rider) []ReplyL
 func (r *Replication) AddReply(lists []ReplyList, node ring.NodeID, request uint64, reply []byte) []ReplyList {
 	lists, l := r.listOf(lists, node)
 	if l != nil {
+		if size := len(reply) + 2*binary.MaxVarintLen64; size > cap(l.Body)-len(l.Body) {
+			l.Body = slices.Grow(l.Body, size+len(l.Body)) // append would copy a long list many times
+		}
 		l.Body = message.AppendString(binary.AppendUvarint(l.Body, request), reply)
 	}
 	return lists

@@ -182,7 +182,7 @@ func (s *groupCommits) end(g *groupCommit) {
 // effect, as signature and rider. Between near nodes that message is then not large. Between distant ones a further
 // run costs more than a large message.
 func maxGroupedBytes(roundTrip time.Duration) int {
-	return min(op.Large*7/16*int(max(roundTrip/distant, 1)), maxEntries/2)
+	return min(op.Large*3/8*int(max(roundTrip/distant, 1)), maxEntries/2)
 }
 
 // giveWay lets the next run begin beside this one, which may be waiting for a dead or distant node.

@@ -1,0 +1,43 @@
+package replica
+
+import (
+	"testing"
+
+	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage/key"
+)
+
+func TestEachChangeEndsAMark(t *testing.T) {
+	k, later := named("k", 1), hlc.FromMillis(1000)
+	for name, change := range map[string]func(*Replica) error{
+		"a write": func(r *Replica) error { return apply(t, r, k, 2, "b") },
+		"a removal": func(r *Replica) error {
+			_, err := r.DropOld(key.AppendUser(nil, uint64(k.Token), k.DB, k.Name), later)
+			return err
+		},
+		"a flush":         func(r *Replica) error { r.Flush(k.DB, later); return nil },
+		"a new horizon":   func(r *Replica) error { r.SetDeathHorizon(0, 0, later); return nil },
+		"a dropped range": func(r *Replica) error { return r.Abandon(0, 0, func() error { return nil }) },
+		"an ingested table": func(r *Replica) error {
+			publisher{&Arrival{r: r}, func() bool { return true }}.Exclusively(func() {})
+			return nil
+		},
+	} {
+		r := New(newDisk(), Options{Workers: 1})
+		t.Cleanup(r.Close)
+		if err := apply(t, r, k, 1, "a"); err != nil {
+			t.Fatal(err)
+		}
+		g, mark := r.NewGroup(), r.MarkOf(k)
+		holds := func() bool {
+			defer g.Unlock()
+			return g.TryLock(k.Token) && g.IsUnchanged(k, mark)
+		}
+		if !holds() || g.IsUnchanged(k, mark) {
+			t.Fatal("a fresh mark has to hold exactly under the lock")
+		}
+		if err := change(r); err != nil || holds() {
+			t.Errorf("the mark outlasts %s: %v", name, err)
+		}
+	}
+}
