@@ -18,7 +18,7 @@ import (
 // This file has a workload in the manner of a web application: cached pages, sessions in hashes, and one counter.
 
 const (
-	// zoneDelay makes a round trip of a millisecond, as between the zones of a cloud.
+	// zoneDelay makes a round trip of a millisecond or two, as between the zones of a cloud.
 	zoneDelay = 500 * time.Microsecond
 	// applicationKeys is the number of pages, and of sessions. The pages fill several memtables.
 	applicationKeys           = 50_000
@@ -109,7 +109,12 @@ func (b *bench) application(ctx context.Context) error {
 	if err := b.stage(ctx, "application", filepath.Join(b.dir, "application"), b.startZones, applicationStage); err != nil {
 		return err
 	}
-	fmt.Fprintf(b.out, "\napplication: %d pages and sessions, %d clients, a round trip of %v between servers, %d rounds\n\n", b.keys, clients, 2*b.delay, b.rounds)
+	roundTrip, err := harness.RoundTrip(b.delay)
+	if err != nil {
+		return fmt.Errorf("measure the relay: %w", err)
+	}
+	b.roundTrip = roundTrip.Round(100 * time.Microsecond)
+	fmt.Fprintf(b.out, "\napplication: %d pages and sessions, %d clients, a round trip of %v between servers, %d rounds\n\n", b.keys, clients, b.roundTrip, b.rounds)
 	return applicationTable(b.comparisons[len(b.comparisons)-1]).Write(b.out)
 }
 
@@ -128,7 +133,7 @@ func (b *bench) startZones(ctx context.Context, dir string) ([]target, error) {
 		}
 		waiting := kvrocks
 		waiting.name, waiting.waits = "kvrocks, WAIT 1", true
-		targets = append(targets, waiting, kvrocks)
+		targets = append(targets, waiting, kvrocks, kvrocks.withoutPipelines())
 	}
 	if targets, err = b.addNodes(ctx, targets, dir, "kvstore, profile dynamo", 3, "cluster.profile=dynamo"); err != nil {
 		return targets, err
@@ -136,17 +141,38 @@ func (b *bench) startZones(ctx context.Context, dir string) ([]target, error) {
 	if targets, err = b.addProfile(ctx, targets, dir); err != nil {
 		return targets, err
 	}
-	return b.addNodes(ctx, targets, dir, "the same on four nodes", 4, "cluster.profile=redis")
+	profile := targets[len(targets)-1]
+	balanced := profile.variant("the same, clients at all nodes")
+	balanced.spread = true
+	return b.addLed(ctx, append(targets, balanced, profile.withoutPipelines()), dir, "profile redis, four nodes", 4)
 }
 
-// applicationTable has a row for each target.
+// variant returns a further target with the same servers.
+func (t target) variant(name string) target {
+	t.name, t.close = name, func() {}
+	return t
+}
+
+func (t target) withoutPipelines() target {
+	t.unpipelined = true
+	return t.variant(t.name + ", no pipelines")
+}
+
+// applicationTable has a row for each target. Its CPU time is that of all rounds: a median would drop those with a flush.
 func applicationTable(c *comparison) *harness.Table {
 	table := &harness.Table{Text: 1}
 	table.Add("three copies", "thousand commands/s (min–max)", "p99 of a pipeline, ms (min–max)", "CPU µs per command")
 	tenths := harness.Digits(1)
 	for i, runs := range c.runs {
 		table.Add(c.targets[i], harness.WithRange(column(runs, opsPerSecond), thousands), harness.WithRange(column(runs, p99), tenths),
-			tenths(harness.Median(column(runs, cpuPerOp))))
+			tenths(mean(column(runs, cpuPerOp))))
 	}
 	return table
+}
+
+func mean(values []float64) (m float64) {
+	for _, v := range values {
+		m += v / float64(len(values))
+	}
+	return m
 }

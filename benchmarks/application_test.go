@@ -57,11 +57,11 @@ func TestPageSizesSpanTheirRange(t *testing.T) {
 
 func TestApplicationIsPublished(t *testing.T) {
 	publishtest.Enter(t, "..", applicationBlock)
-	runs := []measurement{{opsPerSecond: 30_000, p99: 5}, {opsPerSecond: 10_000, p99: 9}, {opsPerSecond: 20_000, p99: 4}}
+	runs := []measurement{{opsPerSecond: 30_000, p99: 5, cpuPerOp: 90}, {opsPerSecond: 10_000, p99: 9}, {opsPerSecond: 20_000, p99: 4}}
 	if err := new(bench).writePages("application", []*comparison{{targets: []string{"a"}, runs: [][]measurement{runs}}}); err != nil {
 		t.Fatal(err)
 	}
-	if got := publishtest.Text(t, applicationBlock); !strings.Contains(got, "| a | 20 (10–30) | 5.0 (4.0–9.0) |") {
+	if got := publishtest.Text(t, applicationBlock); !strings.Contains(got, "| a | 20 (10–30) | 5.0 (4.0–9.0) | 30.0 |") {
 		t.Errorf("the block is\n%s", got)
 	}
 }

@@ -99,7 +99,12 @@ func (b *bench) startPeer(ctx context.Context, name string, start harness.Starte
 
 // addProfile starts three further nodes with the profile redis. The clients use the leader.
 func (b *bench) addProfile(ctx context.Context, targets []target, dir string) ([]target, error) {
-	targets, err := b.addNodes(ctx, targets, dir, "kvstore, profile redis", 3, "cluster.profile=redis")
+	return b.addLed(ctx, targets, dir, "kvstore, profile redis", 3)
+}
+
+// addLed is addProfile for any number of nodes.
+func (b *bench) addLed(ctx context.Context, targets []target, dir, name string, count int) ([]target, error) {
+	targets, err := b.addNodes(ctx, targets, dir, name, count, "cluster.profile=redis")
 	if err != nil {
 		return targets, err
 	}

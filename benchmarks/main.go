@@ -74,6 +74,7 @@ type bench struct {
 	machine       strings.Builder // its description
 	out, progress io.Writer
 	comparisons   []*comparison
+	roundTrip     time.Duration // between the servers of the part application, as measured
 }
 
 func main() { harness.Main("benchmarks", run) }

@@ -213,8 +213,7 @@ func (p program) send(c connection, pipeline, keys int, took []time.Duration) er
 	return nil
 }
 
-// connectAll returns the work of all clients and subscribers. Clients use the target's first server,
-// and subscribers all its nodes in turn.
+// connectAll returns the work of all clients and subscribers. Subscribers use all nodes in turn.
 func (p program) connectAll(ctx context.Context, t target, pipeline, keys int, took []time.Duration) (work []func() error, err error) {
 	if p.before != "" {
 		if _, err := connect(ctx, t.address, p.before, 1); err != nil {
@@ -236,7 +235,11 @@ func (p program) connectAll(ctx context.Context, t target, pipeline, keys int, t
 		})
 	}
 	for own := range slices.Chunk(took, (len(took)-1)/t.connections()+1) {
-		c, err := connect(ctx, t.address, request("SCRIPT", "LOAD", p.script), 1)
+		address := t.address
+		if t.spread {
+			address = t.nodes[len(work)%len(t.nodes)].Client
+		}
+		c, err := connect(ctx, address, request("SCRIPT", "LOAD", p.script), 1)
 		if err != nil {
 			return nil, err
 		}
@@ -254,6 +257,9 @@ func (p program) run(ctx context.Context, t target, w workload, count, keys int)
 	defer cancel()
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
+	if t.unpipelined {
+		w.pipeline = 1
+	}
 	took := make([]time.Duration, max(count/w.pipeline, 1))
 	work, err := p.connectAll(ctx, t, w.pipeline, keys, took)
 	if err != nil {

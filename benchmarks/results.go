@@ -80,6 +80,7 @@ func (b *bench) writePages(part string, comparisons []*comparison) error {
 		rates, costs := resultTables(comparisons)
 		return run.Write(copiesBlock, rates+"\n"+costs)
 	case "application":
+		run.Machine += fmt.Sprintf("; a round trip between servers took %v", b.roundTrip)
 		return run.Write(applicationBlock, applicationTable(comparisons[0]).Markdown())
 	case "jobs":
 		rates, _ := resultTables(comparisons)

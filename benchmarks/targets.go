@@ -21,6 +21,8 @@ type target struct {
 	close   func()
 
 	clients       int  // 0 for the usual number
+	spread        bool // the clients of a program use all nodes in turn
+	unpipelined   bool // they send one command at a time, whatever the workload
 	secure        bool // clients use TLS
 	waits         bool // they follow their writes by awaitReplica
 	defaultValues bool // values have the 3 bytes of redis-benchmark instead of valueSize

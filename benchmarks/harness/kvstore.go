@@ -190,9 +190,22 @@ func parseMetric(text []byte, name string) (float64, error) {
 	return 0, fmt.Errorf("no metric %s", name)
 }
 
-// Leader returns the index of the node that runs all writes in a whole cluster with the profile redis.
+// Leader returns the index of the node that leads most keys.
 func Leader(nodes []*lab.Node) (int, error) {
-	reply, err := Ask(nodes[0].Client, "QUORUM", "KEY", "any")
+	const samples = 64
+	led := make([]int, len(nodes))
+	for key := range samples {
+		i, err := leaderOf(nodes, strconv.Itoa(key))
+		if err != nil {
+			return 0, err
+		}
+		led[i]++
+	}
+	return slices.Index(led, slices.Max(led)), nil
+}
+
+func leaderOf(nodes []*lab.Node, key string) (int, error) {
+	reply, err := Ask(nodes[0].Client, "QUORUM", "KEY", key)
 	if err != nil {
 		return 0, fmt.Errorf("ask for the leader: %w", err)
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -18,8 +19,8 @@ import (
 // CPU is the processor time that processes have used since they started, by process id.
 type CPU map[int]time.Duration
 
-// CPUTime reads the processor time of servers. It excludes their child processes: Redis rewrites
-// its log in one.
+// CPUTime reads the processor time of servers. It includes their child processes that have ended: Redis rewrites its
+// log in one.
 func CPUTime(servers []*lab.Server) (CPU, error) {
 	t := CPU{}
 	for _, s := range servers {
@@ -28,9 +29,20 @@ func CPUTime(servers []*lab.Server) (CPU, error) {
 		if err := unix.ClockGettime(clock, &used); err != nil {
 			return nil, fmt.Errorf("read the processor time of %s: %w; see %s", s.Name, err, s.Log())
 		}
-		t[s.Pid()] = time.Duration(used.Nano())
+		t[s.Pid()] = time.Duration(used.Nano()) + childrenTime(string(contents(fmt.Sprintf("/proc/%d/stat", s.Pid()))))
 	}
 	return t, nil
+}
+
+// childrenTime returns cutime and cstime of a line of proc_pid_stat(5).
+func childrenTime(stat string) (sum time.Duration) {
+	const cutime, tick = 13, 10 * time.Millisecond // the index behind the name
+	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
+	for i := cutime; i < min(cutime+2, len(fields)); i++ {
+		ticks, _ := strconv.Atoi(fields[i]) // the kernel writes numbers
+		sum += time.Duration(ticks) * tick
+	}
+	return sum
 }
 
 // Since returns the time that the processes of t have used since before. The time of a process that
