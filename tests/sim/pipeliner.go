@@ -159,7 +159,7 @@ func (c *pipeliner) draw() (pipeline [][]string) {
 		}
 		patterns := c.w.c.Writing
 		if patterns == nil {
-			patterns = writePatterns
+			patterns = c.w.c.writePatterns()
 		}
 		if c.rand.IntN(3) == 0 {
 			patterns = readPatterns

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,6 +29,14 @@ var (
 		"ttl K", "pttl K", "expiretime K", "pexpiretime K", "mget K", "mget K L K",
 	}
 )
+
+// writePatterns leaves out the commands of this release if the run upgrades a cluster, which refuses them at first.
+func (c *Config) writePatterns() []string {
+	if len(c.Earlier) == 0 {
+		return writePatterns
+	}
+	return slices.DeleteFunc(slices.Clone(writePatterns), func(p string) bool { return strings.HasPrefix(p, "increx ") })
+}
 
 // typePatterns has the patterns of each type. The first creates a key, and the second a large one.
 // Commands that pick at random ask for all elements, so that their replies are certain.
