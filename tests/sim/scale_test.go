@@ -33,7 +33,15 @@ func runAtScale(t *testing.T, further int, change func(c *Config), act func(s *s
 		for _, m := range s.machines[:n] {
 			m.start()
 		}
-		if s.formed = s.await(5*time.Minute, "the ring to form", s.whole); s.formed {
+		looked := began
+		isWhole := func() bool { // a look after each event would be most of the work
+			if time.Since(looked) < time.Millisecond {
+				return false
+			}
+			looked = time.Now()
+			return s.whole()
+		}
+		if s.formed = s.await(5*time.Minute, "the ring to form", isWhole); s.formed {
 			t.Logf("%d machines form a ring in %v, with %d changes", n, time.Since(began), s.newest.Epoch)
 			act(s)
 		}
