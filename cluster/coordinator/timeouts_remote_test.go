@@ -162,6 +162,11 @@ func TestRecoveryHasItsTimeAfterASlowMerge(t *testing.T) {
 	commitOnASlowDisk(t, errors.New("a read fails"), 1)
 }
 
+// endMarks makes the runs at a load their keys again, as after writes of other keys in their stripes.
+func (s *txnScene) endMarks() {
+	_ = s.a.node.Options.Replica.Abandon(1, 0, func() error { return nil }) // it returns that nil
+}
+
 // commitOnASlowDisk lets the keys of a transaction leave the cache after its vote. Reading them takes longer than a
 // timeout.
 func commitOnASlowDisk(t *testing.T, firstRead error, want uint64) {
@@ -170,6 +175,7 @@ func commitOnASlowDisk(t *testing.T, firstRead error, want uint64) {
 		s.flow()
 		r := s.run(s.a, "incr A1; incr A2")
 		s.holdFor(deadline.Every, anyMessage, func() {}) // the vote is stored and sent
+		s.endMarks()
 		release := s.a.hangDisk()
 		s.a.store.mu.Lock()
 		s.a.store.nextTryErr = firstRead
@@ -200,6 +206,7 @@ func TestTombstoneThatGoesAfterTheVoteNeedsNoRecovery(t *testing.T) {
 			maps.DeleteFunc(s.a.store.records, func(k string, _ []byte) bool { return strings.Contains(k, s.tags.Replace("A1")) })
 			removed := before - len(s.a.store.records)
 			s.a.store.mu.Unlock()
+			s.endMarks()
 			s.expect(r, want[0]+"2,")
 			s.expect(s.run(s.a, write), want[1])
 			if recoveries := s.a.node.Metrics.JournalRecoveries.Load(); recoveries > 0 || removed != 1 {
