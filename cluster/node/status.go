@@ -57,6 +57,19 @@ func (n *Node) Self() ring.Member { return n.member.Self() }
 // NameOf returns a member's name, its id when it has none.
 func (n *Node) NameOf(id ring.NodeID) string { return n.ring.Name(id) }
 
+// electedLeader returns the leader of a key, or 0 unless it is this node or one that this node hears.
+func (n *Node) electedLeader(t ring.Token) ring.NodeID {
+	v := n.state.View()
+	if v == nil || !n.state.HasElections() {
+		return 0
+	}
+	p := v.Ring.PartitionOf(t)
+	if id := n.state.Leaders.Leader(p); id == v.Self && v.Stores(p) || n.state.Followed(v, p) >= 0 {
+		return id
+	}
+	return 0
+}
+
 // KeyInfo says where a key lives. Besides the replicas it names the fallbacks that act for them, or
 // that keep a hint of the key. It asks the nodes that can be reached for their hints.
 func (n *Node) KeyInfo(ctx context.Context, db uint8, key []byte) (KeyInfo, error) {
@@ -69,12 +82,13 @@ func (n *Node) KeyInfo(ctx context.Context, db uint8, key []byte) (KeyInfo, erro
 	info := KeyInfo{Slot: int(t.Slot()), Partition: int(p), Epoch: r.Epoch}
 	hints := n.handoff.CountOf(ctx, r, db, key)
 	var away []string // replicas that have no fallback yet
-	primary := false
+	primary, leader := false, n.electedLeader(t)
 	for _, id := range r.Replicas(p) {
 		row := n.replicaInfo(r, id, hints[id])
 		row.Role = "replica"
 		isApart := r.AreApart(n.id.Node, id) && n.state.Defaults().W.IsNearby()
-		if !primary && !isApart && row.State == gossip.Alive.String() {
+		mayLead := !isApart && (leader == 0 || leader == id)
+		if !primary && mayLead && row.State == gossip.Alive.String() {
 			row.Role, primary = "primary", true
 		}
 		if id != n.id.Node && !n.rpc.Connected(id) {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -172,7 +173,8 @@ func TestShortStallsCostNoElectionAndNoError(t *testing.T) {
 }
 
 func TestStallOfAMajorityCostsNoError(t *testing.T) {
-	inElectorates(t, func(e *electorate, _ *machine) {
+	inElectorates(t, func(e *electorate, leader *machine) {
+		leader.up().SetTimeouts(600*time.Millisecond, time.Second) // a longer timeout must not end reads sooner
 		e.serveBut(nil)
 		for _, pair := range [][]int{e.preferenceList("a")[1:3], e.preferenceList("a")[:2]} {
 			e.stall(pair[0], 1200*time.Millisecond)
@@ -192,6 +194,9 @@ func TestRestartCostsTwoElections(t *testing.T) {
 				leader.start()
 				e.runFor(8 * time.Second)
 				e.expectElections(1, leader)
+				if names := e.listen(leader.index).do("quorum key a").Raw; bytes.Index(names, []byte("\nprimary\r")) < bytes.Index(names, []byte("\nreplica\r")) {
+					e.t.Errorf("QUORUM KEY does not name the stand-in: %q", names)
+				}
 				e.runFor(28 * time.Second)
 				e.expectElections(1, leader)
 				e.expectGap(150 * time.Millisecond)
