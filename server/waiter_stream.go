@@ -62,6 +62,7 @@ func (w *waiter) streamAnswered() bool {
 	} else if r.Op == op.Transaction {
 		reply = command.SplitOutput(reply).Reply
 	}
+	hasTakenNothing := !w.cmd.Writes() || message.TraitsOf(r.Err).MayWaitOn()
 	switch failed := reply[0] == '-'; {
 	case w.state == waiterLooking && waits:
 		if !failed && w.Read.HasNews(reply) {
@@ -70,7 +71,7 @@ func (w *waiter) streamAnswered() bool {
 	case w.state == waiterLooking && !failed:
 		isQuiet := w.Read.Resolve(w.key, reply)
 		w.hasNews = w.hasNews || !isQuiet
-	case command.IsNull(reply) && w.Read.Blocks, failed && waits && (!w.cmd.Writes() || message.TraitsOf(r.Err).MayWaitOn()):
+	case command.IsNull(reply) && w.Read.Blocks, failed && waits && hasTakenNothing:
 		w.endPass()
 		return false
 	default:

@@ -103,7 +103,8 @@ func (c *Repeater) Take(f Failure) bool {
 // hasNeighbours reports whether other writes of a pipeline to the same key are under way. A repeat could change their
 // order. After false, later ones wait for this one.
 func hasNeighbours(r *op.Request) bool {
-	return r.Op.Write && r.Op != op.Transaction && (r.Track.Leave() || r.Blocked())
+	writesOneKey := r.Op.Write && r.Op != op.Transaction
+	return writesOneKey && (r.Track.Leave() || r.Blocked())
 }
 
 // newRepetition leaves a request the rest of its timeout. Its first attempt has had reasons for any time beyond that.

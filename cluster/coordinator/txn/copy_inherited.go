@@ -21,7 +21,8 @@ func (k *workingCopy) needsProbe(present vclock.Term) bool {
 		return o.Term > present
 	}
 	isDecided := k.isProbed() && k.isAgreed() || k.p.c.node.IsDecided(k.key.Token, o)
-	return !isDecided || (k.mustCarry || o.Paged()) && !k.mayKeep(o) // most steps on other records have an effect
+	mayNeedCarry := k.mustCarry || o.Paged() // most steps on other records have an effect
+	return !isDecided || mayNeedCarry && !k.mayKeep(o)
 }
 
 // readsInherited reports whether the steps rely on a record of an earlier term. The only replica has no rival.

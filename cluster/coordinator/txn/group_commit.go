@@ -163,7 +163,8 @@ func (c *Coordinator) nextRun(g *groupCommit, last *sharedProgram) *sharedProgra
 	for keys, size := 0, 0; n < min(len(g.waiting), vary.Grouped.Or(maxGrouped)); n++ {
 		m := g.waiting[n]
 		size += m.own.job.Size()
-		if isFull := n > 0 && size > p.maxBytes; isFull || keys > maxGroupedKeys || !p.fits(m.own.job) {
+		isFull := size > p.maxBytes || keys > maxGroupedKeys
+		if n > 0 && isFull || !p.fits(m.own.job) {
 			break
 		}
 		keys += len(m.ties)
