@@ -120,6 +120,9 @@ func (w watched) Sample() console.Sample {
 		Delivered: map[string]uint64{}, ClockSkew: n.ClockSkew(), Strained: n.Strained(), SlowDisk: n.SlowDisk(),
 	}
 	s.Total.Transactions, s.Total.SpreadScripts, s.ToPrefer = m.Transactions.Load(), m.SpreadScripts.Load(), toPrefer(n.Ring())
+	if r := n.Ring(); r != nil {
+		s.Total.Elections, s.RingPartitions = n.Terms().Begun.Load(), r.Q
+	}
 	_, levels := n.Replication()
 	s.Mode, s.Settings = levels.Mode.String(), w.live.Config().Shared()
 	s.Outdated = w.differences()

@@ -51,6 +51,7 @@ var (
 	diskSlow      = Condition{"DiskSlow", Warning, "A disk is slow", "failures.md#a-disk-is-slow"}
 	damage        = Condition{"Damage", Warning, "Data is damaged", "failures.md#a-bit-flips"}
 	jobFailing    = Condition{"JobFailing", Warning, "A background job keeps failing", "failures.md#a-background-job-keeps-failing"}
+	manyElections = Condition{"ManyElections", Warning, "Leaders change often", "failures.md#leaders-change-often"}
 	hintsDropped  = Condition{"HintsDropped", Warning, "Hints are dropped", "failures.md#hints-pile-up"}
 	modesDiffer   = Condition{"ModesDiffer", Warning, "Nodes have different modes", "failures.md#nodes-have-different-modes"}
 	settingsVary  = Condition{"SettingsDiffer", Warning, "Nodes have different settings", "failures.md#nodes-have-different-settings"}
@@ -66,7 +67,7 @@ var (
 // Conditions returns all conditions, the most severe first.
 func Conditions() []Condition {
 	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, noSpareNode, fewReplicas, nodeIll, nodeSuspect, nodeSilent, linkCut,
-		dcBehind, timeouts, overloaded, memoryShort, keysOnDisk, strained, diskLow, diskSlow, damage, jobFailing, hintsDropped, modesDiffer, settingsVary, fewPartitions, rackCrowded, backupOld, expiring,
+		dcBehind, timeouts, overloaded, memoryShort, keysOnDisk, strained, diskLow, diskSlow, damage, jobFailing, manyElections, hintsDropped, modesDiffer, settingsVary, fewPartitions, rackCrowded, backupOld, expiring,
 		hintsWaiting, clientsWait, scriptsWait}
 }
 
@@ -156,11 +157,16 @@ func nodeFindings(name string, s *Sample, before Counters) (f findings) {
 		}
 		f.addIf(waited >= muchWaiting, clientsWait, "clients of %s waited for %s, %.0f s in all in the last minute%s", name, w.For, waited.Seconds(), cause)
 	}
+	elections := s.Total.Elections - before.Elections
+	f.addIf(elections > usualElections*uint64(s.RingPartitions), manyElections, "%s has won %d elections in the last minute", name, elections)
 	all, spread := s.Total.Transactions-before.Transactions, s.Total.SpreadScripts-before.SpreadScripts
 	f.addIf(s.ToPrefer != "" && spread >= manyScripts && 2*spread > all, scriptsWait,
 		"%s ran %d scripts with keys of other primaries in the last minute; they are faster after: kvstore cluster prefer %s", name, spread, s.ToPrefer)
 	return f
 }
+
+// usualElections is more for each partition than restarts and changes of the ring take.
+const usualElections = 6
 
 // muchWaiting is the sum of the waits in a minute from which a node counts as busy. A short burst has less.
 const muchWaiting = 30 * time.Second

@@ -54,6 +54,8 @@ type Sample struct {
 	LostRanges             int      // that wait for a repair
 	LevelsOverMemory       float64  // see storage.Metrics
 	FailingJobs            []string // each with its error
+
+	RingPartitions int
 }
 
 // Counters count from the start of a node.
@@ -61,6 +63,7 @@ type Counters struct {
 	Reads, Writes, NoQuorum, Timeouts, Overloaded, Damage, HintsDropped uint64
 	Transactions, SpreadScripts                                         uint64   // all, and the scripts with keys of other primaries
 	Waited                                                              []Waited // always in the same order
+	Elections                                                           uint64   // that the node has won
 	DiskDelays                                                          uint64   // writes that have waited for flushes or compactions
 	Latency                                                             []int64  // see Figures.Latency
 }

@@ -226,3 +226,12 @@ func TestSlowCommandsComeByTheirRunTimes(t *testing.T) {
 	ranked := RankSlow(all)
 	equal(t, []string{ranked[0].Command, ranked[1].Command, ranked[MaxSlow-1].Command}, "cause", "victim 19", "victim 11")
 }
+
+func TestManyElectionsAreAProblem(t *testing.T) {
+	for partitions, want := range map[int]bool{1: true, 8: false} {
+		s := &Sample{Total: Counters{Elections: 120}, RingPartitions: partitions}
+		if found := nodeFindings("b", s, Counters{Elections: 100}); found.has(manyElections) != want {
+			t.Errorf("%d partitions: %v", partitions, found)
+		}
+	}
+}
