@@ -39,9 +39,10 @@ var longFiles = map[string]int{}
 
 // packageVariables lists package variables that change after their declaration, with the reason.
 var packageVariables = map[string]string{
-	"storage/budget.process": "the budget is that of the one heap of the process",
-	"docs.pages":             "the compiler embeds its files",
-	"server/console.page":    "the compiler embeds its files",
+	"storage/budget.process":  "the budget is that of the one heap of the process",
+	"storage/recycle.classes": "its buffers lie on that heap, and hold no state",
+	"docs.pages":              "the compiler embeds its files",
+	"server/console.page":     "the compiler embeds its files",
 }
 
 // source is a Go file of the module.
