@@ -31,6 +31,9 @@ func (m *Member) adopt(r *ring.Ring) error {
 			return err
 		}
 		m.recent.Add(r)
+		if before == nil {
+			m.o.Reach.Joined()
+		}
 		if err := m.data.Follow(before, r); err != nil {
 			return err
 		}

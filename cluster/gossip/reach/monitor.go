@@ -6,7 +6,7 @@
 //
 // A node is known to be away when gossip or the tracker says that it is dead. So is a node that
 // does not answer a dial which began after its connection was lost. A missing connection proves
-// nothing: after a start, and after a pause of this process, no node is connected.
+// nothing: after a start, a join or a pause of this process, no node is connected.
 //
 // A pause of this process makes all earlier observations void. So does a time without any
 // connection: this node was cut off itself then, and cannot tell which others were.
@@ -236,6 +236,13 @@ func (m *Monitor) Refuses(id ring.NodeID) {
 	m.peers[id] = p
 	m.mu.Unlock()
 	m.Update(id)
+}
+
+// Joined notes that this node gets its first ring. It has dialed nobody so far, however long it has waited.
+func (m *Monitor) Joined() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.forget(time.Now(), true)
 }
 
 // forget makes nodes that count as away Unknown again, and has them dialed. With all, findings that

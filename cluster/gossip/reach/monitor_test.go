@@ -137,6 +137,13 @@ func TestReach(t *testing.T) {
 			c.pauses++
 			m.noticePause(now)
 		}, quorum.Unknown},
+		{"this node has waited long for its ring", func(m *Monitor, _ *told, now time.Time) {
+			m.blind = now.Add(-time.Hour)
+			m.Away(it, now)
+			m.Joined()
+			m.endUnknown(it, now)
+			m.endUnknown(it, now.Add(2*lossUnknown))
+		}, quorum.Unknown},
 		{"this node had no connection, and has one now", func(m *Monitor, c *told, now time.Time) {
 			m.Away(it, now)
 			up(m, c, other)
