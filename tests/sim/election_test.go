@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"kvstore/cluster/ring"
+	calls "kvstore/cluster/rpc/call"
 
 	"github.com/tidwall/redcon"
 )
@@ -264,5 +266,33 @@ func TestLeadersFollowANewRing(t *testing.T) {
 		if leaders := e.machines[0].up().Leaders(); len(e.newest.Members) == e.c.Members || !maps.Equal(leaders, firsts) {
 			e.t.Errorf("%d members have the leaders %v, and the first replicas %v", len(e.newest.Members), leaders, firsts)
 		}
+	})
+}
+
+// A node that is no replica asks the first one. That passes the write on to its stand-in, which just then hands back.
+func TestWriteCrossesATransfer(t *testing.T) {
+	inElectorates(t, func(e *electorate, leader *machine) {
+		replicas, asked := e.preferenceList("a"), leader.index
+		for m := range e.c.Members {
+			if !slices.Contains(replicas, m) {
+				asked = m
+			}
+		}
+		leader.kill()
+		e.listen(replicas[1]).do("set a 1")
+		leader.start()
+		e.runFor(25 * time.Second)
+		e.net.SlowLink(leader.index, replicas[1], 40*time.Millisecond)
+		e.sent()
+		claim, before := fmt.Sprintf("call %d.0", calls.Election), e.sumOfTerms()
+		for end := time.Now().Add(10 * time.Second); e.sent().byClass[claim] == 0 && time.Now().Before(end); {
+			e.runFor(10 * time.Millisecond)
+		}
+		began := time.Now()
+		if reply := e.listen(asked).do("incr a"); reply.Int() != 2 || e.sumOfTerms() == before {
+			e.t.Errorf("%q after %d elections, want 2 after a transfer", reply.Raw, e.sumOfTerms()-before)
+		}
+		e.longest = time.Since(began)
+		e.expectGap(300 * time.Millisecond)
 	})
 }

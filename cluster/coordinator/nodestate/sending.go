@@ -102,11 +102,6 @@ func (n *Node) HasPeerPausedSince(uptime int64) bool {
 	return n.hasPeerStoodSince(uptime) || slices.ContainsFunc(n.View().Peers, isSuspect)
 }
 
-// HasAnyPausedSince is HasPeerPausedSince for this process too.
-func (n *Node) HasAnyPausedSince(uptime int64) bool {
-	return n.Owner.RanFor(time.Now()) < n.Uptime()-time.Duration(uptime) || n.HasPeerPausedSince(uptime)
-}
-
 func (n *Node) hasPeerStoodSince(uptime int64) bool {
 	v := n.View()
 	standsStill := func(p *quorum.Peer) bool {

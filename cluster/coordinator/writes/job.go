@@ -37,20 +37,21 @@ type Job struct {
 
 // jobState is the state of a job that is not reused.
 type jobState struct {
-	req       *op.Request   // of a client of this node, or nil
-	home      *replica.Key  // of a keyless transaction, else nil; see SetHome
-	signs     *progress.Run // of a forwarded write with a long run, else nil; see write_long.go
-	refused   uint64        // members whose disks have refused the job before; see MemberAt
-	isLong    bool          // it has had a run that may block
-	patient   bool          // the node that has forwarded it waits while the backlog of this one moves
-	depends   bool          // the reply or the effect depends on the value
-	undecided bool          // it is not known yet which nodes can acknowledge
-	repeats   bool          // the key was written lately
-	isShared  bool          // it stands for the transactions of a group; see ForGroup
-	single    bool          // no batch takes the job
-	wrote     bool          // a run before this one is stored, here and maybe elsewhere
-	holds     bool          // later jobs of the key wait for this one; see queues
-	replySent bool          // with an object, unless To.OriginPos is -1
+	req        *op.Request   // of a client of this node, or nil
+	home       *replica.Key  // of a keyless transaction, else nil; see SetHome
+	signs      *progress.Run // of a forwarded write with a long run, else nil; see write_long.go
+	refused    uint64        // members whose disks have refused the job before; see MemberAt
+	isLong     bool          // it has had a run that may block
+	patient    bool          // the node that has forwarded it waits while the backlog of this one moves
+	isPassedOn bool          // that node holds the key meanwhile; see writeOp.delegate
+	depends    bool          // the reply or the effect depends on the value
+	undecided  bool          // it is not known yet which nodes can acknowledge
+	repeats    bool          // the key was written lately
+	isShared   bool          // it stands for the transactions of a group; see ForGroup
+	single     bool          // no batch takes the job
+	wrote      bool          // a run before this one is stored, here and maybe elsewhere
+	holds      bool          // later jobs of the key wait for this one; see queues
+	replySent  bool          // with an object, unless To.OriginPos is -1
 }
 
 // getJob returns the job of a client's command.

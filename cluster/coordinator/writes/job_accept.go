@@ -29,7 +29,7 @@ func (c *Coordinator) Accept(v *quorum.View, from ring.NodeID, m *wire.Message) 
 	sending, age := c.node.SendingOf(c.node.PeerIn(v, from), m, now, deadline.SizeTime(inflight.SizeOf(m.Key, m.Args), len(m.Args)))
 	j.Cmd.Proto, j.Cmd.Kept, j.Cmd.Began, j.To.Deadline = m.Proto, m.Lasting, now, c.node.Deadline(now, m.Timeout-age)
 	j.To.Origin, j.To.OriginID, j.Sending, j.Cmd.Attempt = from, m.ID, sending, lineage.ReadAttempt(m.Lineage)
-	j.patient = m.Flags&wire.Patient != 0
+	j.patient, j.isPassedOn = m.Flags&wire.Patient != 0, m.Flags&wire.Delegated != 0
 	c.node.NoteForwarded(v, j.To.Partition)
 	j.ExcuseBacklog(now)
 	if status, text := j.accept(m); status != wire.OK {

@@ -60,7 +60,7 @@ func (c *Coordinator) retry(w Lost, v *quorum.View, d *deadline.Deadline, err er
 	if w.Refusal == nil && c.repeat(w.Request, w.Key, w.Args, v, err) {
 		return nil
 	}
-	if w.Name.IsSet() && (w.Refusal != nil || c.needsInquiry(&w, d, err)) {
+	if w.Name.IsSet() && (w.Refusal != nil || needsInquiry(&w, d, err)) {
 		isKeyless := w.Key == nil
 		_, w.Key, w.Args = inflight.Keep(nil, w.Key, slices.Clone(w.Args))
 		if w.Home.Name, w.Reply = bytes.Clone(w.Home.Name), append([]byte(nil), w.Reply...); isKeyless {
@@ -92,10 +92,9 @@ func (c *Coordinator) noteRefused(w *Lost, err error) {
 	}
 }
 
-// needsInquiry reports whether the failure of a node has left a write in doubt. A write that has used up its time
-// without a pause of any node gets no inquiry, because that would add work to a cluster that has too much. In the default
-// mode, a timeout may also say that a concurrent write has won.
-func (c *Coordinator) needsInquiry(w *Lost, d *deadline.Deadline, err error) bool {
+// needsInquiry reports whether a write is in doubt, and its client would wait for the truth. In the default mode, a
+// timeout may also say that a concurrent write has won.
+func needsInquiry(w *Lost, d *deadline.Deadline, err error) bool {
 	r, isStrict := w.Request, w.Levels.Mode == op.Strict
 	switch {
 	case !message.TraitsOf(err).Has(message.InDoubt), !isStrict && err != message.ErrLost:
@@ -105,7 +104,7 @@ func (c *Coordinator) needsInquiry(w *Lost, d *deadline.Deadline, err error) boo
 	case r.Levels.Timeout != 0:
 		return false
 	}
-	return r.Op == op.Transaction || isStrict && c.node.HasAnyPausedSince(r.Submitted)
+	return r.Op == op.Transaction || isStrict
 }
 
 // retry is Coordinator.retry for the job of a client of this node.

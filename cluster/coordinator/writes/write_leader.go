@@ -46,8 +46,14 @@ func (w *writeOp) whyNotWait() error {
 
 // follow passes the write on, and holds its key meanwhile. If it were turned away, the next write of its pipeline
 // could find this node elected, and overtake it.
+//
+// A write is passed on once. Its sender holds the key then, and may be the next leader.
 func (clientWrite) follow(w *writeOp, leader int) {
 	w.c.node.Redirect(w.To.Partition, w.To.Origin)
+	if w.isPassedOn {
+		w.enter(w.end(op.ErrChanging))
+		return
+	}
 	w.delegate(leader)
 }
 
