@@ -188,6 +188,7 @@ func (k *Keeper) Run(ctx context.Context) {
 // round collects the actions of some steps, so that partitions share their calls.
 type round struct {
 	facts     Facts
+	ofStep    Facts // memory for those of one partition
 	messages  map[ring.NodeID][]Message
 	campaigns map[ring.Partition]vclock.Term
 	resumed   []uint64
@@ -253,10 +254,11 @@ func (k *Keeper) enqueue(w waiter, r *round) {
 
 func (s *partition) hasWaiters() bool { return len(s.wanting)+len(s.awaiting) > 0 }
 
-func (k *Keeper) step(p ring.Partition, e Event, r *round) Facts {
-	s, f := &k.partitions[p], k.host.FactsOf(p, r.facts)
+func (k *Keeper) step(p ring.Partition, e Event, r *round) *Facts {
+	r.ofStep = k.host.FactsOf(p, r.facts)
+	s, f := &k.partitions[p], &r.ofStep
 	f.IsWanted = f.Now.Before(s.wantedUntil)
-	a := s.Step(&f, e)
+	a := s.Step(f, e)
 	if s.Admits() != f.Admits {
 		k.host.Admit(p, s.Admits(), s.Term != 0 && f.VotedFor != f.Self)
 	}
@@ -287,13 +289,13 @@ func (k *Keeper) tend(p ring.Partition, r *round) {
 	}
 	f := k.step(p, e, r)
 	isDue := !f.Now.Before(s.resumeAt)
-	if isServed := s.IsServed(&f); isServed || isDue {
+	if isServed := s.IsServed(f); isServed || isDue {
 		r.resumed, s.wanting = append(r.resumed, s.wanting...), nil
 		if isServed {
 			s.wantedUntil = time.Time{}
 		}
 	}
-	if isDue || s.leaderContact(&f) != Silent {
+	if isDue || s.leaderContact(f) != Silent {
 		r.resumed, s.awaiting = append(r.resumed, s.awaiting...), nil
 	}
 	if !s.hasWaiters() && s.Role != Transferring {
