@@ -43,6 +43,8 @@ type Request struct {
 	// Lasting says that the memory of Key and Args is never reused, so that they need not be
 	// copied.
 	Lasting bool
+	// TradesOut says that only Out refers to its memory. The cluster may keep that, and spare the reply a copy.
+	TradesOut bool
 	// Paged says that the owner reads More.
 	Paged bool
 	// Repeats is Op.Repeats for a transaction. It writes all its keys, which have one slot.

@@ -35,7 +35,7 @@ type branch struct {
 	keys       []*workingCopy
 	partitions []*partitionWrite
 
-	ofSteps []*workingCopy // memory for runLocked
+	ofSteps []*workingCopy // of the steps that are running
 
 	mu      sync.Mutex
 	waiting int   // guarded by mu: writes that the commit waits for
@@ -192,13 +192,14 @@ func (b *branch) runClaimed(steps []*op.Step, tags []stepTag) error {
 			b.now = now
 		}
 	}
-	b.replied = 0
+	b.replied, b.ofSteps = 0, b.ofSteps[:0]
 	var unprepared []*workingCopy
 	for _, s := range steps {
 		k, err := b.copyOf(s)
 		if err != nil {
 			return err
 		}
+		b.ofSteps = append(b.ofSteps, k)
 		k.mayEdit = k.mayEdit || s.Op.Write && s.Op.Elements
 		if k.mayWrite = k.mayWrite || s.Op.Write; k.probed {
 			continue
@@ -219,7 +220,7 @@ func (b *branch) runClaimed(steps []*op.Step, tags []stepTag) error {
 		if tags != nil {
 			b.takeTag(tags[i])
 		}
-		k, _ := b.copyOf(s)
+		k := b.ofSteps[i]
 		err := k.run(s)
 		if err == errUnprepared {
 			if err = b.prepare([]*workingCopy{k}); err == nil {
@@ -264,8 +265,8 @@ func (b *branch) copyOf(s *op.Step) (*workingCopy, error) {
 	k.begin(p, replica.Key{Token: token, DB: s.DB, Name: s.Key})
 	k.elements, p.keys = s.Op.Elements, append(p.keys, k)
 	if len(b.keys) > vary.ListedKeys.Or(inflight.FewKeys) {
-		if b.index == nil {
-			b.index = make(map[message.KeyName]*workingCopy)
+		if usual := cap(b.keys); b.index == nil {
+			b.index = make(map[message.KeyName]*workingCopy, usual)
 		}
 		for _, k := range b.keys[len(b.index):] {
 			b.index[message.KeyName{DB: k.key.DB, Name: string(k.key.Name)}] = k

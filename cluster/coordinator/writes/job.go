@@ -190,8 +190,11 @@ func (j *Job) answer(err error) {
 			}
 		}
 		c.node.Metrics.Count(err)
-		r.Err = err
-		r.Out = pieces.Append(r.Out[:0], j.call.Out)
+		if r.Err = err; r.TradesOut {
+			r.Out, j.call.Out = j.call.Out, r.Out
+		} else {
+			r.Out = pieces.Append(r.Out[:0], j.call.Out)
+		}
 		j.Release()
 		r.Track.End()
 		r.Owner.Complete(r)
