@@ -228,7 +228,7 @@ const maxTryGetBlock = 256 << 10
 
 // maxResident is the maximum length, stored and decoded, of a block that TryGet reads from the page
 // cache. That takes some ten microseconds.
-const maxResident = 32 << 10
+const maxResident = 64 << 10
 
 // readBlock reads a block from the file into memory of the cache, or of the Go heap if c is nil.
 // With residentOnly it returns errNotReady if the block is not in the page cache.

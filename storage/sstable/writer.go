@@ -228,10 +228,13 @@ func (w *Writer) writeRanges() handle {
 	return w.seal(b.finish(w.out))
 }
 
+// largeRecord is the size above which a lookup of an absent key must not read a block of one record.
+const largeRecord = 32 << 10
+
 // finishData finishes the open data block.
 func (w *Writer) finishData() {
 	start := len(w.out)
-	w.isSole = len(w.data.rows) == 1 && w.data.size() > maxResident
+	w.isSole = len(w.data.rows) == 1 && w.data.size() > largeRecord
 	out := w.data.finish(w.out)
 	if w.options.Cache != nil {
 		w.options.Cache.Put(w.options.FileNum, w.offset, out[start:])
