@@ -29,7 +29,7 @@ func (c *Coordinator) readHere(v *quorum.View, partition ring.Partition, r *op.R
 // not wait, and does not complete the request.
 func (c *Coordinator) Preview(v *quorum.View, r *op.Request) {
 	key := replica.Key{Token: ring.TokenOf(r.DB, r.Key), DB: r.DB, Name: r.Key}
-	if p := v.Ring.PartitionOf(key.Token); v.Local[p] < 0 || !c.runHere(v, p, r, key, r.Args, time.Time{}) {
+	if p := v.Ring.PartitionOf(key.Token); v.Local[p] < 0 || !c.runOnCopy(v, p, r, key, r.Args, time.Time{}) {
 		r.Out = r.Out[:0]
 	}
 }
@@ -46,9 +46,12 @@ func (c *Coordinator) mayGlance(lead ring.Partition, g op.Glance) bool {
 // runHere runs a read on the local copy, if memory has it and no other copy can be better. It leaves the reply in r.
 // at is the time of the read, zero for now.
 func (c *Coordinator) runHere(v *quorum.View, partition ring.Partition, r *op.Request, key replica.Key, args [][]byte, at time.Time) bool {
-	if judge.Judge(judge.BeforeLoad(c.node, v, key.Token), judge.Linearizable) != judge.Answers {
-		return false
-	}
+	isBest := judge.Judge(judge.BeforeLoad(c.node, v, key.Token), judge.Linearizable) == judge.Answers
+	return isBest && c.runOnCopy(v, partition, r, key, args, at)
+}
+
+// runOnCopy is runHere for a copy that may be behind.
+func (c *Coordinator) runOnCopy(v *quorum.View, partition ring.Partition, r *op.Request, key replica.Key, args [][]byte, at time.Time) bool {
 	s, ready, err := c.node.Options.Replica.TryRead(key)
 	ready = ready || r.Op.Outline && c.node.Options.Replica.TryOutline(s, key)
 	if !ready && r.Sight != nil {

@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/recycle"
 )
 
 // message returns the message that brings the object to other nodes. It asks for no acknowledgement
@@ -102,7 +103,9 @@ func (r *Replication) AddReply(lists []ReplyList, node ring.NodeID, request uint
 	lists, l := r.listOf(lists, node)
 	if l != nil {
 		if size := len(reply) + 2*binary.MaxVarintLen64; size > cap(l.Body)-len(l.Body) {
-			l.Body = slices.Grow(l.Body, size+len(l.Body)) // append would copy a long list many times
+			shorter := l.Body
+			l.Body = recycle.Grow(shorter, size+len(shorter)) // append would copy a long list many times
+			recycle.Release(shorter)
 		}
 		l.Body = message.AppendString(binary.AppendUvarint(l.Body, request), reply)
 	}
