@@ -50,7 +50,7 @@ func (in *Introduction) Greet(ring.NodeID) (request []byte, finish func(context.
 	if r == nil || !k.loaded() || k.checkSize(r) != nil {
 		return nil, nil
 	}
-	met := in.contactsBy(r)[0]
+	met := in.newNodeBy(r)
 	return withDoublings(r, k.appendKnown([]byte{opKnown}, met.ps)), func(_ context.Context, answer []byte) error {
 		if err := k.checkSize(r); err != nil {
 			return err
@@ -91,42 +91,39 @@ func (in *Introduction) Run(ctx context.Context) error {
 	return in.k.checkSize(r)
 }
 
-// contactsBy returns the nodes to ask. The first is the new node, with all partitions that it or
-// this node has. Then follow the other connected nodes, with the partitions that they share with it.
-func (in *Introduction) contactsBy(r *ring.Ring) (all []*contact) {
-	self := in.k.o.Self
-	contactOf := func(id ring.NodeID) *contact {
-		a := in.contacts[id]
-		if a == nil {
-			a = &contact{id: id, knows: make(map[ring.Partition]hlc.Timestamp)}
-			in.contacts[id] = a
-		}
-		if !slices.Contains(all, a) {
-			a.ps, all = nil, append(all, a)
-		}
-		return a
-	}
-	met := contactOf(in.id)
-	for n := range ring.Partition(r.Q) {
-		theirs := concerns(r, n, in.id)
-		if theirs || concerns(r, n, self) {
-			met.ps = append(met.ps, n)
-		}
-		if !theirs {
-			continue
-		}
-		holders := r.Replicas(n)
-		if _, partner, ok := r.Partner(n); ok {
-			holders = append(slices.Clip(holders), partner)
-		}
-		for _, other := range holders {
-			if other != in.id && other != self && in.k.o.Peers.Connected(other) {
-				a := contactOf(other)
-				a.ps = append(a.ps, n)
+// contactsBy returns the nodes to ask. The first is the new node. Then follow the other connected nodes, with the
+// partitions that they share with it.
+func (in *Introduction) contactsBy(r *ring.Ring) []*contact {
+	all := []*contact{in.newNodeBy(r)}
+	for _, p := range in.k.partitionsOf(r, in.id) {
+		for _, other := range writersOf(r, p) {
+			if other == in.id || other == in.k.o.Self || !in.k.o.Peers.Connected(other) {
+				continue
 			}
+			a := in.contactOf(other)
+			if !slices.Contains(all, a) {
+				a.ps, all = nil, append(all, a)
+			}
+			a.ps = append(a.ps, p)
 		}
 	}
 	return all
+}
+
+// newNodeBy returns the new node, with all partitions that it or this node has.
+func (in *Introduction) newNodeBy(r *ring.Ring) *contact {
+	met := in.contactOf(in.id)
+	met.ps = slices.Concat(in.k.partitionsOf(r, in.id), in.k.partitionsOf(r, in.k.o.Self))
+	slices.Sort(met.ps)
+	met.ps = slices.Compact(met.ps)
+	return met
+}
+
+func (in *Introduction) contactOf(id ring.NodeID) *contact {
+	if in.contacts[id] == nil {
+		in.contacts[id] = &contact{id: id, knows: make(map[ring.Partition]hlc.Timestamp)}
+	}
+	return in.contacts[id]
 }
 
 // ask has a node sent the horizons that it does not know, unless its answer is still awaited. The
