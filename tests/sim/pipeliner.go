@@ -219,12 +219,23 @@ func (c *pipeliner) send(pipeline [][]string) {
 		b = b[at:]
 	}
 	l.send(b)
-	last, patience := l.sent[len(l.sent)-1], replyTimeout
+	c.leaveUnlessAnswered()
+}
+
+// leaveUnlessAnswered ends the connection if its pipeline takes too long. The last one reads all keys, so it
+// goes on while replies arrive.
+func (c *pipeliner) leaveUnlessAnswered() {
+	w, l := c.w, c.conn
+	first, last, patience := l.sent[0], l.sent[len(l.sent)-1], replyTimeout
 	if w.c.Patient {
 		patience = 10 * time.Second
 	}
 	w.loop.after(patience, func() {
-		if !l.over && last.Done == 0 {
+		switch {
+		case l.over, last.Done != 0:
+		case w.ending && first.Done != 0:
+			c.leaveUnlessAnswered()
+		default:
 			l.leave()
 		}
 	})
