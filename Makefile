@@ -103,7 +103,7 @@ test-release: ## run what CI leaves out for its time: tests/release.txt, more se
 	$(MAKE) --keep-going -j1 sim FROM=1000000 SEEDS=40 race cross test-engines test-packages || failed=1; exit $$failed
 
 test-engines: ## check the module that measures the engine beside others
-	cd benchmarks/engine; go vet ./...; go build -ldflags=-w -o /dev/null ./...; go test -vet=off ./internal/...
+	cd benchmarks/engine; go vet ./...; go test -vet=off ./...
 
 test-alerts: ## check deploy/alerts.yml against made-up series, with promtool
 	tests/install

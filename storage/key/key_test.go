@@ -15,7 +15,7 @@ func TestLayout(t *testing.T) {
 	}
 }
 
-func TestOrder(t *testing.T) {
+func TestOrderOfKeys(t *testing.T) {
 	keys := [][]byte{
 		AppendToken(nil, 0), AppendUser(nil, 0, 0, nil), AppendUser(nil, 0, 0, []byte("a")), AppendUser(nil, 0, 1, nil),
 		AppendToken(nil, 1), AppendUser(nil, 1, 0, []byte("z")), AppendUser(nil, 1<<TokenBits-1, 255, []byte{255}),
