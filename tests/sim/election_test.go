@@ -186,6 +186,24 @@ func TestStallOfAMajorityCostsNoError(t *testing.T) {
 	})
 }
 
+func TestShortWriteTimeoutEndsAWriteSoon(t *testing.T) {
+	inElectorates(t, func(e *electorate, leader *machine) {
+		leader.up().SetTimeouts(200*time.Millisecond, 200*time.Millisecond)
+		for _, follower := range e.preferenceList("a")[1:] {
+			e.stall(follower, 2*time.Second)
+		}
+		for range 3 {
+			began := time.Now()
+			if reply := e.listen(leader.index).do("set a 2"); reply.Type != redcon.Error {
+				e.t.Errorf("%q without a majority", reply.Raw)
+			}
+			e.longest = max(e.longest, time.Since(began))
+		}
+		e.expectGap(250 * time.Millisecond)
+		e.runFor(2 * time.Second)
+	})
+}
+
 func TestRestartCostsTwoElections(t *testing.T) {
 	for name, end := range map[string]func(*machine){"stop": func(m *machine) { m.stop(func() {}) }, "kill": (*machine).kill} {
 		t.Run(name, func(t *testing.T) {

@@ -130,7 +130,7 @@ func (o *Options) setDefaults() {
 		o.ReadTimeout = defaultReadTimeout
 	}
 	if o.WriteTimeout == 0 {
-		o.WriteTimeout = time.Second
+		o.WriteTimeout = defaultWriteTimeout
 	}
 	if o.NewIncarnation == nil {
 		o.NewIncarnation = func() vclock.Incarnation { return vclock.Incarnation(rand.Uint64()) }

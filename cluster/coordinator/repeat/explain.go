@@ -24,7 +24,7 @@ func (p *repetition) allowTime(f *Failure) bool {
 		return true
 	case hasMoved, r.Op == op.Transaction && p.hasWaitedForPause(f.Request.Submitted):
 	case p.isStrict(f):
-		isPatient = isPatient && (r.Op.Write || !n.HasShortReadTimeout())
+		isPatient = isPatient && !n.IsHurried(r)
 	default:
 		return false
 	}

@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/repeat"
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
@@ -60,7 +61,7 @@ func (c *Coordinator) retry(w Lost, v *quorum.View, d *deadline.Deadline, err er
 	if w.Refusal == nil && c.repeat(w.Request, w.Key, w.Args, v, err) {
 		return nil
 	}
-	if w.Name.IsSet() && (w.Refusal != nil || needsInquiry(&w, d, err)) {
+	if w.Name.IsSet() && (w.Refusal != nil || c.needsInquiry(&w, d, err)) {
 		isKeyless := w.Key == nil
 		_, w.Key, w.Args = inflight.Keep(nil, w.Key, slices.Clone(w.Args))
 		if w.Home.Name, w.Reply = bytes.Clone(w.Home.Name), append([]byte(nil), w.Reply...); isKeyless {
@@ -94,7 +95,7 @@ func (c *Coordinator) noteRefused(w *Lost, err error) {
 
 // needsInquiry reports whether a write is in doubt, and its client would wait for the truth. In the default mode, a
 // timeout may also say that a concurrent write has won.
-func needsInquiry(w *Lost, d *deadline.Deadline, err error) bool {
+func (c *Coordinator) needsInquiry(w *Lost, d *deadline.Deadline, err error) bool {
 	r, isStrict := w.Request, w.Levels.Mode == op.Strict
 	switch {
 	case !message.TraitsOf(err).Has(message.InDoubt), !isStrict && err != message.ErrLost:
@@ -104,7 +105,8 @@ func needsInquiry(w *Lost, d *deadline.Deadline, err error) bool {
 	case r.Levels.Timeout != 0:
 		return false
 	}
-	return r.Op == op.Transaction || isStrict
+	isAwaited := !c.node.IsHurried(r) && !c.node.HasLeft(nodestate.SendingOfClient(r), time.Now())
+	return r.Op == op.Transaction || isStrict && isAwaited
 }
 
 // retry is Coordinator.retry for the job of a client of this node.
