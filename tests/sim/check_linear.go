@@ -93,17 +93,26 @@ func checkLinearizable(ops []*Op, step transition) error {
 
 // checkUntil checks the operations with the knowledge available at a logical time.
 func checkUntil(ops []*Op, step transition, at int64) porcupine.CheckResult {
+	// DELs without an end can take each other's place. So the search tries them only in the order of their calls.
+	var openDels []*Op
+	type searched struct {
+		register
+		dels int // of openDels
+	}
 	model := porcupine.Model{
-		Init: func() any { return register{} },
-		Step: func(state, in, ended any) (bool, any) {
-			o := in.(*Op)
+		Init: func() any { return searched{} },
+		Step: func(state, in, ended any) (ok bool, next any) {
+			o, s := in.(*Op), state.(searched)
+			if !ended.(bool) && o.Command == "del" {
+				return o == openDels[s.dels], searched{dels: s.dels + 1}
+			}
 			if !ended.(bool) {
 				unknown := *o
 				unknown.Outcome = Unknown
 				o = &unknown
 			}
-			ok, next := step(state.(register), o)
-			return ok, next
+			ok, s.register = step(s.register, o)
+			return ok, s
 		},
 	}
 	var history []porcupine.Operation
@@ -115,9 +124,12 @@ func checkUntil(ops []*Op, step transition, at int64) porcupine.CheckResult {
 		h := porcupine.Operation{ClientId: o.Client, Input: o, Output: ended, Call: o.Call, Return: Never}
 		if ended {
 			h.Return = o.Return
+		} else if o.Command == "del" {
+			openDels = append(openDels, o)
 		}
 		history = append(history, h)
 	}
+	slices.SortFunc(openDels, func(a, b *Op) int { return cmp.Compare(a.Call, b.Call) })
 	return linear.Search(model, history, checkTimeout)
 }
 
