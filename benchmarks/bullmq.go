@@ -25,7 +25,7 @@ var bullMQScript string
 // nodeClients is where tests/install puts BullMQ, from the root of the repository.
 const nodeClients = "tests/compat/node"
 
-// bullMQ prints the rates of jobs, and with -publish writes them into the README.
+// bullMQ prints the rates and costs of jobs, and with -publish writes them into the README.
 func (b *bench) bullMQ(ctx context.Context) error {
 	targets, err := b.startBesideProfile(ctx, filepath.Join(b.dir, "bullmq"))
 	for _, t := range targets {
@@ -39,17 +39,18 @@ func (b *bench) bullMQ(ctx context.Context) error {
 	targets = append(targets, target{address: follower.Client, servers: profile.servers})
 
 	table := harness.Table{Text: 1}
-	table.Add("BullMQ, jobs/s (min–max)", targets[0].name, profile.name, "the same, not at the leader")
+	table.Add("BullMQ", targets[0].name, profile.name, "the same, not at the leader")
 	for _, clients := range []int{1, 8} {
-		rates, err := b.bullMQRates(ctx, targets, clients)
+		runs, err := b.bullMQRounds(ctx, targets, clients)
 		if err != nil {
 			return err
 		}
-		row := []string{fmt.Sprintf("producers and workers: %d each", clients)}
-		for _, r := range rates {
-			row = append(row, harness.WithRange(r, publish.Count))
+		rates, costs := []string{fmt.Sprintf("producers and workers, %d each: jobs/s (min–max)", clients)}, []string{"CPU µs of the servers per job"}
+		for _, r := range runs {
+			rates, costs = append(rates, harness.WithRange(r.rates, publish.Count)), append(costs, publish.Count(mean(r.cpu)))
 		}
-		table.Add(row...)
+		table.Add(rates...)
+		table.Add(costs...)
 	}
 	fmt.Fprintln(b.out)
 	if err := table.Write(b.out); err != nil || !b.publish {
@@ -58,9 +59,12 @@ func (b *bench) bullMQ(ctx context.Context) error {
 	return b.published("bullmq").Write(bullMQBlock, table.Markdown())
 }
 
-// bullMQRates returns the jobs per second by target and round. The targets take turns.
-func (b *bench) bullMQRates(ctx context.Context, targets []target, clients int) ([][]float64, error) {
-	jobs, rates := 3000, make([][]float64, len(targets))
+// bullMQRuns has the jobs per second of each round at one target, and the microseconds of its servers for a job.
+type bullMQRuns struct{ rates, cpu []float64 }
+
+// bullMQRounds lets the targets take turns.
+func (b *bench) bullMQRounds(ctx context.Context, targets []target, clients int) ([]bullMQRuns, error) {
+	jobs, runs := 3000, make([]bullMQRuns, len(targets))
 	if b.short {
 		jobs /= 10
 	}
@@ -73,19 +77,33 @@ func (b *bench) bullMQRates(ctx context.Context, targets []target, clients int) 
 			if err := settle(ctx, t.servers); err != nil {
 				return nil, err
 			}
-			rate, err := runBullMQ(ctx, t.address, jobs, clients)
-			if err != nil {
+			if err := runs[i].add(ctx, t, jobs, clients); err != nil {
 				return nil, err
 			}
-			rates[i] = append(rates[i], rate)
 		}
 	}
-	return rates, nil
+	return runs, nil
 }
 
-func runBullMQ(ctx context.Context, address string, jobs, clients int) (rate float64, err error) {
+// add measures one more round.
+func (r *bullMQRuns) add(ctx context.Context, t target, jobs, clients int) error {
+	before, err := harness.CPUTime(t.servers)
+	if err != nil {
+		return err
+	}
+	warmUp := jobs / 6
+	rate, err := runBullMQ(ctx, t.address, warmUp, jobs, clients)
+	if err != nil {
+		return err
+	}
+	after, err := harness.CPUTime(t.servers)
+	r.rates, r.cpu = append(r.rates, rate), append(r.cpu, float64(after.Since(before).Microseconds())/float64(warmUp+jobs))
+	return err
+}
+
+func runBullMQ(ctx context.Context, address string, warmUp, jobs, clients int) (rate float64, err error) {
 	var problems strings.Builder
-	cmd := exec.CommandContext(ctx, "node", "--input-type=module", "-", address, strconv.Itoa(jobs), strconv.Itoa(clients))
+	cmd := exec.CommandContext(ctx, "node", "--input-type=module", "-", address, strconv.Itoa(warmUp), strconv.Itoa(jobs), strconv.Itoa(clients))
 	cmd.Dir, cmd.Stdin, cmd.Stderr = nodeClients, strings.NewReader(bullMQScript), &problems
 	out, err := cmd.Output()
 	if err != nil {

@@ -1,8 +1,8 @@
 // Runs empty jobs through BullMQ, and prints how many it has completed in a second.
-// The arguments are HOST:PORT, the number of jobs, and the number of producers, which is also that of workers.
+// The arguments are HOST:PORT, the jobs before and in the measured time, and the number of producers, which is also that of workers.
 import { Queue, Worker } from 'bullmq';
 
-const [address, jobs, clients] = process.argv.slice(2);
+const [address, warmUp, jobs, clients] = process.argv.slice(2);
 const [host, port] = address.split(':');
 const connection = { host, port: Number(port) };
 const some = (make) => Array.from({ length: Number(clients) }, make);
@@ -27,6 +27,6 @@ async function rateOf(count) {
   return count / (performance.now() - began) * 1000;
 }
 
-await rateOf(Math.ceil(jobs / 6)); // loads the scripts, and warms up both sides
+await rateOf(Number(warmUp)); // loads the scripts, and warms up both sides
 console.log(await rateOf(Number(jobs)));
 await Promise.all([...queues, ...workers].map((client) => client.close()));
