@@ -3,11 +3,14 @@ package storage
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/json"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rs/zerolog"
 
+	"kvstore/storage/cache"
 	"kvstore/storage/vfs"
 )
 
@@ -19,49 +22,40 @@ func (l logLines) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// TestPopulatorWaitsForAFullMemtable checks that the cache's memory is allocated when the first
-// memtable is full, and not before.
-func TestPopulatorWaitsForAFullMemtable(t *testing.T) {
-	for _, full := range []bool{false, true} {
-		lines := make(logLines, 1000)
-		db, err := Open("/db", Options{FS: vfs.NewMem(), MemtableSize: 64 << 10, CacheSize: 8 << 20, Logger: zerolog.New(lines)})
-		if err != nil {
-			t.Fatal(err)
+func TestPopulatorKeepsPaceWithTheData(t *testing.T) {
+	probe := cache.New(8 << 20)
+	defer probe.Close()
+	isSupported := probe.Populate(func(time.Duration) bool { return true })
+	for _, c := range []struct{ kiB, least, most int }{{10, 0, 0}, {1500, 2 << 20, 4 << 20}, {16 << 10, 15 << 20, 32 << 20}} {
+		if !isSupported {
+			c.least, c.most = 0, 0
 		}
-		value := make([]byte, 1000)
-		writes := 10
-		if full {
-			writes = 100
-		}
-		for i := range uint64(writes) {
-			if _, err := db.Set(binary.BigEndian.AppendUint64(nil, i), value); err != nil {
+		synctest.Test(t, func(t *testing.T) {
+			lines := make(logLines, 1000)
+			db, err := Open("/db", Options{FS: vfs.NewMem(), MemtableSize: 1 << 20, CacheSize: 16 << 20, Compression: "none", Logger: zerolog.New(lines)})
+			if err != nil {
 				t.Fatal(err)
 			}
-		}
-		populated := func(line []byte) bool {
-			return bytes.Contains(line, []byte("the memory of the block cache is allocated"))
-		}
-		if full {
-			deadline := time.After(time.Minute)
-			for line := []byte(nil); !populated(line); {
-				select {
-				case line = <-lines:
-				case <-deadline:
-					t.Fatal("a memtable is full, but the memory of the cache is not allocated")
+			for i := range uint64(c.kiB) {
+				if _, err := db.Set(binary.BigEndian.AppendUint64(nil, i), make([]byte, 1<<10)); err != nil {
+					t.Fatal(err)
+				}
+				synctest.Wait()
+			}
+			time.Sleep(time.Second)
+			if err := db.Close(); err != nil {
+				t.Fatal(err)
+			}
+			var allocated struct{ Bytes int }
+			close(lines)
+			for line := range lines {
+				if bytes.Contains(line, []byte("the memory of the block cache is allocated")) {
+					err = json.Unmarshal(line, &allocated)
 				}
 			}
-		}
-		if err := db.Close(); err != nil {
-			t.Fatal(err)
-		}
-		for close(lines); ; {
-			line, more := <-lines
-			if !more {
-				break
+			if err != nil || allocated.Bytes < c.least || allocated.Bytes > c.most {
+				t.Errorf("%+v: %d bytes are allocated, %v", c, allocated.Bytes, err)
 			}
-			if populated(line) {
-				t.Error("the memory of the cache was allocated too early or twice")
-			}
-		}
+		})
 	}
 }

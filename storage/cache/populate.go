@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// populateStep is the amount of memory requested at once: a huge page, the smallest unit that some
+// PopulateStep is the amount of memory requested at once: a huge page, the smallest unit that some
 // systems provide.
-const populateStep = 2 << 20
+const PopulateStep = 2 << 20
 
 // Populate makes the system allocate the memory of the rings, in the order in which they fill. The
 // first access to a page costs a page fault. In a virtual machine whose host must find the memory
@@ -23,10 +23,10 @@ func (c *Cache) Populate(rest func(took time.Duration) bool) (whole bool) {
 	}
 	all := c.region.bytes
 	ring, page := len(all)/len(c.shards), os.Getpagesize()
-	for begin := 0; begin < ring; begin += populateStep {
+	for begin := 0; begin < ring; begin += PopulateStep {
 		for shard := range c.shards {
 			from := (shard*ring + begin) &^ (page - 1)
-			to := shard*ring + min(begin+populateStep, ring)
+			to := shard*ring + min(begin+PopulateStep, ring)
 			began := time.Now()
 			if populateMemory(all[from:to]) != nil || !rest(time.Since(began)) {
 				return false

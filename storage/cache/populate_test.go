@@ -30,7 +30,7 @@ func TestPopulate(t *testing.T) {
 	}
 	steps = 0
 	whole = c.Populate(func(time.Duration) bool { steps++; return true })
-	perShard := (len(c.region.bytes)/len(c.shards) + populateStep - 1) / populateStep
+	perShard := (len(c.region.bytes)/len(c.shards) + PopulateStep - 1) / PopulateStep
 	if can && steps != len(c.shards)*perShard || whole != can {
 		t.Errorf("%d steps for %d shards of %d each; whole: %v", steps, len(c.shards), perShard, whole)
 	}
