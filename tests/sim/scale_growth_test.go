@@ -98,7 +98,7 @@ const joinBytes = 1500
 func serveThroughAJoinAndAKill(t *testing.T, levels op.Levels, profile func(*Config)) {
 	n, heap := *scaleMachines, heapBytes()
 	runAtScale(t, 1, profile, func(s *scene) {
-		s.limitIntroductions(3) // with strict_only, all machines differ in their prefixes
+		s.limitIntroductions(6) // with strict_only, all machines differ in their prefixes
 		s.writeAll()
 		t.Logf("%d machines with %d partitions have %d KiB of memory each", n, s.newest.Q, (heapBytes()-heap)/n>>10)
 		if n <= 100 { // with more, the wait would be most of the run

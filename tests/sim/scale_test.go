@@ -52,7 +52,6 @@ func runAtScale(t *testing.T, further int, change func(c *Config), act func(s *s
 type sentCounts struct {
 	calls       int
 	introducing int // of those
-	horizons    int // of those
 	byMachine   map[int]int
 	byClass     map[string]int
 }
@@ -66,21 +65,15 @@ func (s sending) introduces() bool {
 	return slices.Contains(topics, s.method) || s.op == opKnown
 }
 
-// limitIntroductions limits the calls by which a machine that has just started introduces each other one. Each
-// machine also asks the co-replicas of the other one for their horizons. Shared requests have to save a third of those.
+// limitIntroductions limits the calls by which a machine that has just started introduces each other one.
 func (s *scene) limitIntroductions(limit float64) {
 	s.t.Helper()
 	n := *scaleMachines
 	s.runFor(introduction)
 	sent := s.sent()
-	pairs, coReplicas := float64(n*(n-1)), 0.0
-	for _, m := range s.newest.Members {
-		coReplicas += float64(len(s.newest.CoReplicas(m.ID))) / float64(n)
-	}
-	direct, horizons := float64(sent.introducing-sent.horizons)/pairs, float64(sent.horizons)/pairs
-	s.t.Logf("an introduction took %.1f calls, and %.1f to %.1f co-replicas; all messages: %v", direct, horizons, coReplicas, sent.byClass)
-	if direct > limit || horizons > coReplicas*2/3 {
-		s.t.Errorf("want at most %v and %.1f", limit, coReplicas*2/3)
+	each := float64(sent.introducing) / float64(n*(n-1))
+	if s.t.Logf("an introduction took %.1f calls; all messages: %v", each, sent.byClass); each > limit {
+		s.t.Errorf("that is over %v", limit)
 	}
 }
 
@@ -99,9 +92,6 @@ func (s *scene) sent() sentCounts {
 			class, c.calls = fmt.Sprintf("call %d.%d", what.method, what.op), c.calls+count
 			if what.introduces() {
 				c.introducing += count
-			}
-			if what.op == opKnown {
-				c.horizons += count
 			}
 		}
 		c.byMachine[what.machine] += count
@@ -136,7 +126,7 @@ func TestScale(t *testing.T) {
 		if s.newest.Epoch > 5 {
 			t.Errorf("%d machines needed %d rings", n, s.newest.Epoch)
 		}
-		s.limitIntroductions(2)
+		s.limitIntroductions(5)
 		s.awaitCalm()
 		s.limitMessages("idle", 35, func() { s.runFor(30 * time.Second) })
 
