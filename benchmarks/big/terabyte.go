@@ -16,7 +16,7 @@ import (
 )
 
 // With -terabyte a server has the proportions of a large one. Its page cache has room for the keys and little else. It
-// is measured amid the collection of garbage, on a disk with few reads and bytes a second.
+// is measured at rest and amid the collection of garbage, on a disk with few reads and bytes a second.
 const (
 	// ownMemory is what a small process takes for itself. A large machine hardly notices that, so it comes on top.
 	ownMemory = 60 * megabyte
@@ -26,11 +26,12 @@ const (
 	levelBytes, usualCache = 57, 1.4
 	// cloudReads and cloudBytes are what a cloud disk gives in a second by default. The bytes include the writes.
 	cloudReads, cloudBytes = 3000, 125 * megabyte
-	// ageing is the share of the keys that are overwritten at random, and without a limit, before the measurement.
-	// Garbage is collected from a sixth on.
-	ageing = 0.4
+	// ageing is the share of the keys that are overwritten at random before the steady state. Garbage is collected from a
+	// sixth on, and a sweep sorts from an eighth on. firstShare stays below both.
+	ageing, firstShare = 0.4, 0.05
 	// steadyFor is long enough for several sweeps or collections.
 	steadyFor = time.Minute
+	getFor    = 15 * time.Second
 	// clientPause has the clients beside a fill send 200 requests a second.
 	clientPause = connections * time.Second / 200
 )
@@ -47,34 +48,24 @@ func (b *bench) steady(ctx context.Context, s *lab.Server, address string, looku
 	if err := b.write(ctx, d, "load", 1, s); err != nil {
 		return err
 	}
-	since := d.begin()
-	if err := d.overwrite(ctx, int(ageing*float64(len(d.versions)))); err != nil {
-		return err
-	}
-	b.report(step{name: "overwrite", totals: since.end(), result: "at random, without a limit of reads"})
 	if err := b.limitReads(cloudReads, s); err != nil {
 		return err
 	}
-	for _, w := range []struct {
-		name   string
-		length time.Duration
-		run    func(context.Context) error
-	}{
-		{"steady overwrite", steadyFor, func(ctx context.Context) error { return d.overwrite(ctx, 10*len(d.versions)) }},
-		{"cold GET", steadyFor / 3, func(ctx context.Context) error { return d.work(ctx, connections, d.get) }},
+	get := func(ctx context.Context) error { return d.work(ctx, connections, d.get) }
+	overwrite := func(share float64) func(context.Context) error {
+		return func(ctx context.Context) error { return d.overwrite(ctx, int(share*float64(len(d.versions)))) }
+	}
+	for _, p := range []phase{
+		{"warming GET", getFor, get},
+		{"GET at rest", getFor, get},
+		{"first overwrite", steadyFor, overwrite(firstShare)},
+		{"ageing", time.Hour, overwrite(ageing - firstShare)},
+		{"steady overwrite", steadyFor, overwrite(10)},
+		{"GET after it", getFor, get},
 	} {
-		limited, cancel := context.WithTimeout(ctx, w.length)
-		since, reads, cpu := d.begin(), b.readsOf(s), cpuOf(s)
-		var limiter sync.WaitGroup
-		limiter.Go(func() { d.limitBytes(limited, cloudBytes, s) })
-		err := w.run(limited)
-		cancel()
-		if limiter.Wait(); err != nil {
+		if err := b.onCloudDisk(ctx, d, s, p); err != nil {
 			return err
 		}
-		done := step{name: w.name, totals: since.end()}
-		done.result = fmt.Sprintf("%.2f reads from the disk and %.0f µs of CPU for each", (b.readsOf(s)-reads)/done.commands, (cpuOf(s)-cpu)/done.commands)
-		b.report(done)
 	}
 	size := step{name: "size", result: fmt.Sprintf("the disk has %.2f times the live data", float64(sizeOf(s.Dir))/float64(b.data))}
 	if lookups != nil {
@@ -83,6 +74,30 @@ func (b *bench) steady(ctx context.Context, s *lab.Server, address string, looku
 		}
 	}
 	b.report(size)
+	return nil
+}
+
+// phase is work that ends by itself, or after its length.
+type phase struct {
+	name   string
+	length time.Duration
+	run    func(context.Context) error
+}
+
+// onCloudDisk measures a phase. Its reads include those of the server's background work.
+func (b *bench) onCloudDisk(ctx context.Context, d *dataset, s *lab.Server, p phase) error {
+	ctx, cancel := context.WithTimeout(ctx, p.length)
+	since, reads, cpu := d.begin(), b.readsOf(s), cpuOf(s)
+	var limiter sync.WaitGroup
+	limiter.Go(func() { d.limitBytes(ctx, cloudBytes, s) })
+	err := p.run(ctx)
+	cancel()
+	if limiter.Wait(); err != nil {
+		return err
+	}
+	done := step{name: p.name, totals: since.end()}
+	done.result = fmt.Sprintf("%.2f reads from the disk and %.0f µs of CPU for each", (b.readsOf(s)-reads)/done.commands, (cpuOf(s)-cpu)/done.commands)
+	b.report(done)
 	return nil
 }
 
