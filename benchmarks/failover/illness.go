@@ -89,7 +89,7 @@ func (b *bench) oneIllness(ctx context.Context, ill illness, mode, dir string) (
 	if err := w.start(ctx, b.program, dir, mode, ill.needsDisk); err != nil {
 		return s, err
 	}
-	workers := startWorkers(&system{newClient: clientsOf(w.nodes[:2])})
+	workers := startWorkers(&system{newClient: clientsOf(w.nodes[:2])}, workerCount)
 	err = harness.Sleep(ctx, warmUp)
 	began := time.Now()
 	err = errors.Join(err, ill.begin(w), harness.Sleep(ctx, noticedWithin+measuredFor), w.killLast())

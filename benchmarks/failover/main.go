@@ -1,16 +1,18 @@
 //go:build linux
 
-// Command failover measures what clients notice when a node is lost, beside Redis Cluster on the
+// Command failover measures what clients notice when a node is lost, beside Redis on the
 // same machine.
 //
-//	go run ./benchmarks/failover [-faults kill,pause,blackhole,restart] [-systems NAMES] [-rounds N] [-dir DIR] [-v] [-publish]
+//	go run ./benchmarks/failover [-faults kill,busy,blackhole,pause,restart] [-systems NAMES] [-rounds N] [-dir DIR] [-v] [-publish]
 //	go run ./benchmarks/failover -ill [-dir DIR] [-v]
 //
 // Each server is a process on a host of its own (package lab), and the clients are on another host.
-// Four systems do the same work:
+// Five systems do the same work:
 //
 //	profile           three nodes with cluster.profile = "redis", which lose their leader
 //	kvstore           three nodes, N=3 R=2 W=2, all settings at their defaults
+//	sentinel          a master and two replicas, appendonly, each beside a Sentinel with
+//	                  down-after-milliseconds and failover-timeout of 1 s
 //	redis             three masters and three replicas, appendonly, the default
 //	                  cluster-node-timeout of 15 s
 //	redis-1s          the same with cluster-node-timeout 1 s
@@ -27,14 +29,14 @@
 //
 // A client of kvstore is connected to one node, and to the next one when that fails. Clients of
 // Redis Cluster route by slot and follow redirections. They share a map of the slots, and read it
-// again after each failure.
+// again after each failure. Those of Sentinel ask for the master after each failure.
 //
 // # The faults
 //
 // A node, or the first master, is lost during the work: by kill -9, by SIGSTOP, or by a switch that
 // drops all packets from and to its host. The fault ends after a time in which the system can
 // recover. The last fault is a graceful restart: SIGTERM and a start. Before it Redis runs CLUSTER
-// FAILOVER on the replica, as its manual advises.
+// FAILOVER on the replica, or SENTINEL FAILOVER. The fault "busy" is a kill with fifty clients.
 //
 // # The table
 //
@@ -61,6 +63,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -78,8 +81,8 @@ const (
 )
 
 var (
-	allFaults  = []string{"kill", "pause", "blackhole", "restart"}
-	allSystems = []string{"profile", "kvstore", "redis", "redis-1s"}
+	allFaults  = []string{"kill", "busy", "blackhole", "pause", "restart"}
+	allSystems = []string{"profile", "kvstore", "sentinel", "redis", "redis-1s"}
 )
 
 // bench is one run of the program.
@@ -102,7 +105,8 @@ func parse(args []string, stderr io.Writer) (*bench, error) {
 	f.IntVar(&b.rounds, "rounds", 0, "how often each fault is measured (default 1, or 3 with -publish)")
 	f.BoolVar(&b.ill, "ill", false, "measure illnesses of a node instead; needs root")
 	f.BoolVar(&b.verbose, "v", false, "also print the requests that failed or took over 100 ms, by the time since the fault")
-	f.BoolVar(&b.publish, "publish", false, "write the results into "+killBlock.Page+" and "+faultsBlock.Page)
+	f.BoolVar(&b.publish, "publish", false, "write the results into "+gapsBlock.Page+" and "+faultsBlock.Page)
+	f.StringVar(&b.program, "program", "", "measure the faults of the kvstore in `file`, not of the working tree; -ill ignores it")
 	f.StringVar(&b.dir, "dir", "", "put the data into a temporary directory under `directory`")
 	if err := f.Parse(args); err != nil {
 		return nil, err
@@ -150,8 +154,18 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	})
 }
 
-func (b *bench) all(ctx context.Context) (err error) {
-	if b.program, err = harness.Build(ctx, b.dir); err != nil {
+// build compiles kvstore, unless a flag has named a program.
+func (b *bench) build(ctx context.Context) (err error) {
+	if b.program == "" {
+		b.program, err = harness.Build(ctx, b.dir)
+	} else {
+		b.program, err = filepath.Abs(b.program)
+	}
+	return err
+}
+
+func (b *bench) all(ctx context.Context) error {
+	if err := b.build(ctx); err != nil {
 		return err
 	}
 	if err := b.awaitIdle(ctx); err != nil {
@@ -208,7 +222,11 @@ func (b *bench) one(ctx context.Context, fault string, t systemType) (r result, 
 		return r, err
 	}
 	defer s.close()
-	workers := startWorkers(s)
+	count := workerCount
+	if fault == "busy" {
+		count = busyWorkers
+	}
+	workers := startWorkers(s, count)
 	defer func() {
 		for _, w := range workers {
 			w.client.Close()
@@ -238,7 +256,7 @@ func (b *bench) one(ctx context.Context, fault string, t systemType) (r result, 
 func (s *system) suffer(ctx context.Context, fault string, outage time.Duration, n *lab.Net) error {
 	var errs []error
 	switch v := s.victim; fault {
-	case "kill":
+	case "kill", "busy":
 		v.Kill()
 		errs = append(errs, harness.Sleep(ctx, outage), v.Start())
 	case "pause":

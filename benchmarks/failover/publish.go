@@ -12,17 +12,19 @@ import (
 	"kvstore/benchmarks/publish"
 )
 
-// The README has the kill, and this program's page the other faults.
+// The README has the gaps of readmeFaults, and this program's page all other figures.
 var (
-	killBlock   = publish.Block{Page: publish.Readme, Name: "failover"}
+	readmeFaults = allFaults[:3]
+
+	gapsBlock   = publish.Block{Page: publish.Readme, Name: "failover"}
 	faultsBlock = publish.Block{Page: "benchmarks/failover/README.md", Name: "faults"}
 )
 
 // titles are the names of faults and systems in the pages.
 var titles = map[string]string{
-	"pause": "SIGSTOP", "blackhole": "unreachable", "restart": "graceful restart",
+	"kill": "`kill -9`", "busy": "`kill -9`, 50 clients", "blackhole": "a lost machine", "pause": "SIGSTOP", "restart": "graceful restart",
 	"profile": "kvstore, profile `redis`: the leader", "kvstore": "kvstore, profile `dynamo`",
-	"redis": "Redis Cluster", "redis-1s": "Redis Cluster, node timeout of 1 s",
+	"sentinel": "Redis with Sentinel, timeout of 1 s", "redis": "Redis Cluster, default timeout", "redis-1s": "Redis Cluster, timeout of 1 s",
 }
 
 // outcome is the result of one fault in one system.
@@ -31,59 +33,90 @@ type outcome struct {
 	result
 }
 
-// checkPublishable returns an error unless the run measures whole blocks.
+// checkPublishable returns an error unless the run measures whole blocks, of the working tree.
 func (b *bench) checkPublishable() error {
-	wholeFaults := slices.Equal(b.faults, allFaults) || slices.Equal(b.faults, allFaults[:1])
-	if b.ill || !wholeFaults || !slices.Equal(b.systems, allSystems) {
-		return errors.New("-publish goes with -faults kill, but not with -ill or other choices of faults or systems")
+	isWhole := slices.Equal(b.faults, allFaults) && slices.Equal(b.systems, allSystems)
+	if b.ill || !isWhole || b.program != "" {
+		return errors.New("-publish does not go with -ill, -program, -faults or -systems")
 	}
-	return errors.Join(publish.CheckRounds(b.rounds), publish.Check(killBlock, faultsBlock))
+	return errors.Join(publish.CheckRounds(b.rounds), publish.Check(gapsBlock, faultsBlock))
 }
 
-// systemsFor returns the systems that meet a fault. The pages have Redis Cluster only for a kill, because it waits
+// systemsFor returns the systems that meet a fault. The pages have Redis only for some, because it waits
 // for the same timeout whenever a node is lost.
 func (b *bench) systemsFor(fault string) []string {
-	if b.publish && fault != "kill" {
-		return []string{"profile", "kvstore"}
+	switch {
+	case !b.publish, fault == "kill":
+		return b.systems
+	case slices.Contains(readmeFaults, fault):
+		return []string{"profile", "kvstore", "sentinel"}
 	}
-	return b.systems
+	return []string{"profile", "kvstore"}
 }
 
-// cells sums up the rounds of one fault in one system.
-func cells(outcomes []outcome, fault, system string) []string {
-	var gaps, failed, slow []float64
-	var acknowledged, lost int
+// measured has the rounds of one fault in one system.
+type measured struct {
+	gaps, failed, slow []float64
+	acknowledged, lost int
+}
+
+func roundsOf(outcomes []outcome, fault, system string) (s measured) {
 	for _, o := range outcomes {
 		if o.fault == fault && o.system == system {
-			gaps, failed, slow = append(gaps, o.writeGap.Seconds()), append(failed, float64(o.errors)), append(slow, float64(o.slow))
-			acknowledged, lost = acknowledged+o.acknowledged, lost+o.lost
+			s.gaps, s.failed, s.slow = append(s.gaps, o.writeGap.Seconds()), append(s.failed, float64(o.errors)), append(s.slow, float64(o.slow))
+			s.acknowledged, s.lost = s.acknowledged+o.acknowledged, s.lost+o.lost
 		}
 	}
-	return []string{titles[system], harness.WithRange(gaps, harness.Digits(2)), harness.WithRange(failed, publish.Count),
-		harness.WithRange(slow, publish.Count), publish.Count(acknowledged), publish.Count(lost)}
+	return s
 }
 
-// writePages replaces the blocks of the faults that were measured.
-func (b *bench) writePages(machine string, outcomes []outcome) error {
-	headings := []string{"longest gap in writes, s (min–max)", "errors", "requests over 100 ms", "acknowledged writes, all rounds", "of those lost"}
-	kill, others := harness.Table{Text: 1}, harness.Table{Text: 2}
-	kill.Add(append([]string{"`kill -9` of one node"}, headings...)...)
-	others.Add(append([]string{"fault", "system"}, headings...)...)
+func (s measured) gap() string {
+	if len(s.gaps) == 0 {
+		return "not measured"
+	}
+	return harness.WithRange(s.gaps, harness.Digits(2))
+}
+
+const gapHeading = "longest gap in writes, s (min–max)"
+
+// gapsTable has a row for each system.
+func (b *bench) gapsTable(outcomes []outcome) string {
+	table, headings := harness.Table{Text: 1}, []string{gapHeading}
+	for _, fault := range readmeFaults {
+		headings = append(headings, titles[fault])
+	}
+	table.Add(append(headings, "acknowledged writes lost")...)
+	for _, system := range b.systems {
+		row, lost := []string{titles[system]}, 0
+		for _, fault := range readmeFaults {
+			s := roundsOf(outcomes, fault, system)
+			row, lost = append(row, s.gap()), lost+s.lost
+		}
+		table.Add(append(row, publish.Count(lost))...)
+	}
+	return table.Markdown()
+}
+
+// faultsTable has a row for each fault of a system.
+func (b *bench) faultsTable(outcomes []outcome) string {
+	table := harness.Table{Text: 2}
+	table.Add("fault", "system", gapHeading, "errors", "requests over 100 ms", "acknowledged writes, all rounds", "of those lost")
 	for _, fault := range b.faults {
 		for _, system := range b.systemsFor(fault) {
-			if row := cells(outcomes, fault, system); fault == "kill" {
-				kill.Add(row...)
-			} else {
-				others.Add(append([]string{titles[fault]}, row...)...)
+			s, gap := roundsOf(outcomes, fault, system), "in the README"
+			if !slices.Contains(readmeFaults, fault) {
+				gap = s.gap()
 			}
+			table.Add(titles[fault], titles[system], gap, harness.WithRange(s.failed, publish.Count),
+				harness.WithRange(s.slow, publish.Count), publish.Count(s.acknowledged), publish.Count(s.lost))
 		}
 	}
-	command := fmt.Sprint("go run ./benchmarks/failover -publish -rounds ", b.rounds)
-	err := publish.Run{Command: command + " -faults kill", Machine: machine}.Write(killBlock, kill.Markdown())
-	if err != nil || len(others.Rows) == 1 {
-		return err
-	}
-	return publish.Run{Command: command, Machine: machine}.Write(faultsBlock, others.Markdown())
+	return table.Markdown()
+}
+
+func (b *bench) writePages(machine string, outcomes []outcome) error {
+	run := publish.Run{Command: fmt.Sprint("go run ./benchmarks/failover -publish -rounds ", b.rounds), Machine: machine}
+	return errors.Join(run.Write(gapsBlock, b.gapsTable(outcomes)), run.Write(faultsBlock, b.faultsTable(outcomes)))
 }
 
 // awaitIdle waits for an idle machine if the figures go into the pages.

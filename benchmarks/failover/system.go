@@ -28,10 +28,11 @@ type systemType struct {
 }
 
 var systems = [...]systemType{
-	{"profile", 10 * time.Second, kvstoreWith(harness.Leader, "cluster.profile=redis")},
-	{"kvstore", 10 * time.Second, kvstoreWith(secondNode)},
+	{"profile", 5 * time.Second, kvstoreWith(harness.Leader, "cluster.profile=redis")},
+	{"kvstore", 5 * time.Second, kvstoreWith(secondNode)},
+	{"sentinel", 8 * time.Second, startSentinels},
 	{"redis", 35 * time.Second, redisWith(15 * time.Second)},
-	{"redis-1s", 10 * time.Second, redisWith(time.Second)},
+	{"redis-1s", 8 * time.Second, redisWith(time.Second)},
 }
 
 // system is a cluster that loses one of its servers, the victim.
@@ -77,6 +78,20 @@ func clientsOf(nodes []*lab.Node) func(number int) harness.Client {
 	return func(number int) harness.Client {
 		return &lab.Client{Addresses: lab.Addresses(nodes), At: number, DialWithin: dialWithin, ReplyWithin: replyWithin}
 	}
+}
+
+func startSentinels(ctx context.Context, n *lab.Net, _, dir string) (*system, error) {
+	s, err := harness.StartSentinels(ctx, n, dir, time.Second)
+	if err != nil {
+		return nil, err
+	}
+	return &system{
+		victim:     s.Servers[0],
+		newClient:  func(number int) harness.Client { return s.NewClient(number, dialWithin, replyWithin) },
+		prepare:    s.FailOver,
+		awaitWhole: s.AwaitWhole,
+		close:      s.Close,
+	}, nil
 }
 
 // redisWith returns a function that starts a Redis Cluster with a cluster-node-timeout.

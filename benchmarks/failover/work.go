@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +18,7 @@ import (
 
 const (
 	workerCount = 5
+	busyWorkers = 50
 	parts       = 6 // of the keys, each with a hash tag of its own
 	every       = time.Millisecond
 	slow        = 100 * time.Millisecond
@@ -49,8 +51,8 @@ type request struct {
 }
 
 // startWorkers starts the clients.
-func startWorkers(s *system) (workers []*worker) {
-	for i := range workerCount {
+func startWorkers(s *system, count int) (workers []*worker) {
+	for i := range count {
 		w := &worker{number: i, client: s.newClient(i), tags: partTags(), begun: time.Now(), stop: make(chan struct{})}
 		workers = append(workers, w)
 		w.wg.Go(w.run)
@@ -196,22 +198,33 @@ func printSlow(out io.Writer, workers []*worker, fault time.Time) {
 }
 
 // countLost reads all acknowledged keys and counts those that are missing.
-func countLost(workers []*worker) (lost int, err error) {
-	for _, w := range workers {
-		for _, key := range slices.Concat(w.acknowledged[:]...) {
-			var reply lab.Reply
-			for range 50 { // a client may have to find another server first
-				if reply, err = w.client.Do("get", key); err == nil {
-					break
-				}
-				time.Sleep(lab.Pause)
+func countLost(workers []*worker) (sum int, err error) {
+	lost, errs := make([]int, len(workers)), make([]error, len(workers))
+	var wg sync.WaitGroup
+	for i, w := range workers {
+		wg.Go(func() { lost[i], errs[i] = w.countLost() })
+	}
+	wg.Wait()
+	for _, n := range lost {
+		sum += n
+	}
+	return sum, cmp.Or(errs...)
+}
+
+func (w *worker) countLost() (lost int, err error) {
+	for _, key := range slices.Concat(w.acknowledged[:]...) {
+		var reply lab.Reply
+		for range 50 { // a client may have to find another server first
+			if reply, err = w.client.Do("get", key); err == nil {
+				break
 			}
-			if err != nil {
-				return lost, fmt.Errorf("read %s at the end: %w", key, err)
-			}
-			if reply.Text != key {
-				lost++
-			}
+			time.Sleep(lab.Pause)
+		}
+		if err != nil {
+			return lost, fmt.Errorf("read %s at the end: %w", key, err)
+		}
+		if reply.Text != key {
+			lost++
 		}
 	}
 	return lost, nil
