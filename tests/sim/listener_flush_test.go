@@ -181,6 +181,26 @@ func TestFlushHasOneMoment(t *testing.T) {
 	}
 }
 
+// The flushing node has not seen the write, so it needs the clocks of the others.
+func TestFlushAtASlowClockTakesTheLatestWrite(t *testing.T) {
+	runScene(t, func(c *Config) { c.Machines, c.Pipeliners, c.Loops, c.Skew, c.Unrecorded = 5, 1, 1, 0, true }, func(s *scene) {
+		s.awaitSettled()
+		s.machines[0].setClock(-200 * time.Millisecond)
+		key := "k"
+		for slices.Contains(s.replicasOf(key), 0) {
+			key += "k"
+		}
+		flusher, writer := s.listen(0), s.listen(s.replicasOf(key)[0])
+		for range 5 {
+			s.runFor(330 * time.Millisecond)
+			set, flush, exists := writer.do("set "+key+" v"), flusher.do("flushall"), writer.do("exists "+key)
+			if got := string(slices.Concat(set.Raw, flush.Raw, exists.Raw)); got != "+OK\r\n+OK\r\n:0\r\n" {
+				t.Errorf("SET, FLUSHALL and EXISTS say %q", got)
+			}
+		}
+	})
+}
+
 func TestFlushIsRefusedWhileANodeWouldMissIt(t *testing.T) {
 	for name, fail := range map[string]func(s *scene){
 		"two nodes are down":           func(s *scene) { s.machines[3].kill(); s.machines[4].kill() },
