@@ -13,6 +13,7 @@ import (
 
 	"kvstore/benchmarks/harness"
 	"kvstore/resp"
+	"kvstore/tests/lab"
 )
 
 // This file has a workload in the manner of a web application: cached pages, sessions in hashes, and one counter.
@@ -120,7 +121,7 @@ func (b *bench) application(ctx context.Context) error {
 
 // startZones starts Redis and Kvrocks with two replicas each, three nodes of each profile, and four of the profile redis.
 func (b *bench) startZones(ctx context.Context, dir string) ([]target, error) {
-	redis, err := b.startPeer(ctx, "redis, WAIT 1", harness.StartOneRedis, filepath.Join(dir, "redis"), 3)
+	redis, err := b.startPeer(ctx, "redis, WAIT 1", startWithoutRewrites, filepath.Join(dir, "redis"), 3)
 	if err != nil {
 		return nil, err
 	}
@@ -142,9 +143,21 @@ func (b *bench) startZones(ctx context.Context, dir string) ([]target, error) {
 		return targets, err
 	}
 	profile := targets[len(targets)-1]
-	balanced := profile.variant("the same, clients at all nodes")
-	balanced.spread = true
-	return b.addLed(ctx, append(targets, balanced, profile.withoutPipelines()), dir, "profile redis, four nodes", 4)
+	targets = append(targets, profile.variant(atLeader), profile.withoutPipelines())
+	targets, err = b.addLed(ctx, targets, dir, "profile redis, four nodes", 4)
+	for i, t := range targets {
+		targets[i].spread = len(t.nodes) > 0 && t.name != atLeader
+	}
+	return targets, err
+}
+
+// atLeader names the one target of kvstore whose clients do not use all nodes.
+const atLeader = "the same, clients at the leader"
+
+// startWithoutRewrites starts a Redis that never rewrites its log. One rewrite would outweigh all rounds, which write
+// only a small part of the data.
+func startWithoutRewrites(ctx context.Context, dir string, args ...string) (*lab.Server, string, error) {
+	return harness.StartOneRedis(ctx, dir, append(args, "--auto-aof-rewrite-percentage", "0")...)
 }
 
 // variant returns a further target with the same servers.
