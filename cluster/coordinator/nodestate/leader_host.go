@@ -43,7 +43,10 @@ func (h electionHost) FactsOf(p ring.Partition, f election.Facts) election.Facts
 	f.Replicas, f.Admits = h.View().Ring.Replicas(p), h.Owner.IsElected(p)
 	f.HasTenure = f.Admits && terms.Tenure(lead) != nil
 	f.Promised, f.VotedFor = terms.Vote()
-	if !h.Votes(p) || h.Owner.Lacks(p) != 0 {
+	switch lacks := h.Owner.Lacks(p); {
+	case lacks&owner.LacksPast != 0: // it would fetch each key first, however large
+		f.Health = min(f.Health, election.Ill)
+	case lacks != 0, !h.Votes(p):
 		f.Health = min(f.Health, election.Weak)
 	}
 	return f

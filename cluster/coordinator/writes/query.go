@@ -36,7 +36,7 @@ const (
 	// queryClose on the request for a page: the rest is not needed.
 	queryClose
 	// queryPending on a query: the leader has to answer, even if it is being filled. A transaction may be about to make
-	// the key strict, or the leader is too busy to lose its lead. R must be a majority, since the leader adopts what it reads.
+	// the key strict, or no query can take its lead away. R must be a majority, since the leader adopts what it reads.
 	queryPending
 	// queryInsists on a query: no replica that the sender can reach has the lead, so the receiver is to get it.
 	queryInsists
@@ -115,9 +115,11 @@ func (c *Coordinator) repeatQuery(r *op.Request, q *wire.Message, read reads.Que
 	return c.repeats.Take(repeat.Failure{Request: r, Key: q.Key, Args: q.Args, Epoch: epoch, Err: err, NeedsLeader: read.Strict, Again: again})
 }
 
-// insist follows an attempt in which no replica has had the lead of a strict key.
+// insist follows an attempt in which no replica has had the lead of a strict key. That may be because the leader is
+// being filled. Then another replica takes the lead, or the leader has to answer.
 func (c *Coordinator) insist(q *wire.Message) {
-	if v := c.node.View(); !c.isBusyWith(q.Token) {
+	leaderStays := c.node.HasElections() || c.isBusyWith(q.Token)
+	if v := c.node.View(); !leaderStays {
 		q.Flags |= queryInsists
 	} else if c.node.IsLinearizable(v, v.Ring.PartitionOf(q.Token), op.Mode(q.Mode), op.Level(q.R)) {
 		q.Flags |= queryPending
