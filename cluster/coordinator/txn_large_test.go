@@ -25,3 +25,16 @@ func TestTransactionBeyondTheJournalIsCountedOrRefused(t *testing.T) {
 		})
 	}
 }
+
+func TestDeletedValuesDoNotCountForTheJournal(t *testing.T) {
+	inStrictScene(t, func(s *txnScene) {
+		addWriteOps(s.a.node.Options.Ops)
+		addWriteOps(s.b.node.Options.Ops)
+		s.a.node.SetRefuseLargeTransactions(true)
+		for _, key := range []string{"A1", "B1"} {
+			s.expect(s.run(s.a, "set "+key+" "+strings.Repeat("x", 5<<20)), "OK,")
+		}
+		s.expect(s.run(s.a, "del A1; del B1; incr A2"), ",,1,")
+		s.expect(s.run(s.a, "incr A1; incr B1"), "1,1,")
+	})
+}

@@ -294,6 +294,7 @@ func (k *workingCopy) takeEffect(inherited int64) (err error) {
 		edits := c.Opened().Edits()
 		size = max(size+inflight.SizeOf(nil, c.Args), c.Opened().EditBytes())
 		k.edits, b.edits = edits, b.edits+edits-k.edits
+	case c.Does() == op.Removes: // a tombstone has no value
 	case c.Does() != op.Puts:
 		size = max(size, len(c.Value))
 	case c.Context() != nil: // earlier values may remain
