@@ -18,8 +18,9 @@ func TestStopInTime(t *testing.T) {
 	const drain = 2 * time.Second
 	for name, prepare := range map[string]func(t *testing.T, n *process.Node){
 		"clients that do not read": func(t *testing.T, n *process.Node) {
-			process.Dial(t, n.Client).Expect("SET big "+strings.Repeat("x", 32<<20), "OK") // more than the kernel buffers
-			send(t, n.Client, "GET big\r\n")
+			// The reply exceeds the kernel's buffers. The value is small, because closing waits until it is on the disk.
+			process.Dial(t, n.Client).Expect("SET k "+strings.Repeat("x", 64<<10), "OK")
+			send(t, n.Client, "MGET"+strings.Repeat(" k", 512)+"\r\n")
 		},
 		"an HTTP request that runs for a minute": func(t *testing.T, n *process.Node) {
 			send(t, n.Admin, "GET /debug/pprof/profile?seconds=60 HTTP/1.1\r\nHost: localhost\r\n\r\n")
