@@ -146,7 +146,8 @@ func TestRejectedJoins(t *testing.T) {
 // must be refused with its name.
 func TestRejectedOperations(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, "cluster.partitions=16")
+	// A preference for one primary would change the ring by itself, a second after the start.
+	nodes := process.Cluster(t, 3, "cluster.partitions=16", "cluster.prefer_primary=false")
 	c := process.Dial(t, nodes[0].Client)
 	for i := range 50 {
 		c.Expect("SET key:"+strconv.Itoa(i)+" v", "OK")
