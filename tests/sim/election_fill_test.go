@@ -31,11 +31,7 @@ func TestLeaderThatIsBeingFilled(t *testing.T) {
 			}
 		}
 		e.runFor(3 * time.Second)
-		emptied.lostData, emptied.moveRate = true, slowFill
-		emptied.deleteData()
-		emptied.endAfterPowerLoss()
-		e.loop.after(time.Second, emptied.start)
-		e.await(time.Minute, "the fill", func() bool { return emptied.up() != nil && emptied.up().Entropy().Moved.Load() > 0 })
+		e.fillSlowly(emptied)
 		e.runFor(3 * time.Second)
 		expectLeader(second)
 

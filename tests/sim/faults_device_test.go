@@ -44,6 +44,15 @@ func TestOutageOfADeviceCostsNoKey(t *testing.T) {
 	})
 }
 
+// fillSlowly restarts a machine without its data, and returns when its fill has begun.
+func (s *scene) fillSlowly(m *machine) {
+	m.lostData, m.moveRate = true, slowFill
+	m.deleteData()
+	m.endAfterPowerLoss()
+	s.loop.after(time.Second, m.start)
+	s.await(time.Minute, "the fill", func() bool { return m.up() != nil && m.up().Entropy().Moved.Load() > 0 })
+}
+
 // The third replica is filled so slowly that the damaged copy is needed for every quorum.
 func TestDamageBesideAFillStopsNoKey(t *testing.T) {
 	for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
@@ -51,11 +60,8 @@ func TestDamageBesideAFillStopsNoKey(t *testing.T) {
 			t.Run(fmt.Sprint(mode, " ", fault), func(t *testing.T) {
 				runDiskScene(t, mode, size, func(s *scene, readAll func()) {
 					damaged, emptied := s.machines[0], s.machines[2]
-					emptied.lostData, emptied.moveRate, damaged.lostData = true, slowFill, true
-					emptied.deleteData()
-					emptied.endAfterPowerLoss()
-					s.loop.after(time.Second, emptied.start)
-					s.await(time.Minute, "the fill", func() bool { return emptied.up() != nil && emptied.up().Entropy().Moved.Load() > 0 })
+					damaged.lostData = true
+					s.fillSlowly(emptied)
 					damaged.flipBit(fault, 1<<62|1<<18)
 					s.await(2*time.Minute, "the repair", func() bool {
 						e := damaged.up().Storage()
