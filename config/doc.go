@@ -32,7 +32,7 @@
 // A size ([ByteSize]) is a whole number with the unit B, KiB, MiB, GiB or TiB (powers of 1024) or
 // KB, MB, GB or TB (powers of 1000). Without a unit it is in bytes. A duration has Go's format:
 // 500ms, 1s, 1h30m; zero may be written 0. A list is an array in TOML, and comma-separated
-// everywhere else.
+// everywhere else. Users are separated by line breaks, because their rules may contain commas.
 //
 // # Secrets
 //

@@ -73,13 +73,10 @@ func FromTOML(name, text string) ([]Setting, error) {
 		for key, v := range keys {
 			key = table + "." + key
 			s := Setting{Key: key, Origin: position(name, text, key)}
-			if f, known := lookup(key); known && f.isTable() {
-				v = pairs(v)
-			}
-			if s.Value, ok = scalar(v); ok {
-				settings = append(settings, s)
+			if mistake := s.take(v); mistake != nil {
+				mistakes = append(mistakes, mistake)
 			} else {
-				mistakes = append(mistakes, wrongShape(s))
+				settings = append(settings, s)
 			}
 		}
 	}
@@ -88,13 +85,43 @@ func FromTOML(name, text string) ([]Setting, error) {
 	return settings, mistakes.orNil()
 }
 
-// wrongShape returns the error for a table or a list where a scalar is expected.
-func wrongShape(s Setting) *Error {
-	f, ok := lookup(s.Key)
-	if !ok {
-		return unknownKey(s.Key, s.Origin)
+// take converts a TOML value to the format of a flag, and stores it.
+func (s *Setting) take(v any) *Error {
+	f, known := lookup(s.Key)
+	separator := ""
+	if known {
+		if separator = separatorOf(f.at(new(Config))); f.isTable() {
+			v = pairs(v)
+		}
 	}
-	return &Error{Key: s.Key, Origin: s.Origin, Problem: "a table or a mixed list instead of a value", Allowed: f.Allowed()}
+	items, ok := itemsOf(v)
+	switch {
+	case !ok && !known:
+		return unknownKey(s.Key, s.Origin)
+	case !ok:
+		return &Error{Key: s.Key, Origin: s.Origin, Problem: "a table or a mixed list instead of a value", Allowed: f.Allowed()}
+	case known && separator == "" && len(items) > 1:
+		return &Error{Key: s.Key, Origin: s.Origin, Problem: "a list instead of one value", Allowed: f.Allowed()}
+	}
+	s.Value = strings.Join(items, separator)
+	return nil
+}
+
+// itemsOf returns the strings of a TOML list, or a scalar as the only item.
+func itemsOf(v any) (items []string, ok bool) {
+	list, isList := v.([]any)
+	if !isList {
+		item, ok := scalar(v)
+		return []string{item}, ok
+	}
+	for _, v := range list {
+		item, ok := v.(string)
+		if !ok {
+			return nil, false
+		}
+		items = append(items, item)
+	}
+	return items, true
 }
 
 // isTable reports whether the field is a table of numbers in the file.
@@ -121,7 +148,7 @@ func pairs(v any) any {
 	return strings.Join(items, ",")
 }
 
-// scalar converts a TOML value to the format of a flag.
+// scalar converts a single TOML value to the format of a flag.
 func scalar(v any) (string, bool) {
 	switch v := v.(type) {
 	case string:
@@ -134,16 +161,6 @@ func scalar(v any) (string, bool) {
 		return strconv.FormatBool(v), true
 	case time.Time:
 		return v.String(), true
-	case []any:
-		items := make([]string, len(v))
-		for i, item := range v {
-			s, ok := item.(string)
-			if !ok {
-				return "", false
-			}
-			items[i] = s
-		}
-		return strings.Join(items, ","), true
 	}
 	return "", false
 }

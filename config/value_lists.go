@@ -8,6 +8,17 @@ import (
 	"strings"
 )
 
+// separatorOf returns what stands between the items of a value in a flag, or "" if the value is no list.
+func separatorOf(v value) string {
+	switch v.(type) {
+	case address, addresses, networks, hosts, names, optionalNames, prefixes, perDC:
+		return ","
+	case userLines:
+		return "\n"
+	}
+	return ""
+}
+
 // names is a list of words.
 type names struct{ p *[]string }
 
@@ -40,7 +51,7 @@ func (v userLines) parse(s string) error {
 }
 func (v userLines) String() string  { return *v.p }
 func (v userLines) toml() string    { return quoted(*v.p) }
-func (v userLines) allowed() string { return "lines with a name and its rules" }
+func (v userLines) allowed() string { return "lines with a name and its rules, or a list of them" }
 
 // permissions is the mode of a file in octal digits. As in Redis, 0 leaves access to the owner.
 type permissions struct{ p *fs.FileMode }
