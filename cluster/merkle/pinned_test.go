@@ -26,3 +26,5 @@ func TestPinned050Apart(t *testing.T) {
 	p.Check("requests and flag", []byte{opApart, opAgreeApart, flagParted})
 	p.Check("marks", (&partition{agreed: 1, collected: 2, ended: 3, parted: 4}).marks())
 }
+
+func TestPinned070Requests(t *testing.T) { pinned.Open(t).Check("urgent", []byte{opUrgent}) }

@@ -59,3 +59,9 @@ func TestPinned060Notices(t *testing.T) {
 		p.Check("redirected", sent())
 	})
 }
+
+func TestPinned070Notices(t *testing.T) {
+	p := pinned.Open(t)
+	p.Check("methods", fmt.Append(nil, noticeLastMessages, noticePassOn, noticePassed, noticeReported))
+	p.Check("passed on", wrap(noticePassOn, 300, uint8(noticeReported), 2, []byte("body")).Body)
+}

@@ -48,3 +48,9 @@ func TestPinned060Branches(t *testing.T) {
 	step.Found, step.Took = true, 300*time.Microsecond
 	p.Check("finding of a long step", message.AppendNumber(nil, step.Finding()))
 }
+
+func TestPinned070Branches(t *testing.T) {
+	p := pinned.Open(t)
+	p.Check("methods", []byte{branchRunAt})
+	p.Check("instant", instant{time.UnixMicro(2e15), 300 * time.Microsecond}.append(nil))
+}

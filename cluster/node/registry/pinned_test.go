@@ -13,3 +13,7 @@ func TestPinnedEntries(t *testing.T) {
 	p.Check("message", message{flags: conditional, digest: 5, entries: all}.encode())
 	p.Check("flags", []byte{conditional, conflict, unsaved})
 }
+
+func TestPinned070Flags(t *testing.T) {
+	pinned.Open(t).Check("own only", message{flags: ownOnly, digest: 1}.encode())
+}

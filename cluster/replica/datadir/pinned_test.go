@@ -113,9 +113,12 @@ func TestPinned050Files(t *testing.T) {
 	}
 }
 
-func TestPinned060Files(t *testing.T) {
+func TestPinned060Files(t *testing.T) { checkPinnedIdentity(t, 7) }
+func TestPinned070Files(t *testing.T) { checkPinnedIdentity(t, 8) }
+
+func checkPinnedIdentity(t *testing.T, format int) {
 	d := Dir{FS: vfs.NewMem(), Path: "data"}.Shared()
-	if err := errors.Join(d.FS.MkdirAll("data"), d.SaveIdentity(Identity{Node: 1, Incarnation: 2, Since: 3, Boot: "boot"}), d.AdoptFormat(7)); err != nil {
+	if err := errors.Join(d.FS.MkdirAll("data"), d.SaveIdentity(Identity{Node: 1, Incarnation: 2, Since: 3, Boot: "boot"}), d.AdoptFormat(format)); err != nil {
 		t.Fatal(err)
 	}
 	b, err := vfs.ReadFile(d.FS, "data/node.json")

@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"fmt"
+	"os"
 	"testing"
 
 	"kvstore/cluster/ring"
@@ -28,4 +29,22 @@ func TestPinnedMessages(t *testing.T) {
 	p.Check("answer", (&Answer{Verdict: Yes, Ballot: ballot, Ring: r}).Encode())
 	p.Check("verdicts", fmt.Appendf(nil, "%d", []Verdict{Yes, Outbid, Superseded, Behind, NoVoter}))
 	p.Check("register", (&state{incarnation: 6, base: base, promised: ballot, accepted: Ballot{Counter: 7, Node: 8}, ring: r}).encode())
+}
+
+func TestPinned070Deltas(t *testing.T) {
+	file, err := os.ReadFile("testdata/pinned/one.ring")
+	if err != nil {
+		t.Fatal(err)
+	}
+	base, err := ring.Decode(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	next, _ := ring.Decode(file)
+	next.Members[0].Client = "h:4"
+	p, request := pinned.Open(t), Request{Kind: Accept, Base: Base{Generation: 1, Epoch: 2, Hash: 3}, Ballot: Ballot{Counter: 4, Node: 5}, Ring: next}
+	p.Check("delta", next.Delta(base))
+	p.Check("accept", request.encodeDelta(base, new(ring.Recent)))
+	p.Check("answer", Answer{Verdict: Yes, Ring: base}.encodeDelta(&request, new(ring.Recent)))
+	p.Check("no base", encodeNoBase(base))
 }

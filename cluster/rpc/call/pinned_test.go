@@ -41,3 +41,7 @@ func TestPinned060Methods(t *testing.T) {
 	p.Check("methods", fmt.Appendf(nil, "%d", []Method{Reaches, Detour, Clients, Settings, Spans, Sideline}))
 	p.Check("nodes of a detour", encodeIDs([]ring.NodeID{1, 300}))
 }
+
+func TestPinned070Methods(t *testing.T) {
+	pinned.Open(t).Check("methods", fmt.Appendf(nil, "%d", []Method{Election, Late, Configured, Greeting}))
+}
