@@ -69,7 +69,7 @@ kind: StatefulSet
 metadata:
   name: kvstore
   annotations:
-    checksum/pods: c54489a0bc244fb0612abd150a20236953218a57f582bd1d698d180c70360052
+    checksum/pods: 18064e183e51cc04d80b3c83fce9d73a60066a364d4ca31e57f5d4c161e49f64
 spec:
   replicas: 3
   serviceName: kvstore-nodes
@@ -102,7 +102,7 @@ spec:
           configMap: {name: kvstore}
       containers:
         - name: kvstore
-          image: kvstore:0.7.0
+          image: kvstore:0.8.0
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

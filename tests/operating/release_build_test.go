@@ -16,7 +16,8 @@ const (
 	fourth   = "a61589b"       // protocol 10: likewise
 	fifth    = "21e5ae42"      // protocol 11: likewise
 	sixth    = "09455b97"      // protocol 12: likewise
-	previous = lab.LastRelease // protocol 13: its clusters are upgraded node by node
+	seventh  = "1f713710"      // protocol 13: likewise
+	previous = lab.LastRelease // protocol 14: its clusters are upgraded node by node
 )
 
 // buildReleased returns the program of a commit.

@@ -45,7 +45,7 @@ func contents() map[string]content {
 	format3 := typed.and(extendedWrites, extendedReads)
 	format4 := format3.and(format4Writes, format4Reads)
 	format6 := format4.and(format6Writes, format6Reads, allDatabases)
-	return map[string]content{first: plain, second: typed, third: format3, fourth: format4, fifth: format4, sixth: format6, previous: format6}
+	return map[string]content{first: plain, second: typed, third: format3, fourth: format4, fifth: format4, sixth: format6, seventh: format6, previous: format6}
 }
 
 // eachOlderRelease runs a subtest for each release before the previous one.

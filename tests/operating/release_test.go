@@ -166,7 +166,7 @@ func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 // program ends that upgrade, but not while it would lock out a running member.
 func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
 	t.Parallel()
-	nodes := startReleased(t, sixth)
+	nodes := startReleased(t, seventh)
 	oldest, old := nodes[0].Program, buildReleased(t, previous)
 	process.Dial(t, nodes[0].Client).Expect("SET before x", "OK")
 	start := func(n *process.Node, program string) {
@@ -185,7 +185,7 @@ func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
 		}
 	}
 	nodes[0].Stop()
-	expectRefusal(nodes[0], "runs at n2, n3; upgrade all nodes to 0.6.0 first")
+	expectRefusal(nodes[0], "runs at n2, n3; upgrade all nodes to 0.7.0 first")
 	start(nodes[0], oldest) // the directory is as it was
 	restart(nodes[0], old)
 	restart(nodes[1], old)
@@ -335,7 +335,7 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 	}
 	awaitKey(t, nodes[:2], "expiring", "x") // the third node logs only its first failure to connect
 	nodes[2].Launch()
-	const refusal = "protocol version 7, this node speaks 13 to 14"
+	const refusal = "protocol version 7, this node speaks 14 to 15"
 	process.Await(t, func() bool { return strings.Contains(nodes[2].Output(), refusal) }, nodes[2].Output)
 	nodes[2].Kill()
 	nodes[2].Program = ""
