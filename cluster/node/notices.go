@@ -33,7 +33,7 @@ func newNotices(n *Node) *notices {
 	s := &notices{n: n, readable: n.newReadable(), wanted: make(chan struct{}, 1)}
 	s.Hub = pubsub.New(pubsub.Options{
 		Self: n.id.Node, EndTurn: n.commits.endTurn, Demand: s.demand, Living: s.living, Readable: s.readableAt,
-		IsFinal: func() bool { return n.AllSpeak(gapProtocol) }, IsCutOff: func() bool { return n.CutOff() != nil },
+		Resumes: n.newestProtocol() >= pubsub.ResumeProtocol, Closed: s.logClosed, IsCutOff: func() bool { return n.CutOff() != nil },
 		Reported: func(spans []byte) { s.reported.Note(spans, time.Now()) },
 		Send: func(to ring.NodeID, m *wire.Message) error {
 			return n.rpc.Send(to, rpc.Foreground, m)
@@ -46,6 +46,16 @@ func newNotices(n *Node) *notices {
 	})
 	n.replica.SetObserver(s)
 	return s
+}
+
+// logClosed implements pubsub.Options.Closed.
+func (s *notices) logClosed(from ring.NodeID, subscriptions int) {
+	line := s.n.log.Warn().Int("subscriptions", subscriptions)
+	if from == 0 {
+		line.Msg("subscribers are closed, because this node is cut off")
+		return
+	}
+	line.Str("node", s.n.ring.Name(from)).Msg("subscribers are closed, because they may have missed messages of a node")
 }
 
 // living returns the members that gossip knows as alive.

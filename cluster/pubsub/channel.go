@@ -1,7 +1,6 @@
 package pubsub
 
 import (
-	"encoding/binary"
 	"iter"
 	"slices"
 
@@ -91,31 +90,27 @@ func (h *Hub) publishExcept(e Envelope, kind Kind, channel, payload []byte, ever
 			interests = t.appendRemote(interests)
 		}
 	}
-	if everywhere {
-		h.publishing.note()
+	if !everywhere {
+		return receivers, false
 	}
-	for i, r := range interests {
-		isRepeated := slices.ContainsFunc(interests[:i], func(earlier *remoteInterest) bool { return earlier.peer == r.peer })
-		if !isRepeated && !e.has(r.peer.out.to) {
-			r.peer.out.sendMessage(interests[i:], appendHead(make([]byte, 0, 16), kind, channel), channel, payload)
-			sent = sent || r.peer.connected
+	h.publishing.note()
+	to := make([]*stream, 0, 16)
+	for _, r := range interests {
+		if s := &r.peer.out; !slices.Contains(to, s) && !e.has(s.to) {
+			to, sent = append(to, s), sent || r.peer.connected
 		}
 	}
+	h.spread(message{envelope: e, kind: kind, channel: channel, payload: payload}, to, interests)
 	return receivers, sent
 }
 
-// interestsIn returns the interests of other nodes that get the messages of a channel. The caller holds mu, and they
-// are valid until it unlocks.
-func (h *Hub) interestsIn(kind Kind, channel []byte) (all []*remoteInterest) {
+// appendInterests appends the interests of other nodes that get the messages of a channel. The caller holds mu, and
+// they are valid until it unlocks.
+func (h *Hub) appendInterests(dst []*remoteInterest, kind Kind, channel []byte) []*remoteInterest {
 	for t := range h.matching(kind, channel) {
-		all = t.appendRemote(all)
+		dst = t.appendRemote(dst)
 	}
-	return all
-}
-
-// appendHead appends what precedes the channel in a noticeMessage.
-func appendHead(dst []byte, kind Kind, channel []byte) []byte {
-	return binary.AppendUvarint(append(dst, byte(kind)), uint64(len(channel)))
+	return dst
 }
 
 // matching yields the topics that get the messages of a channel. The caller holds mu.

@@ -5,20 +5,10 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"kvstore/cluster/internal/codec"
 )
 
 // The writes of a data centre with its own primaries reach the others late, and by other ways than notices. So a
-// message for a node that is apart is delayed here, until that node can read all that was written before it.
-
-// delayedMessage is the body of a noticeMessage that waits for the writes before it.
-type delayedMessage struct {
-	at   time.Time
-	body []byte
-}
-
-func (m *delayedMessage) size() uint64 { return uint64(len(m.body)) + messageSize }
+// message for a node that is apart waits in the outbox, until that node can read all that was written before it.
 
 const (
 	// lookAfter, for each other node, is the shortest pause between two calls of Options.Readable, which asks them.
@@ -27,59 +17,37 @@ const (
 	lookShare = 4
 )
 
-// sendMessage is putMessage for a noticeMessage, which it may delay. The caller holds the hub's lock.
-func (s *stream) sendMessage(interests []*remoteInterest, fields ...[]byte) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.state == streamClosed || len(s.delayed) == 0 && !s.hub.o.IsApart(s.to) {
-		s.putMessage(noticeMessage, interests, fields...)
-		return
+// delays reports whether a message has to wait for the writes before it, and wakes SendDelayed if so. The caller holds mu.
+func (s *stream) delays(m *message) bool {
+	if s.state == streamClosed || !s.hub.o.IsApart(s.to) || m.at.Before(s.feed.readable) {
+		return false
 	}
-	m := delayedMessage{time.Now(), slices.Concat(fields...)}
-	if s.sent-s.acked+s.delayedSize+m.size() > maxBehind {
-		s.drop()
-		s.noteMessage(interests)
-		return
-	}
-	s.delayed, s.delayedSize = append(s.delayed, m), s.delayedSize+m.size()
 	select {
 	case s.hub.delays <- struct{}{}:
 	default:
 	}
+	return true
 }
 
 // release sends the delayed messages from before a time.
 func (s *stream) release(before time.Time) {
 	s.hub.mu.RLock()
 	defer s.hub.mu.RUnlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	n, _ := slices.BinarySearchFunc(s.delayed, before, func(m delayedMessage, t time.Time) int { return m.at.Compare(t) })
-	if n > 0 && s.state == streamBroken && s.sent-s.acked <= window { // it was only the backlog that had no room
-		s.restart()
+	defer s.lockWithOutbox()()
+	if s.feed.next != 0 {
+		s.feed.readable = before
+		s.catchUp()
 	}
-	s.sendDelayed(n)
 }
 
-// sendDelayed sends the first n delayed messages. The caller holds mu and the hub's lock.
-func (s *stream) sendDelayed(n int) {
-	for _, m := range s.delayed[:n] {
-		r := codec.NewReader(m.body)
-		s.putMessage(noticeMessage, s.hub.interestsIn(Kind(r.Uvarint()), r.Bytes()), m.body)
-		s.delayedSize -= m.size()
-	}
-	clear(s.delayed[:n])
-	s.delayed = s.delayed[n:]
-}
-
-// longestDelay returns how long the oldest delayed message has waited, and whether there is one.
+// longestDelay returns how long the oldest message for a connected node that is apart has waited, and whether there is one.
 func (h *Hub) longestDelay() (longest time.Duration, isAny bool) {
 	for _, s := range h.streams() {
-		s.mu.Lock()
-		if len(s.delayed) > 0 {
-			longest, isAny = max(longest, time.Since(s.delayed[0].at)), true
+		unlock := s.lockWithOutbox()
+		if fed := s.fed(); fed < h.outbox.last.Load() && h.o.IsApart(s.to) {
+			longest, isAny = max(longest, time.Since(h.outbox.at(fed+1).at)), true
 		}
-		s.mu.Unlock()
+		unlock()
 	}
 	return longest, isAny
 }

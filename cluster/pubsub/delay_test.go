@@ -72,13 +72,14 @@ func TestDelayedMessagesAreBounded(t *testing.T) {
 		if from.Congested() {
 			t.Error("publishers wait")
 		}
+		s.pass(silentAfter)
 		if got := s.advance(time.Now().Add(1)); len(got) != 1+fitting || got[0] != "closed" || from.Metrics.Dropped.Load() != 2 {
 			t.Errorf("%d messages arrive, and %d are dropped", len(got), from.Metrics.Dropped.Load())
 		}
 	})
 }
 
-func TestDelayedMessagesEndWithTheirConnection(t *testing.T) {
+func TestNobodyAwaitsTheMessagesOfALostNode(t *testing.T) {
 	inApartScene(t, func(_ *apartScene, from *Hub) {
 		from.Publish(Channel, []byte("c"), []byte("1"))
 		began := time.Now()

@@ -67,7 +67,7 @@ func (h *Hub) checkDetours() (sent bool) {
 			thirds = append(thirds, id)
 		}
 	}
-	if !isWanted || len(thirds) == 0 || !h.o.IsFinal() {
+	if !isWanted || len(thirds) == 0 {
 		return false
 	}
 	h.knocks++

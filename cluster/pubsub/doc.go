@@ -23,11 +23,13 @@
 // # Streams
 //
 // The notices from one node to another form a stream on the foreground connection. They arrive in
-// order and at most once. Nothing is stored or sent again. After a loss the stream begins anew with
+// order and at most once. After a loss the stream begins anew with
 // the sender's whole interest, and Cache.Reset reports that changes may have been missed.
 //
-// Subscribers that may have missed a message are closed then, and no others (gap.go). The streams between two
-// nodes whose link is cut go through a third one (detour.go).
+// Messages for subscribers outlast that. Their sender keeps them in its outbox (outbox.go), and the receiver asks
+// it to resume at the last one that it has taken (resume.go). Subscribers that may have missed a message that the
+// outbox has lost are closed, and no others (gap.go). The streams between two nodes
+// whose link is cut go through a third one (detour.go).
 //
 // A node that falls behind makes the hub Congested, so that publishers wait. A node that does not
 // answer for silentAfter delays nobody; notices for it are dropped at maxBehind.

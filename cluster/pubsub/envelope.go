@@ -3,7 +3,6 @@ package pubsub
 import (
 	"encoding/binary"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -60,37 +59,24 @@ func (h *Hub) PublishTo(e Envelope, kind Kind, channel, payload []byte) {
 	if len(e) <= numberSize {
 		return
 	}
-	head := appendHead(slices.Clone(e[:numberSize]), kind, channel)
-	if e.has(h.o.Self) {
-		h.deliverOnce(binary.LittleEndian.Uint64(e), kind, channel, payload)
+	if e.has(h.o.Self) && h.delivered.add(binary.LittleEndian.Uint64(e)) {
+		h.publish(kind, channel, payload, false)
 	}
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	interests := h.interestsIn(kind, channel)
+	to := make([]*stream, 0, 16)
 	for at := numberSize; at+8 <= len(e); at += 8 {
 		if p := h.peers[ring.NodeID(binary.LittleEndian.Uint64(e[at:]))]; p != nil {
-			p.out.sendNumbered(interests, head, channel, payload)
+			to = append(to, &p.out)
 		}
 	}
-}
-
-// sendNumbered sends a noticeNumbered. The caller holds the hub's lock.
-func (s *stream) sendNumbered(interests []*remoteInterest, fields ...[]byte) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.putMessage(noticeNumbered, interests, fields...)
+	h.spread(message{envelope: e, kind: kind, channel: channel, payload: payload, isNumbered: true}, to, h.appendInterests(nil, kind, channel))
 }
 
 // PublishBeside is Publish for all other nodes. It reports whether it has sent the message to any node but this one.
 func (h *Hub) PublishBeside(e Envelope, kind Kind, channel, payload []byte) (sent bool) {
 	_, sent = h.publishExcept(e, kind, channel, payload, true)
 	return sent
-}
-
-func (h *Hub) deliverOnce(number uint64, kind Kind, channel, payload []byte) {
-	if h.delivered.add(number) {
-		h.publish(kind, channel, payload, false)
-	}
 }
 
 // maxRemembered is how many messages a node knows again at least: two seconds of 60,000 a second, which a retry takes

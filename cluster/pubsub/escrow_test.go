@@ -52,8 +52,14 @@ func TestDepositWaitsForADistantNode(t *testing.T) {
 		n := newNetwork(t, 2)
 		h := n.hubs[0]
 		h.PeerUp(2)
-		time.Sleep(roundTrip)
-		n.settle()
+		for len(n.queue) > 0 {
+			time.Sleep(roundTrip / 2)
+			underWay := n.queue
+			n.queue = nil
+			for _, p := range underWay {
+				n.hubs[p.to-1].Receive(p.from, &p.m)
+			}
+		}
 		h.o.EndTurn = func() { time.AfterFunc(roundTrip, n.settle) }
 		began := time.Now()
 		if h.Deposit([]byte("element")); time.Since(began) != roundTrip {

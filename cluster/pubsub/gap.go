@@ -7,19 +7,24 @@ import (
 	"time"
 
 	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/ring"
 )
 
-// A subscriber that may have missed a message is closed. There are two ways to miss one:
+// A subscriber is closed if it may have missed a message that cannot be sent again. There are two ways to miss one:
 //
-//   - It was lost or dropped. A sender keeps the interest of a node without a connection, and notes where in the stream
-//     each topic's last message lies. When the stream begins anew, the receiver compares that with what has arrived.
+//   - It was lost or dropped. A sender keeps the interest of a node without a connection, and notes each topic's last
+//     message that it no longer has. When the stream resumes, the receiver learns of those that have not arrived.
 //   - Its sender did not know the topic, because Sync has not waited for that node. The receiver doubts such topics, and
-//     closes their subscribers once the sender has caught up, unless that has published nothing meanwhile.
+//     closes their subscribers if the sender has given up any message from that time, or has not made the events.
+//
+// A node before ResumeProtocol sends nothing again. It tells of its last messages by their offsets at each beginning,
+// and of the time of its last one in each acknowledgement.
 //
 // A process that has ended tells nothing, and its successor has met this node before it served. So a death closes nobody.
 
-// cutOffFor is how long a node must be cut off before it closes all its subscribers. After a pause it is so for a moment.
-const cutOffFor = 2 * time.Second
+// cutOffFor is how long a node must be cut off before it closes all its subscribers. It outlasts a cut of ten
+// seconds, and the dials after it.
+const cutOffFor = 15 * time.Second
 
 // stillMeets stands in a noticeBegin for a sender that has not served yet.
 const stillMeets = 1
@@ -30,6 +35,7 @@ type hearing struct {
 	begun     uint64    // the offset of its last noticeBegin
 	upTo      uint64    // each message before this offset has arrived, or its subscribers are closed
 	published time.Time // it has published nothing from then to its last noticeAck; zero if it never has
+	resumes   bool      // both nodes speak ResumeProtocol
 	isWarned  bool      // it has told that it has served without knowing this process
 }
 
@@ -43,21 +49,27 @@ func (g *hearing) isOvertaken(what notice, offset uint64, body []byte) bool {
 // doubt has the topics of this node that another one may have learnt too late: those with a serial in (known, upTo].
 type doubt struct {
 	known, upTo uint64
-	since       time.Time // of the first of them; zero if any time counts
+	since       time.Time // of the first of them
 	ends        uint64    // the other node has them all once it has acknowledged this offset
+}
+
+// end returns the doubt, and ends it.
+func (d *doubt) end() (was doubt) {
+	was, d.known = *d, max(d.known, d.upTo)
+	return was
 }
 
 // beginning returns the body of a noticeBegin. The caller holds the hub's lock.
 func (s *stream) beginning() []byte {
-	h := s.hub
-	body := binary.AppendUvarint(nil, h.started)
-	switch {
-	case !h.o.IsFinal():
-		return body
-	case h.Acquaintance() != Met:
-		return binary.AppendUvarint(body, stillMeets)
+	h, met := s.hub, s.met
+	if h.Acquaintance() != Met {
+		met = stillMeets
 	}
-	return binary.AppendUvarint(body, s.met)
+	body := binary.AppendUvarint(binary.AppendUvarint(nil, h.started), met)
+	if h.o.Resumes {
+		body = binary.AppendUvarint(body, h.outbox.last.Load())
+	}
+	return body
 }
 
 // hearBeginning takes a noticeBegin at an offset. The caller holds p.mu.
@@ -72,38 +84,41 @@ func (h *Hub) hearBeginning(p *peer, offset uint64, body []byte) {
 	if process != p.heard.process {
 		p.heard, s.doubt = hearing{process: process, published: p.heard.published}, doubt{known: h.serial}
 	}
-	if p.heard.begun = offset; !r.More() { // before the upgrade is final it tells nothing, and afterwards nothing new
+	if p.heard.begun = offset; !r.More() { // a node of protocol 14 that does not know yet that all speak it
 		p.heard.isWarned = true
 	} else if met := r.Uvarint(); met != stillMeets && met != h.started && !p.heard.isWarned {
-		p.heard.isWarned, s.doubt = true, doubt{upTo: h.serial, ends: s.sent}
+		p.heard.isWarned, s.doubt = true, doubt{upTo: h.serial, since: h.made, ends: s.sent}
+	}
+	p.heard.resumes = h.o.Resumes && r.More()
+	if s.feed.isPlain = !p.heard.resumes; s.feed.isPlain {
+		s.intake = intake{}
+	} else {
+		s.beginIntake(process, r.Uvarint())
 	}
 }
 
-// lastMessages returns the body of a noticeLastMessages. The caller holds mu and the hub's lock.
-func (s *stream) lastMessages() (body []byte) {
+// listTopics returns kind ‖ name ‖ mark for the other node's topics whose mark lies after another. The caller holds mu
+// and the hub's lock.
+func (s *stream) listTopics(after uint64, mark func(*remoteInterest) uint64) (list []byte) {
 	for _, topics := range s.hub.topics[:Shard+1] {
 		for _, t := range topics {
-			if r := t.interestOf(s); r != nil && r.lastMessage > 0 {
-				body = binary.AppendUvarint(appendField(append(body, byte(t.kind)), []byte(t.name)), r.lastMessage)
+			if r := t.interestOf(s); r != nil && mark(r) > after {
+				list = binary.AppendUvarint(appendField(append(list, byte(t.kind)), []byte(t.name)), mark(r))
 			}
 		}
 	}
-	return body
+	return list
 }
 
-// closeBehind takes a noticeLastMessages. The caller holds p.mu.
-func (h *Hub) closeBehind(p *peer, body []byte) {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	for r := codec.NewReader(body); r.More(); {
-		kind, name, last := r.Uvarint(), r.Bytes(), r.Uvarint()
-		if r.Failed() || kind > uint64(Shard) {
-			return
-		}
-		if t := h.topics[kind][string(name)]; t != nil && last > p.heard.upTo {
-			t.closeSubscribers()
+// closeBehind takes a result of listTopics, and closes the topics whose mark lies after another. The caller holds mu.
+func (h *Hub) closeBehind(p *peer, list []byte, after uint64) {
+	isBehind := make(map[*topic]bool)
+	for r := codec.NewReader(list); r.More(); {
+		if kind, name, mark := r.Uvarint(), r.Bytes(), r.Uvarint(); kind <= uint64(Shard) && mark > after {
+			isBehind[h.topics[kind][string(name)]] = true
 		}
 	}
+	h.closeIf(p.out.to, func(t *topic) bool { return isBehind[t] })
 }
 
 // noteSync follows the end of a Sync. The caller holds mu.
@@ -115,8 +130,10 @@ func (s *stream) noteSync(ended *pendingSync) {
 		d.known = ended.serial
 	case isFirst:
 		d.upTo, d.ends, d.since = ended.serial, s.sent, ended.began
+		s.intake.suspend()
 	case !isAcknowledged:
 		d.upTo, d.ends = ended.serial, s.sent
+		s.intake.suspend()
 	}
 }
 
@@ -141,12 +158,9 @@ func (h *Hub) lookAtPublishing() {
 	}
 }
 
-// quiet returns the body of a noticeAck: 0 if this node has never published, or 1 + the nanoseconds for which it has not.
+// quiet returns the start of a noticeAck: 0 if this node has never published, or 1 + the nanoseconds for which it has not.
 func (h *Hub) quiet() []byte {
 	p, quiet := &h.publishing, int64(0)
-	if !h.o.IsFinal() {
-		return nil
-	}
 	if p.isRecent.Load() {
 		quiet = 1
 	} else if seen := p.seen.Load(); seen > 0 {
@@ -155,59 +169,51 @@ func (h *Hub) quiet() []byte {
 	return binary.AppendUvarint(nil, uint64(quiet))
 }
 
-// hearQuiet takes the body of a noticeAck.
-func (g *hearing) hearQuiet(body []byte) {
-	r := codec.NewReader(body)
-	switch quiet := r.Uvarint(); {
-	case r.Failed():
-		g.published = time.Now()
-	case quiet == 0:
-		g.published = time.Time{}
-	default:
-		g.published = time.Now().Add(-time.Duration(quiet - 1))
-	}
-}
-
 // takeDoubt returns the doubt and ends it, if the other node has caught up.
 func (s *stream) takeDoubt() (d doubt) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.state == streamOpen && s.acked >= max(s.doubt.ends, s.begun) {
-		d, s.doubt.known = s.doubt, max(s.doubt.known, s.doubt.upTo)
+		d = s.doubt.end()
 	}
 	return d
 }
 
-// closeDoubted closes the subscribers of the topics that a node has just learnt too late. The caller holds p.mu and mu.
-func (h *Hub) closeDoubted(p *peer) {
-	if !p.known { // it may be a new process
-		return
+// closeIfCaughtUp decides on the doubt about a node that does not resume. The caller holds p.mu and mu.
+func (h *Hub) closeIfCaughtUp(p *peer) {
+	if p.known && !p.heard.resumes { // an unknown one may be a new process
+		h.closeDoubted(p, p.out.takeDoubt(), p.heard.published, time.Now())
 	}
-	d := p.out.takeDoubt()
+}
+
+// closeDoubted closes the subscribers of the topics that a node has learnt too late. That node cannot send its messages
+// up to one time, and may not have made the events up to another. The caller holds mu.
+func (h *Hub) closeDoubted(p *peer, d doubt, messagesLost, eventsLost time.Time) {
 	if d.upTo <= d.known {
 		return
 	}
-	hasPublished := !p.heard.published.IsZero() && !p.heard.published.Before(d.since)
-	h.closeIf(func(t *topic) bool { // a node that knows of no listener makes no events
+	lacksMessages, lacksEvents := !messagesLost.Before(d.since), !eventsLost.Before(d.since)
+	h.closeIf(p.out.to, func(t *topic) bool {
 		isDoubted := t.serial > d.known && t.serial <= d.upTo
-		return isDoubted && (hasPublished || t.mayGetEvents())
+		return isDoubted && (lacksMessages || lacksEvents && t.mayGetEvents())
 	})
 }
 
-// closeIf closes the subscribers of some topics. The caller holds mu.
-func (h *Hub) closeIf(matches func(*topic) bool) {
+// closeIf closes the subscribers of some topics; see Options.Closed. The caller holds mu.
+func (h *Hub) closeIf(from ring.NodeID, matches func(*topic) bool) {
+	closed := 0
 	for _, topics := range h.topics[:Shard+1] {
 		for _, t := range topics {
 			if matches(t) {
-				t.closeSubscribers()
+				closed += len(t.subscriptions)
+				for _, s := range t.subscriptions {
+					s.to.Missed()
+				}
 			}
 		}
 	}
-}
-
-func (t *topic) closeSubscribers() {
-	for _, s := range t.subscriptions {
-		s.to.Missed()
+	if closed > 0 && h.o.Closed != nil {
+		h.o.Closed(from, closed)
 	}
 }
 
@@ -228,6 +234,6 @@ func (h *Hub) checkCutOff() {
 	if h.cutOff == cutOffFor {
 		h.mu.RLock()
 		defer h.mu.RUnlock()
-		h.closeIf(func(*topic) bool { return true })
+		h.closeIf(0, func(*topic) bool { return true })
 	}
 }

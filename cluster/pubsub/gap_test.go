@@ -15,9 +15,15 @@ func (n *network) publish(node int, kind Kind, channel, payload string) {
 	n.hubs[node].Publish(kind, []byte(channel), []byte(payload))
 }
 
+// withEitherRelease runs a test on two nodes, of which the first resumes or does not.
+func withEitherRelease(t *testing.T, test func(t *testing.T, n *network)) {
+	for old := range 2 {
+		synctest.Test(t, func(t *testing.T) { test(t, (&network{old: old}).start(t, 2)) })
+	}
+}
+
 func TestOnlySubscribersOfLostMessagesAreClosed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(t, 2)
+	withEitherRelease(t, func(t *testing.T, n *network) {
 		whole, onItsWay := n.subscribe(t, 1, Channel, "whole"), n.subscribe(t, 1, Channel, "way")
 		pattern, shard, namesake := n.subscribe(t, 1, Pattern, "n*"), n.subscribe(t, 1, Shard, "s"), n.subscribe(t, 1, Channel, "s")
 		atSender := n.subscribe(t, 0, Channel, "way")
@@ -49,8 +55,7 @@ func TestOnlySubscribersOfLostMessagesAreClosed(t *testing.T) {
 
 func TestNewProcessClosesSubscribersOnlyIfItHasServedWithoutThem(t *testing.T) {
 	for _, hasServed := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			n := newNetwork(t, 2)
+		withEitherRelease(t, func(t *testing.T, n *network) {
 			before := n.subscribe(t, 1, Channel, "before")
 			n.setLink(0, 1, false)
 			during := n.subscribe(t, 1, Channel, "during")
@@ -60,6 +65,7 @@ func TestNewProcessClosesSubscribersOnlyIfItHasServedWithoutThem(t *testing.T) {
 			if n.hubs[0].Meet([]ring.Member{{ID: 2}}); hasServed {
 				n.hubs[0].PeerAway(2)
 				n.publish(0, Channel, "any", "")
+				n.pass(2 * keepFor)
 				want = []string{"closed"}
 			}
 			for range 2 {
@@ -75,8 +81,8 @@ func TestNewProcessClosesSubscribersOnlyIfItHasServedWithoutThem(t *testing.T) {
 }
 
 func TestNodeThatHasPublishedNothingClosesNoNewSubscriber(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(t, 2)
+	withEitherRelease(t, func(t *testing.T, n *network) {
+		n.hubs[0].SetEvents("KA")
 		n.publish(0, Channel, "c", "before")
 		n.setLink(0, 1, false)
 		n.pass(time.Second)
@@ -125,7 +131,8 @@ func TestNodeWithoutAnyOtherClosesItsSubscribersOnce(t *testing.T) {
 	})
 }
 
-// Links fail, nodes stand still and sends are refused. Each subscriber has all messages since its confirmation, or is closed.
+// Links fail, nodes stand still and sends are refused. Each subscriber has all messages since its confirmation, in their order.
+// It may be closed instead only if a node does not resume, or if its outbox is too small.
 func TestNoGapIsSilent(t *testing.T) {
 	type client struct {
 		*recorder
@@ -133,9 +140,10 @@ func TestNoGapIsSilent(t *testing.T) {
 		want    []string
 	}
 	kept := 0
-	for seed := range uint64(200) {
+	for seed := range uint64(400) {
 		synctest.Test(t, func(t *testing.T) {
-			random, n := rand.New(rand.NewPCG(seed, 0)), newNetwork(t, 3)
+			random, n := rand.New(rand.NewPCG(seed, 0)), (&network{old: int(seed % 5 / 4)}).start(t, 3)
+			isShort := seed%5 == 3
 			var confirmed []*client
 			n.refuses = func() bool { return seed%2 == 0 && random.IntN(40) == 0 }
 			for step := range 80 {
@@ -146,12 +154,16 @@ func TestNoGapIsSilent(t *testing.T) {
 					_, _ = n.hubs[i].Subscribe(Channel, channel, c, 0)
 					n.hubs[i].Sync(func() { confirmed = append(confirmed, c) })
 				case draw < 12:
+					message := fmt.Sprintf("%d:%02d", i, step)
 					for _, c := range confirmed {
 						if c.channel == channel {
-							c.want = append(c.want, fmt.Sprint(channel, " ", step))
+							c.want = append(c.want, channel+" "+message)
 						}
 					}
-					n.publish(i, Channel, channel, fmt.Sprint(step))
+					if isShort {
+						n.hubs[i].outbox.limit = 3 * keptSize
+					}
+					n.publish(i, Channel, channel, message)
 				case draw == 12:
 					n.setLink(i, other, n.cut[[2]ring.NodeID{n.hubs[i].Self(), n.hubs[other].Self()}])
 				case draw == 13:
@@ -169,7 +181,15 @@ func TestNoGapIsSilent(t *testing.T) {
 			n.pass(3 * silentAfter)
 			for _, c := range confirmed {
 				if slices.Contains(c.got, "closed") {
+					if n.old == 0 && !isShort {
+						t.Errorf("seed %d: a subscriber is closed", seed)
+					}
 					continue
+				}
+				sender := func(m string) int { return int(m[len("c0 ")]) }
+				slices.SortStableFunc(c.got, func(a, b string) int { return sender(a) - sender(b) })
+				if !slices.Equal(c.got, slices.Compact(slices.Sorted(slices.Values(c.got)))) {
+					t.Errorf("seed %d: messages repeat or change their order: %q", seed, c.got)
 				}
 				if kept++; slices.ContainsFunc(c.want, func(m string) bool { return !slices.Contains(c.got, m) }) {
 					t.Errorf("seed %d: a subscriber has got %q, want %q", seed, c.got, c.want)

@@ -12,6 +12,9 @@ import (
 	"kvstore/storage/tick"
 )
 
+// ResumeProtocol is the first protocol whose nodes send lost messages again.
+const ResumeProtocol = 15
+
 // Options configure a Hub. The zero value is a hub without keys and without other nodes.
 type Options struct {
 	Self ring.NodeID
@@ -23,8 +26,11 @@ type Options struct {
 	Demand func(Demand)
 	// Living returns the members that gossip knows as alive.
 	Living func() []ring.NodeID
-	// IsFinal reports whether the notices of protocol 14 may be used. It may be nil, which means no.
-	IsFinal func() bool
+	// Resumes says that this node speaks ResumeProtocol.
+	Resumes bool
+	// Closed reports the number of subscriptions that were closed for the messages of a node, or of all others if
+	// that is 0. It may be nil.
+	Closed func(from ring.NodeID, subscriptions int)
 	// IsCutOff reports whether this node reaches too few others to serve. It may be nil.
 	IsCutOff func() bool
 	// Reported takes what another node has given to TellReported. It must not block.
@@ -53,6 +59,7 @@ type Hub struct {
 	redirects  atomic.Pointer[Listeners]
 	meeting    meeting
 	publishing publishing
+	outbox     outbox
 	delivered  numbers
 	delays     chan struct{} // holds a token after a message was delayed
 
@@ -68,10 +75,11 @@ type Hub struct {
 	topics     [kinds]map[string]*topic
 	sources    map[Queue][]string // the topics of the kind moves, by destination
 	peers      map[ring.NodeID]*peer
-	size       int    // of this node's interest; see admits
-	subscribed int    // number of topics with subscribers at this node
-	serial     uint64 // of the last topic that has got its first one
-	listeners  int    // number of topics that may match keyspace events
+	size       int       // of this node's interest; see admits
+	subscribed int       // number of topics with subscribers at this node
+	serial     uint64    // of the last topic that has got its first one
+	listeners  int       // number of topics that may match keyspace events
+	eventsGrew time.Time // when this node has last begun to publish further events while it served
 	demand     Demand
 	cache      Cache
 	lastSince  uint64 // the latest time at which a known client began to wait
@@ -88,13 +96,12 @@ func New(o Options) *Hub {
 	if o.IsApart == nil {
 		o.IsApart = func(ring.NodeID) bool { return false }
 	}
-	for _, report := range []*func() bool{&o.IsFinal, &o.IsCutOff} {
-		if *report == nil {
-			*report = func() bool { return false }
-		}
+	if o.IsCutOff == nil {
+		o.IsCutOff = func() bool { return false }
 	}
 	h := &Hub{o: o, peers: make(map[ring.NodeID]*peer), sources: make(map[Queue][]string), made: time.Now()}
 	h.started = uint64(h.made.UnixNano())
+	h.outbox.limit = outboxLimit()
 	h.delays = make(chan struct{}, 1)
 	h.lastDeposit.Store(h.started)
 	if h.meeting.over = make(chan struct{}); o.Send != nil {
@@ -128,7 +135,9 @@ func (h *Hub) updateDemand() {
 	if h.listeners == 0 || events&(byKey|byEvent) == 0 {
 		events = 0
 	}
-	h.events.Store(uint32(events))
+	if before := Events(h.events.Swap(uint32(events))); events&^before != 0 && h.Acquaintance() == Met {
+		h.eventsGrew = time.Now()
+	}
 	if d.Writes = op.EventClass(events); cached {
 		d.Writes |= op.EventChange
 	}
@@ -196,5 +205,5 @@ func (h *Hub) check() (sent bool) {
 		sent = p.out.check(isProbed(p) || p.out.third() != 0) || sent
 		sent = h.askAgain(p) || sent
 	}
-	return sent
+	return h.checkOutbox() || sent
 }

@@ -43,7 +43,7 @@ func TestSilentNodeDelaysNobodyForLong(t *testing.T) {
 		if n.pass(silentAfter); !synced || h.Congested() {
 			t.Fatalf("while the node is silent: synced %v, congested %v", synced, h.Congested())
 		}
-		if h.Publish(Channel, []byte("c"), make([]byte, maxBehind-window)); h.Metrics.Dropped.Load() != 1 {
+		if h.Publish(Channel, []byte("c"), make([]byte, maxBehind)); h.Metrics.Dropped.Load() != 1 {
 			t.Error("a message above the bound was queued")
 		}
 		n.stopped = 0
@@ -188,7 +188,7 @@ func TestWaitersWakeInOrder(t *testing.T) {
 
 // FuzzNotice checks that nothing a node has sent outlasts its membership.
 func FuzzNotice(f *testing.F) {
-	for what := range uint8(noticeReported + 1) {
+	for what := range uint8(noticeResumed + 1) {
 		f.Add(what, []byte("\x05\x01k\x01\x00\x00\x00\x01c\x01\x00\x00\x01\xff"))
 	}
 	f.Fuzz(func(t *testing.T, what uint8, body []byte) {

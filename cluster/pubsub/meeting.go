@@ -49,8 +49,9 @@ func (h *Hub) Meet(members []ring.Member) {
 	m := &h.meeting
 	m.missing, m.began = make(map[ring.NodeID]bool), time.Now()
 	for i := range members {
-		if members[i].State != ring.Removed {
-			m.missing[members[i].ID] = true
+		if id := members[i].ID; members[i].State != ring.Removed && id != h.o.Self {
+			m.missing[id] = true
+			h.addPeer(id) // the outbox also waits for a member that is away
 		}
 	}
 	m.acquaintance.Store(uint32(Meeting))

@@ -19,7 +19,7 @@ type network struct {
 	refuses func() bool // makes Send fail; may be nil
 	stopped ring.NodeID // receives nothing for now
 	cut     map[[2]ring.NodeID]bool
-	isFinal bool
+	old     int // so many hubs, from the first, do not resume
 }
 
 type packet struct {
@@ -27,14 +27,14 @@ type packet struct {
 	m        wire.Message
 }
 
-func newNetwork(t testing.TB, size int) *network { return (&network{isFinal: true}).start(t, size) }
+func newNetwork(t testing.TB, size int) *network { return new(network).start(t, size) }
 
 // newHub returns the hub of a new process.
 func (n *network) newHub(t testing.TB, i int) *Hub {
 	self := ring.NodeID(i + 1)
 	return New(Options{
 		Self: self, Demand: func(d Demand) { n.demands[i] = d }, ClientOf: func(request uint64) uint64 { return request + 100 },
-		IsFinal: func() bool { return n.isFinal }, IsCutOff: func() bool { return true },
+		Resumes: i >= n.old, IsCutOff: func() bool { return true },
 		Living: func() (all []ring.NodeID) {
 			for _, h := range n.hubs {
 				all = append(all, h.Self())

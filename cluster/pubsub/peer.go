@@ -36,8 +36,13 @@ func (h *Hub) peer(id ring.NodeID) *peer {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	return h.addPeer(id)
+}
+
+// addPeer is peer for a caller that holds mu.
+func (h *Hub) addPeer(id ring.NodeID) *peer {
 	if h.peers[id] == nil {
-		h.peers[id] = &peer{out: stream{hub: h, to: id}, escrow: escrow{held: make(map[uint64][]byte)}}
+		h.peers[id] = &peer{out: stream{hub: h, to: id, feed: feed{isPlain: true}}, escrow: escrow{held: make(map[uint64][]byte)}}
 	}
 	return h.peers[id]
 }
@@ -120,12 +125,14 @@ func (h *Hub) receive(p *peer, what notice, offset uint64, body []byte) {
 		if offset == 0 { // a knock
 			return
 		}
-		if p.heard.hearQuiet(body); p.out.acknowledged(offset) {
+		r := codec.NewReader(body)
+		if p.heard.published = timeOfAge(r.Uvarint()); p.out.acknowledged(offset, r.Uvarint()) {
 			h.Flushed() // until now the node may not have reported its writes
 		}
 		h.mu.RLock()
 		defer h.mu.RUnlock()
-		h.closeDoubted(p)
+		p.out.advance()
+		h.closeIfCaughtUp(p)
 		return
 	case what == noticeRestart:
 		h.mu.RLock()
@@ -168,7 +175,7 @@ func (h *Hub) process(p *peer, what notice, body []byte) {
 		number := r.Uvarint()
 		p.escrow.set(number, r.Rest())
 	case noticeProbe:
-		h.answer(p, noticeAck, p.expected, h.quiet())
+		h.answer(p, noticeAck, p.expected, p.out.acknowledgement())
 	case noticeSnapshot, noticeInterest:
 		h.mu.Lock()
 		defer h.mu.Unlock()
@@ -178,25 +185,34 @@ func (h *Hub) process(p *peer, what notice, body []byte) {
 				p.out.met = p.heard.process
 			}
 			h.meet(p)
-			h.closeDoubted(p)
+			h.closeIfCaughtUp(p)
 		}
 	case noticeLastMessages:
-		h.closeBehind(p, body)
-		p.heard.upTo = p.expected
+		h.mu.RLock()
+		defer h.mu.RUnlock()
+		if !p.heard.resumes {
+			h.closeBehind(p, body, p.heard.upTo)
+			p.heard.upTo = p.expected
+		}
 	case noticeReported:
 		if h.o.Reported != nil {
 			h.o.Reported(body)
 		}
-	case noticeMessage:
-		p.heard.upTo = p.expected
-		if kind, channel := Kind(r.Uvarint()), r.Bytes(); !r.Failed() && (kind == Channel || kind == Shard) {
-			h.publish(kind, channel, r.Rest(), false)
+	case noticeMessage, noticeNumbered:
+		if !p.heard.resumes { // otherwise it comes again, once the node has heard that this one resumes
+			p.heard.upTo = p.expected
+			h.deliver(what, body)
 		}
-	case noticeNumbered:
-		p.heard.upTo = p.expected
-		if number, kind, channel := r.LittleUint64(), Kind(r.Uvarint()), r.Bytes(); !r.Failed() && (kind == Channel || kind == Shard) {
-			h.deliverOnce(number, kind, channel, r.Rest())
+	case noticeKept:
+		if ordinal, inner := r.Uvarint(), notice(r.Uvarint()); p.out.take(ordinal) {
+			h.deliver(inner, r.Rest())
 		}
+	case noticeOrdinal:
+		p.out.take(r.Uvarint())
+	case noticeResume:
+		p.out.resume(body)
+	case noticeResumed:
+		h.hearResumed(p, body)
 	case noticeChanged:
 		client, request := r.Uvarint(), r.Uvarint()
 		if request != 0 {
@@ -219,5 +235,16 @@ func (h *Hub) process(p *peer, what notice, body []byte) {
 		if t := h.topics[waiters][string(body)]; t != nil {
 			h.wakeWritten(t)
 		}
+	}
+}
+
+// deliver gives a noticeMessage or a noticeNumbered to the subscribers of this node.
+func (h *Hub) deliver(what notice, body []byte) {
+	r := codec.NewReader(body)
+	if what == noticeNumbered && !h.delivered.add(r.LittleUint64()) {
+		return
+	}
+	if kind, channel := Kind(r.Uvarint()), r.Bytes(); !r.Failed() && (kind == Channel || kind == Shard) {
+		h.publish(kind, channel, r.Rest(), false)
 	}
 }

@@ -1,6 +1,7 @@
 package pubsub
 
 import (
+	"encoding/binary"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -11,9 +12,21 @@ import (
 	"kvstore/tests/pinned"
 )
 
+// withoutLaterFields cuts off what later protocols have appended to a notice of release 0.1.0.
+func withoutLaterFields(what notice, body []byte) []byte {
+	switch what {
+	case noticeBegin:
+		_, size := binary.Uvarint(body)
+		return body[:size]
+	case noticeAck:
+		return nil
+	}
+	return body
+}
+
 func TestPinnedNotices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, n := pinned.Open(t), new(network).start(t, 2)
+		p, n := pinned.Open(t), (&network{old: 2}).start(t, 2)
 		a, b := n.hubs[0], n.hubs[1]
 		a.o.EndTurn = func() {}
 		step := func(name string, do func()) {
@@ -23,7 +36,7 @@ func TestPinnedNotices(t *testing.T) {
 				n.queue = n.queue[1:]
 				if name := fmt.Sprintf("%s, notice %d from %d", name, next.m.Method, next.from); !seen[name] {
 					seen[name] = true
-					p.Check(name, next.m.Body)
+					p.Check(name, withoutLaterFields(notice(next.m.Method), next.m.Body))
 				}
 				n.hubs[next.to-1].Receive(next.from, &next.m)
 			}
@@ -50,7 +63,7 @@ func TestPinnedNotices(t *testing.T) {
 
 func TestPinned060Notices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, n := pinned.Open(t), newNetwork(t, 2)
+		p, n := pinned.Open(t), (&network{old: 1}).start(t, 2)
 		p.Check("methods", fmt.Append(nil, noticeNumbered, noticeRedirected, noticeNoListener))
 		sent := func() []byte { return n.queue[len(n.queue)-1].m.Body }
 		n.hubs[0].PublishTo(Envelope("a number\x02\x00\x00\x00\x00\x00\x00\x00"), Channel, []byte("news"), []byte("text"))

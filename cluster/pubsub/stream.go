@@ -47,14 +47,15 @@ type stream struct {
 	published           uint64    // the end of the last message for subscribers; check probes for it, so that its loss shows
 	redirected          uint64    // the end of the last noticeRedirected; check probes for it, because no turn may follow it
 	begun               uint64    // the end of the last snapshot
+	broken              uint64    // where the stream has become so
 	asked               time.Time // since when an answer is due
 	lastProbe           time.Time
 	roundTrip           time.Duration // the shortest on this connection
 	syncs               []pendingSync
 	doubt               doubt
 	congested           bool
-	delayed             []delayedMessage // by age
-	delayedSize         uint64
+	feed                feed
+	intake              intake       // of the other direction; here, because the end of a Sync suspends it
 	body                []byte       // reused
 	msg                 wire.Message // here, because it would escape to the heap
 }
@@ -86,20 +87,22 @@ func (s *stream) begin(connected bool) {
 func (s *stream) restart() {
 	s.state = streamOpen
 	s.put(noticeBegin, s.beginning())
-	if last := s.lastMessages(); len(last) > 0 && s.hub.o.IsFinal() {
+	if last := s.listTopics(0, func(r *remoteInterest) uint64 { return r.lastMessage }); len(last) > 0 {
 		s.putParts(noticeLastMessages, last)
 	}
 	s.putParts(noticeSnapshot, s.hub.snapshot())
 	s.begun = s.sent
 	s.probe()
+	if s.intake.state == intakeAsking || s.intake.state == intakeSuspended {
+		s.askToResume()
+	}
 }
 
 // close ends the stream with its connection. The caller holds the hub's lock.
 func (s *stream) close() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.lockWithOutbox()()
 	s.state = streamClosed
-	s.sendDelayed(len(s.delayed))
+	s.catchUp()
 	s.settle()
 }
 
@@ -140,7 +143,7 @@ func (s *stream) sendLocked(what notice, fields ...[]byte) {
 		s.drop()
 		return
 	}
-	if s.putParts(what, fields...); what == noticeMessage || what == noticeNumbered {
+	if s.putParts(what, fields...); what == noticeKept || what == noticeMessage || what == noticeNumbered {
 		s.published = s.sent
 	}
 	if s.sent-s.probed >= window/4 {
@@ -151,19 +154,17 @@ func (s *stream) sendLocked(what notice, fields ...[]byte) {
 
 // drop notes that the other node does not get a notice. The caller holds mu.
 func (s *stream) drop() {
-	s.state = streamBroken
+	if s.state == streamOpen {
+		s.state, s.broken = streamBroken, s.sent
+	}
 	s.hub.Metrics.Dropped.Add(1)
 }
 
-// putMessage sends a notice with a message, and notes it in those of some interests that the other node has. The caller
-// holds mu and the hub's lock.
-func (s *stream) putMessage(what notice, interests []*remoteInterest, fields ...[]byte) {
-	s.sendLocked(what, fields...)
-	s.noteMessage(interests)
-}
-
-// noteMessage follows the sending of a message, or its drop.
+// noteMessage follows the sending of a message, or its drop. The caller holds mu and the hub's lock.
 func (s *stream) noteMessage(interests []*remoteInterest) {
+	if !s.feed.isPlain {
+		return
+	}
 	last := s.published
 	if s.state != streamOpen {
 		last = s.sent + 1
@@ -222,12 +223,13 @@ func (s *stream) sync(serial uint64, done func()) {
 
 // acknowledged notes the answer to a probe. It reports whether the other node has just caught up
 // with interest for which Sync did not wait.
-func (s *stream) acknowledged(offset uint64) (caughtUp bool) {
+func (s *stream) acknowledged(offset, ordinal uint64) (caughtUp bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if offset <= s.acked || offset > s.probed {
 		return false
 	}
+	s.feed.taken = max(s.feed.taken, ordinal)
 	if s.silent.Swap(false) {
 		s.begun = s.probed
 	}
@@ -267,7 +269,7 @@ func (s *stream) check(probe bool) (sent bool) {
 	before := s.sent
 	switch {
 	case s.state == streamClosed:
-	case s.state == streamBroken && s.acked == s.sent:
+	case s.state == streamBroken && s.acked >= s.broken:
 		s.restart()
 	case s.state == streamBroken, s.acked < max(s.probed, s.redirected, s.published), probe:
 		s.probe()

@@ -55,6 +55,8 @@ type remoteInterest struct {
 	// lastMessage is the offset after the topic's last message in the stream to that node. If the message was dropped, it
 	// lies beyond all that was sent. The stream's mu guards it, together with the hub's read lock.
 	lastMessage uint64
+	// lastGone is the ordinal of its last message that the outbox has given up. It is guarded likewise.
+	lastGone uint64
 }
 
 // outlastsLoss reports whether a node's interest of a kind is kept without a connection; see gap.go.

@@ -21,6 +21,7 @@ var gapSeeds = flag.Uint64("gaps", 1, "how many seeds TestSubscriberGetsAllOrIsC
 type audience struct {
 	s      *scene
 	all    []*hearer
+	topics map[string]string // like subscriptions
 	sent   int
 	isOver bool
 }
@@ -65,6 +66,14 @@ func (a *audience) subscribe(m *machine, subscription string) {
 	}).receive([]byte(subscription + "\r\n"))
 }
 
+// addChannel subscribes to a further channel at all machines.
+func (a *audience) addChannel(name string) {
+	a.topics["subscribe "+name] = "publish " + name + " #"
+	for _, m := range a.s.machines {
+		a.subscribe(m, "subscribe "+name)
+	}
+}
+
 func (h *hearer) receive(b []byte) {
 	for len(b) > 0 {
 		n, reply := redcon.ReadNextRESP(b)
@@ -78,13 +87,13 @@ func (h *hearer) receive(b []byte) {
 
 // publish sends a message to a topic at a machine. Once that is acknowledged, the present subscribers are owed it.
 func (a *audience) publish(m *machine, subscription string) {
-	if m.process == nil || m.process.frontend == nil || subscriptions[subscription] == "" {
+	if m.process == nil || m.process.frontend == nil || a.topics[subscription] == "" {
 		return
 	}
 	a.sent++
 	message, l := fmt.Sprint("m", a.sent), a.s.listen(m.index)
 	hearers := slices.DeleteFunc(slices.Clone(a.all), func(h *hearer) bool { return h.topic != subscription || !h.isConfirmed })
-	l.send(strings.ReplaceAll(subscriptions[subscription], "#", message), func(reply redcon.RESP) {
+	l.send(strings.ReplaceAll(a.topics[subscription], "#", message), func(reply redcon.RESP) {
 		if l.socket.leave(); reply.Type != redcon.Error {
 			for _, h := range hearers {
 				h.owed[message] = true
@@ -95,7 +104,7 @@ func (a *audience) publish(m *machine, subscription string) {
 
 // talk publishes at all machines for some time.
 func (a *audience) talk(random *rand.Rand, length time.Duration) {
-	topics := slices.Sorted(maps.Keys(subscriptions))
+	topics := slices.Sorted(maps.Keys(a.topics))
 	for end := time.Now().Add(length); time.Now().Before(end); a.s.runFor(60 * time.Millisecond) {
 		a.publish(a.s.machines[random.IntN(len(a.s.machines))], topics[random.IntN(len(topics))])
 	}
@@ -128,7 +137,7 @@ func inAudienceScene(t *testing.T, seed uint64, act func(a *audience, random *ra
 		}
 	}, func(s *scene) {
 		s.awaitSettled()
-		a := &audience{s: s}
+		a := &audience{s: s, topics: maps.Clone(subscriptions)}
 		for _, m := range s.machines {
 			for _, subscription := range slices.Sorted(maps.Keys(subscriptions)) {
 				a.subscribe(m, subscription)
@@ -140,21 +149,22 @@ func inAudienceScene(t *testing.T, seed uint64, act func(a *audience, random *ra
 	})
 }
 
+// No fault of up to ten seconds closes one. Some clients subscribe during the fault, to a channel that is new.
 func TestSubscriberGetsAllOrIsClosed(t *testing.T) {
 	for seed := *fromSeed; seed < *fromSeed+*gapSeeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inAudienceScene(t, seed, func(a *audience, random *rand.Rand) {
 				for _, fault := range []Fault{Pause, Between, OneWay, Cut, Isolate} {
 					strike := Strike{Fault: fault, Machine: random.IntN(len(a.s.machines)), Draw: random.Uint64()}
-					strike.Length = time.Duration(500+random.IntN(5000)) * time.Millisecond
+					strike.Length = min(time.Duration(500+random.IntN(12000))*time.Millisecond, 10*time.Second)
 					a.s.strike(strike)
+					a.addChannel(fmt.Sprint("during", int(fault)))
 					a.talk(random, strike.Length+time.Second)
 					a.s.awaitWhole("to be whole")
 					a.s.runFor(3 * time.Second)
-					for _, h := range a.check(fmt.Sprint(fault, " for ", strike.Length)) {
-						if mayBeCutOff := fault == Isolate; subscriptions[h.topic] == "" && !mayBeCutOff {
-							a.s.t.Errorf("%v has closed a subscriber of a channel without messages", fault)
-						}
+					when := fmt.Sprint(fault, " for ", strike.Length)
+					if closed := a.check(when); len(closed) > 0 {
+						a.s.t.Errorf("%s has closed %d subscribers", when, len(closed))
 					}
 				}
 			})
@@ -162,16 +172,27 @@ func TestSubscriberGetsAllOrIsClosed(t *testing.T) {
 	}
 }
 
+func TestLongStallClosesOnlyThoseWhoMissAMessage(t *testing.T) {
+	inAudienceScene(t, 1, func(a *audience, _ *rand.Rand) {
+		a.s.strike(Strike{Fault: Pause, Machine: 2, Length: 40 * time.Second})
+		a.s.runFor(4 * time.Second)
+		a.publish(a.s.machines[0], "subscribe news")
+		a.s.runFor(30 * time.Second)
+		a.publish(a.s.machines[0], "psubscribe p*")
+		a.s.runFor(10 * time.Second)
+		if closed := a.check("after the stall"); len(closed) != 1 || closed[0].topic != "subscribe news" {
+			a.s.t.Errorf("%d subscribers are closed, want that of the old message", len(closed))
+		}
+	})
+}
+
 func TestSubscribersHearAcrossACutLink(t *testing.T) {
 	inAudienceScene(t, 1, func(a *audience, random *rand.Rand) {
 		a.s.separate(0, 1)
-		a.talk(random, 4*time.Second)
-		a.s.runFor(2 * time.Second)
-		a.check("at the cut")
-		a.talk(random, 5*time.Second)
+		a.talk(random, 9*time.Second)
 		a.s.runFor(2 * time.Second)
 		if closed := a.check("during the cut"); len(closed) > 0 {
-			a.s.t.Errorf("%d subscribers are closed although the cut is old", len(closed))
+			a.s.t.Errorf("%d subscribers are closed", len(closed))
 		}
 		a.s.heal()
 	})
