@@ -14,6 +14,8 @@ TOOL     := go tool -modfile=tests/tools.mod
 
 # All tests share one compilation. `make lint` runs vet.
 TEST := go test -tags invariants -vet=off
+# This runs the tests of a suite, and fails if one of them did not run. tests/need says how a test gets into a suite.
+SUITE := go run ./tests/suite -tags invariants
 # Tests wait much of their time, so there is one process more than there are processors.
 SIDE_BY_SIDE := -timeout 30m -p $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 # The profile makes a build take much longer, so it has a name that go does not find by itself.
@@ -21,7 +23,7 @@ PROFILE := benchmarks/cpu.pgo
 # With PGO=off, the program and the packages are built without it.
 export PGO ?= $(PROFILE)
 
-.PHONY: build cross package quick test test-times test-all test-rest test-sim test-release test-engines test-alerts test-packages test-helm test-kubernetes manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos differ soak test-large fuzz lint costs bench bench-results bench-scale bench-big bench-datacenters bench-spike bench-moving bench-once profile cover cover-ways check help
+.PHONY: build cross package test test-times test-all test-rest test-sim test-release test-engines test-alerts test-packages test-helm test-kubernetes manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos differ soak test-large fuzz lint costs bench bench-results bench-scale bench-big bench-datacenters bench-spike bench-moving bench-once profile cover cover-ways check help
 
 build: ## build ./kvstore, optimised by a profile
 	go build -pgo=$(PGO) -o kvstore .
@@ -33,52 +35,22 @@ cross: ## check that the program compiles and links for linux/arm64 and darwin/a
 package: ## build a .deb, a .tar.gz, a container image and the Helm chart in dist/, for ARCHS="amd64 arm64"
 	deploy/package dist $(ARCHS)
 
-# names gives a pattern for the tests that some lists name.
-names = ($(shell grep -h '^Test' $(1) | paste -s -d '|' -))
-# folders gives the packages that declare the tests of a list.
-folders = $(sort $(patsubst %/,%,$(dir $(shell grep -rlwE --include='*_test.go' '^func $(call names,$(1))' .))))
-# A test belongs to `make test`, unless one of two lists or REST has it.
-REST_TESTS    := ^$(call names,tests/rest.txt)$$
-RELEASE_TESTS := ^$(call names,tests/release.txt)$$
-# These packages need other programs, namespaces or the git history, or run real nodes for long. The longest begin first.
-REST := ./tests/operating ./tests/moving ./tests/compat ./tests/chaos ./tests/script ./tests/browser ./tests/lab ./tests/soak
 # By itself each family of the simulator runs its first seed. `make test-sim` runs SOME_SEEDS, and `make test-release` MORE_SEEDS.
-FAMILIES   := ^Test(Sim|Bank|Order|Strict|Failover|Elements|Streams|SyncedReads|Evictions|Resets|Documents|CacheOutage|Centres|$\
-	RemovalUnderFaults|PipelineRaces)$$
 SOME_SEEDS := -seeds=4 -bank=3 -order=3 -strict=6 -failovers=6 -elements=4 -streams=3 -reads=3 -evictions=2 -resets=2 -documents=2
 MORE_SEEDS := -seeds=20 -bank=9 -order=10 -strict=18 -failovers=16 -elements=16 -streams=8 -reads=8 -evictions=6 -resets=6 $\
 	-documents=4 -centres=5 -outages=3 -removals=2 -races=3
-# The one test of REST that `make test` has: go-redis and three real nodes, through a kill.
-FIRST_CLUSTER := ^TestNodeKilledUnderLoad$$
 
-NOT_IN_TEST := $(REST_TESTS)|$(RELEASE_TESTS)
-# The simulator as `make test` runs it, with the plain runtime. SIM=true leaves it to `make test-sim`.
-SIM = $(TEST) -timeout 30m -skip '$(NOT_IN_TEST)' ./tests/sim
-
-# These packages start whole nodes, or have long models. `make test` runs them.
-NOT_QUICK := ^kvstore/(benchmarks|tests|cluster/node$$|storage$$|server/cli$$|cluster/merkle$$)
-
-quick: ## run the quicker half of the unit tests
-	$(TEST) -skip '$(NOT_IN_TEST)' $$(go list ./... | grep -vE '$(NOT_QUICK)')
-
-# The simulator uses one processor, so it runs beside the others. Its report would hold up all that follow.
-# The same goes for compiling go-redis, which the last test then finds in the cache.
-# Six tests of a package run at once, because those of whole nodes mostly wait.
-test: ## run the unit tests, the simulator's scenes and one real cluster; needs only Go
-	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; failed=0; \
+# The simulator takes longest, so it begins first. Six tests of a package run at once, because those of whole nodes mostly wait.
+test: ## run the quick suite, as go test ./... does, but with the checks of invariants; needs only Go
+	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; \
 	echo "== compiling kvstore"; go build -tags invariants -ldflags=-w -o "$$dir/kvstore" .; \
-	echo "== unit tests, a line for each package; the simulator runs beside them"; \
-	{ go -C tests/compat/goredis build -ldflags=-w -o "$$dir/goredis" .; $(SIM); } & \
-	$(TEST) $(SIDE_BY_SIDE) -parallel 6 -skip '$(NOT_IN_TEST)' $$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | \
-		grep -vxF "$$(printf 'kvstore/%s\n' tests/sim $(REST:./%=%))") || failed=1; \
-	wait $$! || failed=1; \
-	echo "== three real nodes and go-redis, through a kill"; \
-	KVTEST_BINARY=$$dir/kvstore $(TEST) ./tests/compat -run '$(FIRST_CLUSTER)' || failed=1; \
-	if [ $$failed = 0 ]; then echo "== passed in $$SECONDS s"; else echo "== FAILED; see the lines with FAIL above"; fi; exit $$failed
+	echo "== unit tests, the simulator's scenes and one real cluster; a line for each package"; \
+	KVTEST_BINARY=$$dir/kvstore $(SUITE) quick ./tests/sim ./... -vet=off $(SIDE_BY_SIDE) -parallel 6 $(FLAGS); \
+	echo "== passed in $$SECONDS s"
 
 test-times: ## run test, and print the CPU time of each package and the ten slowest tests
 	@log=$$(mktemp); trap 'rm -f "$$log"' EXIT; failed=0; \
-	$(MAKE) test TEST='$(TEST) -count=1 -v -exec $(CURDIR)/tests/timed' >"$$log" 2>&1 || failed=1; \
+	$(MAKE) test FLAGS='-count=1 -v -exec $(CURDIR)/tests/timed' >"$$log" 2>&1 || failed=1; \
 	grep 's of CPU' "$$log" | sort -rn; sed -nE 's/^--- [A-Z]+: (\w+) \((.*)s\)$$/\2 s: \1/p' "$$log" | sort -rn | sed -n 1,10p; \
 	grep -E '^(--- FAIL|== )' "$$log"; exit $$failed
 
@@ -86,24 +58,26 @@ test-all: test ## run test, test-rest and test-sim; installs what they need
 	$(MAKE) test-rest
 	$(MAKE) test-sim
 
+# Real nodes do not run beside the long unit tests, which keep all processors busy. The longest packages begin first.
 test-rest: ## run the long tests, real clients, comparisons with Redis, a browser, moves, upgrades and chaos
 	tests/install
 	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; failed=0; go build -ldflags=-w -o "$$dir/kvstore" .; \
-	KVTEST_BINARY=$$dir/kvstore $(TEST) $(SIDE_BY_SIDE) -skip '$(FIRST_CLUSTER)|$(RELEASE_TESTS)' $(REST) || failed=1; \
-	$(TEST) -timeout 30m -run '$(REST_TESTS)' $(filter-out $(REST) ./tests/sim,$(call folders,tests/rest.txt)) || failed=1; exit $$failed
+	KVTEST_BINARY=$$dir/kvstore $(SUITE) long ./tests/operating ./tests/moving $$(go list ./tests/... | grep -vx kvstore/tests/sim) \
+		-vet=off $(SIDE_BY_SIDE) || failed=1; \
+	$(SUITE) long $$(go list ./... | grep -v ^kvstore/tests) -vet=off -timeout 30m || failed=1; exit $$failed
 
 # Yields would double the time. `make sim` has them.
-test-sim: ## run the simulator's scenes and some seeds with its deterministic runtime; INTERLEAVING=1 gives another order of goroutines
-	@tests/sim/run . '$(RELEASE_TESTS)|^TestReplay$$' -yields=0 -interleaving=$(or $(INTERLEAVING),0) $(SOME_SEEDS)
+test-sim: ## run the simulator's SUITES=long and some seeds with its deterministic runtime; INTERLEAVING=1 gives another order of goroutines
+	@tests/sim/run $(or $(SUITES),long) -yields=0 -interleaving=$(or $(INTERLEAVING),0) $(SOME_SEEDS)
 
-test-release: ## run what CI leaves out for its time: tests/release.txt, more seeds, race, cross, test-engines, the optimised packages
+test-release: ## run what CI leaves out for its time: the suite release, more seeds, race, cross, test-engines, the optimised packages
 	tests/install
-	failed=0; $(TEST) -timeout 0 -run '$(RELEASE_TESTS)' $(filter-out ./tests/sim,$(call folders,tests/release.txt)) || failed=1; \
-	tests/sim/run '$(RELEASE_TESTS)|$(FAMILIES)' '^$$' -yields=0 -interleaving=$(or $(INTERLEAVING),0) $(MORE_SEEDS) || failed=1; \
+	failed=0; $(SUITE) release $$(go list ./... | grep -vx kvstore/tests/sim) -vet=off -timeout 0 || failed=1; \
+	tests/sim/run quick,release -yields=0 -interleaving=$(or $(INTERLEAVING),0) $(MORE_SEEDS) || failed=1; \
 	$(MAKE) --keep-going -j1 sim FROM=1000000 SEEDS=40 race cross test-engines test-packages || failed=1; exit $$failed
 
 test-engines: ## check the module that measures the engine beside others
-	cd benchmarks/engine; go vet ./...; go test -vet=off ./...
+	cd benchmarks/engine; go vet ./...; go test -vet=off -run . ./...
 
 test-alerts: ## check deploy/alerts.yml against made-up series, with promtool
 	tests/install
@@ -128,35 +102,30 @@ manifests: ## generate deploy/kubernetes*.yaml from the chart; needs micromamba
 test-moving: ## import, move and export with Redis 6.2, Redis 8.8, Valkey 9.1, Kvrocks 2.14 and the last release too, and large data; needs micromamba
 	tests/install
 	servers=$$(tests/moving/servers); kvrocks=$$(tests/conda kvrocks=2.14 kvrocks); \
-		go test -tags moving ./tests/moving -count=1 -timeout 0 -large -servers="$$servers" -kvrocks="$$kvrocks"
+		go test -tags moving ./tests/moving -run . -count=1 -timeout 0 -large -servers="$$servers" -kvrocks="$$kvrocks"
 	go test -tags moving ./tests/operating -count=1 -run UpgradeAdoptsTLS
 
 test-s3: ## back up three nodes with MB=8 each to SeaweedFS on loopback, and restore them, through kills of the store for AWAY=45s; needs micromamba
-	weed=$$(tests/s3/server); $(TEST) -tags invariants,s3 ./tests/s3 -count=1 -v -timeout 0 -weed="$$weed" -mb=$(or $(MB),8) -away=$(or $(AWAY),45s)
+	weed=$$(tests/s3/server); $(TEST) -tags invariants,s3 ./tests/s3 -run . -count=1 -v -timeout 0 -weed="$$weed" -mb=$(or $(MB),8) -away=$(or $(AWAY),45s)
 
 test-s3-large: ## the same with 2 GB at each node; needs 20 GB of disk
 	$(MAKE) test-s3 MB=2000
 
-# Long tests that the race detector leaves out: each runs one goroutine, or code that other tests run with more of
-# them. `make test-all` runs them.
-NO_RACE := RequestsDuringRingChange|PipelinedCommandsTakeEffectInOrder|OldCopyIsNotSound|TableAgainstModel|$\
-	BlocksKeepTheirBytes|EveryFlippedBitIsFound|ReclaimOnFullDisk|DeletionsFreeSpace|SpaceAmplification|$\
-	NoObjectPerEntry|PickKeepsLevelsWhole|FaultsWithMoreSeeds
-
 race: ## run the tests of PACKAGES=./... under the race detector
-	CGO_ENABLED=1 $(TEST) -race -timeout 10m -skip '^Test($(NO_RACE))$$' $$(go list $(PACKAGES) | grep -v '/tests')
+	CGO_ENABLED=1 $(TEST) -race -timeout 10m -run . $$(go list $(PACKAGES) | grep -v '/tests')
 
 # Two processes, each with one processor, take every other seed. Each says once a minute how far it is; what was
 # stopped goes on with the seed after that as FROM.
 sim: ## run the simulated cluster; SEEDS=300 says how many schedules, FROM=1 which is the first
 	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; failed=0; go run ./tests/sim/replay -c -o "$$dir/sim"; cd tests/sim; \
+	"$$dir/sim" -test.list . | grep -x TestSim; \
 	run() { "$$dir/sim" -test.run '^TestSim$$' -test.timeout 0 -stride=2 "$$@"; }; \
 	run -seed=$$(($(FROM) + 1)) -seeds=$$(($(SEEDS) / 2)) & \
 	run -seed=$(FROM) -seeds=$$((($(SEEDS) + 1) / 2)) || failed=1; \
 	wait $$! || failed=1; exit $$failed
 
 replay: ## check that a simulated run repeats exactly, for one seed of each profile; prints their fingerprints
-	go run ./tests/sim/replay -v -run '^TestReplay$$' -seed=1000000
+	go run ./tests/sim/replay -v -run '^TestReplay$$' -seed=1000000 | awk '{ print } /^--- PASS/ { ran = 1 } END { exit !ran }'
 
 test-memory: ## send every kind of large request with 50 clients to nodes of 256 MiB, and check their peaks
 	go test ./tests/operating -run MemoryBudget -count=1 -v -timeout 0 -memory
@@ -231,7 +200,7 @@ profile: ## renew benchmarks/cpu.pgo, by which the compiler knows what is called
 	go tool pprof -proto "$$dir"/*.cpu.pprof > "$$dir"/merged; mv "$$dir"/merged $(PROFILE)
 
 cover: ## write coverage.out and print the total
-	$(TEST) -coverpkg=./... -coverprofile=coverage.out ./...
+	$(TEST) -run . -coverpkg=./... -coverprofile=coverage.out ./...
 	go tool cover -func=coverage.out | tail -1
 
 # A program writes its counts only if its main package is covered too.
@@ -240,7 +209,7 @@ cover-ways: ## list the functions of server and coordinator that neither differ,
 	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; failed=0; \
 	go build -tags invariants -coverpkg=kvstore,$(WAYS) -o "$$dir/kvstore" .; \
 	GOCOVERDIR=$$dir $(MAKE) differ PROGRAM="$$dir/kvstore" FOR=$(or $(FOR),10m) ALL=1 || failed=1; \
-	$(TEST) -timeout 0 -coverpkg=$(WAYS) ./tests/sim -args -test.gocoverdir="$$dir" || failed=1; \
+	$(TEST) -run . -timeout 0 -coverpkg=$(WAYS) ./tests/sim -args -test.gocoverdir="$$dir" || failed=1; \
 	go tool covdata textfmt -i "$$dir" -pkg $(WAYS) -o coverage.out; \
 	go tool cover -func=coverage.out | awk '$$3 == "0.0%" || $$1 == "total:"'; exit $$failed
 

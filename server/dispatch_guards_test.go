@@ -17,6 +17,7 @@ import (
 	"kvstore/server/lua"
 	"kvstore/storage/budget"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // guardedNode is a real node whose members lack the protocol futureProtocol.
@@ -128,6 +129,7 @@ func spellings(key, value string) map[string]string {
 const addFunction = "#!lua name=guarded\nredis.register_function('add', function(k, a) return redis.call('append', k[1], a[1]) end)"
 
 func TestEachGuardMeetsEachSpelling(t *testing.T) {
+	need.Long(t)
 	for _, guard := range []struct {
 		name    string
 		raise   func(g *guarded)

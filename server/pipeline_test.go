@@ -10,11 +10,14 @@ import (
 	"kvstore/cluster/op"
 
 	"github.com/tidwall/redcon"
+
+	"kvstore/tests/need"
 )
 
 // TestPipelineModel completes requests in a random order. The replies must come in the order of the
 // commands, and each must be the same as for a single client that sends one command after another.
 func TestPipelineModel(t *testing.T) {
+	need.Long(t)
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		f := newFake()

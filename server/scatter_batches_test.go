@@ -11,6 +11,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/storage/budget"
+	"kvstore/tests/need"
 )
 
 // sendAll sends in and runs turns until the client has received want. Some of the replies come from
@@ -83,6 +84,7 @@ func TestPartialFailureOfManyKeys(t *testing.T) {
 // A batch of reads waits until memory is left for its answers, unless its command holds pages. Writes have
 // reserved before.
 func TestBatchWaitsForMemory(t *testing.T) {
+	need.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		f, submitted := newFake(), 0
 		f.fails = func() error { submitted++; return op.ErrNoQuorum }

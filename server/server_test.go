@@ -19,6 +19,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/resp"
 	"kvstore/server/command"
+	"kvstore/tests/need"
 )
 
 // serve starts a server on a socket and stops it at the end of the test.
@@ -375,6 +376,7 @@ func TestRepliesWaitForTheLog(t *testing.T) {
 
 // TestIdleConnectionsAreCheap checks that idle connections hold no buffers.
 func TestIdleConnectionsAreCheap(t *testing.T) {
+	need.Long(t)
 	n := 10_000
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {

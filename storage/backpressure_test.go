@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // simulatedEngine models the background work of an engine: memtables are flushed one after another,
@@ -61,6 +62,7 @@ func (p *simulatedEngine) state() *readState {
 // time. It must never stall, must sleep only briefly each time, and must still get nearly the full
 // rate of the disk.
 func TestWritersAreDelayedBeforeTheyStall(t *testing.T) {
+	need.Long(t)
 	const writer, write = 400e6, 4096
 	for _, memtable := range []int64{1 << 20, 16 << 20} {
 		for _, compact := range []float64{5e6, 40e6, 200e6, 1e9} {

@@ -12,6 +12,7 @@ import (
 
 	"kvstore/storage/cache"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // logLines sends the lines of a log to a channel.
@@ -23,6 +24,7 @@ func (l logLines) Write(b []byte) (int, error) {
 }
 
 func TestPopulatorKeepsPaceWithTheData(t *testing.T) {
+	need.Long(t)
 	probe := cache.New(8 << 20)
 	defer probe.Close()
 	isSupported := probe.Populate(func(time.Duration) bool { return true })

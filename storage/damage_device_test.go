@@ -12,6 +12,7 @@ import (
 
 	"kvstore/storage/manifest"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // outage is a disk whose device fails some reads in a row. The page cache holds CURRENT until it is told to drop it.
@@ -67,6 +68,7 @@ func (f outageFile) ReadAt(p []byte, offset int64) (int, error) {
 
 // A table has one bad sector. An outage begins and ends at any read of its salvage, and must cost nothing more.
 func TestAnOutageCostsNoKey(t *testing.T) {
+	need.Long(t)
 	var (
 		sound  *vfs.Mem
 		now    map[string]string

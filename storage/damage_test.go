@@ -11,6 +11,7 @@ import (
 
 	"kvstore/storage/sstable"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // twoGenerations creates a store in which older values are in a lower level than the newer ones of
@@ -127,6 +128,7 @@ func scanAll(t *testing.T, db *DB, now map[string]string) (err error) {
 // open, and must return the right value or an error, also during and after the salvage. It must
 // accept writes and serve repaired keys.
 func TestDamageAtRest(t *testing.T) {
+	need.Long(t)
 	disk, now, newer := twoGenerations(t)
 	data, err := vfs.ReadFile(disk, newer)
 	must(t, err)

@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // TestFullDiskAgainstModel fills the disk repeatedly, at any moment of flushes and compactions.
 // Refused writes must have no effect, and accepted ones must all remain.
 func TestFullDiskAgainstModel(t *testing.T) {
+	need.Long(t)
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { fillAndFree(t, seed) })

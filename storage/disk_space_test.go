@@ -7,10 +7,12 @@ import (
 	"testing/synctest"
 
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // A writer that replaces its data faster than the engine reclaims it is slowed, and not refused.
 func TestAWriterDoesNotOutrunTheDisk(t *testing.T) {
+	need.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		disk, r := vfs.NewMem(), rand.New(rand.NewPCG(1, 2))
 		disk.SetCapacity(12 << 20)

@@ -17,6 +17,7 @@ import (
 
 	"kvstore/storage/manifest"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // failureMode is how the disk fails: at one call, or from one call on until the engine is closed.
@@ -352,6 +353,7 @@ func populated(t *testing.T, seed uint64, policy SyncPolicy) (*vfs.Mem, model) {
 // method must return the error or continue. No acknowledged write may be lost, no read may be
 // wrong, and no handle may stay open. The next Open on a working disk must succeed.
 func TestEveryCallFails(t *testing.T) {
+	need.Long(t)
 	eachSeed(t, 1, func(t *testing.T, seed uint64) {
 		for n, how := range failureModes() {
 			t.Run(how.name, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvstore/storage/key"
+	"kvstore/tests/need"
 )
 
 // fillNumbered writes n small records and returns their total size.
@@ -52,6 +53,8 @@ func lastingHeap() (objects, bytes int64) {
 // second step adds hundreds of thousands of records, and hardly any objects for the garbage
 // collector to scan.
 func TestNoObjectPerEntry(t *testing.T) {
+	need.Long(t)
+	need.NoRace(t)
 	const step = 150_000
 	db, err := Open(t.TempDir(), Options{Fsync: SyncNever, MemtableSize: 4 << 20, CacheSize: 64 << 20})
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"kvstore/storage/key"
 	"kvstore/storage/tally"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // testHeads describes a record by its hash. Its tag is that of its first byte.
@@ -209,6 +210,7 @@ func headsOf(t *testing.T, db *DB, o IterOptions, tags uint32) map[string]uint64
 }
 
 func TestIngestsHeadsAndTalliesAgainstAMap(t *testing.T) {
+	need.Long(t)
 	added, hidden := 0, 0
 	eachSeed(t, 3, func(t *testing.T, seed uint64) {
 		disk, c := vfs.NewMem(), &counted{t: t, r: rand.New(rand.NewPCG(seed, 5)), now: map[string]string{}}
@@ -246,6 +248,7 @@ func TestIngestsHeadsAndTalliesAgainstAMap(t *testing.T) {
 
 // Wherever the power fails, the counts that are called exact are right, and so are all after a rebuild.
 func TestIngestsAndTalliesAtEveryCrash(t *testing.T) {
+	need.Long(t)
 	eachSeed(t, 2, func(t *testing.T, seed uint64) {
 		var mu sync.Mutex
 		var crashes []*vfs.Mem

@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // A third of the keys is deleted beside a checkpoint. Their space returns when the checkpoint ends.
 func TestRewritesFreeSpaceBesideACheckpoint(t *testing.T) {
+	need.Long(t)
 	const keys = 600
 	for name, c := range map[string]struct {
 		memory   int64

@@ -7,12 +7,15 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"kvstore/tests/need"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // TestOnDisk opens, fills, closes and reopens an engine on the operating system's file system.
 func TestOnDisk(t *testing.T) {
+	need.Long(t)
 	for _, compression := range []string{"s2", "zstd", "none"} {
 		for _, policy := range []SyncPolicy{SyncEverySecond, SyncAlways, SyncNever} {
 			dir := t.TempDir()

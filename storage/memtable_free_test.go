@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // TestMemtablesAreFreedBesideReaders writes through many memtables outside the Go heap, while other
@@ -19,6 +20,7 @@ import (
 // early crashes the process. Level 0 must stay below its stop although compactions pause for
 // writers.
 func TestMemtablesAreFreedBesideReaders(t *testing.T) {
+	need.Long(t)
 	const keys, writes = 5000, 60_000
 	o := Options{FS: vfs.NewMem(), MemtableSize: offHeapSize, LevelSize: 1 << 20, TableSize: 256 << 10, L0Trigger: 2, L0Stop: 6}
 	db, err := Open("/db", o)

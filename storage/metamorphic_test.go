@@ -9,6 +9,7 @@ import (
 
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // step is one step of a program: an operation and its arguments.
@@ -321,6 +322,7 @@ func (s *oracle) maintain(kind stepKind) string {
 // TestSameUnderAllOptions runs one program of random operations under many sets of options, which
 // change at each restart. All results must be the same, and equal to those of a sorted map.
 func TestSameUnderAllOptions(t *testing.T) {
+	need.Long(t)
 	const steps, sets = 1200, 5
 	eachSeed(t, 2, func(t *testing.T, seed uint64) {
 		acts := program(rand.New(rand.NewPCG(seed, 11)), steps)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // preloadCounter counts the reads whose bytes were preloaded.
@@ -45,6 +46,7 @@ func (f *preloadedFile) ReadAt(p []byte, offset int64) (int, error) {
 }
 
 func TestScansBeyondMemoryPreloadTheirValues(t *testing.T) {
+	need.Long(t)
 	const keys, size, little = 300, 20_000, 1 << 20 // each value fills a block
 	for _, c := range []struct {
 		name       string

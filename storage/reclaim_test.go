@@ -12,6 +12,7 @@ import (
 
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // reclaimOptions returns options for tables of 64 KiB and more.
@@ -49,6 +50,8 @@ func fillWith(t *testing.T, db *DB, values, size int) {
 // TestDeletionsFreeSpace replaces large values by small records, as a deletion in a cluster does.
 // The space must become free without another write, and then the engine must become idle.
 func TestDeletionsFreeSpace(t *testing.T) {
+	need.Long(t)
+	need.NoRace(t)
 	for _, policy := range []SyncPolicy{SyncEverySecond, SyncAlways, SyncNever} {
 		for _, size := range []int{100, 1000, 30_000} {
 			t.Run(fmt.Sprintf("%v, %d bytes", policy, size), func(t *testing.T) {
@@ -181,6 +184,8 @@ func TestNewKeysCauseNoRewrite(t *testing.T) {
 // TestReclaimOnFullDisk fills a disk and deletes a part of the keys, or all. Writes must be
 // accepted again soon, whatever the size of the values.
 func TestReclaimOnFullDisk(t *testing.T) {
+	need.Long(t)
+	need.NoRace(t)
 	for _, capacity := range []int64{6 << 20} {
 		for _, size := range []int{100, 1000, 20_000} {
 			for _, every := range []int{1, 2} {
@@ -258,11 +263,15 @@ func fillAndDelete(t *testing.T, capacity int64, size, every int, separates func
 
 // TestDropRangeOnFullDisk deletes all data at once, as a node does with a partition that has moved
 // away.
-func TestDropRangeOnFullDisk(t *testing.T) { dropRangeOnFullDisk(t, func(*DB) {}) }
+func TestDropRangeOnFullDisk(t *testing.T) {
+	need.Long(t)
+	dropRangeOnFullDisk(t, func(*DB) {})
+}
 
 // TestDropRangeOnFullDiskWithFullLevel0 checks that the flush of the deletion does not wait for a
 // compaction, because none runs on a full disk.
 func TestDropRangeOnFullDiskWithFullLevel0(t *testing.T) {
+	need.Long(t)
 	dropRangeOnFullDisk(t, func(db *DB) {
 		db.options.L0Stop = len(db.state.Load().version.levels[0])
 		db.compactor.failed.Store(false) // as if the disk had become full between two compactions
@@ -344,6 +353,7 @@ func TestMergeWaitsForSpace(t *testing.T) {
 // TestReclaimingAgainstModel lets time pass between random operations, so that tables are
 // rewritten, with snapshots, checkpoints and losses of power.
 func TestReclaimingAgainstModel(t *testing.T) {
+	need.Long(t)
 	for n := range 12 * *seeds {
 		seed := *fromSeed + uint64(n)
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // TestScrubberFindsDamage flips a bit in a table that is not read otherwise, and waits for one
@@ -178,6 +179,7 @@ func TestDiskDelay(t *testing.T) {
 // restart must find no damage. This includes parts that the engine has in memory and does not read
 // again.
 func TestScrubbedTableOpensAgain(t *testing.T) {
+	need.Long(t)
 	disk, now, newer := twoGenerations(t)
 	info, err := disk.Stat(newer)
 	must(t, err)

@@ -15,6 +15,7 @@ import (
 
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // spaceOptions returns the default options with all sizes divided by 64.
@@ -57,6 +58,8 @@ func tableBytes(t *testing.T, disk *vfs.Mem, dir string) (sum int64, tables int)
 // files with the size of the live records when compressed by s2 in blocks. Obsolete data must be
 // gone as soon as the engine is idle.
 func TestSpaceAmplification(t *testing.T) {
+	need.Long(t)
+	need.NoRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		const keys, deleted, most = 60_000, 6_000, 1.15
 		disk := vfs.NewMem()

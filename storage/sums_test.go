@@ -19,6 +19,7 @@ import (
 	"kvstore/storage/manifest"
 	"kvstore/storage/sum"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 var sumSeed = maphash.MakeSeed()
@@ -223,6 +224,7 @@ func checkpointSums(t *testing.T, db *DB, disk *vfs.Mem, dir string) {
 // TestSumsAfterCrashAnywhere kills the process, or cuts the power, before every write, sync and
 // rename, and compares the recovered sums with the recovered records.
 func TestSumsAfterCrashAnywhere(t *testing.T) {
+	need.Long(t)
 	const seed = 7
 	r := rand.New(rand.NewPCG(seed, 1))
 	disk := vfs.NewMem()

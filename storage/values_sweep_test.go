@@ -15,6 +15,7 @@ import (
 	"kvstore/storage/key"
 	"kvstore/storage/values"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // sweepOptions give a store of 1 MB as many flushes as a large one has. With a memory of 1 it is swept.
@@ -176,6 +177,7 @@ func TestSweepLeavesRoomOnTheDisk(t *testing.T) {
 
 // The engine is killed, or loses power, before changes of the disk all through its sweeps.
 func TestCrashDuringSweep(t *testing.T) {
+	need.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		const every = 23
 		disk, now := unsorted(t)

@@ -14,6 +14,7 @@ import (
 	"kvstore/storage/key"
 	"kvstore/storage/values"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // auditValues checks the invariants of package values in an engine without damage.
@@ -82,6 +83,7 @@ func storedBytes(db *DB) int64 {
 }
 
 func TestOverwritesOfLongValuesAreWrittenFewTimes(t *testing.T) {
+	need.Long(t)
 	withValues(t, func(t *testing.T, db *DB, _ *vfs.Mem) {
 		const keys, passes = 2000, 3
 		fillWith(t, db, keys, longSize)
@@ -156,6 +158,7 @@ func TestDropRangeFreesLongValues(t *testing.T) {
 }
 
 func TestLongValuesOnFullDisk(t *testing.T) {
+	need.Long(t)
 	for _, size := range []int{1000, 20_000} {
 		for _, every := range []int{1, 3} {
 			t.Run(fmt.Sprintf("values of %d, every %d deleted", size, every), func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 func openPatching(t *testing.T, fs vfs.FS, memtable int64) *DB {
@@ -125,6 +126,7 @@ func TestSnapshotsAndIteratorsKeepTheirVersions(t *testing.T) {
 
 // A reader gets a whole value, never an older one than before, and none that a Commit would leave out.
 func TestReadsBesideOverwrites(t *testing.T) {
+	need.Long(t)
 	db := openPatching(t, vfs.NewMem(), 256<<10)
 	defer db.Close()
 	setStamped(t, db, 1, "a", "b")

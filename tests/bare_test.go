@@ -5,10 +5,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"slices"
-	"strings"
 	"testing"
+
+	"kvstore/tests/need"
 )
 
 // bare runs a shell command through tests/bare, and expects that its status 7 comes back.
@@ -24,6 +23,8 @@ func bare(t *testing.T, command string, env ...string) string {
 }
 
 func TestBareMachine(t *testing.T) {
+	need.Root(t)
+	need.Machine(t, "git")
 	got := bare(t, `id -un; for p in go make awk git gcc redis-server ip; do command -v $p >/dev/null && echo $p; done
 		ls /sys/class/net; ls -d go.mod .git 2>/dev/null; test -w "$(go env GOCACHE)" && echo cache`)
 	if want := "nobody\ngo\nmake\nawk\nlo\ngo.mod\ncache\n"; got != want {
@@ -51,25 +52,6 @@ func TestBareRunsDirectlyWhereItMust(t *testing.T) {
 		}
 		if got, want := bare(t, "echo ran", "PATH="+bin), "tests/bare: "+why+", so the command runs directly on this machine\nran\n"; got != want {
 			t.Errorf("%q, want %q", got, want)
-		}
-	}
-}
-
-// A test that is renamed would come back into `make test` unnoticed.
-func TestRestListNamesTests(t *testing.T) {
-	_, sources := read(t)
-	var tests []string
-	declaration := regexp.MustCompile(`\nfunc (Test\w*)\(`)
-	for _, s := range sources {
-		for _, match := range declaration.FindAllSubmatch(s.text, -1) {
-			tests = append(tests, string(match[1]))
-		}
-	}
-	for _, list := range []string{"tests/rest.txt", "tests/release.txt"} {
-		for line := range strings.SplitSeq(text(t, list), "\n") {
-			if line != "" && line[0] != '#' && !slices.ContainsFunc(tests, regexp.MustCompile("^"+line+"$").MatchString) {
-				t.Errorf("%s: %q is no test", list, line)
-			}
 		}
 	}
 }

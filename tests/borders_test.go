@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"kvstore/tests/need"
 )
 
 // layers matches the packages of the request path.
@@ -29,6 +31,7 @@ var plainValues = []string{
 
 // TestBordersOfLayers checks that no layer embeds a struct of another one, or assigns to its fields.
 func TestBordersOfLayers(t *testing.T) {
+	need.Long(t)
 	files, sources := read(t)
 	byLayer := map[string][]*ast.File{}
 	for _, s := range sources {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"kvstore/server/console"
+	"kvstore/tests/need"
 )
 
 var (
@@ -91,6 +92,7 @@ func linksOf(t *testing.T, file string) (paths, guides []string) {
 
 // Each link of a page, the console, an alert, the dashboard or an error text leads to a file and a section.
 func TestLinks(t *testing.T) {
+	need.Long(t)
 	found := 0
 	err := fs.WalkDir(os.DirFS(root), ".", func(file string, entry fs.DirEntry, err error) error {
 		if err != nil {

@@ -13,9 +13,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"kvstore/tests/need"
 )
 
 func TestOtherSystemsGetOneLine(t *testing.T) {
+	need.Long(t)
 	for _, system := range [][]string{{"GOOS=windows", "GOARCH=amd64"}, {"GOOS=linux", "GOARCH=386"}, {"GOOS=linux", "GOARCH=arm"}} {
 		build := exec.Command("go", "build", "-o", os.DevNull, ".")
 		build.Dir, build.Env = root, append(os.Environ(), system...)
@@ -40,6 +43,7 @@ func (f importerFunc) Import(path string) (*types.Package, error) { return f(pat
 
 // A compilation for each system takes minutes. `make cross` does that.
 func TestTypesFitOtherSystems(t *testing.T) {
+	need.Long(t)
 	for _, system := range []string{"linux", "darwin"} {
 		list := exec.Command("go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap", ".")
 		list.Dir, list.Env = root, append(os.Environ(), "GOOS="+system, "GOARCH=arm64", "CGO_ENABLED=0")

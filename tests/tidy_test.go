@@ -23,6 +23,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"kvstore/tests/need"
 )
 
 // testPackages matches packages that only tests import. They may import any package.
@@ -176,6 +178,7 @@ func TestFileLength(t *testing.T) {
 }
 
 func TestFormatted(t *testing.T) {
+	need.Long(t)
 	_, sources := read(t)
 	for _, s := range sources {
 		got, err := format.Source(s.text)
@@ -211,7 +214,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestNoSkips checks that no test is skipped, because a skipped test looks like one that passes.
+// TestNoSkips checks that only package need skips tests, because a skipped test looks like one that passes.
 func TestNoSkips(t *testing.T) {
 	files, sources := read(t)
 	for _, s := range sources {
@@ -222,7 +225,7 @@ func TestNoSkips(t *testing.T) {
 			}
 			x, ok := call.X.(*ast.Ident)
 			if ok && s.test && (slices.Contains([]string{"Skip", "Skipf", "SkipNow"}, call.Sel.Name) && len(x.Name) <= 2 || x.Name == "testing" && call.Sel.Name == "Short") {
-				t.Errorf("%s: %s.%s: a test runs or fails", s.at(files, call.Pos()), x.Name, call.Sel.Name)
+				t.Errorf("%s: %s.%s: a test runs, fails, or states its need with package need", s.at(files, call.Pos()), x.Name, call.Sel.Name)
 			}
 			return true
 		})

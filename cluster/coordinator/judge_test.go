@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/replica/hold"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
+	"kvstore/tests/need"
 )
 
 func (s *txnScene) tokenOfA1() ring.Token { return ring.TokenOf(0, []byte(s.tags.Replace("A1"))) }
@@ -58,6 +59,7 @@ var readers = map[string]func(*txnScene, *testNode) *clientRequest{
 
 // The two followers answer beside a silent leader, unless the copy of either is in doubt.
 func TestNoReaderTakesADoubtfulCopy(t *testing.T) {
+	need.Long(t)
 	for doubt, cause := range doubts {
 		for reader, read := range readers {
 			for where, place := range []string{"here", "there"} {

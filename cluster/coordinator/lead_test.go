@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/tests/need"
 )
 
 // reconnect makes a node lose its leads, and forget who has them.
@@ -223,6 +224,7 @@ func TestLeadEndsWhenNodeStopsReplicating(t *testing.T) {
 // all INCR replies differ. All nodes have the same clock here, so they often ask for a lead with
 // the same timestamp.
 func TestIncrRepliesAreUniqueDuringTransfer(t *testing.T) {
+	need.Long(t)
 	for seed := range uint64(200) {
 		synctest.Test(t, func(t *testing.T) {
 			v := &randomTransfer{t: t, seed: seed, rnd: rand.New(rand.NewPCG(seed, 1)), heldLinks: make(map[[2]ring.NodeID]bool)}

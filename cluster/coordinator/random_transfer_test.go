@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // randomTransfer moves the partition of one key while messages arrive in random order, connections
@@ -225,7 +226,10 @@ func (v *randomTransfer) run() {
 
 // While a partition moves, no acknowledged write is lost, and no read returns an older value than
 // an earlier one, whichever rings the nodes have.
-func TestRandomTransferLosesNoWrite(t *testing.T) { synctest.Test(t, runRandomTransfers) }
+func TestRandomTransferLosesNoWrite(t *testing.T) {
+	need.Long(t)
+	synctest.Test(t, runRandomTransfers)
+}
 
 func runRandomTransfers(t *testing.T) {
 	done, failed := 0, 0

@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/tests/need"
 )
 
 // makeHot makes a key hot at some nodes.
@@ -74,6 +75,7 @@ func isEven(work []int) bool {
 // Clients of all nodes read one hot key, and each replica does the same work. A key that is not hot
 // is read from the first replicas of its list, whichever nodes the clients use.
 func TestReadsOfHotKeyAreSpread(t *testing.T) {
+	need.Long(t)
 	for _, nodes := range []int{3, 5, 8} {
 		for _, l := range []op.Levels{{R: op.Quorum, W: op.Quorum}, {R: op.One, W: op.Quorum}, {R: op.One, W: op.One}, {R: op.Two, W: op.One}, {R: op.One, W: op.All}} {
 			t.Run(fmt.Sprintf("%d nodes r=%v w=%v", nodes, l.R, l.W), func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/tests/need"
 )
 
 // transferTest is a test cluster with the rings of one partition's transfer, for the steps planned,
@@ -155,6 +156,8 @@ func (j *transferTest) copyRecords() {
 // Requests during a ring change run once, and have the usual replies. No node needs to know the new
 // ring before it gets a request.
 func TestRequestsDuringRingChange(t *testing.T) {
+	need.Long(t)
+	need.NoRace(t)
 	kinds := []string{"set", "append", "setnx", "get"}
 	steps := []string{"copying", "switched", "done"}
 	for pos := range 2 {

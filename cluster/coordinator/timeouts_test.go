@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/tests/need"
 )
 
 // The tests of this file hold up requests beyond their timeouts, for each reason of package deadline.
@@ -191,6 +192,7 @@ func TestRequestsWaitWhileTheirAnswerArrives(t *testing.T) {
 }
 
 func TestLargeValuesGetTheirTime(t *testing.T) {
+	need.Long(t)
 	large, key := strings.Repeat("x", 4<<20), func(s *txnScene) string { return s.tags.Replace("A1") }
 	for name, begin := range map[string]func(s *txnScene) wait{
 		"a large command": func(s *txnScene) wait {

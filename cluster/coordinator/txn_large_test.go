@@ -4,9 +4,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"kvstore/tests/need"
 )
 
 func TestTransactionBeyondTheJournalIsCountedOrRefused(t *testing.T) {
+	need.Long(t)
 	large := strings.Repeat("x", 5<<20)
 	for _, key := range []string{"A2", "B2"} { // at the node of the program, and at another one
 		inStrictScene(t, func(s *txnScene) {

@@ -17,6 +17,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/tests/need"
 )
 
 // pipelinedClient sends commands on one key without waiting for the replies, as a session of the
@@ -138,6 +139,8 @@ func (p *pipelinedClient) check(t *testing.T, mayTimeOut bool) {
 // unsettled, a disk is full for a while, nodes disagree about which ones answer promptly, or one is about to
 // stop. With the later seeds, nodes batch the writes of a turn.
 func TestPipelinedCommandsTakeEffectInOrder(t *testing.T) {
+	need.Long(t)
+	need.NoRace(t)
 	for seed := range uint64(600) {
 		synctest.Test(t, func(t *testing.T) {
 			p := &pipelinedClient{rand: rand.New(rand.NewPCG(seed, 0))}

@@ -9,6 +9,7 @@ import (
 
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/gossip/gossiptest"
+	"kvstore/tests/need"
 )
 
 func delayOfLAN() time.Duration { return 200*time.Microsecond + rand.N(time.Millisecond) }
@@ -28,6 +29,7 @@ func many(t *testing.T, network *gossiptest.Network, count int) (nodes []node) {
 // A node that is unreachable until its suspicion has spread still hears of it, and all nodes hear
 // its refutation. Memberlist loses a few; see TestShortOutage.
 func TestRefutations(t *testing.T) {
+	need.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		network := newNetwork(t)
 		nodes := many(t, network, 20)

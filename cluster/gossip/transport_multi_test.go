@@ -5,11 +5,13 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // Nodes that listen on addresses of both families find each other, though they announce different
 // ones.
 func TestSeveralGossipAddresses(t *testing.T) {
+	need.Machine(t, "IPv6")
 	t.Parallel()
 	four := onLoopback(t, func(o *Options) { o.Bind = "127.0.0.1:0,[::1]:0" })
 	six := onLoopback(t, func(o *Options) { o.Self, o.Bind = Meta{NodeID: 2, Name: "n2"}, "[::1]:0,127.0.0.1:0" })

@@ -8,6 +8,7 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
+	"kvstore/tests/need"
 )
 
 // start starts the goroutines of all keepers.
@@ -280,6 +281,7 @@ func TestCollectExpiredKeys(t *testing.T) {
 
 // A peer that crashes during a round makes only that round fail.
 func TestPeerCrashDuringRound(t *testing.T) {
+	need.Long(t)
 	for _, op := range []byte{opSums, opList, opPull, opPush, opAgree, opCollect} {
 		t.Run(fmt.Sprint(op), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

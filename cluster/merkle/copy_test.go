@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // A hash tag gives its leaves hundreds of keys, as on a large node. So a few changes make all sums differ.
 func TestCopyCostsWhatIsMissing(t *testing.T) {
+	need.Long(t)
 	const keys = 5000
 	name := func(i int) string { return fmt.Sprintf("{tag}%d", i) }
 	middle := string(engineKey(name(0)))

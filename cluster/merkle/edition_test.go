@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // pause restarts a node without its background goroutines.
@@ -32,6 +33,7 @@ func (n *node) uncover(old image) {
 // During a round, a compared copy gets a deleted key back. The round does not treat that as a
 // difference, whatever the other node learns meanwhile outside of the round.
 func TestRoundRefusesNewEditionOfPeer(t *testing.T) {
+	need.Long(t)
 	for name, fault := range map[string]func(w *world, n *node, old image){
 		"damaged": func(w *world, n *node, old image) {
 			n.uncover(old)

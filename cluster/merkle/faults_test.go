@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // The disk is full when a copy is about to finish its fill. The fill finishes when there is room
@@ -61,7 +62,11 @@ type faults struct {
 // read quorum miss a write.
 func TestFaults(t *testing.T) { runFaults(t, 1) }
 
-func TestFaultsWithMoreSeeds(t *testing.T) { runFaults(t, 0, 2, 3, 4, 5) }
+func TestFaultsWithMoreSeeds(t *testing.T) {
+	need.Long(t)
+	need.NoRace(t)
+	runFaults(t, 0, 2, 3, 4, 5)
+}
 
 // runFaults runs an order of faults for each seed. Each takes some seconds.
 func runFaults(t *testing.T, seeds ...uint64) {

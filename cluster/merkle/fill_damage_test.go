@@ -9,6 +9,7 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
+	"kvstore/tests/need"
 )
 
 // buried returns a world in which all nodes have collected the tombstone of the key "gone" and have
@@ -53,6 +54,7 @@ func (w *world) checkNothingRestored() {
 // data it had copied from the whole one, waits. Otherwise it would restore deleted values and miss
 // later writes.
 func TestFillWaitsForWholeCopy(t *testing.T) {
+	need.Long(t)
 	for _, damage := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			w, p, old := buried(t, 4)
@@ -251,6 +253,7 @@ func TestRepeatedDamage(t *testing.T) {
 // Two copies are old, but no node could tell them, when a third copies from both. If one of them or
 // the third learns it at the end, the copied data does not count.
 func TestSourceTurnsOutOld(t *testing.T) {
+	need.Long(t)
 	fill := func(w *world, p ring.Partition) error { return w.nodes[3].keeper.fill(w.t.Context(), p) }
 	enter := func(w *world, p ring.Partition) error {
 		_, err := w.enter(p, 3, 2, 1, 2)

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"kvstore/tests/need"
 )
 
 // newWorldWith returns three nodes that have some keys of one partition, the keys, and a disk with
@@ -95,6 +97,8 @@ func TestSourcesDamagedDuringFill(t *testing.T) {
 // All copies are being filled. One has an old disk, and after a restart does not know that any
 // more; the others are damaged. Keys that the old one lacks are not treated as deleted.
 func TestOldCopyIsNotSound(t *testing.T) {
+	need.Long(t)
+	need.NoRace(t)
 	for range 30 { // the first source is random
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, 3)

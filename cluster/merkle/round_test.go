@@ -11,6 +11,7 @@ import (
 
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // The number of keys does not matter: equal replicas only exchange sums.
@@ -104,6 +105,7 @@ func TestDifferences(t *testing.T) {
 
 // Clients write during rounds, and replicas get the writes in any order.
 func TestWritesDuringRounds(t *testing.T) {
+	need.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 3)
 		random := rand.New(rand.NewPCG(1, 2))

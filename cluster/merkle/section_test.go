@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // filledWorld returns three nodes that have the same keys in partition 0, and those keys in their stored order.
@@ -51,6 +52,7 @@ func TestInterruptedFillContinues(t *testing.T) {
 
 // Damage costs a copy ten records. They lie together as in a block of a large table, or far apart as in one of a small table.
 func TestDamagedBlockCostsNoFullCopy(t *testing.T) {
+	need.Long(t)
 	for _, step := range []int{1, 5, 330} {
 		synctest.Test(t, func(t *testing.T) {
 			w, names := filledWorld(t)

@@ -17,6 +17,7 @@ import (
 	"kvstore/storage"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // meteredDisk counts the bytes that are read from tables, those that are written, and the open tables.
@@ -156,6 +157,7 @@ func (b *bigNode) hasKeys(n *Node, db uint8, want int) {
 
 // Work follows what has changed, not what is stored.
 func TestWorkFollowsChanges(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	for _, keys := range []int{1500, 15000} {
 		t.Run(fmt.Sprint(keys), func(t *testing.T) {
@@ -251,6 +253,7 @@ func (b *bigNode) join() (*Node, ring.Partition) {
 }
 
 func TestStrictKeysFillANodeAsTables(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	b := &bigNode{t: t, mem: vfs.NewMem(), keys: 1500}
 	b.start()

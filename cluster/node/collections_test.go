@@ -17,6 +17,7 @@ import (
 	"kvstore/cluster/types/collection"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // listItems of 100 bytes make a reply of several pages.
@@ -57,6 +58,7 @@ func (n *Node) pages(t *testing.T) (keys [][]byte) {
 // A list moves to new nodes, survives the loss of a page, and is read in pages from every node while
 // it is replaced. Then its space comes back.
 func TestLifeOfALargeList(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	f := newFlock(t)
 	f.add().onList(t, fillList, false)

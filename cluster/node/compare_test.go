@@ -20,6 +20,7 @@ import (
 	"kvstore/storage"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 var comparedKeys = flag.Int("keys", 50_000, "how many keys the larger pair of replicas has that is compared; ten million take minutes and some 5 GB")
@@ -144,6 +145,7 @@ func newKey(i int) []byte {
 // A comparison of equal replicas sends little and reads no data, however much they hold. The
 // cost of repairing keys is in proportion to their number.
 func TestEqualReplicasAreComparedWithoutTheirData(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	const most = 64 << 10
 	var moved, mended [2]int64

@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // Some of the 20,000 keys of one slot share a group, so pages end in all possible ways.
 func TestScanReturnsEachKeyOnceAndCursorsOf46Bits(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := openAlone(t)
 	const keys = 20_000

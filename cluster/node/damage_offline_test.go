@@ -10,10 +10,12 @@ import (
 
 	"kvstore/storage/offline"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // The operator may accept the loss at once, or only after the node has run again.
 func TestListGoesOnAfterAnOfflineRepair(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	for _, forgets := range [][]bool{{true}, {false, true}} {
 		o := aloneOptions(vfs.OS{})

@@ -17,6 +17,7 @@ import (
 	"kvstore/cluster/replica/datadir"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // hung is a file system whose flushes of one file can be held up.
@@ -132,6 +133,7 @@ func TestOthersHearOfASlowDisk(t *testing.T) {
 
 // Nodes whose promises take more than a second to flush found a cluster, and add a node.
 func TestSlowDisksFoundAndChangeARing(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	slow := func(op vfs.Op, name string) error {
 		file, _, _ := strings.Cut(filepath.Base(name), ".")

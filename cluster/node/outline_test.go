@@ -9,11 +9,13 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/storage/key"
+	"kvstore/tests/need"
 )
 
 // A read of a few bytes loads no long string, neither from the memtable nor from a table. It still notices and
 // repairs a replica that is behind.
 func TestSliceOfALongString(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	const from, to = 700_000, 700_010
 	set := &op.Op{Name: "set", Write: true, Run: func(c *op.Call) { c.Put(c.Args[1], 0) }}

@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // expiringOps returns operations that write keys, with or without a deadline, and that delete
@@ -30,6 +31,7 @@ func expiringOps() (set, del *op.Op) {
 // Among 20,000 keys that are deleted or have expired, RandomKey finds the few living ones without a
 // search. Counts leave out expired keys.
 func TestExpiredKeysAreNeitherCountedNorInTheWay(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	set, del := expiringOps()
 	n, err := Open(Options{

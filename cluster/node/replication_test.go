@@ -10,12 +10,14 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // The number of replicas changes while clients write: fewer, more, by data centre, and back. New
 // replicas have no source of their own, and no node takes the place of those that go. Every
 // acknowledged write is read afterwards at every node.
 func TestReplicationChangesUnderWrites(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	f := newFlock(t)
 	f.dcs = []string{"west", "east"} // n1 and n3 are in the east

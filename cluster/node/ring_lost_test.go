@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/ring/consensus"
 	"kvstore/cluster/rpc/call"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // loseRing removes the ring of a directory, and its promises as a voter.
@@ -27,6 +28,7 @@ func loseRing(t *testing.T, disk vfs.FS) {
 // A member that has lost the ring and its promises gets the ring from the others, whatever it is
 // configured to join. It does not vote in an incarnation in which it may have voted already.
 func TestAMemberThatLostItsRingComesBack(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	disks := []vfs.FS{vfs.NewMem(), vfs.NewMem(), vfs.NewMem()}
 	f := openFleet(t, 3, func(i int) vfs.FS { return disks[i] })

@@ -18,6 +18,7 @@ import (
 	"kvstore/cluster/rpc/call"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // fleet is some nodes in one ring.
@@ -186,6 +187,7 @@ func TestTheMajorityIsLost(t *testing.T) {
 // After a loss of power all nodes have new incarnations, and none loses its vote. The ring
 // learns the new incarnations.
 func TestAllLosePower(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	disks := []*vfs.Mem{vfs.NewMem(), vfs.NewMem(), vfs.NewMem()}
 	f := openFleet(t, 3, func(i int) vfs.FS { return disks[i] })

@@ -19,6 +19,7 @@ import (
 	"kvstore/cluster/ring/transfer"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // flock is a cluster whose membership changes while clients write.
@@ -213,6 +214,7 @@ func (f *flock) replan(at *Node, c ring.Change) {
 // A ring with data grows, shrinks, and replaces a dead node, while clients write. Every
 // acknowledged write is read afterwards, and nodes drop the partitions that have left them.
 func TestARingMovesUnderWrites(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	f := newFlock(t)
 	first := f.add()

@@ -10,6 +10,7 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/tests/need"
 )
 
 // The search tries all orders of the events of three nodes with two partitions: operations that want leads,
@@ -271,6 +272,7 @@ var plots = map[string]*plot{
 }
 
 func TestAllOrdersOfEvents(t *testing.T) {
+	need.Long(t)
 	for name, p := range plots {
 		t.Run(name, func(t *testing.T) {
 			worlds, err := p.search(0)

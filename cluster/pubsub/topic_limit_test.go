@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"kvstore/tests/need"
 )
 
 func TestOneClientsLimitIsNotAnothers(t *testing.T) {
+	need.Long(t)
 	n := newNetwork(t, 2)
 	h, names := n.hubs[0], 0
 	fill := func(kind Kind) (held int) {

@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // lead makes the node's collection a version of a term.
@@ -66,6 +67,7 @@ func TestALaterTermUndoesEdits(t *testing.T) {
 
 // The source is written, and the target swept, after each request. The differences fit into memory or not.
 func TestStrictCollectionsChangeInOneStep(t *testing.T) {
+	need.Long(t)
 	for _, more := range []int{40, 4500} {
 		a, b := strictPair(t, 200)
 		a.edit(func(c *collection.Copy) {

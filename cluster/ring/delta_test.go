@@ -5,6 +5,8 @@ import (
 	"errors"
 	"math/rand/v2"
 	"testing"
+
+	"kvstore/tests/need"
 )
 
 // checkDelta checks that a delta restores r, and returns its size.
@@ -36,6 +38,7 @@ func randomRings(t *testing.T, seed uint64) (rings []*Ring) {
 }
 
 func TestDeltasBetweenRandomRings(t *testing.T) {
+	need.Long(t)
 	for seed := range uint64(12) {
 		rings := randomRings(t, seed)
 		for _, base := range rings {

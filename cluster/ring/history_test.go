@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"kvstore/tests/need"
 )
 
 // history is a ring under random changes.
@@ -23,6 +25,7 @@ type history struct {
 // the planned table is fair and spread, and that the moves are close to the exact minimum. At every
 // step it checks that lookups of a partition match its transfer.
 func TestRandomChanges(t *testing.T) {
+	need.Long(t)
 	moves, least, over, worst, reverted := 0, 0, 0, "", 0
 	for seed := range uint64(30) {
 		rng := rand.New(rand.NewPCG(seed, 7))

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"kvstore/tests/need"
 )
 
 // largeChanges returns changes of a ring of 200 members in 20 racks with 4096 partitions, as made
@@ -126,6 +128,7 @@ func TestLargeRing(t *testing.T) {
 // up to a seventh more moves than the shares. The exact flow, which is too slow for this size,
 // confirms that number to within one move.
 func TestLargeMixedRings(t *testing.T) {
+	need.Long(t)
 	moves, least, slowest := 0, 0, time.Duration(0)
 	for _, seed := range []uint64{1, 6, 7} {
 		r := mixedRing(t, seed)

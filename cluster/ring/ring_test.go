@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/cespare/xxhash/v2"
+
+	"kvstore/tests/need"
 )
 
 func TestLookups(t *testing.T) {
@@ -102,6 +104,7 @@ func naiveFallbacks(r *Ring, p Partition) []NodeID {
 }
 
 func TestFallbacksAgainstModel(t *testing.T) {
+	need.Long(t)
 	for seed := range uint64(40) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		n := 1 + rng.IntN(12)

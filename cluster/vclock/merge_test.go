@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/tests/need"
 )
 
 func encode(o *Object) string { return string(o.Append(nil)) }
@@ -268,6 +269,7 @@ func boundedObjects(rng *rand.Rand) []*Object {
 }
 
 func TestMergeLaws(t *testing.T) {
+	need.Long(t)
 	floors, dotted := 0, 0
 	for seed := range uint64(300) {
 		objects := boundedObjects(rand.New(rand.NewPCG(seed, 4)))

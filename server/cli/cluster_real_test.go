@@ -12,6 +12,7 @@ import (
 
 	"kvstore/config"
 	"kvstore/server/admin"
+	"kvstore/tests/need"
 )
 
 // awaitRest waits until a node sees a cluster of the given size without transfers. If n4 is a
@@ -35,6 +36,7 @@ func awaitRest(t *testing.T, n *demoNode, members, fourth int) admin.Cluster {
 // TestGrowAndShrink adds a fourth node to three nodes with data, and removes it again.
 // All keys must remain readable on all nodes.
 func TestGrowAndShrink(t *testing.T) {
+	need.Long(t)
 	dir := t.TempDir()
 	settings := []config.Setting{
 		{Key: "replication.read_timeout", Value: "10s"}, {Key: "replication.write_timeout", Value: "10s"}, // for busy machines

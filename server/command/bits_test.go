@@ -3,9 +3,12 @@ package command
 import (
 	"strings"
 	"testing"
+
+	"kvstore/tests/need"
 )
 
 func TestBitsAtTheirLimits(t *testing.T) {
+	need.Long(t)
 	const outOfRange = " => -" + textBitOffset
 	newFakeClient(t).script(`
 		SETBIT k 4294967296 1` + outOfRange + `

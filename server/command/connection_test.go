@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 func TestConnection(t *testing.T) {
@@ -232,6 +233,7 @@ func TestClientKill(t *testing.T) {
 // TestConnectionAgainstRedis compares commands whose replies depend only on the session with a real
 // Redis.
 func TestConnectionAgainstRedis(t *testing.T) {
+	need.Redis(t)
 	redis := startRedis(t)
 	f := newFamily(t, 1)
 	for _, call := range []string{
@@ -266,6 +268,7 @@ func TestConnectionAgainstRedis(t *testing.T) {
 // ignores tips and argument names, which differ between versions. CLUSTER has the flag loading only
 // here, because clients call it to find out whether the cluster is ready.
 func TestFamiliesAgainstRedis(t *testing.T) {
+	need.Redis(t)
 	redis := startRedis(t)
 	f := newFamily(t, 1)
 	// new in Redis 7.2, or of another kind in Redis

@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/tests/need"
 )
 
 // countedRecords stores heads and pages like a replica, and counts the records that operations read. A head
@@ -122,6 +123,7 @@ func (c *fakeClient) cost(t *testing.T, call string) int {
 // TestCostsAreAsDocumented runs every command on keys at two sizes. Only one whose complexity in the manual names
 // the size of the value may read much more of the larger key.
 func TestCostsAreAsDocumented(t *testing.T) {
+	need.Long(t)
 	const size, factor = 600, 20
 	calls, err := os.ReadFile("testdata/costs.txt")
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
+	"kvstore/tests/need"
 )
 
 // TestElementsBeyondTheOracle covers what Redis 7.0 lacks or answers differently.
@@ -36,6 +37,7 @@ func TestElementsBeyondTheOracle(t *testing.T) {
 
 // Each lookup of HMGET and its like stands for a value of 256 MiB, in memory that nothing touches.
 func TestRepeatedLookupsCannotOutgrowAReply(t *testing.T) {
+	need.Long(t)
 	const value = op.DefaultMaxValue / 2
 	room := make([]byte, 0, 3*value+16)
 	operation := &op.Op{Run: func(c *op.Call) {

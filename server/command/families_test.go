@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"kvstore/tests/commands"
+	"kvstore/tests/need"
 )
 
 // TestRandomCallsAgainstRedis runs random calls of each family, some of them invalid, here and on a real Redis.
 func TestRandomCallsAgainstRedis(t *testing.T) {
+	need.Redis(t)
 	redis := startRedis(t)
 	c := newFamily(t, 1)
 	c.node.now = time.Now().UnixMilli()

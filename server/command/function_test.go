@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvstore/server/lua"
+	"kvstore/tests/need"
 )
 
 // fakeLibraries is a lua.Store in memory.
@@ -69,6 +70,7 @@ func functionCalls() (calls [][]string) {
 }
 
 func TestFunctionsAgainstRedis(t *testing.T) {
+	need.Redis(t)
 	redis := startRedis(t)
 	for proto := 2; proto <= 3; proto++ {
 		c := newFamily(t, 1)
@@ -83,6 +85,7 @@ func TestFunctionsAgainstRedis(t *testing.T) {
 }
 
 func TestDumpsOfFunctionsMoveBothWays(t *testing.T) {
+	need.Redis(t)
 	redis, c := startRedis(t), newFakeClient(t)
 	redis.do(loadCall("a", "redis.register_function('f', function() return 1 end) --"+strings.Repeat("compressible ", 100))...)
 	dump := redis.do("FUNCTION", "DUMP").text

@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"kvstore/cluster/vclock"
+	"kvstore/tests/need"
 )
 
 // The sizes cover the sparse encoding, its end, and the dense one.
 func TestHyperLogLogsHaveTheBytesOfRedis(t *testing.T) {
+	need.Redis(t)
 	redis, c := startRedis(t), newFakeClient(t)
 	for n, next := 1, 0; n < 100_000; n += 1 + n/4 {
 		add := []string{"PFADD", "k"}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/vclock"
+	"kvstore/tests/need"
 )
 
 // counted has the commands on a string, a field and a score. N is their number.
@@ -18,6 +19,7 @@ var counted = []struct{ add, set, remove, get string }{
 
 // With one writer, counters give the digits that storing each result gives.
 func TestFractionsKeepTheirDigits(t *testing.T) {
+	need.Long(t)
 	numbers := strings.Fields("0.1 -0.1 0.2 1 -3 10.50 1000.1 5.0e3 1e-20 0.012345678901234567 1e22 -1e22 1.7e308 -1.7e308 0x1p-2 0 inf")
 	for _, kind := range counted {
 		r, counting, storing := rand.New(rand.NewPCG(1, 2)), newCentres(t, 1, distantRules), newCentres(t, 1, vclock.Rules{})

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/vclock"
+	"kvstore/tests/need"
 )
 
 var mergeHistories = flag.Uint64("histories", 40, "random histories of each type in TestDeadlinesSurviveMerges")
@@ -111,6 +112,7 @@ func (c *centres) expect(command, want string) {
 
 // A write that a removal has not seen keeps its deadline, whichever is later, and within one data centre too.
 func TestRemovalTakesNoDeadline(t *testing.T) {
+	need.Long(t)
 	const until = "1900000000"
 	for _, kind := range mergedTypes {
 		first, next := strings.ReplaceAll(kind.writes[0], "N", "0"), strings.ReplaceAll(kind.writes[0], "N", "1")
@@ -205,6 +207,7 @@ func needsDeadline(last []modelled) bool {
 // In random histories, only a command that asks for it takes a deadline away. And the head of a record, from which
 // KEYS lists, has no key that commands do not find. In half of the histories deadlines pass.
 func TestDeadlinesSurviveMerges(t *testing.T) {
+	need.Long(t)
 	judged, doubted := 0, 0
 	for _, kind := range mergedTypes {
 		for seed := range *mergeHistories {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 )
 
 // realRedis is a connection to a redis-server that runs until the end of the test.
@@ -20,7 +21,7 @@ type realRedis struct {
 	conn *lab.Conn
 }
 
-// startRedis starts redis-server. A test that calls it must match a line of tests/rest.txt.
+// startRedis starts redis-server. A test that calls it begins with need.Redis.
 func startRedis(t *testing.T) *realRedis {
 	conn, stop, err := lab.StartRedis()
 	if err != nil {
@@ -235,6 +236,7 @@ func (g grammar) pattern() string {
 // TestAgainstRedis runs the same random calls on a real Redis and on kvstore's operations, and
 // compares the replies.
 func TestAgainstRedis(t *testing.T) {
+	need.Redis(t)
 	redis := startRedis(t)
 	seed := uint64(time.Now().UnixNano())
 	if s := os.Getenv("KVSTORE_TEST_SEED"); s != "" {
@@ -265,6 +267,7 @@ func TestAgainstRedis(t *testing.T) {
 // TestInfoAgainstRedis checks that COMMAND INFO matches Redis, except for tips, which differ
 // between versions.
 func TestInfoAgainstRedis(t *testing.T) {
+	need.Redis(t)
 	redis := startRedis(t)
 	redis.do("HELLO", "3")
 	c := newFakeClient(t)
@@ -311,6 +314,7 @@ func comparedCommands(t *Table) (names []string) {
 
 // TestDocsAgainstRedis checks that COMMAND DOCS describes the same arguments as Redis.
 func TestDocsAgainstRedis(t *testing.T) {
+	need.Redis(t)
 	redis := startRedis(t)
 	c := newFakeClient(t)
 	for proto := range uint8(2) {

@@ -3,6 +3,8 @@ package command
 import (
 	"strconv"
 	"testing"
+
+	"kvstore/tests/need"
 )
 
 func TestStreamsAtTheirLimits(t *testing.T) {
@@ -67,6 +69,7 @@ func TestLoweringTheLastID(t *testing.T) {
 }
 
 func TestStreamIsCopiedInBatches(t *testing.T) {
+	need.Long(t)
 	c := newFakeClient(t)
 	for i := range 300 {
 		c.do("XADD", "from", strconv.Itoa(i+1), "f", string(make([]byte, 1000)))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 )
 
 var (
@@ -79,6 +80,7 @@ func comparer(t *testing.T) func(text string) (got, want string) {
 }
 
 func TestListedScriptsMatchRedis(t *testing.T) {
+	need.Redis(t)
 	compare := comparer(t)
 	for _, text := range listedScripts(t) {
 		if got, want := compare(text); got != want {
@@ -140,6 +142,7 @@ func expand(r *rand.Rand, form string, depth int) string {
 }
 
 func TestRandomScriptsMatchRedis(t *testing.T) {
+	need.Redis(t)
 	compare, wrong, succeeded := comparer(t), 0, 0
 	for i := range uint64(*scripts) {
 		text := expand(rand.New(rand.NewPCG(*seed+i, 0)), "@script", 6)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"kvstore/tests/need"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -81,6 +83,7 @@ func liveHeap() int {
 
 // TestAllMemoryIsCounted compares the accounts with the real heap while each script runs.
 func TestAllMemoryIsCounted(t *testing.T) {
+	need.Long(t)
 	e := limitedEngine()
 	collect := func(value string) string { return `local t = {} for i = 1, 1e9 do t[i] = ` + value + ` end` }
 	recurse := func(value string) string { return `local function f() local _ = ` + value + ` end f()` }
@@ -185,6 +188,7 @@ func FuzzScript(f *testing.F) {
 
 // TestLibrariesTakeAnyArguments calls random functions with extreme arguments. None may panic.
 func TestLibrariesTakeAnyArguments(t *testing.T) {
+	need.Long(t)
 	const text = `math.randomseed(ARGV[1]) math.random()
 		local values = {0, 1, -1, 3, 0.5, 2^31, -2^31, 2^63, 1 / 0, 0 / 0, "", "abc", "%", "%5.3s%c", "[^", "()%1", "i0c0", "\221", '"\\u',
 			{}, {3, 1, 2}, {[2^31] = 1}, _G, false, cjson.null, function(...) return ... end, coroutine.create(function() end)}

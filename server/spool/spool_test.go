@@ -12,6 +12,7 @@ import (
 
 	"kvstore/cluster/types/collection"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 func newTestDir(t *testing.T) *Dir {
@@ -98,6 +99,7 @@ func compareAll(a, b collection.Element) int {
 }
 
 func TestSorterMatchesSortInMemory(t *testing.T) {
+	need.Long(t)
 	mostRuns := 0
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 0))
@@ -127,6 +129,7 @@ func TestSorterMatchesSortInMemory(t *testing.T) {
 }
 
 func TestSorterNeedsNoDiskForFewElements(t *testing.T) {
+	need.Long(t)
 	var none *Dir
 	few, many := none.NewSorter(compareAll, 10), none.NewSorter(compareAll, math.MaxInt)
 	var err error

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+
+	"kvstore/tests/need"
 )
 
 // fill writes a pattern derived from the block's file and offset, so that a mix-up of blocks is
@@ -36,6 +38,7 @@ func load(c *Cache, file, offset uint64) (h Handle, hit bool) {
 }
 
 func TestBlocksKeepTheirBytes(t *testing.T) {
+	need.NoRace(t)
 	for _, size := range []int64{0, 200 << 10, 3 << 20, offHeapSize} {
 		c := New(size)
 		r := rand.New(rand.NewPCG(1, uint64(size)))

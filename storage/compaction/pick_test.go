@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"kvstore/tests/need"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the outcome into the scripts instead of comparing")
@@ -133,6 +135,8 @@ func drawPlan(p Plan, ok bool) string {
 // TestPickKeepsLevelsWhole compacts random flushes with the plans of Pick, several at a time, and
 // checks the invariants of the levels after each.
 func TestPickKeepsLevelsWhole(t *testing.T) {
+	need.Long(t)
+	need.NoRace(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	o := Options{L0Trigger: 4, BaseBytes: 100, TableBytes: 10, Ratio: 4}
 	levels := make(Levels, 7)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"kvstore/storage/entry"
+	"kvstore/tests/need"
 )
 
 // record is one record of the model, a slice in the order of entry.Iterator.
@@ -62,6 +63,8 @@ var keyShapes = map[string]func(r *rand.Rand) []byte{
 }
 
 func TestTableAgainstModel(t *testing.T) {
+	need.Long(t)
+	need.NoRace(t)
 	for name, shape := range keyShapes {
 		for _, size := range []int{0, 64 << 10, 8 << 20} {
 			t.Run(fmt.Sprintf("%s/%d", name, size), func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"kvstore/storage/corrupt"
 	"kvstore/storage/entry"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // bytesFile is a read-only file in memory. It makes damaged tables cheap to create.
@@ -102,6 +103,8 @@ func asDamage(err error) error {
 }
 
 func TestEveryFlippedBitIsFound(t *testing.T) {
+	need.Long(t)
+	need.NoRace(t)
 	var shared Decoder
 	defer shared.Close()
 	for _, compression := range []string{"none", "s2", "zstd"} {

@@ -9,6 +9,7 @@ import (
 
 	"kvstore/storage/budget"
 	"kvstore/storage/entry"
+	"kvstore/tests/need"
 )
 
 // A scan holds a long value once: decoded, and not also as it is stored.
@@ -36,6 +37,7 @@ func TestScanKeepsNoLongWindow(t *testing.T) {
 
 // A scan gives requests time to end before it takes memory for a long value, and then goes on.
 func TestScanWaitsForMemory(t *testing.T) {
+	need.Long(t)
 	fs, info := build(t, []record{{key: "k", seq: 1, kind: entry.KindSet, value: string(make([]byte, 2*scanWindow))}}, nil, WriterOptions{})
 	it := open(t, fs, info, nil).NewScanIter()
 	defer it.Close()

@@ -11,6 +11,7 @@ import (
 	"kvstore/storage/corrupt"
 	"kvstore/storage/entry"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 type readerFile struct{ *bytes.Reader }
@@ -44,6 +45,7 @@ func salvageBytes(t *testing.T, file []byte, info Info) (found []record, lost []
 }
 
 func TestSalvageNeedsNoIndex(t *testing.T) {
+	need.Long(t)
 	for name, shape := range keyShapes {
 		for _, o := range []WriterOptions{{Compression: "zstd"}, {BlockSize: 1, Heads: fixedHeads{}}, {BlockSize: 900, Compression: "none", BloomBitsPerKey: -1}} {
 			t.Run(fmt.Sprint(name, o.BlockSize), func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"kvstore/storage/cache"
 	"kvstore/storage/entry"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 type record struct {
@@ -110,6 +111,8 @@ func open(t testing.TB, fs vfs.FS, info Info, c *cache.Cache) *Reader {
 }
 
 func TestTableAgainstModel(t *testing.T) {
+	need.Long(t)
+	need.NoRace(t)
 	for name, shape := range keyShapes {
 		for _, o := range []WriterOptions{{}, {BlockSize: 300, Compression: "none"}, {BlockSize: 1000, Compression: "zstd", BloomBitsPerKey: 4}, {BlockSize: 1, BloomBitsPerKey: -1}} {
 			t.Run(fmt.Sprintf("%s/%+v", name, o), func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -69,6 +70,8 @@ func load(t *testing.T, n *lab.Node) {
 }
 
 func TestConsoleFollowsCluster(t *testing.T) {
+	need.Root(t)
+	need.Machine(t, "Chromium")
 	network, p := start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()

@@ -8,10 +8,13 @@ import (
 	"testing"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 func TestConsoleOfOneRedis(t *testing.T) {
+	need.Root(t)
+	need.Machine(t, "Chromium")
 	network, p := start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()

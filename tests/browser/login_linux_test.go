@@ -3,10 +3,13 @@ package browser
 import (
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 func TestLoginShowsKeys(t *testing.T) {
+	need.Root(t)
+	need.Machine(t, "Chromium")
 	_, p := start(t)
 	n := process.Single(t, "server.requirepass=p", "server.slow_command=1ns")
 	c := process.Dial(t, n.Client)

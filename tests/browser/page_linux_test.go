@@ -18,19 +18,21 @@ import (
 	"kvstore/server/admin"
 	"kvstore/server/console"
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 var shots = flag.String("shots", "", "directory for screenshots")
 
 func TestMain(m *testing.M) {
+	if need.IsQuick() {
+		os.Exit(m.Run())
+	}
 	inside, code, err := lab.Enter()
 	switch {
-	case err != nil && os.Getenv("CI") == "true":
+	case err != nil:
 		fmt.Fprintln(os.Stderr, "the tests of the console cannot run:", err)
 		code = 1
-	case err != nil:
-		fmt.Fprintln(os.Stderr, "the tests of the console DID NOT RUN on this machine:", err)
 	case inside:
 		// An interface gets its IPv6 address a second or two after its start, and Chromium aborts requests
 		// when addresses change. The setting belongs to this namespace; a kernel without IPv6 lacks it.
@@ -146,6 +148,8 @@ func (viewer) Admit(name, password, _ string, _ admin.Right) (seesKeys bool, err
 }
 
 func TestHundredNodes(t *testing.T) {
+	need.Root(t)
+	need.Machine(t, "Chromium")
 	_, p := start(t)
 	monitor := console.Start(hundred{})
 	defer monitor.Stop()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 )
 
 // centreClients returns the clients of one data centre. They use only its own nodes.
@@ -33,6 +34,7 @@ func centreClients(dc string, known func() []endpoint) []role {
 
 // TestChaosCentres interrupts the link between two data centres, and then kills all nodes of one.
 func TestChaosCentres(t *testing.T) {
+	need.Root(t)
 	takes := *duration / 8
 	tr := newTrial(t, nil, takes)
 	ctx, cancel := context.WithTimeout(t.Context(), lab.Patience)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -21,13 +22,14 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	if need.IsQuick() {
+		os.Exit(m.Run())
+	}
 	inside, code, err := lab.Enter()
 	switch {
-	case err != nil && os.Getenv("CI") == "true":
+	case err != nil:
 		fmt.Fprintln(os.Stderr, "chaos cannot run:", err)
 		code = 1
-	case err != nil:
-		fmt.Fprintln(os.Stderr, "chaos DID NOT RUN on this machine:", err)
 	case inside:
 		process.Main(m)
 	}
@@ -49,6 +51,7 @@ func defaultRoles() []role {
 
 // TestChaos injects faults of the network, processes and disks.
 func TestChaos(t *testing.T) {
+	need.Root(t)
 	tr := newTrial(t, defaultRoles(), *duration/4)
 	tr.w.smallDisk = diskNode
 	tr.startCluster(nodeCount, tlsOfOddSeeds(t, tr.seed)...)

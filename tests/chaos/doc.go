@@ -1,9 +1,9 @@
 // Package chaos injects faults into a real cluster while real clients use it. It checks that no
 // acknowledged write is lost and no deleted value returns.
 //
-//	make chaos                                   ten minutes, plus the time for the checks
-//	go test ./tests/chaos -for=2m -seed=7        two minutes, with the faults of seed 7
-//	KVTEST_BINARY=old go test ./tests/chaos      tests another program instead of building one
+//	make chaos                                       ten minutes, plus the time for the checks
+//	go test ./tests/chaos -run . -for=2m -seed=7     two minutes, with the faults of seed 7
+//	KVTEST_BINARY=old go test ./tests/chaos -run .   tests another program instead of building one
 //
 // Each node runs on its own host (package lab). Clients run on another host and speak the Redis
 // protocol. Each uses connections to two nodes, and replaces a connection that fails or gets no

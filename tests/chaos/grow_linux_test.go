@@ -6,11 +6,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"kvstore/tests/need"
 )
 
 // TestChaosGrowing adds, removes and replaces nodes. It kills the source, the target and the
 // planner of these changes at every stage.
 func TestChaosGrowing(t *testing.T) {
+	need.Root(t)
 	takes, by, kills, keys := *duration/8, 3, 2, stock
 	if takes < bigRound {
 		by, kills, keys = 1, 1, stock/10
@@ -50,6 +53,7 @@ func TestChaosGrowing(t *testing.T) {
 // TestChaosProfile injects faults into three nodes with the profile redis, and then grows them to five. Transactions
 // go on while the partitions double.
 func TestChaosProfile(t *testing.T) {
+	need.Root(t)
 	takes, settings := *duration/16, []string{"cluster.profile=redis"}
 	if takes >= bigRound {
 		settings = append(settings, slowTransfers()...)

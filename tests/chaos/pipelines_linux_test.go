@@ -9,11 +9,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"kvstore/tests/need"
 )
 
 // TestChaosPipelines pipelines commands on few keys through all nodes, which have several event
 // loops. Meanwhile nodes join, leave, change their weight, restart, are killed and are paused.
 func TestChaosPipelines(t *testing.T) {
+	need.Root(t)
 	for _, size := range []int{3, 5} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) { usePipelines(t, size, *duration*7/32) })
 	}

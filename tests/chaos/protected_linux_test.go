@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -15,6 +16,7 @@ import (
 // interfaces serves only its own machine. With a password and a secret it serves all machines, and
 // so does a cluster.
 func TestProtectedMode(t *testing.T) {
+	need.Root(t)
 	network, err := lab.New()
 	if err != nil {
 		t.Fatal(err)

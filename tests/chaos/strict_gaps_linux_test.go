@@ -11,6 +11,7 @@ import (
 
 	"kvstore/tests/lab"
 	"kvstore/tests/linear"
+	"kvstore/tests/need"
 )
 
 // gapKeys is so many keys that a lost node leads one of them in more than 99 of 100 rounds.
@@ -19,6 +20,7 @@ const gapKeys = 12
 // TestChaosGaps reports how long strict keys are unavailable when one of three nodes is killed or
 // falls silent. It fails only if they do not recover, or if a reply is wrong.
 func TestChaosGaps(t *testing.T) {
+	need.Root(t)
 	begun, takes := time.Now(), *duration/16
 	tr := newTrial(t, nil, takes)
 	tr.startCluster(3, "replication.mode=strict")

@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 )
 
 // TestModelIsRedis compares the replies of the model with those of a real redis-server, for random
 // sequences of commands.
 func TestModelIsRedis(t *testing.T) {
+	need.Redis(t)
 	redis, stop, err := lab.StartRedis()
 	if err != nil {
 		t.Fatal(err)

@@ -5,11 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // These reads see only the beginning of a long plain string.
 func TestOutlinesOfLongStrings(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	c := process.Dial(t, process.Single(t, process.Dynamo).Client)
 	for _, mode := range []string{"sloppy", "strict"} {
@@ -25,6 +27,7 @@ func TestOutlinesOfLongStrings(t *testing.T) {
 
 // Each node reads a string whose reply has several pages, after a replica has missed some of its chunks.
 func TestLongChunkedStrings(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3)
 	c, block := process.Dial(t, nodes[0].Client), strings.Repeat("0123456789", 30_000)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -61,6 +62,7 @@ func addresses(nodes []*process.Node) []string {
 }
 
 func TestClientLibraries(t *testing.T) {
+	need.Machine(t, "the clients of tests/install")
 	t.Parallel()
 	alone := process.Single(t, process.Dynamo)
 	three := process.Cluster(t, 3, process.Dynamo)

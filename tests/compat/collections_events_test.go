@@ -9,6 +9,7 @@ import (
 
 	"kvstore/tests/commands"
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -46,6 +47,7 @@ func (r eventReader) eventsOf(args []string) map[string]string {
 
 // TestEventsOfCollectionsMatchRedis compares the events that each key gets from random commands.
 func TestEventsOfCollectionsMatchRedis(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	conn, stop, err := lab.StartRedis()
 	if err != nil {

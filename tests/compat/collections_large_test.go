@@ -9,11 +9,13 @@ import (
 
 	"kvstore/tests/commands"
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // Commands on several keys give the replies of Redis for keys of several batches.
 func TestBatchedCommandsMatchRedis(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	redis, stop, err := lab.StartRedis()
 	if err != nil {
@@ -46,6 +48,7 @@ func TestBatchedCommandsMatchRedis(t *testing.T) {
 // Results that are sorted on the disk and come in pages are those of Redis, through the soft primary and
 // through another node. Later replies wait behind them.
 func TestLongResultsMatchRedis(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	redis, stop, err := lab.StartRedis()
 	if err != nil {
@@ -77,6 +80,7 @@ func TestLongResultsMatchRedis(t *testing.T) {
 }
 
 func TestSetAboveTheLimitOfATransaction(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	conn := connect(t, process.Cluster(t, 1, process.Dynamo)[0].Client)
 	padding := strings.Repeat("x", 1<<20)

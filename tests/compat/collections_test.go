@@ -9,12 +9,14 @@ import (
 
 	"kvstore/tests/commands"
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // TestCollectionsMatchRedis compares the replies to random commands on collections with those of a
 // real redis-server. Stories differ in type, size and protocol.
 func TestCollectionsMatchRedis(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	for _, size := range []int{1, 4} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
@@ -162,6 +164,7 @@ func sortGroups(items []lab.Reply, n int) {
 
 // Replies that come in pages keep their place among the others, from a replica and from another node.
 func TestLongRepliesInAPipeline(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	push := []string{"RPUSH", "list"}
 	for i := range 3000 {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -16,6 +17,7 @@ const countedKeys = 300
 // masters. With routing by redirection the sum is the number of keys, also after a join and a
 // death. With routing by proxy each master counts all keys.
 func TestCountsOverAllMasters(t *testing.T) {
+	need.Machine(t, "the clients of tests/install")
 	t.Parallel()
 	clients := map[string][]string{
 		"go-redis":   {goredis(t), "count", "-"},

@@ -5,11 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // Documents work wherever other values do, also those that are too long for an event loop.
 func TestDocumentsOnThreeNodes(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3)
 	c, other := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)

@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // TestDumpAndRestore moves values of each encoding from Redis to a cluster and back.
 func TestDumpAndRestore(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	redis, stop, err := lab.StartRedis()
 	if err != nil {

@@ -10,12 +10,14 @@ import (
 
 	"kvstore/tests/commands"
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // TestFamiliesMatchRedis compares random commands of each of commands.Families with a real redis-server: their
 // replies in both modes, alone and in transactions, their replies to scripts, and their keyspace events.
 func TestFamiliesMatchRedis(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	conn, stop, err := lab.StartRedis()
 	if err != nil {
@@ -63,6 +65,7 @@ func TestFamiliesMatchRedis(t *testing.T) {
 
 // Each kind of read is tracked, at any level, and each kind of write invalidates it from another node.
 func TestFamiliesInvalidateCaches(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 2)
 	cache, writer := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)

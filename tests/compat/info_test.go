@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -21,6 +22,7 @@ var omittedFields = strings.Fields(`redis_build_id monotonic_clock atomicvar_api
 	used_cpu_user_main_thread`)
 
 func TestFieldsOfInfoMatchRedis(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	redis, stop, err := lab.StartRedis()
 	if err != nil {

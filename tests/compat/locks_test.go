@@ -5,11 +5,13 @@ import (
 	"strconv"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // TestLocks follows the guide on nodes in the default mode.
 func TestLocks(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -48,6 +49,7 @@ func blocksOf(t *testing.T, file string) (blocks []block) {
 
 // TestManual types the sessions of all pages, and runs the recipes. Each page finds empty clusters.
 func TestManual(t *testing.T) {
+	need.Machine(t, "the clients of tests/install")
 	// Not parallel: the level "all" needs nodes that answer promptly.
 	demos := map[string][]*process.Node{ // by the profile in the command
 		"":      process.Cluster(t, 3, process.Dynamo, "cluster.partitions=8"),

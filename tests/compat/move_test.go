@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -185,6 +186,7 @@ func (x *toolRuns) awaitRuns(when string) {
 // and another one dies. No client may see an error during the join. After the death clients may see
 // only errors that they cannot hide, and must continue. No acknowledged write may be lost.
 func TestClientsWhileTheRingChanges(t *testing.T) {
+	need.Machine(t, "the clients of tests/install")
 	// Not parallel: its clients take all processors, and have a time limit.
 	binary := goredis(t)
 	for _, routing := range []string{"proxy", "redirect"} {

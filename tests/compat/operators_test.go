@@ -6,11 +6,13 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // These are the commands with which tools and the tests of libraries look at a server.
 func TestCommandsOfOperators(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3, process.Dynamo)
 	c := process.Dial(t, nodes[0].Client)
@@ -103,6 +105,7 @@ func testMigrate(t *testing.T, c *process.Conn) {
 }
 
 func TestScriptsOfValkey(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	c := process.Dial(t, process.Single(t).Client)
 	for want, call := range map[string][]string{

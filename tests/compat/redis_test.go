@@ -11,6 +11,7 @@ import (
 
 	"kvstore/tests/commands"
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -136,6 +137,7 @@ func expiring() []string {
 // lists no difference for these commands, so no reply is excepted. Some stories run command by
 // command, which separates wrong replies from a wrong order.
 func TestRepliesMatchRedis(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	redis, stop, err := lab.StartRedis()
 	if err != nil {

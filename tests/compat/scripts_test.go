@@ -12,6 +12,7 @@ import (
 
 	"kvstore/tests/commands"
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -35,6 +36,7 @@ func awaitInfo(t *testing.T, nodes []*process.Node, section, line string) {
 }
 
 func TestScripts(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -36,6 +37,7 @@ func (c sentinelClient) await(t *testing.T, master func() *process.Node) {
 // TestSentinelClients takes clients through the kill and the restart of their node, and through an
 // orderly restart of the others, which leads them back to the first.
 func TestSentinelClients(t *testing.T) {
+	need.Machine(t, "the clients of tests/install")
 	t.Parallel()
 	const password = "only for Sentinels"
 	var nodes []*process.Node

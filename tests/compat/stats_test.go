@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -58,6 +59,7 @@ var lookupFields = regexp.MustCompile(`keyspace_(hits|misses):\d+`)
 // TestHitsAndMissesMatchRedis checks that each command counts as many hits and misses as in Redis.
 // The node to which the client is connected counts them, whichever nodes hold the key.
 func TestHitsAndMissesMatchRedis(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	redis, stop, err := lab.StartRedis()
 	if err != nil {

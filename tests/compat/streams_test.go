@@ -11,6 +11,7 @@ import (
 
 	"kvstore/tests/commands"
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -123,6 +124,7 @@ func canonicalOfStream(r lab.Reply) lab.Reply {
 // TestStreamsMatchRedis compares random commands on streams with a real redis-server: their replies in both
 // modes, alone and in transactions, and their keyspace events.
 func TestStreamsMatchRedis(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	conn, stop, err := lab.StartRedis()
 	if err != nil {
@@ -162,6 +164,7 @@ func TestStreamsMatchRedis(t *testing.T) {
 
 // A stream with groups goes from Redis to a cluster and back, by DUMP and in a file.
 func TestDumpAndRestoreOfStreams(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	redis, stop, err := lab.StartRedis()
 	if err != nil {
@@ -212,6 +215,7 @@ func TestDumpAndRestoreOfStreams(t *testing.T) {
 
 // Clients wait at one node, and are served by writes at another.
 func TestReadersOfStreamsWait(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3)
 	writer, cache := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)

@@ -6,12 +6,14 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // TestClientsShowCertificates runs each client with a certificate of the node's authority, with that of another
 // one, and without any.
 func TestClientsShowCertificates(t *testing.T) {
+	need.Machine(t, "the clients of tests/install")
 	t.Parallel()
 	ours, others := process.NewAuthority(t), process.NewAuthority(t)
 	cert, key := ours.Issue()

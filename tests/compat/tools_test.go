@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -52,6 +53,7 @@ var session = []struct{ command, want string }{
 }
 
 func TestRedisCLI(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
@@ -122,6 +124,7 @@ func TestRedisCLI(t *testing.T) {
 // TestRedirect checks routing by redirection: nodes answer MOVED, which redis-cli -c and cluster
 // clients follow. Keys have one replica, so that most are on other nodes.
 func TestRedirect(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3, process.Dynamo, "server.routing=redirect", "replication.n=1")
 	moved, held := 0, ""
@@ -161,6 +164,7 @@ func TestRedirect(t *testing.T) {
 }
 
 func TestRedisBenchmark(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	path := program(t, "redis-benchmark", "Debian's redis-tools")
 	for _, size := range []int{1, 3} {

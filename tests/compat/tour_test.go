@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"kvstore/config"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -28,6 +29,7 @@ var demoLine = regexp.MustCompile(`^  (\S.*)$`)
 // TestTour runs the commands of docs/start/tour.md, and compares their output with the page. It changes
 // only the ports, and answers questions by --yes. It also runs the commands that the demo prints.
 func TestTour(t *testing.T) {
+	need.Redis(t)
 	// Not parallel: it has short timeouts.
 	program(t, "redis-cli", "Debian's redis-tools")
 	dir := t.TempDir()

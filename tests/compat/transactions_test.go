@@ -12,6 +12,7 @@ import (
 
 	"kvstore/tests/commands"
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -46,6 +47,7 @@ func expectLast(t *testing.T, conn *lab.Conn, pipeline, prefix string) {
 }
 
 func TestTransactions(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	for _, size := range []int{1, 4} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
@@ -309,6 +311,7 @@ func watchThroughDeath(t *testing.T, nodes []*process.Node) {
 }
 
 func TestTransactionsWithRedirects(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	moved := 0
 	for _, n := range process.Cluster(t, 2, process.Dynamo, "server.routing=redirect", "replication.n=1") {

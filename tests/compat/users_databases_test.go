@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -114,6 +115,7 @@ func tryWays(t *testing.T, address string, ways [][2]string) {
 
 // If KVTEST_VALKEY names valkey-server 9.1, as in CI, that has to agree with the table.
 func TestNoWayLeadsToAnotherDatabase(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	for _, n := range process.Cluster(t, 2) { // the leader, and a node that forwards
 		process.Dial(t, n.Client).Do("ACL", "DELUSER", "x")

@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // TestRightsMatchRedis applies random rules here and in Redis, and compares what they allow.
 func TestRightsMatchRedis(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	redis, stop, err := lab.StartRedis()
 	if err != nil {
@@ -57,6 +59,7 @@ func TestRightsMatchRedis(t *testing.T) {
 
 // TestRightsHoldOnEveryPath checks commands that run inside others, later, or on another node.
 func TestRightsHoldOnEveryPath(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3)
 	root := process.Dial(t, nodes[0].Client)
@@ -153,6 +156,7 @@ func TestRightsHoldOnEveryPath(t *testing.T) {
 }
 
 func TestUsersInClientLibraries(t *testing.T) {
+	need.Machine(t, "the clients of tests/install")
 	t.Parallel()
 	for _, command := range [][]string{{goredis(t), "users", "-"}, python(t, "users")} {
 		if out := run(t, "", command[0], append(command[1:], process.Single(t).Client)...); !strings.Contains(out, "passed") {

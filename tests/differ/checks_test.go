@@ -9,6 +9,7 @@ import (
 
 	"kvstore/tests/lab"
 	"kvstore/tests/linear"
+	"kvstore/tests/need"
 )
 
 func TestAnErrorNeedsAFaultThatExplainsIt(t *testing.T) {
@@ -93,6 +94,7 @@ func TestPacketsAreTheInput(t *testing.T) {
 }
 
 func TestStoriesReachTheirLimits(t *testing.T) {
+	need.Long(t)
 	var size, steps int
 	for _, s := range someStories() {
 		for _, k := range s.keys {

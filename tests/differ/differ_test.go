@@ -12,6 +12,7 @@ import (
 	"kvstore/server/command"
 	"kvstore/tests/lab"
 	"kvstore/tests/linear"
+	"kvstore/tests/need"
 )
 
 func someStories() (stories []story) {
@@ -30,6 +31,7 @@ func someStories() (stories []story) {
 }
 
 func TestEachCommandIsDrawnOrLeftOut(t *testing.T) {
+	need.Long(t)
 	sent, reasons := map[string]bool{}, maps.Clone(leftOut)
 	for _, s := range someStories() {
 		for _, st := range s.steps {
@@ -82,6 +84,7 @@ func TestEachExcuseHasItsRow(t *testing.T) {
 }
 
 func TestThePrintedStoryIsTheStory(t *testing.T) {
+	need.Long(t)
 	for _, s := range someStories() {
 		read, err := parseStory(s.String())
 		isSame := func(a, b step) bool {

@@ -8,16 +8,19 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"kvstore/tests/need"
 )
 
 func TestMain(m *testing.M) {
+	if need.IsQuick() {
+		os.Exit(m.Run())
+	}
 	inside, code, err := Enter()
 	switch {
-	case err != nil && os.Getenv("CI") == "true":
+	case err != nil:
 		fmt.Fprintln(os.Stderr, "the tests of real networks cannot run:", err)
 		code = 1
-	case err != nil:
-		fmt.Fprintln(os.Stderr, "the tests of real networks DID NOT RUN:", err)
 	case inside:
 		code = m.Run()
 	}
@@ -49,6 +52,7 @@ func echo(t *testing.T, h *Host) (address string) {
 // TestRules checks that cuts drop data silently and can be healed, in one direction or both. It
 // also checks delays, and TCP over a lossy link.
 func TestRules(t *testing.T) {
+	need.Root(t)
 	n, err := New()
 	if err != nil {
 		t.Fatal(err)
@@ -119,6 +123,7 @@ func TestRules(t *testing.T) {
 // TestClosedConnSendsNothingLater checks that a command which has timed out on a cut link does not
 // arrive when the link heals.
 func TestClosedConnSendsNothingLater(t *testing.T) {
+	need.Root(t)
 	n, err := New()
 	if err != nil {
 		t.Fatal(err)

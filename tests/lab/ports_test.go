@@ -1,9 +1,14 @@
 package lab
 
-import "testing"
+import (
+	"testing"
+
+	"kvstore/tests/need"
+)
 
 // Two pools stand for two programs. No server listens on the ports, as during a restart.
 func TestProgramsGetDifferentPorts(t *testing.T) {
+	need.Root(t)
 	var pools [2]portPool
 	seen := map[string]bool{}
 	for i := range 6 {

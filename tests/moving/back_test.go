@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -27,6 +28,7 @@ func (s *scene) awaitText(c conn, name, want string) {
 }
 
 func TestExportToAServer(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	play(t, scenes{"all types, once": func(s *scene) {
 		fill(s.target)
@@ -93,6 +95,7 @@ func TestExportToAServer(t *testing.T) {
 }
 
 func TestWayBackKeepsRedisEqual(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	play(t, scenes{"changes on both sides": func(s *scene) {
 		s.target.do("SET", "k", "right")
@@ -121,6 +124,7 @@ func TestWayBackKeepsRedisEqual(t *testing.T) {
 }
 
 func TestWayBackNamesWhatRedisLacks(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	node := process.Single(t)
 	s := &scene{T: t, dir: t.TempDir(), source: startRedis(t, "redis-server", "", "--databases", "4"), node: node, target: dial(t, node.Client)}
@@ -155,6 +159,7 @@ func TestWayBackNamesWhatRedisLacks(t *testing.T) {
 
 // TestThereAndBack moves a busy application to kvstore and back. With -large it has more keys and more kills.
 func TestThereAndBack(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
 		// After a kill, a stream that is not strict can have late entries, which Redis holds in another way.

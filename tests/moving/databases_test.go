@@ -8,10 +8,12 @@ import (
 	"syscall"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 func TestFurtherDatabasesMove(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	source := startRedis(t, "redis-server", "", "--databases", "100", "--appendonly", "yes")
 	numbers := []int{15, 16, 17, 99}
@@ -133,6 +135,7 @@ func secondApplication(s *scene) {
 }
 
 func TestOneDatabaseMoves(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	play(t, scenes{"as a replica": secondApplication, "scan, and back": func(s *scene) {
 		fill(s.source.conn)
@@ -150,6 +153,7 @@ func TestOneDatabaseMoves(t *testing.T) {
 }
 
 func TestOneDatabaseOfAFile(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	source, node := startRedis(t, "redis-server", "", "--appendonly", "yes"), process.Single(t)
 	target, dir := dial(t, node.Client), t.TempDir()
@@ -174,6 +178,7 @@ func TestOneDatabaseOfAFile(t *testing.T) {
 }
 
 func TestLoginLacksADatabase(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	old, node := process.Single(t), process.Single(t)
 	s, source := &scene{T: t, dir: t.TempDir(), source: startRedis(t, "redis-server", ""), node: node, target: dial(t, node.Client)}, dial(t, old.Client)

@@ -4,10 +4,12 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 func TestMoveTrustsOnlyWritesThatAgree(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	play(t, scenes{
 		"a write with another result": func(s *scene) {
@@ -43,6 +45,7 @@ func TestMoveTrustsOnlyWritesThatAgree(t *testing.T) {
 }
 
 func TestMoveWarnsOfAnotherAppearance(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	source := startRedis(t, firstServer(), "")
 	for appear, want := range map[string]bool{"cluster": true, "single": false} {
@@ -54,6 +57,7 @@ func TestMoveWarnsOfAnotherAppearance(t *testing.T) {
 }
 
 func TestMoveWarnsOfTransactionsOnASloppyTarget(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	source := startRedis(t, firstServer(), "")
 	sloppy, strict := process.Single(t, process.Dynamo), process.Single(t, process.Dynamo, "replication.mode=strict")

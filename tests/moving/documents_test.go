@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"kvstore/server/rdb"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // Documents pass through an export, an import, a log, and DUMP.
 func TestDocumentsMove(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	first, second := process.Single(t), process.Single(t)
 	from, to, dir := dial(t, first.Client), dial(t, second.Client), t.TempDir()
@@ -30,6 +32,7 @@ func TestDocumentsMove(t *testing.T) {
 }
 
 func TestImportReportsWhatItCannotKeep(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	node, dir := process.Single(t), t.TempDir()
 	document := func(text string) string {

@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"kvstore/tests/need"
 )
 
 func (s *scene) addReplica(flags ...string) *redis {
@@ -49,6 +51,7 @@ func (s *scene) awaitPromotion(sentinel, replica *redis) {
 }
 
 func TestSourceFailsOver(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	play(t, scenes{"the roles change": func(s *scene) {
 		replica := s.addReplica()
@@ -104,6 +107,7 @@ func TestSourceFailsOver(t *testing.T) {
 }
 
 func TestFinishHoldsAllServers(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	play(t, scenes{"a promoted replica": func(s *scene) {
 		replica := s.addReplica()
@@ -159,6 +163,7 @@ func (s *scene) addHiddenReplica() (replica *redis, listed string) {
 }
 
 func TestReplicaOutOfReach(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	failsOver := func(rights string) func(*scene) {
 		return func(s *scene) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -40,6 +41,7 @@ func writeExpiringFields(c conn) {
 
 // With the system's Redis 7.0 only kvstore itself takes part.
 func TestExpiringFieldsMove(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	first, second := process.Single(t), process.Single(t)
 	source, target := dial(t, first.Client), dial(t, second.Client)
@@ -69,6 +71,7 @@ func TestExpiringFieldsMove(t *testing.T) {
 
 // A field whose first deadline has long passed must live until the command that extends it.
 func TestReplayOfExpiringFields(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	var log strings.Builder
 	for _, command := range []string{"HSETEX h PXAT 5 FIELDS 3 gone 1 kept 2 extended 3", "HPERSIST h FIELDS 1 kept",
@@ -117,6 +120,7 @@ func drawFieldCommand(r *rand.Rand) (args []string) {
 
 // Three nodes are compared with one, and with each Redis that has the commands. Valkey takes other options.
 func TestRandomCommandsOnExpiringFields(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3, process.Dynamo)
 	compare := func(t *testing.T, address string) {
@@ -144,6 +148,7 @@ func TestRandomCommandsOnExpiringFields(t *testing.T) {
 }
 
 func TestExpiredFieldsReachListeners(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 2)
 	cache, events, writer := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)

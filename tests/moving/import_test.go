@@ -13,10 +13,12 @@ import (
 	"time"
 
 	"kvstore/server/rdb"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 func TestImportAndExport(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
 		source, node := startRedis(t, program, ""), process.Single(t)
@@ -79,6 +81,7 @@ func removeRefused(source *redis) {
 }
 
 func TestImportRefusals(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
 		source, node := startRedis(t, program, "", "--databases", "20"), process.Single(t, "server.max_value=100KiB")
@@ -173,6 +176,7 @@ func write(source *redis) {
 }
 
 func TestImportAppendOnlyFiles(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
 		for _, preamble := range []string{"yes", "no"} {
@@ -204,6 +208,7 @@ func TestImportAppendOnlyFiles(t *testing.T) {
 
 // A value that the node has no memory for is listed before the first write.
 func TestImportKnowsTheMemoryBudget(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	source, node := startRedis(t, firstServer(), ""), process.Single(t, "server.memory_budget=256MiB")
 	source.do("SETRANGE", "long", 32<<20, "x")
@@ -214,6 +219,7 @@ func TestImportKnowsTheMemoryBudget(t *testing.T) {
 }
 
 func TestCacheAsTargetIsNamed(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	source, node := startRedis(t, firstServer(), ""), process.Single(t, "cache.max_size=1GiB", "cache.policy=allkeys-lru")
 	const warning = "warning: kvstore is a cache of 1.00G"
@@ -223,6 +229,7 @@ func TestCacheAsTargetIsNamed(t *testing.T) {
 
 // Without a target, a check goes by the commands of the program.
 func TestCheckWithoutATarget(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	log := filepath.Join(t.TempDir(), "appendonly.aof")
 	writeFile(t, log, process.Encode("XADD", "events", "1-0", "f", "v"))
@@ -232,6 +239,7 @@ func TestCheckWithoutATarget(t *testing.T) {
 }
 
 func TestImportWhileItsNodeDies(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	source, nodes := startRedis(t, firstServer(), ""), process.Cluster(t, 3)
 	fill(source.conn)
@@ -246,6 +254,7 @@ func TestImportWhileItsNodeDies(t *testing.T) {
 }
 
 func TestMigrateFromACluster(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	source, nodes := startRedisCluster(t, firstServer(), 1)[0], process.Cluster(t, 3)
 	n := sized(1000, 1_000_000) // package server checks the time that a large payload gets
@@ -260,6 +269,7 @@ func TestMigrateFromACluster(t *testing.T) {
 }
 
 func TestExportStreams(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	node, dir := process.Single(t, "storage.cache_size=8MiB"), t.TempDir()
 	target, n := dial(t, node.Client), sized(5, 2048) // MiB
@@ -306,6 +316,7 @@ func TestExportStreams(t *testing.T) {
 
 // A chunked string can be longer than any value that the node could hold in memory.
 func TestExportOfALongBitmap(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	node, dir := process.Single(t, "server.memory_budget=128MiB"), t.TempDir()
 	const last = 80 << 23

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -47,6 +48,7 @@ func expectConsumed(c conn) {
 }
 
 func TestMoveWithoutPSYNC(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	play(t, scenes{"changes without notices": func(s *scene) {
 		fill(s.source.conn)
@@ -129,6 +131,7 @@ func TestMoveWithoutPSYNC(t *testing.T) {
 }
 
 func TestSourceWithoutPSYNCFailsOver(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	play(t, nil, scenes{"the roles change": func(s *scene) {
 		fill(s.source.conn)
@@ -199,6 +202,7 @@ func fromManagedCluster(s *scene) {
 }
 
 func TestMoveFromKvstore(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	old, node := process.Single(t, process.Dynamo), process.Single(t)
 	s, source := &scene{T: t, dir: t.TempDir(), source: &redis{address: old.Client}, node: node, target: dial(t, node.Client)}, dial(t, old.Client)
@@ -216,6 +220,7 @@ func TestMoveFromKvstore(t *testing.T) {
 }
 
 func TestOnlyChangedElementsOfLargeKeysAreWritten(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	play(t, scenes{"by tracking": func(s *scene) {
 		from, last := s.source.conn, "21000x"

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"kvstore/resp/client"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -68,6 +69,7 @@ func keepSessions(c conn, tag string) {
 }
 
 func TestMoveWarnsOfLibrariesThatItDeletes(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
 		source, node := startRedis(t, program, ""), process.Single(t)
@@ -77,6 +79,7 @@ func TestMoveWarnsOfLibrariesThatItDeletes(t *testing.T) {
 }
 
 func TestMoveWithFailures(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
 		source, nodes, dir := startRedis(t, program, ""), process.Cluster(t, 3), t.TempDir()
@@ -125,6 +128,7 @@ func signal(t *testing.T, c *child, s syscall.Signal) {
 
 // TestCutOverUnderLoad finishes while the application writes, after a second snapshot.
 func TestCutOverUnderLoad(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
 		source, node, dir := startRedis(t, program, "", "--repl-diskless-sync", "no", "--repl-backlog-size", "16384"), process.Single(t), t.TempDir()
@@ -169,6 +173,7 @@ func certificate(t *testing.T) (cert, key string) {
 }
 
 func TestMoveChecksAndScans(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	cert, key := certificate(t)
 	secure, port := freeAddress(t)
@@ -250,6 +255,7 @@ func joinRedisCluster(t *testing.T, program string, others []*redis, more ...str
 }
 
 func TestMoveFromACluster(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
 		masters, node, dir := startRedisCluster(t, program, 2), process.Single(t), t.TempDir()

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"kvstore/resp/client"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -20,6 +21,7 @@ func appearance(c conn) string {
 }
 
 func TestBothKindsOfClients(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	single, nodes := appearance(startRedis(t, "redis-server", "").conn), []*process.Node{}
 	second, port := freeAddress(t)
@@ -56,6 +58,7 @@ func TestBothKindsOfClients(t *testing.T) {
 }
 
 func TestStartLikeRedis(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	source := startRedis(t, "redis-server", "")
 	source.do("SET", "k", "v")
@@ -111,6 +114,7 @@ func TestStartLikeRedis(t *testing.T) {
 // TestUpstreamFiles takes the redis.conf that is installed beside a server, as CONFIG REWRITE leaves it,
 // and a file with all settings of that server.
 func TestUpstreamFiles(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
 		dir := t.TempDir()

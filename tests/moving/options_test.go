@@ -10,6 +10,7 @@ import (
 
 	"kvstore/resp/client"
 	"kvstore/tests/commands"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -41,6 +42,7 @@ ZUNIONSTORE|ZINTERSTORE p 2 p q AGGREGATE COUNT`
 
 // Random calls get the same replies here and from each server that has XNACK.
 func TestOptionsOfRedis8(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
 		theirs := startRedis(t, program, "")

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -25,6 +26,7 @@ func startKvrocks(t *testing.T) *scene {
 
 // Kvrocks ignores SELECT, counts no keys, and cannot dump streams or documents.
 func TestMoveFromKvrocks(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	s := startKvrocks(t)
 	from := s.source.conn
@@ -66,6 +68,7 @@ func TestMoveFromKvrocks(t *testing.T) {
 }
 
 func TestMoveFromKvrocksIsInterrupted(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	const keys = 30_000
 	s := startKvrocks(t)
@@ -87,6 +90,7 @@ func TestMoveFromKvrocksIsInterrupted(t *testing.T) {
 }
 
 func TestMoveFromTheLastRelease(t *testing.T) {
+	need.Machine(t, "the git history")
 	t.Parallel()
 	program, err := lab.ReleasedProgram(lab.LastRelease)
 	if err != nil {

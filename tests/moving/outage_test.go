@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -26,6 +27,7 @@ func (s *scene) stepsOfAnOutage() (steps [][]string) {
 }
 
 func TestWayBackInAnOutage(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	play(t, scenes{"the steps of the manual": func(s *scene) {
 		s.target.do("MSET", "k", "before", "deleted", 1)
@@ -84,6 +86,7 @@ func TestWayBackInAnOutage(t *testing.T) {
 
 // With -large the fill ends, and the export finishes.
 func TestExportGoesOnBesideANodeThatIsFilled(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3, process.Dynamo, "cluster.partitions=8")
 	s := &scene{T: t, dir: t.TempDir(), source: startRedis(t, "redis-server", ""), node: nodes[0], target: dial(t, nodes[0].Client)}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvstore/resp/client"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -84,6 +85,7 @@ func (s *scene) restartSource() {
 }
 
 func TestFullSource(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	fillUp := func(s *scene) {
 		fill(s.source.conn)
@@ -111,6 +113,7 @@ func TestFullSource(t *testing.T) {
 }
 
 func TestSourceRestarts(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	play(t, scenes{"empty": func(s *scene) {
 		s.source.do("MSET", "a", 1, "b", 2)
@@ -149,6 +152,7 @@ func TestSourceRestarts(t *testing.T) {
 }
 
 func TestWritesAfterTheCutOver(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	lost := func(stops bool, command ...any) func(*scene) {
 		return func(s *scene) {
@@ -189,6 +193,7 @@ func TestWritesAfterTheCutOver(t *testing.T) {
 }
 
 func TestCallsThatKvstoreLacks(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	play(t, scenes{"a command after the start": func(s *scene) {
 		s.follow()
@@ -232,6 +237,7 @@ func TestCallsThatKvstoreLacks(t *testing.T) {
 }
 
 func TestAccessFollowsTheSource(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	logsIn := func(s *scene, user string) bool {
 		c, err := client.Dial(s.Context(), client.Address{Host: s.node.Client, User: user, Password: "secret"})
@@ -270,6 +276,7 @@ func TestAccessFollowsTheSource(t *testing.T) {
 }
 
 func TestLargeKeysAndThePause(t *testing.T) {
+	need.Redis(t)
 	// Not parallel: it has short timeouts.
 	begin := func(s *scene) {
 		grow(s.source.conn, "HSET", "large", 9000, 8<<10)
@@ -312,6 +319,7 @@ func (s *scene) finishWithoutReading(name string) {
 }
 
 func TestDeadlinesOfAReplay(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	node := process.Single(t)
 	soon, later, distant := time.Now().Add(100*time.Second).UnixMilli(), time.Now().Add(time.Hour).UnixMilli(), int64(1<<50+1000)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"kvstore/resp/client"
+	"kvstore/tests/need"
 )
 
 // relay returns an address that passes commands to a server. A command that begins with a key of instead is replaced.
@@ -56,6 +57,7 @@ func relayBy(t *testing.T, to string, change func(args [][]byte) [][]byte) strin
 
 // Kvrocks itself runs only in make test-moving. This server also names a version of its own, and dumps other values.
 func TestDumpOfAnotherServerIsNotTrusted(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	imitate := func(s *scene) string {
 		fill(s.source.conn)
@@ -77,6 +79,7 @@ func (s *scene) withoutStatistics() string {
 }
 
 func TestMissingStatisticsAreUnknown(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	play(t, scenes{"scan and export": func(s *scene) {
 		hidden := s.withoutStatistics()
@@ -106,6 +109,7 @@ func TestMissingStatisticsAreUnknown(t *testing.T) {
 }
 
 func TestMoveTriesWhatItNeeds(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	deny := func(s *scene, command string) { s.source.do("ACL", "SETUSER", "default", "-"+command) }
 	play(t, scenes{"fewer and fewer rights": func(s *scene) {

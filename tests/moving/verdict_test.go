@@ -5,9 +5,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"kvstore/tests/need"
 )
 
 func TestVerdictNamesSettingsThatDiffer(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	cache := []string{"--maxmemory", "64mb", "--maxmemory-policy", "allkeys-lfu", "--notify-keyspace-events", "Ex"}
 	const policy, events = "CONFIG SET maxmemory-policy allkeys-lru", "CONFIG SET notify-keyspace-events 'xE'"
@@ -32,6 +35,7 @@ func TestVerdictNamesSettingsThatDiffer(t *testing.T) {
 
 // The servers here pass for Redis, and dump one key with the value of another.
 func TestVerdictDoesNotRestOnDump(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	const refusal = `another value in the copy for 1 of 2 sampled keys: "zip"`
 	lie := func(s *scene, c conn, address string) string {
@@ -54,6 +58,7 @@ func TestVerdictDoesNotRestOnDump(t *testing.T) {
 }
 
 func TestOtherClientsOfTheTarget(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	const keys = 5000 // so that the sample has few of them
 	both := func(fn func(s *scene)) scenes {
@@ -100,6 +105,7 @@ func TestOtherClientsOfTheTarget(t *testing.T) {
 
 // The move lists the users of the source after its last comparison, just before the verdict.
 func TestLastCheckOfAMoveSeesAWriteToTheTarget(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	writeLate := func(s *scene) {
 		var mu sync.Mutex
@@ -122,6 +128,7 @@ func TestLastCheckOfAMoveSeesAWriteToTheTarget(t *testing.T) {
 }
 
 func TestReplaceLeavesACheckpoint(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	replace := func(move func(s *scene)) func(*scene) {
 		return func(s *scene) {

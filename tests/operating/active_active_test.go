@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -55,6 +56,7 @@ func typeIn(t *testing.T, dir, lines string) {
 
 // TestActiveActivePage follows the setup of the page. It changes only addresses, directories and the secret.
 func TestActiveActivePage(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	file, steps := blocksOf(t, "toml", 1)[0], blocksOf(t, "sh", 6)
 	var nodes []*process.Node
@@ -117,6 +119,7 @@ func TestActiveActivePage(t *testing.T) {
 
 // TestDemoOfTwoDataCentres runs the page's demo, and the commands that it prints.
 func TestDemoOfTwoDataCentres(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	args := append(strings.Fields(blocksOf(t, "sh", 6)[0])[1:], "--port=0", "--dir="+dir, "--cluster.partitions=32")

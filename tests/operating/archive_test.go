@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -38,6 +39,7 @@ func expectOnly(t *testing.T, dir, name string) {
 
 // One command backs up a cluster to standard output, and each node takes its part from standard input.
 func TestArchiveOfCluster(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes, value := process.Cluster(t, 3, smallDynamo...), text(300_000)
 	c := process.Dial(t, nodes[0].Client)
@@ -101,6 +103,7 @@ func TestArchiveOfCluster(t *testing.T) {
 // An archive of one node is restored under any configured name, also from a file. The backup of a process
 // that was killed does not stay.
 func TestArchiveOfNode(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t)
 	process.Dial(t, n.Client).Expect("SET k v", "OK")
@@ -121,6 +124,7 @@ func TestArchiveOfNode(t *testing.T) {
 
 // A cluster is backed up during strict transactions, while one node is down. That node begins empty after the restore.
 func TestArchiveWithoutOneNode(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3)
 	awaitLevel(t, nodes)

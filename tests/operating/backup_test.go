@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -50,6 +51,7 @@ func destroy(t *testing.T, n *process.Node) {
 // The node must return as the same member. It must have the writes since the backup, and must not
 // have the keys deleted since.
 func TestRestoreOneNode(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3)
 	w := startWriter(t, nodes[:2])
@@ -82,6 +84,7 @@ func TestRestoreOneNode(t *testing.T) {
 // the backups it creates a cluster with another name and other addresses. The new cluster must have
 // all writes from before the first backup, and its ring must accept changes.
 func TestRestoreAllNodes(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3, smallDynamo...)
 	w := startWriter(t, nodes)
@@ -141,6 +144,7 @@ func TestRestoreAllNodes(t *testing.T) {
 // TestRestoreSingleNodeCluster checks that the restore of a one-node cluster needs no further
 // options.
 func TestRestoreSingleNodeCluster(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t)
 	process.Dial(t, n.Client).Expect("SET k v", "OK")
@@ -153,6 +157,7 @@ func TestRestoreSingleNodeCluster(t *testing.T) {
 
 // TestInvalidBackupsAndRestores checks that impossible requests fail with an error of one line.
 func TestInvalidBackupsAndRestores(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t, "storage.memtable_size=1MiB")
 	dir := backUp(t, n)

@@ -5,12 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // TestBackupHasEveryType restores a node from a backup: as itself, and as a new life of its cluster.
 // Each value must be whole, and must take further writes.
 func TestBackupHasEveryType(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t)
 	c := process.Dial(t, n.Client)

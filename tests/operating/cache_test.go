@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -33,6 +34,7 @@ var patient = []string{"replication.read_timeout=30s", "replication.write_timeou
 
 // Ten times the limit is written without an error. The limit of one node holds for all its partitions.
 func TestBoundedCache(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	const limit, size = 2 << 20, 20_000
 	nodes := process.Cluster(t, 3, process.Dynamo, "server.notify_keyspace_events=Ee", "cluster.partitions=16")
@@ -62,6 +64,7 @@ func TestBoundedCache(t *testing.T) {
 
 // A cache that cannot evict refuses writes that add data, and takes them again after a deletion.
 func TestFullCache(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	for _, policy := range []string{"noeviction", "volatile-lru"} {
 		t.Run(policy, func(t *testing.T) {
@@ -82,6 +85,7 @@ func TestFullCache(t *testing.T) {
 }
 
 func TestFullCacheOfStrictKeysNamesTheSetting(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	c := process.Dial(t, process.Single(t, process.Dynamo, "cache.max_size=100k", "cache.policy=allkeys-lru").Client)
 	c.Do("QUORUM", "STRICT", "SET", "large", strings.Repeat("v", 100_000))
@@ -96,6 +100,7 @@ const cachedSize = 4000
 // With reads of Zipf distribution, the hit rate is at least 0.9 of that of exact LRU with as many keys. The long
 // case also compares with Redis, whose clock of uses counts only whole seconds.
 func TestHitRate(t *testing.T) {
+	need.Redis(t)
 	t.Parallel()
 	room, requests, size := 600, 12_000, 1
 	if *hitRate > 0 {

@@ -17,6 +17,7 @@ import (
 
 	"kvstore/server/admin"
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -114,6 +115,7 @@ func (p *production) startJobs() (goesOn func(step string) string, finish func()
 }
 
 func TestTheChecklistWorksAsAWhole(t *testing.T) {
+	need.Machine(t, "HAProxy")
 	t.Parallel()
 	p := startProduction(t)
 	users := regexp.MustCompile(`redis-cli (ACL SETUSER .*)`).FindAllStringSubmatch(projectFile(t, "docs/operate/security.md"), -1)

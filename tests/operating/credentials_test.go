@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -35,6 +36,7 @@ func write(t *testing.T, name, text string) {
 // TestChangePasswords checks that clients can change to a new password one by one, and that an
 // invalid password file locks no client out.
 func TestChangePasswords(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	const wrong = "WRONGPASS invalid username-password pair or user is disabled."
 	file := filepath.Join(t.TempDir(), "password")
@@ -111,6 +113,7 @@ func issuedBy(t *testing.T, a *process.Authority, address string) *tls.Conn {
 // TestChangeClientCertificate checks that the certificate for clients can change while clients
 // are connected.
 func TestChangeClientCertificate(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	before, after := process.NewAuthority(t), process.NewAuthority(t)
 	cert, key := before.Issue()
@@ -151,6 +154,7 @@ func TestChangeClientCertificate(t *testing.T) {
 // TestChangeNodeAuthority checks that nodes can change to another certificate authority one
 // after another, and stay connected.
 func TestChangeNodeAuthority(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	before, after := process.NewAuthority(t), process.NewAuthority(t)
 	ca := filepath.Join(t.TempDir(), "ca.pem")
@@ -193,6 +197,7 @@ func TestChangeNodeAuthority(t *testing.T) {
 // TestChangeClusterSecret checks that nodes can change to another secret one by one, in three
 // steps each, and remain a cluster.
 func TestChangeClusterSecret(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	const before, after = "b2xkIHNlY3JldCBvZiAxNg==", "bmV3IHNlY3JldCBvZiAyNCBieXRlcyEh"
 	nodes := process.Cluster(t, 2, "cluster.secret="+before)

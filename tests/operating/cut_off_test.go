@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -19,6 +20,7 @@ func awaitReply(t *testing.T, c *process.Conn, command, want string) {
 
 // A node cannot tell peers that stand still from a cut.
 func TestCutOffNodeDrawsNoClients(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	var nodes []*process.Node
 	var sentinel string

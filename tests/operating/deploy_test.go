@@ -8,11 +8,13 @@ import (
 	"syscall"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // During server.stop_delay a node takes new connections, but is not ready. A second signal ends the delay.
 func TestStopDelay(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t, "server.stop_delay=10m")
 	n.Signal(syscall.SIGTERM)
@@ -36,6 +38,7 @@ func TestStopDelay(t *testing.T) {
 
 // The unit does not restart a node whose setting is wrong.
 func TestWrongSettingUnderSystemd(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	unit, err := os.ReadFile("../../deploy/debian/kvstore.service")
 	if err != nil || !strings.Contains(string(unit), "\nRestartPreventExitStatus=2 78\n") {
@@ -53,6 +56,7 @@ func TestWrongSettingUnderSystemd(t *testing.T) {
 
 // A single node on a copied directory says how it can get further nodes.
 func TestSingleNodeOnACopy(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t, smallDynamo...)
 	n.Stop()

@@ -12,6 +12,7 @@ import (
 
 	"kvstore/server/admin"
 	"kvstore/server/console"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -33,6 +34,7 @@ func pipe(t *testing.T, c *process.Conn, commands ...string) {
 }
 
 func TestEachCommandIsAccountedFor(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	for name, settings := range map[string][]string{
 		"one leader":      nil,

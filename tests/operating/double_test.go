@@ -7,12 +7,14 @@ import (
 	"testing"
 
 	"kvstore/server/admin"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // TestDoubleUnderLoad lets a cluster outgrow its partitions while clients write, one of them by strict
 // transactions. One node misses the last doubling.
 func TestDoubleUnderLoad(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 4, slices.Concat(smallDynamo, []string{"cluster.partitions=2"})...)
 	awaitMembers(t, nodes)

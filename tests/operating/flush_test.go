@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -17,6 +18,7 @@ func checkpointsOf(n *process.Node) []string {
 
 // The test follows "Undo a flush" of the manual.
 func TestUndoAFlush(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	const keys = 200
 	nodes := process.Cluster(t, 3)

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -26,6 +27,7 @@ func expectFunction(t *testing.T, n *process.Node, function, want string) {
 }
 
 func TestFunctionsReachEveryNode(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3)
 	c := process.Dial(t, nodes[0].Client)
@@ -56,6 +58,7 @@ func TestFunctionsReachEveryNode(t *testing.T) {
 }
 
 func TestOneOfConcurrentLibrariesGetsAName(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3)
 	for round := range 5 {
@@ -75,6 +78,7 @@ func TestOneOfConcurrentLibrariesGetsAName(t *testing.T) {
 }
 
 func TestEndlessFunctionIsStoppedThroughAnyNode(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 2, "script.time_limit=1m")
 	c, other := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)

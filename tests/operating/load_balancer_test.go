@@ -12,6 +12,7 @@ import (
 
 	"kvstore/config"
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -76,6 +77,7 @@ func awaitServers(t *testing.T, address string, want int) {
 
 // The third node can join only through the second, which starts late.
 func TestHAProxySendsClientsToNodesWithARing(t *testing.T) {
+	need.Machine(t, "HAProxy")
 	t.Parallel()
 	first := process.New(t, "n1", process.Dynamo).Start()
 	second := process.New(t, "n2", process.Dynamo, "cluster.join="+first.Gossip)
@@ -97,6 +99,7 @@ func TestHAProxySendsClientsToNodesWithARing(t *testing.T) {
 
 // A node in server.stop_delay gets no new clients, and keeps the ones that it has.
 func TestHAProxyDrainsANodeThatStops(t *testing.T) {
+	need.Machine(t, "HAProxy")
 	t.Parallel()
 	nodes := process.Cluster(t, 3, append([]string{"server.stop_delay=10m"}, smallDynamo...)...)
 	address, id := startHAProxy(t, nodes), process.Dial(t, nodes[0].Client).Do("CLUSTER", "MYID")
@@ -112,6 +115,7 @@ func TestHAProxyDrainsANodeThatStops(t *testing.T) {
 
 // The nodes announce addresses that the export cannot reach, as in a network of containers.
 func TestWayBackNeedsOnlyTheProxy(t *testing.T) {
+	need.Machine(t, "HAProxy")
 	t.Parallel()
 	nodes := process.Cluster(t, 3, append([]string{"server.announce=" + process.FreeAddress(t)}, smallDynamo...)...)
 	proxy, address, dir := startHAProxy(t, nodes), process.FreeAddress(t), t.TempDir()

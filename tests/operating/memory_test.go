@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -218,6 +219,7 @@ func (l load) run(t *testing.T, nodes []*process.Node) {
 // Many clients send each kind of large request at once. The peak stays within 1.2 times the budget. On one
 // node some are served, the others get a clear error, and small requests go on.
 func TestMemoryBudget(t *testing.T) {
+	need.Long(t)
 	sizes, settings := []int{1}, append(patient, process.Dynamo, "server.memory_budget=256Mi", "script.time_limit=1m", "cluster.partitions=16")
 	if *allLoads {
 		sizes = []int{1, 4}
@@ -250,6 +252,7 @@ func TestMemoryBudget(t *testing.T) {
 
 // A single reply above server.output_limit closes a client that does not read it.
 func TestOutputLimitOfOneReply(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t, "server.output_limit=1Mi")
 	c := process.Dial(t, n.Client)

@@ -8,11 +8,13 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // The steps of the manual change the mode while clients of all nodes write the same keys. No command fails, and each counts once.
 func TestRunningClusterChangesToStrictMode(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/use/strict.md")
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"kvstore/server/console"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -24,6 +25,7 @@ func projectFile(t *testing.T, name string) string {
 }
 
 func TestDashboardAndAlertsUseExistingMetrics(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	dashboard := projectFile(t, "deploy/grafana.json")
 	used := regexp.MustCompile(`\b(kvstore|process|go)_\w+`).FindAllString(dashboard+projectFile(t, "deploy/alerts.yml"), -1)
@@ -54,6 +56,7 @@ func TestDashboardAndAlertsUseExistingMetrics(t *testing.T) {
 }
 
 func TestAlertsHaveTheWordsOfTheConsole(t *testing.T) {
+	need.Long(t)
 	alerts, guide := projectFile(t, "deploy/alerts.yml"), projectFile(t, "docs/failures.md")
 	if got, want := strings.Count(alerts, "- alert:"), len(console.Conditions()); got != want {
 		t.Errorf("%d alerts for %d conditions", got, want)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -94,6 +95,7 @@ func (g *generations) awaitStatus(generation int, want string, isThere bool) {
 
 // No routine step brings back an older user, password or limit, however they have changed.
 func TestNewestChangeWins(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		change func(*generations, *process.Conn)
@@ -187,6 +189,7 @@ func isListening(t *testing.T, n *process.Node) bool {
 
 // A file has changed since the last start, and is older than a command all the same.
 func TestChangedFileIsNotAlwaysNewer(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	g := &generations{t: t}
 	n := g.add()
@@ -215,6 +218,7 @@ func TestChangedFileIsNotAlwaysNewer(t *testing.T) {
 
 // The passwords of a file change without a restart, and the admin port needs no login because of them.
 func TestPasswordFileReplacesAStoredPassword(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	file := writeText(t, filepath.Join(t.TempDir(), "password"), "first\n")
 	n := process.Single(t, slices.Concat(oneServer, []string{"server.requirepass_file=" + file})...)
@@ -232,6 +236,7 @@ func TestPasswordFileReplacesAStoredPassword(t *testing.T) {
 
 // ACL SAVE writes the password into the file of users, which makes server.requirepass redundant.
 func TestFileOfUsersKeepsThePassword(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	for name, before := range map[string]string{
 		"nothing is stored":      "ACL SETUSER other",
@@ -265,6 +270,7 @@ func TestFileOfUsersKeepsThePassword(t *testing.T) {
 
 // The previous release remembers its configured settings, but no users. It also opens what this one has stored.
 func TestUpgradeBringsNoUserBack(t *testing.T) {
+	need.Machine(t, "the git history")
 	t.Parallel()
 	g := &generations{t: t, program: buildReleased(t, previous)}
 	n := g.add()

@@ -6,11 +6,13 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // Sentinel and CLUSTER SLOTS name nodes of the client's data centre, also while the other one is away.
 func TestClientsGetNodesOfTheirDataCentre(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	var nodes []*process.Node
 	var sentinels, ports []string

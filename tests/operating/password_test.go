@@ -10,10 +10,12 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 func TestAdminPortWithOnlyAPassword(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	const password, secret, key, name = "s3cret", "b2xkIHNlY3JldCBvZiAxNg==", "session:8f3a", "billing-app"
 	n := process.Single(t, "server.requirepass="+password, "cluster.secret="+secret, "server.slow_command=1ns")
@@ -90,6 +92,7 @@ func expectKeptOut(t *testing.T, member *process.Node, settings ...string) {
 }
 
 func TestNodesNeedThePassword(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	var nodes []*process.Node
 	var seeds []string
@@ -123,6 +126,7 @@ func TestNodesNeedThePassword(t *testing.T) {
 }
 
 func TestLaterPasswordKeepsNodesOut(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	for _, command := range []string{"CONFIG SET requirepass p", "ACL SETUSER default >p"} {
 		t.Run(command, func(t *testing.T) {
@@ -146,6 +150,7 @@ func TestLaterPasswordKeepsNodesOut(t *testing.T) {
 
 // TestClusterWithoutAKeyWarns checks directories as earlier releases leave them, without the file key.
 func TestClusterWithoutAKeyWarns(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	const warning = "joins without the password"
 	nodes := process.Cluster(t, 2, "server.requirepass=p")

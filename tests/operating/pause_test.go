@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"kvstore/cluster/owner"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 func TestPausedNodeDropsTheCommandsOfClientsThatHaveLeft(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3)
 	paused, other := nodes[2], process.Dial(t, nodes[0].Client)

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -28,6 +29,7 @@ func awaitResponse(t *testing.T, n *process.Node, path, want string) {
 }
 
 func TestNodesStayReadyWhileSomeKeysLackAQuorum(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3, append([]string{"replication.mode=strict", "replication.n=1"}, smallDynamo...)...)
 	nodes[2].Kill()
@@ -36,6 +38,7 @@ func TestNodesStayReadyWhileSomeKeysLackAQuorum(t *testing.T) {
 }
 
 func TestANodeThatIsFilledHoldsUpTheNextStop(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3, "cluster.partitions=8", "server.stop_wait=1h")
 	c, value := process.Dial(t, nodes[0].Client), text(100_000)
@@ -70,6 +73,7 @@ func TestANodeThatIsFilledHoldsUpTheNextStop(t *testing.T) {
 }
 
 func TestAPlanMendsARackThatHoldsAQuorum(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 4, process.Dynamo, "cluster.partitions=8")
 	for i, rack := range []string{"a", "b"} {
@@ -84,6 +88,7 @@ func TestAPlanMendsARackThatHoldsAQuorum(t *testing.T) {
 }
 
 func TestTwoOfThreeReplicasStopOnlyOnPurpose(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3, "cluster.partitions=8", "server.stop_wait=1h")
 	const why = "only 2 of 3 replicas"

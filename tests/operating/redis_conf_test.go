@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -39,6 +40,7 @@ func awaitWarning(t *testing.T, n *process.Node, text string, want bool) {
 }
 
 func TestRedisConfOfAHelmChart(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	const common = "rename-command FLUSHALL \"\"\nrename-command EXISTS \"\"\nrename-command DEBUG \"\"\nmin-replicas-to-write 1\n" +
 		"min-replicas-max-lag 5\nlua-time-limit 1\nloadmodule /modules/redisearch.so\n"
@@ -73,6 +75,7 @@ func TestRedisConfOfAHelmChart(t *testing.T) {
 }
 
 func TestRedisConfWithACLFile(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := withRedisConf(t, "aclfile users.acl\n")
 	if err := n.TryStart(); !strings.Contains(fmt.Sprint(err), "server.users_file") {
@@ -103,6 +106,7 @@ func tlsDirectives(a *process.Authority) string {
 }
 
 func TestRedisConfWithTLSBetweenNodes(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	ours := process.NewAuthority(t)
 	first := withRedisConf(t, tlsDirectives(ours)).Start()

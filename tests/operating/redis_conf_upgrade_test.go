@@ -7,11 +7,13 @@ import (
 	"path/filepath"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // Release 0.2.0 ignored tls-replication, so nothing has ever checked the certificates of its nodes.
 func TestUpgradeAdoptsTLS(t *testing.T) {
+	need.Machine(t, "the git history")
 	old, ours := buildReleased(t, third), process.NewAuthority(t)
 	var nodes []*process.Node
 	for _, a := range []*process.Authority{ours, ours, process.NewAuthority(t)} {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 )
 
 // The released commits. Every later release opens their directories and backups.
@@ -31,6 +32,7 @@ func buildReleased(t *testing.T, released string) string {
 }
 
 func TestAMissingReleaseIsAnError(t *testing.T) {
+	need.Machine(t, "the git history")
 	if program, err := lab.ReleasedProgram("0000000"); !strings.Contains(fmt.Sprint(err), "the git history lacks the release 0000000") {
 		t.Errorf("program %q, %v", program, err)
 	}

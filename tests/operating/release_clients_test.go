@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -28,6 +29,7 @@ func scanInTurns(t *testing.T, command string, conns ...*process.Conn) int {
 }
 
 func TestScansAndDatabasesThroughAnUpgrade(t *testing.T) {
+	need.Machine(t, "the git history")
 	t.Parallel()
 	const size = 600
 	nodes := startReleased(t, previous, allDatabases)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -61,6 +62,7 @@ func eachOlderRelease(t *testing.T, test func(t *testing.T, released string, c c
 }
 
 func TestUpgradeFromACrashOfThePreviousRelease(t *testing.T) {
+	need.Machine(t, "the git history")
 	t.Parallel()
 	for profile, partitions := range partitionsOf {
 		c := contents()[previous].and(nil, nil, "cluster.profile="+profile, "cluster.partitions="+partitions)
@@ -71,6 +73,7 @@ func TestUpgradeFromACrashOfThePreviousRelease(t *testing.T) {
 }
 
 func TestUpgradeFromEachOlderRelease(t *testing.T) {
+	need.Release(t)
 	t.Parallel()
 	eachOlderRelease(t, func(t *testing.T, released string, c content) {
 		n := c.newNode(t)
@@ -84,6 +87,7 @@ func TestUpgradeFromEachOlderRelease(t *testing.T) {
 
 // This test needs no released program, each of which takes a minute to build.
 func TestPinnedDataOfEachOlderRelease(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	eachOlderRelease(t, func(t *testing.T, released string, c content) {
 		n := c.newNode(t)

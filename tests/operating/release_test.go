@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -83,6 +84,7 @@ var partitionsOf = map[string]string{"dynamo": "32", "redis": "auto"}
 // closed connections. In the mixed cluster, all nodes must serve what either version has written. A node can
 // go back until the upgrade is final.
 func TestUpgradeFromThePreviousRelease(t *testing.T) {
+	need.Machine(t, "the git history")
 	t.Parallel()
 	for profile, partitions := range partitionsOf {
 		t.Run(profile, func(t *testing.T) {
@@ -165,6 +167,7 @@ func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 // TestUpgradeWhileTheLastOneIsOpen begins with a cluster whose upgrade to the previous release is under way. This
 // program ends that upgrade, but not while it would lock out a running member.
 func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
+	need.Release(t)
 	t.Parallel()
 	nodes := startReleased(t, seventh)
 	oldest, old := nodes[0].Program, buildReleased(t, previous)
@@ -302,6 +305,7 @@ func useSeveralKeys(t *testing.T, n *process.Node) {
 // TestUpgradeFromTheFirstRelease stops a cluster, and starts this program on its directories and on its
 // backups. One node has missed writes, so the others hold hints.
 func TestUpgradeFromTheFirstRelease(t *testing.T) {
+	need.Release(t)
 	t.Parallel()
 	nodes := startReleased(t, first, "replication.mode=strict")
 	w, c := startWriter(t, nodes[:2]), process.Dial(t, nodes[0].Client)

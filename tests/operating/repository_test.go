@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"kvstore/server/admin"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -45,6 +46,7 @@ func awaitStatus(t *testing.T, n *process.Node, want string) {
 
 // A repository in a directory outlives the kill of the node that leads a backup, and a damaged file.
 func TestRepositoryInADirectory(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes, dir := process.Cluster(t, 3), filepath.Join(t.TempDir(), "repository")
 	c := process.Dial(t, nodes[1].Client)
@@ -121,6 +123,7 @@ func TestRepositoryInADirectory(t *testing.T) {
 
 // A node that is being filled is left out, even if it leads the backup.
 func TestBackupBesideANodeThatIsFilled(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3, smallDynamo...)
 	process.BeginLongFill(t, nodes[2])
@@ -134,6 +137,7 @@ func TestBackupBesideANodeThatIsFilled(t *testing.T) {
 
 // One data centre is backed up while the other is away, and is restored as a cluster by itself.
 func TestBackupOfOneDataCentre(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	var nodes []*process.Node
 	for i, dc := range []string{"east", "east", "west", "west"} {
@@ -169,6 +173,7 @@ func TestBackupOfOneDataCentre(t *testing.T) {
 
 // verify and storage check fail for a directory or an archive whenever restore does.
 func TestVerifyAgreesWithRestore(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t)
 	process.Dial(t, n.Client).Expect("SET k v", "OK")

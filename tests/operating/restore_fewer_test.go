@@ -8,12 +8,14 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // Six nodes are restored at other addresses. While only three run, no key reads as missing. Then the test
 // follows "Restore onto fewer machines" of the manual.
 func TestRestoreOntoFewerMachines(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	const keys = 300
 	settings := smallDynamo
@@ -80,6 +82,7 @@ func TestRestoreOntoFewerMachines(t *testing.T) {
 
 // A partition whose only replica is started empty answers no reads, until the operator gives up its keys.
 func TestRestoreWithAnEmptyNode(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	const keys = 100
 	nodes, dir := process.Cluster(t, 3, append([]string{"replication.n=1"}, smallDynamo...)...), t.TempDir()

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"kvstore/server/admin"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -35,6 +36,7 @@ func awaitMembers(t *testing.T, nodes []*process.Node) map[string]string {
 // TestScaleUpAndDown does what an autoscaler does, while a client writes: 3 nodes, 5, 3, and 5 with
 // their old directories. One of the nodes that stop is the founder, which has no cluster.join.
 func TestScaleUpAndDown(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	settings := slices.Concat(smallDynamo, []string{"cluster.remove_after=1s", "server.drain_timeout=2m"})
 	nodes := process.Cluster(t, 3, settings...)

@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -60,6 +61,7 @@ func checkIDs(t *testing.T, here, there *process.Node) {
 }
 
 func TestAnIDNamesItsClientAtEveryNode(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3)
 	checkIDs(t, nodes[0], nodes[1])
@@ -110,6 +112,7 @@ func checkClientsOf(t *testing.T, nodes []*process.Node, user string) {
 }
 
 func TestClientCoversTheCluster(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3, oneServer...)
 	pipe(t, process.Dial(t, nodes[0].Client), "ACL SETUSER well on nopass ~* +@all", "ACL SETUSER hung on nopass ~* +@all", "ACL SETUSER dead on nopass ~* +@all")

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -15,6 +16,7 @@ func expectSetting(t *testing.T, nodes []*process.Node, name, want string) {
 }
 
 func TestConfigSetCoversTheCluster(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	const policy, events = "maxmemory-policy", "notify-keyspace-events"
 	settings := append([]string{"cache.policy=allkeys-lru", "server.notify_keyspace_events=KA"}, oneServer...)
@@ -59,6 +61,7 @@ func TestConfigSetCoversTheCluster(t *testing.T) {
 
 // Nodes may differ in a setting that governs no data, once all have configured what CONFIG SET has given them.
 func TestOverrideEndsOnceAllHaveConfiguredIt(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 2, oneServer...)
 	restart := func(n *process.Node, timeout string) {
@@ -77,6 +80,7 @@ func TestOverrideEndsOnceAllHaveConfiguredIt(t *testing.T) {
 }
 
 func TestRequirepassCoversTheCluster(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3, oneServer...)
 	first, second := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)

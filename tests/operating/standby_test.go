@@ -4,11 +4,13 @@ import (
 	"slices"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // Two of three replicas are a majority, whatever has become of a member without data.
 func TestDeadStandbyCountsInNoMajority(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3, oneServer...)
 	standby := process.New(t, "n4", slices.Concat(oneServer, []string{"cluster.auto_join=false", "cluster.join=" + nodes[0].Gossip})...).Start()

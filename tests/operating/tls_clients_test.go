@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -49,6 +50,7 @@ func awaitPage(t *testing.T, n *process.Node, path, want string) {
 }
 
 func TestCertificatesOfClients(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	ours, others, plain := process.NewAuthority(t), process.NewAuthority(t), process.FreeAddress(t)
 	cert, key := ours.Issue()
@@ -84,6 +86,7 @@ func TestCertificatesOfClients(t *testing.T) {
 }
 
 func TestRenewalNeedsNoSignal(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	before, after := process.NewAuthority(t), process.NewAuthority(t)
 	cert, key := before.Issue()

@@ -6,12 +6,14 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // TestTLSBetweenNodes checks that nodes with certificates of one authority form a cluster. A
 // connection without such a certificate must be rejected during the handshake.
 func TestTLSBetweenNodes(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	ours, others := process.NewAuthority(t), process.NewAuthority(t)
 	cert, key := ours.Issue()

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -31,6 +32,7 @@ func awaitLevel(t *testing.T, nodes []*process.Node) {
 // changes to another node when its connection is closed. It may see no other error, and no write
 // may be lost.
 func TestUpgradeNodeByNode(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3, smallDynamo...)
 	w, hot := startWriter(t, nodes), startHotKeys(t, nodes)

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -31,6 +32,7 @@ func login(t *testing.T, n *process.Node, credentials string) *process.Conn {
 }
 
 func TestUsersReachEveryNode(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3)
 	root := process.Dial(t, nodes[0].Client)
@@ -63,6 +65,7 @@ func TestUsersReachEveryNode(t *testing.T) {
 }
 
 func TestBackupHasUsers(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t)
 	process.Dial(t, n.Client).Expect("ACL SETUSER app on >p", "OK")
@@ -80,6 +83,7 @@ func TestBackupHasUsers(t *testing.T) {
 }
 
 func TestAdminPortAsksForUsers(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	ca, pool := process.NewAuthority(t), x509.NewCertPool()
 	pool.AddCert(ca.Cert)
@@ -163,6 +167,7 @@ func TestAdminPortAsksForUsers(t *testing.T) {
 }
 
 func TestNamesOfUsersDoNotSteerTerminals(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	const name, shown = "é\x1b[2J\u009b\x9b", `é\x1b[2J\xc2\x9b\x9b`
 	n := process.Single(t)
@@ -180,6 +185,7 @@ func TestNamesOfUsersDoNotSteerTerminals(t *testing.T) {
 
 // TestDeletedUserGetsNoKeysFromANodeThatWasDown also checks that a node serves while the others are down.
 func TestDeletedUserGetsNoKeysFromANodeThatWasDown(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3)
 	root, away := process.Dial(t, nodes[0].Client), nodes[2]

@@ -6,11 +6,13 @@ import (
 	"path/filepath"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // The test follows "A machine loses power" of the manual.
 func TestAMissingVoteIsNamed(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3, "cluster.partitions=8")
 	c := process.Dial(t, nodes[1].Client)

@@ -19,11 +19,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 )
 
 // patience is the time limit for every expected event. It is far longer than needed, for machines
@@ -33,35 +35,45 @@ const patience = 2 * time.Minute
 // pause is the time between checks of a condition that signals no event.
 const pause = 10 * time.Millisecond
 
-// binaryVariable names the program under test. If it is set before Main runs, Main does not build a
-// program.
+// binaryVariable names the program under test. Without it, this package builds a program.
 const binaryVariable = "KVTEST_BINARY"
 
-// Main builds the program, runs the tests and exits.
+// buildDir is the directory of the built program. Main creates and removes it.
+var buildDir string
+
+// Main runs the tests and exits.
 func Main(m *testing.M) {
-	if Binary() != "" {
-		os.Exit(m.Run())
-	}
-	dir, err := os.MkdirTemp("", "kvstore-test-")
-	if err != nil {
+	var err error
+	if buildDir, err = os.MkdirTemp("", "kvstore-test-"); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	binary := filepath.Join(dir, "kvstore")
-	code := 1
-	if out, err := exec.Command("go", "build", "-ldflags=-w", "-o", binary, "kvstore").CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "build kvstore: %v\n%s", err, out)
-	} else if err := os.Setenv(binaryVariable, binary); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-	} else {
-		code = m.Run()
+	// The build must not use up a test's time limits. In the quick suite, most packages need no program.
+	if !need.IsQuick() {
+		Binary()
 	}
-	os.RemoveAll(dir)
+	code := m.Run()
+	os.RemoveAll(buildDir)
 	os.Exit(code)
 }
 
-// Binary returns the path of the program under test.
-func Binary() string { return os.Getenv(binaryVariable) }
+// Binary returns the path of the program under test. It exits if the program does not compile.
+func Binary() string {
+	if path := os.Getenv(binaryVariable); path != "" {
+		return path
+	}
+	return build()
+}
+
+var build = sync.OnceValue(func() string {
+	path := filepath.Join(buildDir, "kvstore")
+	if out, err := exec.Command("go", "build", "-ldflags=-w", "-o", path, "kvstore").CombinedOutput(); err != nil {
+		fmt.Fprintf(os.Stderr, "build kvstore: %v\n%s", err, out)
+		os.RemoveAll(buildDir)
+		os.Exit(1)
+	}
+	return path
+})
 
 // Dynamo is the setting by which a test names the profile dynamo. Without it a node has the profile redis, which the
 // manual recommends. The timeouts are those of production in both.

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -38,6 +39,7 @@ func sendsTo(n *process.Node, name string) bool {
 // nodes must use it at once, and not wait until they consider the old addresses dead. The time
 // limit allows for a busy machine.
 func TestKilledNodeReturnsAtNewAddresses(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3, process.Dynamo)
 	killed := nodes[2]

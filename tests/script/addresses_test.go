@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -49,6 +50,7 @@ func forward(t *testing.T, to string) (at string, count *atomic.Int64) {
 // addresses. They must form a cluster over the announced addresses, and must redirect clients to
 // them.
 func TestAnnouncedAddresses(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	var nodes []*process.Node
 	var published []*atomic.Int64

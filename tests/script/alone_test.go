@@ -3,11 +3,13 @@ package script
 import (
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // A single node has a short way for a plain SET. These are the keys and states that must not take it.
 func TestPlainSetOnOneNode(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t, process.Dynamo)
 	c, listener := process.Dial(t, n.Client), process.Dial(t, n.Client)

@@ -6,10 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 func TestBlockingOverAllNodes(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := clusterOfFour(t)
 	t.Run("replies", func(t *testing.T) { testBlockingReplies(t, nodes) })
@@ -102,6 +104,7 @@ func testSwappedDatabases(t *testing.T, nodes []*process.Node) {
 
 // On one node even a push lets the waiting clients take first.
 func TestEachPushServesABlockedClient(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t)
 	first, _ := block(t, n, "BLPOP k 0")

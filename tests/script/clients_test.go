@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -17,6 +18,7 @@ import (
 // stops reading from a client that reaches its output limit. It serves other clients meanwhile, and
 // frees the memory when the clients disconnect.
 func TestClientThatNeverReads(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t, "server.output_limit=2MiB")
 	other := process.Dial(t, n.Client)
@@ -51,6 +53,7 @@ func TestClientThatNeverReads(t *testing.T) {
 // TestIdleConnections opens ten thousand idle connections, or as many as this machine allows one
 // process. A connection beyond maxclients must get an error.
 func TestIdleConnections(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	const reserve = 500 // files that the processes need for other purposes
 	count := 10000
@@ -122,6 +125,7 @@ func writeAll(c net.Conn, s string) error {
 // and have no effect, and one replica must still be readable. When the nodes return, all requests
 // must succeed.
 func TestQuorumUnavailable(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3, process.Dynamo, "replication.write_timeout=20s", "replication.read_timeout=20s") // a request that waits would be noticed
 	c := process.Dial(t, nodes[0].Client)

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -71,6 +72,7 @@ func checkAcknowledged(t *testing.T, n *process.Node, acknowledged []int) {
 // TestKilledAndRestarted kills the process during writes. Acknowledged writes must survive with
 // every fsync setting. The small memtable makes some kills strike flushes and compactions.
 func TestKilledAndRestarted(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	for _, fsync := range []string{"always", "everysec", "never"} {
 		t.Run(fsync, func(t *testing.T) {
@@ -90,6 +92,7 @@ func TestKilledAndRestarted(t *testing.T) {
 // TestOrderlyStop checks that SIGTERM lets running commands finish and gives exit code 0. No
 // acknowledged write may be lost.
 func TestOrderlyStop(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t)
 	acknowledged := writeUntilGone(t, n, 2000, func() { n.Signal(syscall.SIGTERM) })
@@ -136,6 +139,7 @@ func killedWithLog(t *testing.T) *process.Node {
 // TestTruncatedLogTail cuts a log in its last record, as a crash does. All earlier records must be
 // recovered.
 func TestTruncatedLogTail(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := killedWithLog(t)
 	name, content := newestLog(t, n)
@@ -161,6 +165,7 @@ func TestTruncatedLogTail(t *testing.T) {
 // TestDamagedLog damages a log in the middle, so that acknowledged writes are lost. The server must
 // refuse to start, name the file and change nothing.
 func TestDamagedLog(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := killedWithLog(t)
 	name, content := newestLog(t, n)

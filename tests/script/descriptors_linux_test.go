@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -37,6 +38,7 @@ func processorTime(t *testing.T, n *process.Node) time.Duration {
 // full, the node must reject writes, serve reads and not busy-loop. When descriptors are available
 // again, it must accept writes, clients and other nodes without a restart.
 func TestOutOfDescriptors(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t, "storage.memtable_size=1MiB")
 	active := process.Dial(t, n.Client)

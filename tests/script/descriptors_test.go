@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -30,6 +31,7 @@ func maxClients(t *testing.T, c *process.Conn) int {
 // clients' share of the limit for open files. The node can still create files, and other nodes can
 // connect.
 func TestLeakedConnections(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := newLimitedNode(t, "n1", "-n 256", "storage.memtable_size=1MiB").Start()
 	active := process.Dial(t, n.Client)
@@ -72,6 +74,7 @@ func TestLeakedConnections(t *testing.T) {
 // TestSoftLimitIsRaised checks that a node raises the soft limit, which shells set low, to the
 // hard limit.
 func TestSoftLimitIsRaised(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := newLimitedNode(t, "n1", "-Sn 256").Start()
 	if most := maxClients(t, process.Dial(t, n.Client)); most < 500 {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -26,6 +27,7 @@ const diskIsFull = "-MISCONF refused: the disk is full"
 // The disk is a small tmpfs in the node's own mount namespace. It disappears with the node, and the
 // test accesses it through /proc.
 func TestFullDisk(t *testing.T) {
+	need.Root(t)
 	t.Parallel()
 	n := process.New(t, "n1", "storage.memtable_size=1MiB", "storage.compression=none")
 	namespace := []string{"unshare", "--mount"}

@@ -6,11 +6,13 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // Three nodes that name each other are started one after another, as the guide says.
 func TestFirstStartLogsNoWarningAboutPeers(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := []*process.Node{process.New(t, "n1"), process.New(t, "n2"), process.New(t, "n3")}
 	seeds := strings.Join([]string{nodes[0].Gossip, nodes[1].Gossip, nodes[2].Gossip}, ",")

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -94,6 +95,7 @@ func secretSetting(text string) string {
 // TestRejectedJoins starts nodes that do not match a cluster. Each must end with an error of one
 // line that states the reason and the remedy. The cluster must keep its ring and continue to serve.
 func TestRejectedJoins(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	right := []string{process.Dynamo, "cluster.name=red", "cluster.partitions=16", secretSetting("s")}
 	nodes := process.Cluster(t, 3, right...)
@@ -145,6 +147,7 @@ func TestRejectedJoins(t *testing.T) {
 // replica, and invalid weights. A decommissioned node must end with status 0, and a removed node
 // must be refused with its name.
 func TestRejectedOperations(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	// A preference for one primary would change the ring by itself, a second after the start.
 	nodes := process.Cluster(t, 3, "cluster.partitions=16", "cluster.prefer_primary=false")

@@ -4,10 +4,12 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 func TestLargeTransactionIsRefusedOrLogged(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	const setting, refusal = "replication.refuse_large_transactions", "-ERR the transaction writes more than 4 MiB"
 	nodes, large := process.Cluster(t, 3, setting+"=true"), strings.Repeat("x", 5<<20)

@@ -6,11 +6,13 @@ import (
 	"slices"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // TestProgramHasItsLibraries reads the built program, because go.mod also lists what only tests use.
 func TestProgramHasItsLibraries(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	info, err := buildinfo.ReadFile(process.Binary())
 	if err != nil {

@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 func TestNoCommandCreatesAKeyAboveTheLimit(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	longest := strings.Repeat("k", op.MaxKey)
 	for _, n := range append(process.Cluster(t, 2), process.Single(t, process.Dynamo)) {

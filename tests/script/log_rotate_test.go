@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -23,6 +24,7 @@ func awaitText(t *testing.T, name, text string) {
 // TestLogRotation checks rotation by rename and SIGHUP, and by copying and truncating the file.
 // SIGHUP must not affect clients.
 func TestLogRotation(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "kvstore.log")
 	n := process.Single(t, "log.file="+file)
@@ -67,6 +69,7 @@ func TestLogRotation(t *testing.T) {
 // TestHangupWhileStarting checks that SIGHUP does not end a starting node. A closing terminal sends
 // this signal.
 func TestHangupWhileStarting(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.New(t, "n1", "cluster.join="+process.New(t, "absent").Gossip)
 	n.Launch()

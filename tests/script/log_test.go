@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -92,6 +93,7 @@ func lostLinesMetric(t *testing.T, n *process.Node) string {
 // TestLogReaderDisconnects checks that a node survives the end of its log reader. The next reader
 // must learn how many lines are missing.
 func TestLogReaderDisconnects(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n, reader := pipedNode(t)
 	reader.Close()
@@ -111,6 +113,7 @@ func TestLogReaderDisconnects(t *testing.T) {
 // TestBlockedLogPipe checks that a node serves and stops in order while no process reads its log
 // pipe.
 func TestBlockedLogPipe(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n, _ := pipedNode(t)
 	fillPipe(t, filepath.Join(n.Dir, "pipe"))
@@ -122,6 +125,7 @@ func TestBlockedLogPipe(t *testing.T) {
 // TestPanicWithBlockedLogPipe checks that a failed node ends although its log pipe is full. The
 // Go runtime writes panics, and the output for SIGQUIT, directly to standard error.
 func TestPanicWithBlockedLogPipe(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n, _ := pipedNode(t)
 	fillPipe(t, filepath.Join(n.Dir, "pipe"))

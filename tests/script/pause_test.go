@@ -4,10 +4,12 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 func TestPauseOfWrites(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t)
 	c := process.Dial(t, n.Client)

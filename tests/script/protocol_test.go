@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -18,6 +19,7 @@ const (
 // TestMalformedFrames checks that malformed requests get the errors of Redis, and that the
 // connection is closed. Before AUTH the limits are much lower.
 func TestMalformedFrames(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t, "server.requirepass="+password, "server.max_value=1MiB")
 	for _, c := range []struct{ name, in, before, after string }{
@@ -59,6 +61,7 @@ func TestMalformedFrames(t *testing.T) {
 // TestHalfSentFrames checks that a request may arrive byte by byte, and that an incomplete request
 // does not affect other clients.
 func TestHalfSentFrames(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t)
 	half := process.Dial(t, n.Client)
@@ -88,6 +91,7 @@ func TestHalfSentFrames(t *testing.T) {
 // unauthenticated clients send as much as the limits allow, and 200 authenticated ones declare a
 // large value. The server must not allocate memory for data that has not arrived.
 func TestIncompleteFramesUseLittleMemory(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t, "server.requirepass="+password)
 	before := n.Memory()
@@ -113,6 +117,7 @@ func TestIncompleteFramesUseLittleMemory(t *testing.T) {
 }
 
 func TestValueOverLimit(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t, "server.max_value=1MiB")
 	c := process.Dial(t, n.Client)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -17,6 +18,7 @@ func clusterOfFour(t *testing.T) []*process.Node {
 }
 
 func TestMessagesOverAllNodes(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := clusterOfFour(t)
 	t.Run("order", func(t *testing.T) { testMessageOrder(t, nodes) })

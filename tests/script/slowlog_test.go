@@ -3,10 +3,12 @@ package script
 import (
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 func TestLengthOfTheSlowLog(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	c := process.Dial(t, process.Single(t).Client)
 	c.Expect("CONFIG GET slowlog-max-len", "[slowlog-max-len 128]")

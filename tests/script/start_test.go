@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -26,6 +27,7 @@ func wantRefusal(t *testing.T, n *process.Node, words ...string) {
 }
 
 func TestPortsInUse(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	for _, key := range []string{"server.listen", "admin.listen", "cluster.gossip", "cluster.rpc"} {
 		t.Run(key, func(t *testing.T) {
@@ -43,6 +45,7 @@ func TestPortsInUse(t *testing.T) {
 }
 
 func TestDirectoryInUse(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	first := process.Single(t)
 	second := process.New(t, "second", "storage.dir="+first.Data())
@@ -51,6 +54,7 @@ func TestDirectoryInUse(t *testing.T) {
 }
 
 func TestDirectoryOfAnotherCluster(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.Single(t, "cluster.name=red")
 	process.Dial(t, n.Client).Expect("SET k v", "OK")
@@ -63,6 +67,7 @@ func TestDirectoryOfAnotherCluster(t *testing.T) {
 }
 
 func TestUnwritableDirectory(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	n := process.New(t, "n1")
 	file := filepath.Join(n.Dir, "file")

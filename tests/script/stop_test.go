@@ -8,12 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 // TestStopInTime checks that SIGTERM ends a node in order within server.drain_timeout, whatever
 // clients and other nodes do.
 func TestStopInTime(t *testing.T) {
+	need.Long(t)
 	// Not parallel: it has short timeouts.
 	const drain = 2 * time.Second
 	for name, prepare := range map[string]func(t *testing.T, n *process.Node){

@@ -5,10 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
 func TestFlushesAndCountsOverAllNodes(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	nodes := clusterOfFour(t)
 	t.Run("WATCH", func(t *testing.T) {

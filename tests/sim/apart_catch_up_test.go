@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/tidwall/redcon"
+
+	"kvstore/tests/need"
 )
 
 // addPlayers adds members to the sorted set board.
@@ -24,6 +26,7 @@ func addPlayers(l *listener, from, to int) {
 // The replicas of a data centre are too slow to confirm each read of a busy key by itself. The writes of the other
 // one keep their heads unequal.
 func TestReadsOfABusyKeyShareTheirConfirmation(t *testing.T) {
+	need.Long(t)
 	const every, nearWay = 5 * time.Millisecond, 2 * time.Millisecond
 	inTwoCentres(t, func(s *scene) {
 		writer := s.listen(0)
@@ -53,6 +56,7 @@ func TestReadsOfABusyKeyShareTheirConfirmation(t *testing.T) {
 
 // A request that finds the replicas of its data centre unequal copies the difference. So they catch up together.
 func TestReplicasCatchUpTogether(t *testing.T) {
+	need.Long(t)
 	const before, after = 100, 1000
 	for name, hintBytes := range map[string]int64{"hints": 0, "repair": 1} {
 		t.Run(name, func(t *testing.T) {
@@ -85,6 +89,7 @@ func TestReplicasCatchUpTogether(t *testing.T) {
 
 // The replicas of a data centre that has lost its power compare many partitions at a time.
 func TestVotesReturnSoonAtADistance(t *testing.T) {
+	need.Long(t)
 	inTwoCentresWith(t, func(c *Config) { c.Partitions = 64 }, func(s *scene) {
 		s.await(time.Minute, "all votes", s.allVote)
 		for m := 1; m < len(s.machines); m += 2 {

@@ -14,6 +14,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 var followerSeeds = flag.Uint64("followers", 1, "how many seeds TestFollowers runs")
@@ -175,6 +176,7 @@ var followerFaults = []struct {
 
 // TestFollowers runs seeds of a follower in two or three data centres.
 func TestFollowers(t *testing.T) {
+	need.Long(t)
 	limitGC(t)
 	for i := range *followerSeeds {
 		seed, kinds := *fromSeed+i**stride, uint64(len(followerFaults))
@@ -219,6 +221,7 @@ func runFollower(t *testing.T, seed uint64, centres int, fault func(*follower)) 
 
 // One machine of the writer's data centre, the primary of its stream, reaches no other one. Its writes take a detour.
 func TestFollowerBesideAMachineWithoutARoute(t *testing.T) {
+	need.Long(t)
 	runFollower(t, *fromSeed, 2, func(f *follower) {
 		for place := range 3 {
 			f.separate(f.machineIn(0, 0), f.machineIn(1, place))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 var (
@@ -19,6 +20,7 @@ var (
 
 // TestCentres runs seeds in which two or three data centres have their own primaries.
 func TestCentres(t *testing.T) {
+	need.Release(t)
 	limitGC(t)
 	for i := range *centreSeeds {
 		c := centresFromSeed(*fromSeed + i**stride)

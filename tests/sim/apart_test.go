@@ -9,6 +9,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 const wanRoundTrip = 200 * time.Millisecond
@@ -35,6 +36,7 @@ func inTwoCentresWith(t *testing.T, change func(*Config), act func(s *scene)) {
 
 // Clients of both data centres use the same few keys without a pause, while the line works, breaks and returns.
 func TestNoLocalRequestWaitsForAnotherCentre(t *testing.T) {
+	need.Long(t)
 	lines := []string{
 		"set s JOB", "get s", "append a x", "set lock JOB nx px 50", "del lock", "incr n", "getset g JOB", "expire s 100",
 		"hincrby h f 1", "hset big JOB " + strings.Repeat("x", 100), "hlen big", "hgetall big", "sadd set JOB", "spop set", "zadd z JOB JOB",
@@ -131,6 +133,7 @@ func TestStrictKeysStayLinearizableAcrossCentres(t *testing.T) {
 
 // The primary of a data centre dies with writes on their way. Assignments are retried there.
 func TestLocalAssignmentsSurviveTheirPrimary(t *testing.T) {
+	need.Long(t)
 	inTwoCentres(t, func(s *scene) {
 		l, answered := s.listen(0), 0
 		for i := range 60 {

@@ -8,6 +8,7 @@ import (
 
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 // replicasOfJob fills the cache, and returns the replicas of the key "job". The client moves to the last one.
@@ -20,6 +21,7 @@ func (s *cacheScene) replicasOfJob() (first, second, third *machine) {
 
 // A member is not abandoned while the others may lack an acknowledged write.
 func TestCacheAwaitsTheLastCopy(t *testing.T) {
+	need.Release(t)
 	t.Run("another replica has lost the write", func(t *testing.T) {
 		runCacheScene(t, func(*Config) {}, func(s *cacheScene) {
 			first, second, third := s.replicasOfJob()
@@ -76,6 +78,7 @@ func (s *cacheScene) awaitsJob(killed, reader *machine) {
 
 // The evicted keys of a node that waits for its fill do not count, and no command finds them.
 func TestCacheDuringASlowFill(t *testing.T) {
+	need.Long(t)
 	runCacheScene(t, func(*Config) {}, func(s *cacheScene) {
 		m, _, _ := s.replicasOfJob()
 		before := s.must("dbsize").Int()

@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/op"
 	"kvstore/storage/jobs"
+	"kvstore/tests/need"
 )
 
 // awaitWarning waits until a job of the first machine is reported as failing, or no longer is.
@@ -21,6 +22,7 @@ func (s *cacheScene) awaitWarning(job string, want bool) {
 }
 
 func TestFailingEvictionIsReported(t *testing.T) {
+	need.Long(t)
 	runCacheScene(t, func(c *Config) { c.Machines, c.Mode, c.Cache.Strict = 3, op.Strict, true }, func(s *cacheScene) {
 		s.browse(1)
 		s.split(1, time.Hour)
@@ -33,6 +35,7 @@ func TestFailingEvictionIsReported(t *testing.T) {
 }
 
 func TestFailingExpiryIsReported(t *testing.T) {
+	need.Release(t)
 	runCacheScene(t, func(c *Config) { c.Machines, c.Members, c.N, c.Earlier, c.Preferred = 1, 1, 1, nil, nil }, func(s *cacheScene) {
 		s.must("set long %s ex 5", strings.Repeat("v", cacheBytes/2))
 		s.runFor(time.Second)

@@ -12,6 +12,7 @@ import (
 
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 var outageSeeds = flag.Uint64("outages", 1, "how many seeds TestCacheOutage runs, from -seed on")
@@ -100,6 +101,7 @@ func (s *cacheScene) awaitFilled(m *machine) {
 // A full cache keeps its keys and its size while a machine is killed, paused or cut off. Afterwards no
 // evicted or older value is back, and no other key is lost.
 func TestCacheOutage(t *testing.T) {
+	need.Release(t)
 	for i := range *outageSeeds {
 		seed := *fromSeed + i**stride
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -168,6 +170,7 @@ func (s *cacheScene) checkSize(absent *machine, keysBefore int64) {
 
 // Expired fields go before living keys, also while a machine is dead.
 func TestExpiredFieldsEvictNoKey(t *testing.T) {
+	need.Long(t)
 	for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
 		runCacheScene(t, func(c *Config) {
 			c.Machines, c.Mode, c.Cache.Strict, c.Cache.Bytes = 3, mode, true, 10*cacheBytes
@@ -194,6 +197,7 @@ func TestExpiredFieldsEvictNoKey(t *testing.T) {
 
 // A node above its limit whose disk takes no evictions neither stops the cache, nor empties it.
 func TestCacheBesideANodeThatCannotShrink(t *testing.T) {
+	need.Long(t)
 	runCacheScene(t, func(c *Config) { c.Machines = 3 }, func(s *cacheScene) {
 		s.browse(8)
 		m, before := s.machines[2], s.must("dbsize").Int()
@@ -210,6 +214,7 @@ func TestCacheBesideANodeThatCannotShrink(t *testing.T) {
 
 // A node with a full disk or a cut link stops no write, although the backlog for it would pass the hard bound twice.
 func TestCacheAbandonsAConnectedNode(t *testing.T) {
+	need.Release(t)
 	for _, trouble := range troubles {
 		if trouble.name != "full" && trouble.name != "deaf to one" {
 			continue

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 // restartWith starts a machine again with other strict prefixes.
@@ -19,6 +20,7 @@ func (s *cacheScene) restartWith(m int, prefixes ...string) {
 
 // Keys from before their prefix stay, and do not keep the cache from evicting others.
 func TestPrefixSparesEarlierKeys(t *testing.T) {
+	need.Long(t)
 	runCacheScene(t, func(*Config) {}, func(s *cacheScene) {
 		for i := range 200 {
 			s.keep("", fmt.Sprint("job:", i), "v")
@@ -35,6 +37,7 @@ func TestPrefixSparesEarlierKeys(t *testing.T) {
 
 // Keys that transactions write beside a lock are evicted, unless a client has made them strict before or since.
 func TestLockProtectsNoOtherKey(t *testing.T) {
+	need.Long(t)
 	runCacheScene(t, func(c *Config) { c.Machines, c.StrictPrefixes = 4, []string{"lock:"} }, func(s *cacheScene) {
 		multi := func(commands ...string) {
 			s.must("multi")
@@ -66,6 +69,7 @@ func TestLockProtectsNoOtherKey(t *testing.T) {
 
 // A prefix holds on all nodes for as long as one member has it.
 func TestPrefixHoldsForTheCluster(t *testing.T) {
+	need.Long(t)
 	runCacheScene(t, func(*Config) {}, func(s *cacheScene) {
 		expect := func(when string, m int, strict bool) {
 			if got := s.machines[m].up().LevelsFor([]byte("lock:a"), op.Levels{}).Mode == op.Strict; got != strict {
@@ -104,6 +108,7 @@ func TestPrefixHoldsForTheCluster(t *testing.T) {
 
 // With Limit.Strict a cache in strict mode keeps only the keys of its prefixes, also while a node is down.
 func TestStrictClusterEvicts(t *testing.T) {
+	need.Long(t)
 	strict := func(c *Config) { c.Mode, c.Cache.Strict, c.StrictPrefixes = op.Strict, true, []string{"lock:"} }
 	runCacheScene(t, strict, func(s *cacheScene) {
 		s.keep("", "lock:a", "mine")

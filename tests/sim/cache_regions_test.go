@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"kvstore/cluster/keyspace/evict"
+	"kvstore/tests/need"
 )
 
 // A full cache goes on while one of two regions is lost or cut off, in the second case on both sides. Both serve while
 // they meet again. No value is back that either side has deleted, overwritten or evicted.
 func TestCacheWithoutARegion(t *testing.T) {
+	need.Release(t)
 	for i := range 2 * *outageSeeds {
 		seed := *fromSeed + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -135,6 +137,7 @@ func (s *cacheScene) serveDuringFills(wasKilled bool) {
 
 // A cache that has room keeps the keys whose TTLs one region has renewed while they ended in the other.
 func TestCacheWithRoomKeepsRenewedKeys(t *testing.T) {
+	need.Long(t)
 	for _, policy := range []evict.Policy{evict.VolatileLRU, evict.AllKeysLRU} {
 		runCacheScene(t, func(c *Config) {
 			c.Centres, c.PerCentre, c.LocalPrimaries, c.LocalDefaults = 2, 2, true, true

@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/op"
 	"kvstore/cluster/vclock"
+	"kvstore/tests/need"
 )
 
 var evictionSeeds = flag.Uint64("evictions", 1, "how many seeds TestEvictions runs, from -seed on")
@@ -44,6 +45,8 @@ func cacheConfig(seed uint64) Config {
 
 // No evicted key returns and no older value appears, with partitions, kills, fallbacks and old disks.
 func TestEvictions(t *testing.T) {
+	need.Long(t)
+	need.MoreSeeds(t)
 	limitGC(t)
 	evictions, abandoned := 0, 0
 	for i := range *evictionSeeds {

@@ -7,6 +7,7 @@ import (
 
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/tests/need"
 )
 
 // written returns an operation for a handwritten history.
@@ -180,6 +181,7 @@ func TestCheckCounted(t *testing.T) {
 // TestNonIntersectingLevelsAreNotLinearizable declares keys with R=1 and W=1 linearizable. The
 // checks must find a violation.
 func TestNonIntersectingLevelsAreNotLinearizable(t *testing.T) {
+	need.Long(t)
 	for seed := uint64(7); seed < 107; seed += 10 {
 		c := FromSeed(seed)
 		for i := range c.Keys {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 )
 
 // webMix draws the commands of benchmarks/application.go, on fewer keys.
@@ -65,6 +66,7 @@ type webCosts struct {
 }
 
 func TestCostsOfAnApplication(t *testing.T) {
+	need.Long(t)
 	limitGC(t)
 	inCostsScene(t, oneLeader, func(s *costsScene) {
 		for n := range uint64(webKeys) {
@@ -145,6 +147,7 @@ func (s *costsScene) sentAndLoaded() (sent, loads float64) {
 
 // The values together are too long for a signature. Only one follower gets the last messages of the leader.
 func TestPipelinesKeepWhatTheyHaveReadThroughAFailover(t *testing.T) {
+	need.Long(t)
 	long := strings.Repeat("v", 10<<10)
 	pipeline := func(int) []string { return slices.Concat(times(8, 0, "get page#"), []string{"get n", "incr n"}) }
 	for stage := range 6 {

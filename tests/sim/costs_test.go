@@ -21,6 +21,7 @@ import (
 	"kvstore/storage"
 	"kvstore/tests/costs"
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 )
 
 var updateCosts = flag.Bool("update", false, "TestCosts rewrites "+costsFile)
@@ -42,6 +43,7 @@ const (
 )
 
 func TestCosts(t *testing.T) {
+	need.Long(t)
 	limitGC(t) // collections empty the pools
 	var measured costs.Table
 	add := func(s *costsScene, mode string, down bool, operations []costs.Operation) {

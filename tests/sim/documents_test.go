@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 var documentSeeds = flag.Uint64("documents", 1, "how many seeds TestDocuments runs, from -seed on")
@@ -81,6 +82,7 @@ func (l *documentLoad) checkEnd(s *scene, k *streamKey) {
 // Under the faults of a seed every document is one that somebody wrote, replicas end equal, and a strict document
 // has each acknowledged change once.
 func TestDocuments(t *testing.T) {
+	need.MoreSeeds(t)
 	limitGC(t)
 	for i := range *documentSeeds {
 		c := streamsConfig(*fromSeed + i**stride)

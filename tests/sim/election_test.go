@@ -14,6 +14,8 @@ import (
 	calls "kvstore/cluster/rpc/call"
 
 	"github.com/tidwall/redcon"
+
+	"kvstore/tests/need"
 )
 
 // everyWay has a request for each way of the coordinator. # stands for the number of the client. Those with n# count.
@@ -160,6 +162,7 @@ func (e *electorate) stall(m int, length time.Duration) {
 }
 
 func TestShortStallsCostNoElectionAndNoError(t *testing.T) {
+	need.Long(t)
 	inElectorates(t, func(e *electorate, leader *machine) {
 		e.serveBut(nil)
 		random := rand.New(rand.NewPCG(*fromSeed, 1))
@@ -175,6 +178,7 @@ func TestShortStallsCostNoElectionAndNoError(t *testing.T) {
 }
 
 func TestStallOfAMajorityCostsNoError(t *testing.T) {
+	need.Long(t)
 	inElectorates(t, func(e *electorate, leader *machine) {
 		leader.up().SetTimeouts(600*time.Millisecond, time.Second) // a longer timeout must not end reads sooner
 		e.serveBut(nil)
@@ -205,6 +209,7 @@ func TestShortWriteTimeoutEndsAWriteSoon(t *testing.T) {
 }
 
 func TestRestartCostsTwoElections(t *testing.T) {
+	need.Long(t)
 	for name, end := range map[string]func(*machine){"stop": func(m *machine) { m.stop(func() {}) }, "kill": (*machine).kill} {
 		t.Run(name, func(t *testing.T) {
 			inElectorates(t, func(e *electorate, leader *machine) {
@@ -226,6 +231,7 @@ func TestRestartCostsTwoElections(t *testing.T) {
 }
 
 func TestHungLeaderCostsOneElection(t *testing.T) {
+	need.Long(t)
 	inElectorates(t, func(e *electorate, leader *machine) {
 		e.serveBut(leader)
 		e.stall(leader.index, 3*time.Second)
@@ -261,6 +267,7 @@ func (e *electorate) collectsAndCarries() (sum uint64) {
 }
 
 func TestLeaderMovesAroundACutLink(t *testing.T) {
+	need.Long(t)
 	inElectorates(t, func(e *electorate, leader *machine) {
 		e.serveBut(nil)
 		e.net.Block(leader.index, e.preferenceList("a")[1])
@@ -273,6 +280,7 @@ func TestLeaderMovesAroundACutLink(t *testing.T) {
 }
 
 func TestLeadersFollowANewRing(t *testing.T) {
+	need.Long(t)
 	inElectorates(t, func(e *electorate, _ *machine) {
 		e.serveBut(nil)
 		e.machines[e.c.Members].join()
@@ -289,6 +297,7 @@ func TestLeadersFollowANewRing(t *testing.T) {
 
 // A node that is no replica asks the first one. That passes the write on to its stand-in, which just then hands back.
 func TestWriteCrossesATransfer(t *testing.T) {
+	need.Long(t)
 	inElectorates(t, func(e *electorate, leader *machine) {
 		replicas, asked := e.preferenceList("a"), leader.index
 		for m := range e.c.Members {

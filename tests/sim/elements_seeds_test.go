@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvstore/storage"
+	"kvstore/tests/need"
 )
 
 var elementSeeds = flag.Uint64("elements", 1, "how many seeds TestElements runs, from -seed on")
@@ -69,6 +70,7 @@ func denseConfig(seed uint64) Config {
 // Under the faults of a seed, acknowledged elements stay and removed ones do not return. In the end
 // each replica must show that by itself, and all must have equal heads that agree with the elements.
 func TestElements(t *testing.T) {
+	need.MoreSeeds(t)
 	limitGC(t)
 	for i := range *elementSeeds {
 		seed := *fromSeed + i**stride

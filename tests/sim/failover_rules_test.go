@@ -11,6 +11,7 @@ import (
 
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/tests/need"
 )
 
 // failoverScenes has a schedule for each rule of package retry that the random ones do not need.
@@ -80,6 +81,7 @@ func (s *failover) expect(after *Command, read, want string) {
 
 // TestFailoverRules is TestStrictRules for the rules of package retry.
 func TestFailoverRules(t *testing.T) {
+	need.Long(t)
 	const maxSeeds = 100
 	limitGC(t)
 	isWrong := func(v Violation) bool { return v.Invariant == "once" || v.Invariant == "stays" }
@@ -107,6 +109,7 @@ func TestFailoverRules(t *testing.T) {
 
 // A transaction that cannot promise to take effect whole does not run again.
 func TestWaivedTransactionRunsOnce(t *testing.T) {
+	need.Long(t)
 	playFailover(t, 1, 0, func(s *failover) {
 		const tooLarge = "redis.call('set', KEYS[1], string.rep('x', 4300000)) return redis.call('incr', KEYS[2])"
 		s.hold(func(to int, m *wire.Message) bool { return to == s.c && s.isFromA() && m.Kind != wire.Control })

@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/tests/need"
 )
 
 var failoverSeeds = flag.Uint64("failovers", 1, "how many seeds TestFailover runs")
@@ -25,6 +26,7 @@ var failoverSeeds = flag.Uint64("failovers", 1, "how many seeds TestFailover run
 //	once    each write has one effect and its true reply, and keeps its place in its pipeline
 //	stays   the node's return undoes no later write, and shows no conflict
 func TestFailover(t *testing.T) {
+	need.MoreSeeds(t)
 	limitGC(t)
 	for i := range *failoverSeeds {
 		seed := *fromSeed + i**stride
@@ -39,6 +41,7 @@ func TestFailover(t *testing.T) {
 // In the first two seeds a script waits for a paused node, to which the node of its client has sent nothing. In the
 // third a read of a long list finds no leader yet. In the last two, a write of the default mode overtakes another.
 func TestRareFailovers(t *testing.T) {
+	need.Long(t)
 	for _, seed := range []uint64{112, 1124, 3929, 10001016, 10002507} {
 		playFailover(t, seed, 0, (*failover).random).report(t)
 	}
@@ -46,6 +49,7 @@ func TestRareFailovers(t *testing.T) {
 
 // A write whose soft primary hangs is completed within a second, however long the nodes have been idle.
 func TestPauseDelaysWritesForUnderASecond(t *testing.T) {
+	need.Long(t)
 	for seed := range uint64(6) {
 		playFailover(t, seed, 0, func(s *failover) {
 			at := s.anyOther()

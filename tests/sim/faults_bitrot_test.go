@@ -10,10 +10,12 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // Each replica loses another value table at once. The keys of each table lie all over each partition.
 func TestLostValuesAreFetchedWithoutAFill(t *testing.T) {
+	need.Long(t)
 	for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
 		runScene(t, func(c *Config) {
 			c.Partitions, c.Earlier, c.Unrecorded, c.Storage.MemtableSize, c.Storage.Compression = 4, nil, true, 32<<10, "none"

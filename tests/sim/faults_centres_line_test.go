@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // line is a scene with two data centres of three machines. The even machines are in dc0.
@@ -109,6 +110,7 @@ func (l *line) cut() {
 }
 
 func TestValuesCrossOnce(t *testing.T) {
+	need.Long(t)
 	everywhere := []int{0, 1, 2, 3, 4, 5}
 	for _, c := range []struct {
 		name   string
@@ -194,6 +196,7 @@ func (l *line) setReplicas(each ...ring.DCReplicas) {
 
 // The writes that a node had on their way when it died have no hints. The lag shows them until they are repaired.
 func TestLagCoversWritesOfADeadNode(t *testing.T) {
+	need.Long(t)
 	runLine(t, nil, func(l *line) {
 		l.across(l.net.Block)
 		l.write(0, nearby, 10)
@@ -219,6 +222,7 @@ func TestLagCoversWritesOfADeadNode(t *testing.T) {
 
 // Forwarded writes take longer than a node of the own data centre may, and that makes nobody suspect.
 func TestDistanceCausesNoSuspicion(t *testing.T) {
+	need.Long(t)
 	runLine(t, nil, func(l *line) {
 		l.net.SetDistance(2 * lineRoundTrip)
 		l.runFor(30 * time.Second)

@@ -7,6 +7,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 var (
@@ -18,6 +19,7 @@ var (
 // data centre continue, except for requests that need both. The lost data centre receives the
 // missed writes when it returns.
 func TestDataCentreOutage(t *testing.T) {
+	need.Long(t)
 	for _, killed := range []bool{true, false} {
 		runScene(t, func(c *Config) {
 			c.Machines, c.Centres, c.PerCentre, c.N = 6, 2, 3, 6

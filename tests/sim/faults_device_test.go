@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 // diskKeys is the number of keys in the scenes of this file, which all lie in one partition.
@@ -55,6 +56,7 @@ func (s *scene) fillSlowly(m *machine) {
 
 // The third replica is filled so slowly that the damaged copy is needed for every quorum.
 func TestDamageBesideAFillStopsNoKey(t *testing.T) {
+	need.Long(t)
 	for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
 		for fault, size := range map[Fault]int{Rot: 900, RotValues: 2000, BadSector: 900} {
 			t.Run(fmt.Sprint(mode, " ", fault), func(t *testing.T) {

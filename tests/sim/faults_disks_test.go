@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"kvstore/cluster"
+	"kvstore/tests/need"
 )
 
 // TestReplacedDiskIsFenced gives a machine an empty disk. Its new node must take over the old place
 // and be filled. When the old disk returns, its node must be refused. It notices that at once, or
 // only after it was separated from the others for a while.
 func TestReplacedDiskIsFenced(t *testing.T) {
+	need.Long(t)
 	for _, apart := range []bool{false, true} {
 		t.Run(fmt.Sprint("apart ", apart), func(t *testing.T) {
 			runScene(t, nil, func(s *scene) {
@@ -55,6 +57,7 @@ func TestReplacedDiskIsFenced(t *testing.T) {
 // TestDamagedFilesAreRepaired flips bits in logs and manifests. The repair that the error message
 // names must let the node start, and the other nodes restore the lost records.
 func TestDamagedFilesAreRepaired(t *testing.T) {
+	need.Long(t)
 	for _, fault := range []Fault{RotLog, RotManifest} {
 		for draw := range uint64(12) {
 			t.Run(fmt.Sprint(fault, " ", draw), func(t *testing.T) {
@@ -82,6 +85,7 @@ func TestDamagedFilesAreRepaired(t *testing.T) {
 // TestImageOfDamagedDiskNeedsRepair checks that the image of a damaged disk needs a repair too,
 // although the disk itself was repaired since.
 func TestImageOfDamagedDiskNeedsRepair(t *testing.T) {
+	need.Long(t)
 	runScene(t, nil, func(s *scene) {
 		m := s.machines[1]
 		last := s.set(0, quorums, Acknowledged)

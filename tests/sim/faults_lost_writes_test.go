@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // lossScene has three machines that keep no hints, and a key that the checks of histories leave alone.
@@ -42,6 +43,7 @@ func (s *scene) startBoth(a, b int) {
 
 // Two replicas without a write form a quorum. The third one answers last.
 func TestAQuorumWithALostWriteAsksTheThirdReplica(t *testing.T) {
+	need.Long(t)
 	faults := map[string]func(*machine){"power": (*machine).cutPower, "volume": (*machine).dropVolume}
 	for name, fault := range faults {
 		for _, mode := range []op.Mode{op.Sloppy, op.Strict} {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"kvstore/tests/need"
 )
 
 // TestRuinKeepsOneWholeCopy checks that each partition keeps an undamaged copy
@@ -26,6 +28,7 @@ func TestRuinKeepsOneWholeCopy(t *testing.T) {
 // TestRuinWaitsForCollection checks that a ruin strikes only after the tombstones written since its
 // images were taken are collected.
 func TestRuinWaitsForCollection(t *testing.T) {
+	need.Long(t)
 	runScene(t, func(c *Config) {
 		c.Machines, c.N, c.Period, c.Delay = 4, 4, 30*time.Second, 5*time.Second
 		checkKept(c)

@@ -10,6 +10,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/tests/need"
 )
 
 // countingCommands has each kind of write. Each answers how often it has run.
@@ -22,6 +23,7 @@ var countingCommands = []string{
 // All disks pause at once, as those on one storage system do, for longer than the clocks have reserved. No other
 // replica can help, so writes wait. None fails, and those of a client keep their order.
 func TestWritesWaitForAPauseOfAllDisks(t *testing.T) {
+	need.Long(t)
 	const pause = hlc.DefaultWindow + 500*time.Millisecond
 	for seed := *fromSeed; seed < *fromSeed+2**illSeeds; seed++ {
 		for _, mode := range []op.Mode{op.Sloppy, op.Strict} {

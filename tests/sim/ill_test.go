@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/gossip/health"
 	"kvstore/cluster/op"
 	"kvstore/storage"
+	"kvstore/tests/need"
 )
 
 var illSeeds = flag.Uint64("illnesses", 1, "how many seeds TestIllNodeHarmsNoMoreThanADeadOne runs, from -seed on")
@@ -85,6 +86,7 @@ func (s *scene) alternate(bad, good time.Duration, begin, end func()) {
 // Soon after a node falls ill, no request at another one fails, or takes much longer than with that node switched
 // off. The others name the node and the cause. When it is well, it is used again.
 func TestIllNodeHarmsNoMoreThanADeadOne(t *testing.T) {
+	need.Release(t)
 	for seed := *fromSeed; seed < *fromSeed+*illSeeds; seed++ {
 		for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
 			var withDead time.Duration

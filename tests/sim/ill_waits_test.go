@@ -17,6 +17,7 @@ import (
 	"kvstore/cluster/node/registry"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // troubledFor outlasts all waits of a scene.
@@ -182,6 +183,7 @@ func (noScripts) Greet() iter.Seq[[]byte]                       { return func(fu
 
 // A request that works beside a dead machine also works beside an ill one, and takes little longer.
 func TestWaitsBesideATroubledNode(t *testing.T) {
+	need.Release(t)
 	const slack = 2 * time.Second
 	inRegions := func(c *Config) {
 		c.Machines, c.Centres, c.PerCentre, c.N = 6, 2, 3, 6

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/tidwall/redcon"
+
+	"kvstore/tests/need"
 )
 
 const addToCart = `eval "if redis.call('pttl', KEYS[1]) == -2 then return 0 end return redis.call('rpush', KEYS[2], 'item')" 2 `
@@ -13,6 +15,7 @@ const addToCart = `eval "if redis.call('pttl', KEYS[1]) == -2 then return 0 end 
 // A session and its cart end in the same millisecond, and a script adds to the cart only if the session exists. The keys
 // have different primaries in most rounds. A reader may meet the expired cart before the step of the script does.
 func TestTransactionHasOneTime(t *testing.T) {
+	need.Long(t)
 	for _, hasReader := range []bool{false, true} {
 		inSeriesScene(t, onMachines(5), func(s manyKeys) {
 			const rounds, ttl = 24, 300 * time.Millisecond

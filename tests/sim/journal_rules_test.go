@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/tests/need"
 )
 
 // These methods of wire.Branch must match package txn.
@@ -228,6 +229,7 @@ func TestJournalRoundTrips(t *testing.T) {
 
 // TestJournalRules is TestStrictRules for the rules of the journal.
 func TestJournalRules(t *testing.T) {
+	need.Long(t)
 	const maxSeeds = 10
 	limitGC(t)
 	for rule := term.Journal; rule < term.Force; rule++ {

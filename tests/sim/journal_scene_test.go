@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/tests/need"
 )
 
 // journalScene is a fixed schedule of transactions on three machines. Each transaction adds another power of
@@ -173,6 +174,7 @@ func (s *journalScene) verify() {
 
 // A node that is killed or stands still at any moment of a commit keeps no key for more than two seconds.
 func TestFailedNodeKeepsNoKey(t *testing.T) {
+	need.Long(t)
 	limitGC(t)
 	for i := range 12 {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
@@ -221,6 +223,7 @@ func TestLeaderFinishesTheEntriesThatItInherits(t *testing.T) {
 // A cut link lets the second replica ask for the lead at any moment of the first one's election. A script that has
 // got its grant by then must not keep the lead from both until grants are revoked.
 func TestLeadPassesDuringAnElection(t *testing.T) {
+	need.Long(t)
 	const way = 14 * time.Millisecond // the survey of an election outlasts the shortest lead
 	for moment := range 4 {
 		playJournalScene(t, *fromSeed, 0, func(s *journalScene) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/owner/term"
+	"kvstore/tests/need"
 )
 
 var (
@@ -17,6 +18,7 @@ var (
 
 // TestBank checks that strict transactions are all or nothing under the faults of TestStrict.
 func TestBank(t *testing.T) {
+	need.MoreSeeds(t)
 	limitGC(t)
 	p := progress{began: time.Now(), seeds: *bankSeeds}
 	var outcomes [3]int

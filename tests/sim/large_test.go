@@ -16,6 +16,7 @@ import (
 	"kvstore/server/command"
 	"kvstore/storage"
 	"kvstore/tests/lab"
+	"kvstore/tests/need"
 )
 
 const (
@@ -85,6 +86,7 @@ var largeRounds = flag.Int("large", 1, "how often TestSizeAloneFailsNothing runs
 // TestSizeAloneFailsNothing runs each command on processors so slow that its work outlasts several timeouts. In each
 // round, one of the two modes has it in MULTI.
 func TestSizeAloneFailsNothing(t *testing.T) {
+	need.Release(t)
 	inLargeScenes(t, func(s *largeScene) {
 		for round := range *largeRounds {
 			for i, c := range largeCases {
@@ -97,6 +99,7 @@ func TestSizeAloneFailsNothing(t *testing.T) {
 
 // Two arrangements that the default round lacks: reads that wait for a long entry of the journal, and slower replicas.
 func TestLongCommits(t *testing.T) {
+	need.Long(t)
 	inLargeScenes(t, func(s *largeScene) {
 		store := largeCase{"zset", "ZRANGESTORE B A 1 -1", "2999", largeLen, largeLen - 1}
 		s.run(store, arrangement{inMulti: true, isApart: true, client: 2, atPrimary: slowYield, atOthers: slowYield, usesKeys: true})
@@ -107,6 +110,7 @@ func TestLongCommits(t *testing.T) {
 
 // A node that has stood still gives up its leads. That must not keep it from ending a move.
 func TestLongMoveOutlastsTheLeadOfItsSource(t *testing.T) {
+	need.Long(t)
 	inLargeScenes(t, func(s *largeScene) {
 		for client := range 2 {
 			s.run(largeCase{"wide", "RENAME A B", "OK", 0, largeLen}, arrangement{client: client, atOthers: slowYield, pauseAt: time.Second})
@@ -124,6 +128,7 @@ func TestLongCopyBesideAWriter(t *testing.T) {
 
 // No wait for a backlog lasts a minute, so only the signs of the node that works keep such a request alive.
 func TestLongWorkOutlastsTheLimitOfBacklogs(t *testing.T) {
+	need.Release(t)
 	const slower = 450 * time.Millisecond
 	inLargeScenes(t, func(s *largeScene) {
 		s.length = 7000

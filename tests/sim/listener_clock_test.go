@@ -7,11 +7,14 @@ import (
 	"time"
 
 	"github.com/tidwall/redcon"
+
+	"kvstore/tests/need"
 )
 
 // After a step of one clock, the node that is behind refuses the first messages of the others. No client gets ERR for
 // that. If the third node is behind, it has run nothing for the others, whose clients therefore get no error at all.
 func TestRequestsOutlastAStepOfAClock(t *testing.T) {
+	need.Long(t)
 	const stepped = 2
 	lines := []string{
 		"incr {K}n", "set {K}s 1", "get {K}s", "hincrby {K}h f 1", "mget {K}s q OTHER", "mset {K}s 1 {K}t 1 OTHER 1", "del {K}none",

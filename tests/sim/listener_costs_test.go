@@ -10,11 +10,13 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 // Each K is another key. The medians are those of a client of one machine, whose keys have their leaders.
 // TestCosts has the writes.
 func TestRoundTripsOnSeveralKeys(t *testing.T) {
+	need.Long(t)
 	const keys, turns = 90, 9
 	inCrowdScene(t, "one client", func(t *testing.T, c *crowd) {
 		l, used := c.s.listen(0), 0
@@ -52,6 +54,7 @@ func TestRoundTripsOnSeveralKeys(t *testing.T) {
 
 // A blocked client trusts the local copy that has woken it. A look at a quorum would take one more round trip.
 func TestBlockedClientNeedsNoLookAfterAPush(t *testing.T) {
+	need.Long(t)
 	inCrowdScene(t, "one push", func(t *testing.T, c *crowd) {
 		list := c.s.preferenceList("q")
 		pusher, popper := c.s.listen(list[0]), c.s.listen(list[1])
@@ -72,6 +75,7 @@ func TestBlockedClientNeedsNoLookAfterAPush(t *testing.T) {
 
 // A strict MGET reads its keys one by one, and takes them only if it meets a write.
 func TestStrictMGetSeesOneMoment(t *testing.T) {
+	need.Long(t)
 	inCrowdScene(t, "readers", func(t *testing.T, c *crowd) {
 		c.s.listen(0).do(fmt.Sprintf("quorum strict mset q first %s first", c.other))
 		reads, ends := 0, false

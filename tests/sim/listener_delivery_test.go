@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/tidwall/redcon"
+
+	"kvstore/tests/need"
 )
 
 // blockedPops has one case for each form of a reply. The push adds three elements, which the read lists.
@@ -28,6 +30,7 @@ func joined(array redcon.RESP) (all string) {
 // TestBlockedClientsThatLeaveTakeNothing ends connections at all moments of their pops. A key is as it
 // was pushed, unless its client has the reply.
 func TestBlockedClientsThatLeaveTakeNothing(t *testing.T) {
+	need.Long(t)
 	listenerScenes(t, func(s *scene, random *rand.Rand) {
 		const clients = 60
 		producer, served := s.listen(0), 0
@@ -54,6 +57,7 @@ func TestBlockedClientsThatLeaveTakeNothing(t *testing.T) {
 // handled when its client gets a reply to its next command, as for a worker that first records its
 // job. All other items are in their lists, and at most two for each client are there too often.
 func TestBlockedClientsLoseNothingWithTheirNode(t *testing.T) {
+	need.Long(t)
 	listenerScenes(t, func(s *scene, random *rand.Rand) {
 		const queues, clients, items = 6, 18, 100
 		producer := s.listen(0)

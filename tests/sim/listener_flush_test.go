@@ -13,6 +13,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/hold"
+	"kvstore/tests/need"
 )
 
 var flushSeeds = flag.Uint64("flushes", 4, "how many seeds TestFlushHasOneMoment runs")
@@ -134,6 +135,7 @@ func (s *scene) expectCounted() {
 
 // TestFlushHasOneMoment checks that a flush takes effect for all keys and clients at once, also with a node down.
 func TestFlushHasOneMoment(t *testing.T) {
+	need.Long(t)
 	for seed := range *flushSeeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			mode, machines := []op.Mode{op.Strict, op.Sloppy}[seed%2], 3+int(seed&2)
@@ -202,6 +204,7 @@ func TestFlushAtASlowClockTakesTheLatestWrite(t *testing.T) {
 }
 
 func TestFlushIsRefusedWhileANodeWouldMissIt(t *testing.T) {
+	need.Long(t)
 	for name, fail := range map[string]func(s *scene){
 		"two nodes are down":           func(s *scene) { s.machines[3].kill(); s.machines[4].kill() },
 		"one is down, and one cut off": func(s *scene) { s.machines[3].kill(); s.isolate(4) },

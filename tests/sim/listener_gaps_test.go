@@ -13,6 +13,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 var gapSeeds = flag.Uint64("gaps", 1, "how many seeds TestSubscriberGetsAllOrIsClosed runs, from -seed on")
@@ -151,6 +152,7 @@ func inAudienceScene(t *testing.T, seed uint64, act func(a *audience, random *ra
 
 // No fault of up to ten seconds closes one. Some clients subscribe during the fault, to a channel that is new.
 func TestSubscriberGetsAllOrIsClosed(t *testing.T) {
+	need.Long(t)
 	for seed := *fromSeed; seed < *fromSeed+*gapSeeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inAudienceScene(t, seed, func(a *audience, random *rand.Rand) {
@@ -218,6 +220,7 @@ func TestDeadNodeClosesNoSubscriberElsewhere(t *testing.T) {
 
 // Keys expire all the time while nodes restart in order, and while one joins. Some are written while a replica is away.
 func TestPlannedChangesLoseNoExpiry(t *testing.T) {
+	need.Long(t)
 	for _, isRedis := range []bool{true, false} {
 		t.Run(fmt.Sprint("redis ", isRedis), func(t *testing.T) {
 			runScene(t, func(c *Config) {

@@ -10,6 +10,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 // crowd is clients of all machines that take turns with some lines, one line at a time. A line has commands with
@@ -115,6 +116,7 @@ func (c *crowd) serves(t *testing.T, least, roundTrips int, lines ...string) {
 // The nodes take turns at the list. The order of goroutines decides whether a turn serves all clients of its node, or
 // only the first that is back. So the average needs about a hundred turns.
 func TestBlockingPopsShareTheirTurns(t *testing.T) {
+	need.Long(t)
 	inCrowdScene(t, "a blocking pop", func(t *testing.T, c *crowd) {
 		c.prepare(0, "rpush q"+strings.Repeat(" x", 4000), func(redcon.RESP) {})
 		c.serves(t, 5, 300, "brpop q 5")
@@ -124,6 +126,7 @@ func TestBlockingPopsShareTheirTurns(t *testing.T) {
 // No command holds a hot key for a round trip. The clock is simulated, so the counts depend on no machine. Without
 // groups a transaction on two soft primaries serves less than one.
 func TestHotKeysServeManyCommandsInARoundTrip(t *testing.T) {
+	need.Release(t)
 	full := "rpush q" + strings.Repeat(" x", 4000)
 	for _, row := range []struct {
 		name, before string

@@ -8,11 +8,14 @@ import (
 	"time"
 
 	"github.com/tidwall/redcon"
+
+	"kvstore/tests/need"
 )
 
 // TestBlockedClientsGetEveryItem lets soft primaries fail under clients that wait for items. Every
 // acknowledged item arrives, no client gets TIMEOUT, and in strict mode no item arrives twice.
 func TestBlockedClientsGetEveryItem(t *testing.T) {
+	need.Release(t)
 	for _, mode := range []string{"sloppy", "strict"} {
 		t.Run(mode, func(t *testing.T) {
 			listenerScenes(t, func(s *scene, random *rand.Rand) { runQueues(s, random, mode) })
@@ -90,6 +93,7 @@ func runQueues(s *scene, random *rand.Rand, mode string) {
 // TestBlockedClientsKeepTheirOrder lets clients of two machines wait while the others restart, one of
 // which is the soft primary of most keys. No client needs its poll to get an item.
 func TestBlockedClientsKeepTheirOrder(t *testing.T) {
+	need.Long(t)
 	listenerScenes(t, func(s *scene, random *rand.Rand) {
 		const queues, clients = 4, 6
 		var got [queues * clients]string

@@ -11,6 +11,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 // jobLedger records jobs in a sorted set and a hash, and removes half of them again, as Celery does.
@@ -79,6 +80,7 @@ func (j *jobLedger) check() {
 // TestNamedElementsSurviveTheirSoftPrimary makes a soft primary fail under transactions on two slots. No
 // client notices a killed one. After any failure, each acknowledged transaction has taken effect once.
 func TestNamedElementsSurviveTheirSoftPrimary(t *testing.T) {
+	need.Long(t)
 	var redos uint64
 	for seed := range 2 * *listenerSeeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/tidwall/redcon"
+
+	"kvstore/tests/need"
 )
 
 var listenerSeeds = flag.Uint64("listeners", 2, "how many seeds the tests of caches and blocked clients run")
@@ -121,6 +123,7 @@ func (s *scene) disturb(random *rand.Rand, traffic func()) {
 // TestCachesEndFresh has a client cache keys, and read them again as soon as they are invalidated.
 // Whenever the writes have stopped, its cache holds what all replicas together hold.
 func TestCachesEndFresh(t *testing.T) {
+	need.Long(t)
 	listenerScenes(t, func(s *scene, random *rand.Rand) {
 		const keys = 12
 		reader, writer, cache := s.listen(0), s.listen(1), map[string]string{}

@@ -12,12 +12,14 @@ import (
 
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 var loadSeeds = flag.Uint64("loads", 2, "how many seeds TestLoadAloneFailsNothing runs, from -seed on")
 
 // Far more clients than slow disks can serve get no error at the default timeouts, and no node suspects another or gives up keys.
 func TestLoadAloneFailsNothing(t *testing.T) {
+	need.Release(t)
 	limitGC(t)
 	for seed := *fromSeed; seed < *fromSeed+*loadSeeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

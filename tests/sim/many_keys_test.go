@@ -13,6 +13,7 @@ import (
 	calls "kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/storage"
+	"kvstore/tests/need"
 )
 
 const manyKeysRoundTrip = 20 * time.Millisecond
@@ -84,6 +85,7 @@ func numbered(format string, n int) string {
 }
 
 func TestScansCostWhatTheyFind(t *testing.T) {
+	need.Long(t)
 	const flush = `eval "local at, n = '0', 0 repeat local page = redis.call('scan', at, 'match', ARGV[1]) at = page[1] ` +
 		`for _, k in ipairs(page[2]) do redis.call('del', k) n = n + 1 end until at == '0' return n" 0 `
 	inManyKeysScene(t, 3, func(t *testing.T, s manyKeys) {
@@ -120,6 +122,7 @@ func TestScansCostWhatTheyFind(t *testing.T) {
 }
 
 func TestBlockedClientAsksAllKeysAtOnce(t *testing.T) {
+	need.Long(t)
 	const keys = 30
 	inManyKeysScene(t, 3, func(t *testing.T, s manyKeys) {
 		s.load("rpush queue%d x", keys)
@@ -155,6 +158,7 @@ func TestBlockedClientAsksAllKeysAtOnce(t *testing.T) {
 
 // Replicas first list only living keys, so one that has missed a deletion has to be outvoted in a second round.
 func TestScanOutvotesAReplicaThatMissedDeletions(t *testing.T) {
+	need.Long(t)
 	inManyKeysScene(t, 3, func(t *testing.T, s manyKeys) {
 		s.load("set k%d v", 40)
 		s.isolate(0)
@@ -182,6 +186,7 @@ func TestScanOutvotesAReplicaThatMissedDeletions(t *testing.T) {
 const readsAll = `"local n = 0 for _, k in ipairs(ARGV) do n = n + (redis.call('hget', k, 'f') or 0) end return n"`
 
 func TestReadersShareTheirKeys(t *testing.T) {
+	need.Long(t)
 	const hashes, clients = 200, 9
 	inManyKeysScene(t, 3, func(t *testing.T, s manyKeys) {
 		s.load("hset h%d f 1", hashes)
@@ -213,6 +218,7 @@ func TestReadersShareTheirKeys(t *testing.T) {
 
 // Readers take no claims. They still see all of a transaction whose commit reaches one node late, or none of it.
 func TestReadersSeeWholeTransactions(t *testing.T) {
+	need.Long(t)
 	const readers = 40
 	for _, machines := range []int{3, 5} {
 		inManyKeysScene(t, machines, func(t *testing.T, s manyKeys) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/rpc/wire"
+	"kvstore/tests/need"
 )
 
 // doubleNow requests a doubling at a machine, and returns its outcome.
@@ -38,6 +39,7 @@ func (s *journalScene) expectPartitions(m, q int) {
 }
 
 func TestDoubling(t *testing.T) {
+	need.Long(t)
 	for name, scene := range map[string]func(*journalScene){
 		"a node misses two doublings, and is needed afterwards": func(s *journalScene) {
 			s.kill(s.c)

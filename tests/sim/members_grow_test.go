@@ -7,10 +7,12 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // While two nodes join three that have one partition, no transaction fails, and each takes effect once.
 func TestPartitionsFollowTheNodes(t *testing.T) {
+	need.Long(t)
 	playFailoverOf(t, 4, true, 0, func(s *failover) {
 		if r := s.newest; r.Q != 8 || len(r.Members) != grownSize {
 			s.fail("ring", "%d members have %d partitions", len(r.Members), r.Q)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // maxMachines limits the size of the rings. With the 100 machines of a full measurement these tests
@@ -44,6 +45,7 @@ func (s *scene) spreadRing() time.Duration {
 // TestGossipTraffic limits the gossip traffic in rings of different sizes, and logs how fast a ring
 // spreads.
 func TestGossipTraffic(t *testing.T) {
+	need.Long(t)
 	limitGC(t)
 	for _, n := range []int{10, *maxMachines} {
 		runLargeRing(t, n, n, func(s *scene) {
@@ -63,6 +65,7 @@ func TestGossipTraffic(t *testing.T) {
 // TestLargeRingReplacesDeadNodes removes a tenth of a large ring for good and adds as many new
 // nodes.
 func TestLargeRingReplacesDeadNodes(t *testing.T) {
+	need.Release(t)
 	limitGC(t)
 	tenth := *maxMachines / 10
 	runLargeRing(t, *maxMachines+tenth, *maxMachines, func(s *scene) {

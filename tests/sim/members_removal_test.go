@@ -9,11 +9,14 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 var removalSeeds = flag.Uint64("removals", 1, "how many seeds TestRemovalUnderFaults runs, from -seed on")
 
 func TestRemovalUnderFaults(t *testing.T) {
+	need.Long(t)
+	need.MoreSeeds(t)
 	limitGC(t)
 	removals := uint64(0)
 	for seed := *fromSeed; seed < *fromSeed+*removalSeeds; seed++ {
@@ -70,6 +73,7 @@ func (s *scene) setWithout(c, a, b *machine) string {
 }
 
 func TestRemovalEndsAtTheNumberOfReplicas(t *testing.T) {
+	need.Long(t)
 	runRemovalScene(t, func(s *scene, a, b, c *machine) {
 		a.kill()
 		if s.runFor(removeAfter); s.voters() != 5 {
@@ -86,6 +90,7 @@ func TestRemovalEndsAtTheNumberOfReplicas(t *testing.T) {
 // TestRemovalAfterHandOver stops the only two holders of a write. The receipts must survive a
 // restart of the third replica.
 func TestRemovalAfterHandOver(t *testing.T) {
+	need.Long(t)
 	runRemovalScene(t, func(s *scene, a, b, c *machine) {
 		value := s.setWithout(c, a, b)
 		s.stopAll(a, b)
@@ -125,6 +130,7 @@ func TestRemovalSparesTheOnlyHolders(t *testing.T) {
 
 // TestRemovalDuringAJoin stops two new nodes while partitions still move to them.
 func TestRemovalDuringAJoin(t *testing.T) {
+	need.Long(t)
 	for _, step := range []ring.Step{ring.Copying, ring.Switched} {
 		runScene(t, func(c *Config) {
 			c.Machines, c.Members, c.RemoveAfter, c.Keys = 5, 3, removeAfter, elements("e", 24, Strictly)
@@ -145,6 +151,7 @@ func TestRemovalDuringAJoin(t *testing.T) {
 
 // TestRemovalOfDataSurvivesPowerLoss cuts the power while a removed node deletes its data.
 func TestRemovalOfDataSurvivesPowerLoss(t *testing.T) {
+	need.Long(t)
 	runRemovalScene(t, func(s *scene, a, _, _ *machine) {
 		a.kill()
 		s.expectMembers(4)

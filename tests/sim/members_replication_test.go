@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // change changes the ring at a machine and waits for the result.
@@ -26,6 +27,7 @@ func (s *scene) change(m int, what string, f ringChange) {
 // was added, and a decrease after some were removed. Both times the old replication factor must be
 // restored. Then it kills the source or the target of such transfers.
 func TestReplicationChangesCanBeAborted(t *testing.T) {
+	need.Long(t)
 	runMembershipScene(t, 4, 4, func(s *scene) {
 		s.c.MinReplicas = 1
 		s.change(0, "pause", func(r *ring.Ring) (*ring.Ring, error) { return ring.Pause(r, true) })

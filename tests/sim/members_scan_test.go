@@ -8,10 +8,12 @@ import (
 	"kvstore/cluster"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // A new replica lists nothing until it has caught up, and the level all needs it.
 func TestScanBesideADecommission(t *testing.T) {
+	need.Long(t)
 	runMembershipScene(t, 4, 4, func(s *scene) {
 		node, leaving, done := s.machines[0].up(), s.machines[1].nodeID, false
 		s.operate(s.machines[0], "decommission n1", replan(ring.Decommission{ID: leaving}), nil)

@@ -8,10 +8,12 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // A run of this script lasts longer than a ring does, and most rings change one of its partitions.
 func TestSlowScriptEndsDuringADecommission(t *testing.T) {
+	need.Long(t)
 	const script = `eval "for i = 1, 60 do redis.call('incr', 'counter' .. i) end return 1" 0`
 	runScene(t, func(c *Config) {
 		c.Machines, c.Members, c.MaxDown, c.Partitions = 5, 5, 1, 256

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // runMembershipScene runs a scene on machines of which some are not members yet. There is data in
@@ -48,6 +49,7 @@ func (s *scene) killAt(step ring.Step, to bool, down time.Duration) (struck *boo
 // node joins or leaves. The machine is down for a moment, or for longer than a transfer waits for
 // it.
 func TestKillAtEveryTransferStep(t *testing.T) {
+	need.Release(t)
 	limitGC(t)
 	for _, change := range []string{"join", "leave"} {
 		for _, step := range []ring.Step{ring.Waiting, ring.Copying, ring.Switched} {
@@ -86,6 +88,7 @@ func (s *scene) killDuring(change string, step ring.Step, to bool, down time.Dur
 // TestPlanIsAtomicWhenPlannerIsKilled kills the planning node at one of its first disk operations.
 // The ring must contain the whole plan or nothing of it.
 func TestPlanIsAtomicWhenPlannerIsKilled(t *testing.T) {
+	need.Long(t)
 	limitGC(t)
 	for at := range uint64(8) {
 		t.Run(fmt.Sprint(at), func(t *testing.T) {
@@ -126,6 +129,7 @@ func TestConcurrentPlansAreSerialized(t *testing.T) {
 // TestPlanCanBePausedAndAborted checks that a plan can be paused, aborted and resumed, and still
 // completes.
 func TestPlanCanBePausedAndAborted(t *testing.T) {
+	need.Long(t)
 	runMembershipScene(t, 5, 4, func(s *scene) {
 		s.change(0, "pause", func(r *ring.Ring) (*ring.Ring, error) { return ring.Pause(r, true) })
 		s.machines[4].join()

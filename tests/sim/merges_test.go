@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 	"kvstore/docs"
+	"kvstore/tests/need"
 )
 
 // mergeRow is a row of the table in "Two data centres" of docs/reference/merging.md, with a key of its own.
@@ -65,6 +66,7 @@ func playMergeScene(t *testing.T, c Config, rows []mergeRow, divide func(*mergeS
 
 // TestMergeTable runs the manual's table on two data centres with a cut between them.
 func TestMergeTable(t *testing.T) {
+	need.Long(t)
 	for _, local := range []bool{true, false} {
 		c := sceneConfig(*fromSeed)
 		c.Machines, c.Centres, c.PerCentre, c.N, c.LocalPrimaries = 4, 2, 2, 4, local
@@ -77,6 +79,7 @@ func TestMergeTable(t *testing.T) {
 // TestResetInOneDataCentre runs the rows in which an increment follows a reset. The first replica has made the sum,
 // and goes on with two fallbacks.
 func TestResetInOneDataCentre(t *testing.T) {
+	need.Long(t)
 	c := sceneConfig(*fromSeed)
 	c.Machines, c.Partitions = 5, 8
 	rows := slices.DeleteFunc(mergeRows(t), func(r mergeRow) bool {

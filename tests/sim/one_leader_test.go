@@ -9,6 +9,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 // oneWay is the time of a message in these scenes. Clients are much nearer to their nodes.
@@ -114,6 +115,7 @@ func TestKeyFromBehindAPartitionIsNotAbsent(t *testing.T) {
 
 // Each write of the journal repeats all its entries.
 func TestLargeTransactionsTakeTurns(t *testing.T) {
+	need.Long(t)
 	const clients, size = 6, 300 << 10
 	value := strings.Repeat("x", size)
 	script := fmt.Sprintf("local v = string.rep('x', %d) return redis.call('mset', KEYS[1], v, KEYS[2], v)", size)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/tidwall/redcon"
+
+	"kvstore/tests/need"
 )
 
 // inGrownScene runs a test on machines with the profile redis, whose partitions have leaders and journals.
@@ -115,6 +117,7 @@ func TestPipelinesOfAGroupGetTheirOwnReplies(t *testing.T) {
 
 // The client has its reply before any replica has the effects, and a leader may die just then.
 func TestListsAndCountsHaveWhatWasAnswered(t *testing.T) {
+	need.Long(t)
 	for victim := -1; victim < 4; victim++ {
 		inGrownScene(t, 4, func(s manyKeys) {
 			s.l = s.listen((victim + 2) % 4)
@@ -153,6 +156,7 @@ func TestAnyNodeKnowsWhichTransactionsWouldSpanPartitions(t *testing.T) {
 
 // A node dies at each stage of a shared run. All pipelines count in the same keys, and in one of their own.
 func TestPipelinesOfAGroupRunOnceThroughAFailover(t *testing.T) {
+	need.Long(t)
 	for stage := range 8 {
 		inGrownScene(t, 4, func(s manyKeys) {
 			victim := s.preferenceList(fmt.Sprint("n", stage))[0]
@@ -177,6 +181,7 @@ func TestPipelinesOfAGroupRunOnceThroughAFailover(t *testing.T) {
 
 // Only the client's machine has quick links. So its flush overtakes the effects of the pipeline before it.
 func TestCheckpointsOfAFlushHaveWhatWasAnswered(t *testing.T) {
+	need.Long(t)
 	for near := range 4 {
 		inGrownScene(t, 4, func(s manyKeys) {
 			const keys = 16
@@ -209,6 +214,7 @@ func TestCheckpointsOfAFlushHaveWhatWasAnswered(t *testing.T) {
 
 // The flush waits for an answered pipeline, whose recovery needs a new leader for a journal.
 func TestFlushDoesNotHoldUpTheRecoveryThatItAwaits(t *testing.T) {
+	need.Long(t)
 	for victim := range 4 {
 		for near := 1; near < 4; near++ {
 			inGrownScene(t, 4, func(s manyKeys) {

@@ -11,6 +11,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/hold"
+	"kvstore/tests/need"
 )
 
 // inSeriesScene runs a test on strict machines with ordered pipelines, whose messages all take the same time.
@@ -82,6 +83,7 @@ func mixedRows(n int) []string {
 }
 
 func TestRoundTripsOfAnOrderedPipeline(t *testing.T) {
+	need.Long(t)
 	for _, row := range []struct {
 		name         string
 		change       func(*Config)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 // orderRun is a strict run with ordered pipelines. Each client writes rising numbers to keys of its own, and reads
@@ -212,6 +213,8 @@ var orderSeeds = flag.Int("order", 2, "how many seeds TestOrder runs")
 
 // TestOrder checks the order of pipelines under the faults of TestStrict. The first seed has kills.
 func TestOrder(t *testing.T) {
+	need.Long(t)
+	need.MoreSeeds(t)
 	limitGC(t)
 	for i := range uint64(*orderSeeds) {
 		c := orderConfig(*fromSeed + i**stride)
@@ -237,6 +240,7 @@ func TestOrderOfReadsBesideWrites(t *testing.T) {
 const fiveWithKills = 19
 
 func TestOrderNeedsItsSetting(t *testing.T) {
+	need.Long(t)
 	limitGC(t)
 	c := orderConfig(fiveWithKills)
 	runOrder(t, c, (*orderRun).draw).report(t)

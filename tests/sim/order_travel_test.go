@@ -12,6 +12,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/server/command"
+	"kvstore/tests/need"
 )
 
 // inEachSetup runs a test with one leader, and in both modes on five machines.
@@ -47,6 +48,7 @@ func (s manyKeys) unevenLinks() {
 
 // Each script runs at the soft primary of its own key, so only the counter orders them.
 func TestMessagesKeepTheOrderOfCommits(t *testing.T) {
+	need.Long(t)
 	inEachSetup(t, func(s manyKeys) {
 		const each = 12
 		subscribers, random := []*[]int64{s.subscribe(0), s.subscribe(1), s.subscribe(2)}, rand.New(rand.NewPCG(*fromSeed, 0))
@@ -68,6 +70,7 @@ func TestMessagesKeepTheOrderOfCommits(t *testing.T) {
 }
 
 func TestMessagesOfAClientKeepTheirOrderOnAllWays(t *testing.T) {
+	need.Long(t)
 	inEachSetup(t, func(s manyKeys) {
 		subscribers, n := []*[]int64{s.subscribe(0), s.subscribe(1), s.subscribe(2)}, 0
 		s.unevenLinks()
@@ -136,6 +139,7 @@ func (p heldPrograms) Run(tx op.Tx, levels op.Levels, args [][]byte, out []byte)
 }
 
 func TestWriteThatItsClientGaveUpUndoesNothing(t *testing.T) {
+	need.Long(t)
 	inEachSetup(t, func(s manyKeys) {
 		for _, m := range s.machines {
 			m.up().SetPrograms(heldPrograms{&command.Programs{Env: m.process.frontend.env}})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 // pipe sends commands together to a machine and waits for the replies. The checks at the end of the
@@ -96,6 +97,7 @@ func eachPipeline(t *testing.T, act func(s *scene, pipeline []string)) {
 }
 
 func TestPipelineKeepsOrder(t *testing.T) {
+	need.Long(t)
 	eachPipeline(t, func(s *scene, pipeline []string) {
 		s.awaitSettled()
 		s.sendPipeline(pipeline, -1)
@@ -103,6 +105,7 @@ func TestPipelineKeepsOrder(t *testing.T) {
 }
 
 func TestPipelineKeepsOrderWhileNodeIsDown(t *testing.T) {
+	need.Long(t)
 	eachPipeline(t, func(s *scene, pipeline []string) {
 		s.machines[2].kill()
 		s.runFor(3 * time.Second)
@@ -111,6 +114,7 @@ func TestPipelineKeepsOrderWhileNodeIsDown(t *testing.T) {
 }
 
 func TestPipelineKeepsOrderAfterRestart(t *testing.T) {
+	need.Long(t)
 	eachPipeline(t, func(s *scene, pipeline []string) {
 		s.machines[2].kill()
 		s.runFor(time.Second)
@@ -123,6 +127,7 @@ func TestPipelineKeepsOrderAfterRestart(t *testing.T) {
 // TestPipelineKeepsOrderOfEveryPair checks the replies and effects of every pair of commands on one
 // key.
 func TestPipelineKeepsOrderOfEveryPair(t *testing.T) {
+	need.Long(t)
 	runScene(t, onePipeliner, func(s *scene) {
 		r := rand.New(rand.NewPCG(1, 1))
 		s.awaitSettled()
@@ -147,6 +152,7 @@ func TestPipelineKeepsOrderOfEveryPair(t *testing.T) {
 // TestPipelineKeepsOrderOfEveryPairOfType does the same within each type, on small, large and
 // missing keys.
 func TestPipelineKeepsOrderOfEveryPairOfType(t *testing.T) {
+	need.Release(t)
 	limitGC(t)
 	runScene(t, func(c *Config) {
 		onePipeliner(c)
@@ -222,6 +228,7 @@ func allTypes(c *Config) {
 var raceSeeds = flag.Uint64("races", 1, "how many seeds TestPipelineRaces runs of each plan")
 
 func TestPipelineRaces(t *testing.T) {
+	need.Release(t)
 	limitGC(t)
 	for _, p := range pipelinePlans {
 		for i := range *raceSeeds {
@@ -238,6 +245,7 @@ func TestPipelineRaces(t *testing.T) {
 // TestRestartedNodeFindsAllKeys checks that a client which connects to a restarted node at once
 // finds all keys.
 func TestRestartedNodeFindsAllKeys(t *testing.T) {
+	need.Long(t)
 	readAfterReturn(t, func(s *scene, m *machine, _ func()) {
 		m.stop(m.start)
 		s.await(time.Minute, "a node to come up", func() bool { return m.process != nil && m.serves() })
@@ -247,6 +255,7 @@ func TestRestartedNodeFindsAllKeys(t *testing.T) {
 // TestResumedNodeFindsAllKeys checks the same for a node that resumes after its peers have dropped
 // its connections.
 func TestResumedNodeFindsAllKeys(t *testing.T) {
+	need.Long(t)
 	readAfterReturn(t, func(s *scene, m *machine, write func()) {
 		s.net.Pause(m.index)
 		s.runFor(4 * time.Second)
@@ -259,6 +268,7 @@ func TestResumedNodeFindsAllKeys(t *testing.T) {
 // connection has broken repeatedly. The other node writes without it. The unreliable node does not
 // know that, and runs operations that depend on the value on its own copy.
 func TestBypassedReplicaSeesWrites(t *testing.T) {
+	need.Long(t)
 	runScene(t, func(c *Config) {
 		onePipeliner(c)
 		c.Machines, c.Mode = 5, op.Sloppy

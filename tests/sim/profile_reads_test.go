@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 var readSeeds = flag.Uint64("reads", 1, "how many seeds TestSyncedReads runs")
@@ -48,6 +49,8 @@ func readsConfig(seed uint64) Config {
 
 // TestSyncedReads checks that reads by Sync are linearizable, and that calm runs use it.
 func TestSyncedReads(t *testing.T) {
+	need.Long(t)
+	need.MoreSeeds(t)
 	limitGC(t)
 	var synced, fellBack uint64
 	for i := range *readSeeds {

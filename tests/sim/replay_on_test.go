@@ -16,6 +16,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"kvstore/tests/need"
 )
 
 // exact says that runs depend on their seed only.
@@ -55,6 +57,7 @@ func fingerprint(r *Result) string {
 // TestReplay checks that a seed runs alike after other seeds, and alone in a new process. The command
 // that a failure prints relies on that.
 func TestReplay(t *testing.T) {
+	need.Machine(t, "the runtime of tests/sim/replay")
 	count := uint64(len(profiles()))
 	flag.Visit(func(f *flag.Flag) {
 		if f.Name == "seeds" {
@@ -77,6 +80,7 @@ func TestReplay(t *testing.T) {
 
 // A node that ends cancels the contexts of all its calls, and so wakes their goroutines.
 func TestContextsEndInTheOrderOfTheirAge(t *testing.T) {
+	need.Machine(t, "the runtime of tests/sim/replay")
 	parent, cancel := context.WithCancel(t.Context())
 	ended := make(chan int, 1000) // more than the local run queue holds
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))

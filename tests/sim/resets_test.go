@@ -11,6 +11,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/tests/need"
 )
 
 var resetSeeds = flag.Int("resets", 1, "the number of seeds of TestResets")
@@ -70,6 +71,8 @@ func (s *journalScene) doFor(m int, c *resetCase, text string) string {
 
 // TestResets kills, pauses or cuts off a soft primary that has stored writes and not sent them.
 func TestResets(t *testing.T) {
+	need.Long(t)
+	need.MoreSeeds(t)
 	limitGC(t)
 	for i := range uint64(*resetSeeds) {
 		c := sceneConfig(*fromSeed + i)

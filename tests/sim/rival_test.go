@@ -9,11 +9,13 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 // Two of three replicas cannot reach each other. Clients of all nodes use the same strict keys, until one of the two
 // dies as well.
 func TestCutLinkEndsInOneLeader(t *testing.T) {
+	need.Long(t)
 	const settles = 4 * time.Second
 	runScene(t, func(c *Config) {
 		c.Machines, c.N, c.Earlier, c.Preferred = 3, 3, nil, nil
@@ -58,6 +60,7 @@ func TestCutLinkEndsInOneLeader(t *testing.T) {
 // While two leaders depose each other, every node reaches a majority. So a write without effect is not refused
 // before its time is over, alone or in a batch.
 func TestDeposedWriteWithoutEffectRunsAgain(t *testing.T) {
+	need.Long(t)
 	for _, locks := range []int{1, 60} {
 		runScene(t, func(c *Config) {
 			c.Machines, c.N, c.Earlier, c.Preferred = 3, 3, nil, nil

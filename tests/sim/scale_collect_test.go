@@ -8,6 +8,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // keyInEachPartition gives a run one key in each partition, in their order, and collects tombstones early.
@@ -36,6 +37,7 @@ func (s *scene) isCollected(name string) bool {
 // A dead machine holds up exactly the partitions of which it is a neighbour, also after a change of the
 // ring and a restart of a replica.
 func TestADeadMachineHoldsUpOnlyItsPartitions(t *testing.T) {
+	need.Long(t)
 	runAtScale(t, 0, keyInEachPartition, func(s *scene) {
 		s.runFor(10 * time.Second)
 		dead := s.machines[len(s.machines)-1]
@@ -75,6 +77,7 @@ func TestADeadMachineHoldsUpOnlyItsPartitions(t *testing.T) {
 // A fallback dies with the only copy of a write, and a new ring gives its partition other fallbacks. No
 // horizon may pass that write, or the replicas would refuse it as deleted.
 func TestAFormerFallbackKeepsItsWrite(t *testing.T) {
+	need.Long(t)
 	runAtScale(t, 0, func(c *Config) { c.Partitions = 16; keyInEachPartition(c) }, func(s *scene) {
 		s.runFor(10 * time.Second)
 		const p = 0

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 var largestLoaded = flag.Int("loaded", 6, "the size of the largest cluster of TestWorkFallsWithTheNodes: 6, 12 or 30")
@@ -35,6 +36,7 @@ func (s manyKeys) busiestDuring(load func()) (most work) {
 
 // The same 60 clients write the same keys in clusters of each size, with single commands and in pipelines of 16.
 func TestWorkFallsWithTheNodes(t *testing.T) {
+	need.Long(t)
 	for _, profile := range []string{"dynamo", "redis"} {
 		var before work
 		for _, machines := range slices.DeleteFunc([]int{3, 6, 12, 30}, func(n int) bool { return n > *largestLoaded }) {
@@ -75,6 +77,7 @@ func heapBytes() int {
 
 // Machines with data take writes while one joins, and after one is killed.
 func TestManyMachinesServeThroughAJoinAndAKill(t *testing.T) {
+	need.Long(t)
 	n := *scaleMachines
 	keys := min(8*n, 1000)
 	t.Run("redis", func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/ring"
 	calls "kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/tests/need"
 )
 
 var scaleMachines = flag.Int("scale", 16, "how many machines the tests of scale start together")
@@ -120,6 +121,7 @@ func (s *scene) limitMessages(when string, limit float64, pass func()) {
 // TestScale starts many machines together, and counts what grows with their number. Each change of
 // the ring costs every member work, so machines have to share changes.
 func TestScale(t *testing.T) {
+	need.Release(t)
 	const joining = 5
 	n := *scaleMachines
 	runAtScale(t, joining, nil, func(s *scene) {
@@ -184,6 +186,7 @@ func (s *scene) countKeys(m int) (living int64) {
 
 // A cache reports its size every second, and a node its hints for a dead one. Neither goes to all members.
 func TestReportsDoNotGoToAllMachines(t *testing.T) {
+	need.Release(t)
 	n := *scaleMachines
 	runAtScale(t, 0, func(c *Config) {
 		c.Partitions, c.Keys = 16, elements("e", 64, Sloppily)

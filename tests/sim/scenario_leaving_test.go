@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"kvstore/tests/need"
 )
 
 var leavingSeeds = flag.Uint64("leaving", 1, "how many seeds TestClientsThatHaveLeft runs")
@@ -13,6 +15,7 @@ var leavingSeeds = flag.Uint64("leaving", 1, "how many seeds TestClientsThatHave
 const leavingSeed = 1000005
 
 func TestClientsThatHaveLeft(t *testing.T) {
+	need.Long(t)
 	limitGC(t)
 	for i := range *leavingSeeds {
 		t.Run(fmt.Sprint(leavingSeed+i), func(t *testing.T) { report(t, simulate(t, leavingProfile().config(leavingSeed+i))) })
@@ -20,6 +23,7 @@ func TestClientsThatHaveLeft(t *testing.T) {
 }
 
 func TestBlindSocketsUndoWrites(t *testing.T) {
+	need.Long(t)
 	limitGC(t)
 	c := leavingProfile().config(leavingSeed)
 	c.BlindSockets = true

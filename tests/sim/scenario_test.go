@@ -10,10 +10,12 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 // Each of these seeds finds the fault that its profile was made for.
 func TestScenarios(t *testing.T) {
+	need.Release(t)
 	limitGC(t)
 	for name, seeds := range map[string][]uint64{
 		"last replicas":      {1000033, 1000070},
@@ -29,6 +31,7 @@ func TestScenarios(t *testing.T) {
 
 // The last replica of a key loses its connection while it is asked. The answers of fallbacks are no result.
 func TestFallbacksDoNotAnswerForALostConnection(t *testing.T) {
+	need.Long(t)
 	runScene(t, func(c *Config) { c.Machines, c.Pipeliners, c.Loops, c.Mode = 5, 1, 1, op.Sloppy }, func(s *scene) {
 		const key = "k4706" // is in the first partition, where KEYS begins
 		order := s.preferenceList(key)
@@ -53,6 +56,7 @@ func TestFallbacksDoNotAnswerForALostConnection(t *testing.T) {
 // A client's write waits at a paused node. After TIMEOUT the client deletes the keys, which must stay
 // deleted. Its clock is ahead, so the request looks new to the node that wakes.
 func TestPausedNodeRunsNothingThatWasGivenUp(t *testing.T) {
+	need.Release(t)
 	writes := []string{"set K old", "hset K f old", "rpush K old", "multi;set K old;exec", "multi;set other old;set K old;exec"}
 	for _, timeout := range []time.Duration{100 * time.Millisecond, time.Second, 5 * time.Second} {
 		t.Run(timeout.String(), func(t *testing.T) {

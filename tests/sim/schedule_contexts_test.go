@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/tests/need"
 )
 
 // vset writes with a context and returns the context of the reply.
@@ -70,6 +71,7 @@ func TestContextCrossesPartition(t *testing.T) {
 // filled, and receives a new value beside the old one. The old value must be gone once the replica
 // is filled.
 func TestNewValueDoesNotKeepDeletedSibling(t *testing.T) {
+	need.Long(t)
 	runScene(t, checkKept, func(s *scene) {
 		order := s.preferenceList("k")
 		// Another node must write this value, because a node covers its own versions.

@@ -3,11 +3,14 @@ package sim
 import (
 	"testing"
 	"time"
+
+	"kvstore/tests/need"
 )
 
 // TestFallbackCountsAgain checks a fallback that counts, hands its counter over, forgets it, and
 // then is a fallback again. Its new increments must not replace its old ones.
 func TestFallbackCountsAgain(t *testing.T) {
+	need.Long(t)
 	runScene(t, func(c *Config) { useFiveNodes(c); useCounter(c) }, func(s *scene) {
 		others, set := s.nonReplicas("n"), uint64(0)
 		for _, m := range others {
@@ -33,6 +36,7 @@ func TestFallbackCountsAgain(t *testing.T) {
 // drops it. It then becomes a fallback for the new replicas. Its new increments must not replace
 // its old ones.
 func TestFormerReplicaCountsAsFallback(t *testing.T) {
+	need.Long(t)
 	runScene(t, func(c *Config) { c.Machines, c.Members, c.N = 7, 3, 3; useCounter(c) }, func(s *scene) {
 		for range 3 {
 			for m := range 3 {

@@ -11,6 +11,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/vclock"
+	"kvstore/tests/need"
 )
 
 // say runs commands, which are separated by semicolons and lack their key. It returns their replies
@@ -77,6 +78,7 @@ func (s *scene) awaitDisks(what string, done func() bool) {
 // The table of conflicts in docs/reference/merging.md. Each key begins with few or with many elements, N of
 // them. One side of a network partition writes first, the other one seconds later.
 func TestConflictsOfElements(t *testing.T) {
+	need.Long(t)
 	conflicts := []struct{ name, begin, first, second, read, want string }{
 		{"hdel", "hset f*N", "hdel f0 f2", "hset f0 new", "hget f0; hexists f2", "new 0"},
 		{"later hdel", "hset f*N", "hset f0 new g new", "hdel f0", "hget g; hexists f0", "new 0"},
@@ -127,6 +129,7 @@ func TestConflictsOfElements(t *testing.T) {
 
 // A quorum meets every element before any hint or comparison has brought it, from every node.
 func TestQuorumsOfLargeCollections(t *testing.T) {
+	need.Long(t)
 	t.Run("default", func(t *testing.T) { meetElements(t, nearby) }) // no fallbacks, and no strict keys
 	t.Run("strict", func(t *testing.T) { meetElements(t, quorums) })
 }
@@ -152,6 +155,7 @@ func meetElements(t *testing.T, levels op.Levels) {
 
 // With two replicas down, fallbacks hold parts of a collection. Their hints deliver them.
 func TestFallbacksKeepParts(t *testing.T) {
+	need.Long(t)
 	runScene(t, func(c *Config) { c.Machines, c.Period = 5, time.Hour }, func(s *scene) {
 		order, sloppy := s.preferenceList("k"), op.Levels{Mode: op.Sloppy}.Or(quorums)
 		s.say(0, sloppy, "{k}s", "sadd a*500")
@@ -173,6 +177,7 @@ func TestFallbacksKeepParts(t *testing.T) {
 // The disk of the soft primary fails in several ways after tombstones were collected. No member is lost
 // and none returns.
 func TestCollectionsAreFilled(t *testing.T) {
+	need.Long(t)
 	t.Run("default", func(t *testing.T) { fillCollections(t, sloppily) })
 	t.Run("strict", func(t *testing.T) { fillCollections(t, quorums) })
 }

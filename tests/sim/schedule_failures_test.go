@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/hints"
 	"kvstore/cluster/op"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // These tests reproduce failures known from other systems:
@@ -96,6 +97,7 @@ func (s *scene) whileDown(m int, act func()) {
 // TestKV679LostState checks a node that has coordinated increments, loses its stored state and
 // continues to increment. Its new increments must not replace the old ones.
 func TestKV679LostState(t *testing.T) {
+	need.Long(t)
 	for _, c := range []struct {
 		name string
 		lose func(m *machine)
@@ -128,6 +130,7 @@ func TestKV679LostState(t *testing.T) {
 // the same node. A replica that was down still holds the first count. The new count must not be
 // considered older than that.
 func TestKV679ReapedTombstone(t *testing.T) {
+	need.Long(t)
 	runScene(t, func(c *Config) { useCounter(c); checkKept(c) }, func(s *scene) {
 		order := s.preferenceList("n")
 		for _, want := range []string{"1", "2", "3", "4", "5"} {
@@ -172,6 +175,7 @@ func TestKV679NonReplicas(t *testing.T) {
 // hint. Meanwhile the key is deleted. The tombstone must remain while the hint is outstanding, and
 // the late hint must not restore the value.
 func TestLateHintDoesNotRestoreDeletedKey(t *testing.T) {
+	need.Long(t)
 	runScene(t, func(c *Config) { useFiveNodes(c); checkKept(c) }, func(s *scene) {
 		order, others := s.preferenceList("k"), s.nonReplicas("k")
 		s.machines[order[2]].kill()
@@ -207,6 +211,7 @@ func (s *scene) holdsHints(m int) bool {
 // TestTombstonesOutliveHints checks that replicas keep a tombstone while
 // another replica has not received the deletion.
 func TestTombstonesOutliveHints(t *testing.T) {
+	need.Long(t)
 	runScene(t, checkKept, func(s *scene) {
 		order := s.preferenceList("k")
 		s.set(order[0], quorums, Acknowledged)
@@ -239,6 +244,7 @@ func (m *machine) restoreImage(old *vfs.Mem) {
 // TestOldDiskDoesNotRestoreDeletedKey replaces the disk of a replica by an old image. The image
 // contains a value whose tombstone the other replicas have collected.
 func TestOldDiskDoesNotRestoreDeletedKey(t *testing.T) {
+	need.Long(t)
 	runScene(t, checkKept, func(s *scene) {
 		order := s.preferenceList("k")
 		s.set(order[0], quorums, Acknowledged)
@@ -261,6 +267,7 @@ func TestOldDiskDoesNotRestoreDeletedKey(t *testing.T) {
 // replica. One machine reaches both sides and must not read the deleted value. It either knows the
 // other replicas all the time, or connects to them after it has met the old disk.
 func TestReaderIgnoresIsolatedOldDisk(t *testing.T) {
+	need.Long(t)
 	for _, first := range []string{"the others", "the old disk"} {
 		t.Run(first, func(t *testing.T) {
 			runScene(t, func(c *Config) { checkKept(c); useFiveNodes(c) }, func(s *scene) {
@@ -306,6 +313,7 @@ func TestReaderIgnoresIsolatedOldDisk(t *testing.T) {
 // TestRestartsWithHighLatency restarts each machine in turn while every round trip takes a fifth of
 // a second. The first strict write of a partition takes up to six of them.
 func TestRestartsWithHighLatency(t *testing.T) {
+	need.Long(t)
 	runScene(t, func(c *Config) { checkKept(c); useFiveNodes(c); c.Timeout = 1200 * time.Millisecond }, func(s *scene) {
 		for m := range s.machines {
 			s.net.Slow(m, 50*time.Millisecond)

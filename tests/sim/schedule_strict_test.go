@@ -11,6 +11,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/tests/need"
 )
 
 // try sends a request that may fail.
@@ -130,6 +131,7 @@ func TestTakeoverRewritesNothing(t *testing.T) {
 // One node leads both lists, and reaches a majority of the source only. The next term of the destination
 // drops the push, so the pop must not have happened.
 func TestStrictMoveLosesNothing(t *testing.T) {
+	need.Long(t)
 	runScene(t, func(c *Config) { c.Machines, c.Partitions, c.Pipeliners, c.Loops = 5, 32, 1, 1 }, func(s *scene) {
 		source := s.preferenceList("from")
 		var to string
@@ -158,6 +160,7 @@ func TestStrictMoveLosesNothing(t *testing.T) {
 // The leader of both lists is cut off at each moment of a move within one slot. The next term writes the
 // destination only, and learns of the source when that leader returns. The item must be in a list.
 func TestStrictMoveInOneSlotLosesNothing(t *testing.T) {
+	need.Release(t)
 	runScene(t, func(c *Config) { c.Pipeliners, c.Loops = 1, 1 }, func(s *scene) {
 		const moments, steps, enough = 16, 96, 2 // the order of goroutines decides whether a cut hits the commit
 		order, unknown := s.preferenceList("k"), 0

@@ -15,6 +15,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
+	"kvstore/tests/need"
 )
 
 // scene is a run with a fixed schedule instead of a drawn one.
@@ -276,6 +277,7 @@ func TestEntryNodeDiesDuringWrite(t *testing.T) {
 }
 
 func TestClockTenMinutesAhead(t *testing.T) {
+	need.Long(t)
 	runScene(t, nil, func(s *scene) {
 		order := s.preferenceList("k")
 		s.set(order[0], quorums, Acknowledged)
@@ -367,6 +369,7 @@ func TestConcurrentIncrements(t *testing.T) {
 // TestScanReturnsAllKeys scans the keys, each page at the next node. Meanwhile other keys are added
 // and deleted, and a machine restarts.
 func TestScanReturnsAllKeys(t *testing.T) {
+	need.Long(t)
 	runScene(t, func(c *Config) { c.Keys = nil; c.Storage.Fsync = storage.SyncAlways }, func(s *scene) {
 		r := rand.New(rand.NewPCG(1, 1))
 		const keys = 300

@@ -15,6 +15,8 @@ import (
 	"testing/cryptotest"
 	"testing/synctest"
 	"time"
+
+	"kvstore/tests/need"
 )
 
 var (
@@ -169,6 +171,8 @@ func limitGC(t *testing.T) {
 
 // TestSim runs seeds and checks every invariant.
 func TestSim(t *testing.T) {
+	need.Long(t)
+	need.MoreSeeds(t)
 	limitGC(t)
 	p, gathered := progress{began: time.Now(), seeds: *seeds}, 0
 	values, sectors, outages, fills := 0, 0, 0, 0

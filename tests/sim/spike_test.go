@@ -14,6 +14,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/server/command"
+	"kvstore/tests/need"
 )
 
 var allSpikes = flag.Bool("spikes", false, "TestSpikeLowersNoCapacity runs each kind of request in each arrangement")
@@ -83,6 +84,7 @@ func (s *scene) capacity(request func(int) []string) float64 {
 // Users who give up and retry offer twice and five times the capacity. Most of it is still served, without an error,
 // and all requests five seconds after the spike.
 func TestSpikeLowersNoCapacity(t *testing.T) {
+	need.Long(t)
 	for i, kind := range spikeRequests {
 		for j, on := range []struct {
 			isRedis  bool
@@ -124,6 +126,7 @@ func (s *scene) passSpike(request func(int) []string) {
 
 // Impatient users store jobs and queue them. Each job is stored and queued, or neither.
 func TestSpikeTearsNoPipeline(t *testing.T) {
+	need.Long(t)
 	job := "set job:# " + strings.Repeat("j", 500)
 	for _, c := range []struct {
 		name     string

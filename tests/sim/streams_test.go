@@ -15,6 +15,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/types/stream"
+	"kvstore/tests/need"
 )
 
 var streamSeeds = flag.Uint64("streams", 1, "how many seeds TestStreams runs, from -seed on")
@@ -263,6 +264,7 @@ func (l *streamLoad) checkEnd(s *scene, k *streamKey) {
 // Under the faults of a seed, IDs are unique, acknowledged entries stay, removed ones do not return, and the group
 // finishes every entry. A strict stream gives rising IDs, and each entry once and in order.
 func TestStreams(t *testing.T) {
+	need.MoreSeeds(t)
 	limitGC(t)
 	for i := range *streamSeeds {
 		seed := *fromSeed + i**stride
@@ -307,6 +309,7 @@ func (s *scene) runStreams() {
 // TestBlockedConsumersGetEveryEntry lets soft primaries fail under consumers that wait. Every acknowledged entry
 // arrives or is pending, and in strict mode none arrives twice. A client of XREAD gets every entry of a strict stream.
 func TestBlockedConsumersGetEveryEntry(t *testing.T) {
+	need.Long(t)
 	for _, mode := range []string{"sloppy", "strict"} {
 		t.Run(mode, func(t *testing.T) {
 			listenerScenes(t, func(s *scene, random *rand.Rand) { runConsumers(s, random, mode) })

@@ -6,10 +6,13 @@ import (
 	"time"
 
 	"github.com/tidwall/redcon"
+
+	"kvstore/tests/need"
 )
 
 // A new leader keeps a value beyond its deadline. A client that caches it then must hear of its end.
 func TestCacheDropsLingeringStrictKey(t *testing.T) {
+	need.Long(t)
 	listenerScenes(t, func(s *scene, _ *rand.Rand) {
 		list, invalidated := s.preferenceList("lock"), false
 		reader := s.listen(list[2])

@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/tests/linear"
+	"kvstore/tests/need"
 )
 
 // ruleScenes has, for each rule, a schedule that leads to a wrong reply without it. a leads at first.
@@ -198,6 +199,7 @@ func forgottenWrite(s *strictScene, leader, missed, lost int) {
 // be linearizable with all rules, and not without its own. Further seeds are tried only if background
 // work has overtaken the schedule.
 func TestStrictRules(t *testing.T) {
+	need.Long(t)
 	const maxSeeds = 100
 	limitGC(t)
 	for rule := term.Promise; rule <= term.Later; rule++ {

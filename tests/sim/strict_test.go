@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvstore/tests/linear"
+	"kvstore/tests/need"
 )
 
 var strictSeeds = flag.Int("strict", 1, "how many seeds TestStrict runs")
@@ -46,6 +47,7 @@ func (s *strictRun) report(t *testing.T) {
 
 // TestStrict checks every reply on strict keys under all faults; see package linear.
 func TestStrict(t *testing.T) {
+	need.MoreSeeds(t)
 	limitGC(t)
 	p := progress{began: time.Now(), seeds: *strictSeeds}
 	var outcomes [3]int

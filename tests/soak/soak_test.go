@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
@@ -73,6 +74,7 @@ func restart(nodes []*process.Node, number int, outage time.Duration) {
 }
 
 func TestSoak(t *testing.T) {
+	need.Long(t)
 	nodes := process.Cluster(t, 3, process.Dynamo, "storage.memtable_size=1MiB", "storage.cache_size=2MiB", "storage.scrub_period=2m",
 		"repair.period=30s", "repair.tombstone_age=10s", "replication.strict_prefixes="+strictPrefix)
 	loads := newLoads(t, nodes)

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"kvstore/tests/need"
 )
 
 func TestTimerInThePastFires(t *testing.T) {
@@ -23,6 +25,7 @@ func TestTimerInThePastFires(t *testing.T) {
 
 // Timers of requests that ended long before their deadline do not accumulate.
 func TestTimersOfEndedRequestsAreDropped(t *testing.T) {
+	need.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		fired := 0
 		live := func(all []timerEntry) []timerEntry {

@@ -19,6 +19,7 @@ import (
 	"kvstore/storage"
 	"kvstore/storage/jobs"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // The objects that were kept for a replica that is gone go to as many other replicas as
@@ -86,6 +87,7 @@ func TestDelivering(t *testing.T) {
 
 // A large value has the time that it takes over a slow link.
 func TestALargeBatchHasMoreTime(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	w := newWorld(t)
 	const slack = 30 * time.Second // for a machine that is busy

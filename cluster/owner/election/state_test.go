@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 var seeds = flag.Uint64("seeds", 2, "how many orders of messages each test of the model tries")
@@ -49,6 +50,7 @@ func TestFollowersComeAndGo(t *testing.T) {
 }
 
 func TestLeaderLeavesAndReturnsInTwoElections(t *testing.T) {
+	need.Long(t)
 	for name, leave := range map[string]func(*model, *modelNode){
 		"kill": func(_ *model, n *modelNode) { n.isDown = true },
 		"hang": func(m *model, n *modelNode) { m.pause(n, time.Hour); m.run(Timeout) },
@@ -99,6 +101,7 @@ func TestLeaderFollowsTheRing(t *testing.T) {
 // Any directions of the links among three nodes are cut. If a replica reaches a majority, and all that reach a replica
 // with a majority, such a replica soon leads, and stays.
 func TestCutLinksEndInOneLeader(t *testing.T) {
+	need.Long(t)
 	for seed := range *seeds {
 		for _, shape := range []struct {
 			replicas, others int

@@ -5,9 +5,11 @@ import (
 	"testing/synctest"
 
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 func TestRingsTravelAsDeltas(t *testing.T) {
+	need.Long(t)
 	const members, away = 60, 20
 	for name, c := range map[string]struct {
 		missed     int // rings, by the first nodes

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // world simulates a few nodes with their disks, and a network that loses, repeats and reorders
@@ -380,6 +381,7 @@ func run(t *testing.T, seed uint64, wrong func(*world)) *world {
 // Each epoch has one chosen ring, even if messages are lost or repeated and nodes are killed. Each
 // ring follows the one before it, and a chosen ring stays.
 func TestOneRingPerEpoch(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	changes, ended := 0, 0
 	for seed := range uint64(120) {

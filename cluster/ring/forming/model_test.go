@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 var worlds = flag.Uint64("worlds", 4000, "how many random orders of events TestOneCluster tries")
@@ -280,6 +281,7 @@ func (w *world) runWithoutFaults(seed uint64) {
 // There is never a second cluster, whatever messages are reordered, lost and repeated, and whatever
 // disks are lost. Without faults there is soon one cluster.
 func TestOneCluster(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	founded, early := 0, 0
 	for seed := range *worlds {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/tests/need"
 )
 
 // write writes a key once through a random node, as a coordinator does: a position counts when its
@@ -248,6 +249,7 @@ func (w *world) check(want [][]ring.NodeID) {
 // goroutine that waits for a processor for 10 ms, after which the runtime changes the order of
 // goroutines. That happens once in a thousand runs, with four processes on two processors.
 func TestTransfersUnderFaults(t *testing.T) {
+	need.Long(t)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	for seed := *from; seed < *from+*seeds; seed++ {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {

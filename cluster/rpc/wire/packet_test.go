@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"kvstore/cluster/rpc/wire"
+	"kvstore/tests/need"
 )
 
 const limit, largest = wire.DefaultPacketLimit, wire.MaxMessage
@@ -72,6 +73,7 @@ func idsOf(r *wire.Reader, fill func() error, keep func()) (ids []uint64, err er
 }
 
 func TestStreamHoweverItIsCut(t *testing.T) {
+	need.Long(t)
 	seed := uint64(time.Now().UnixNano())
 	rnd := rand.New(rand.NewPCG(seed, 2))
 	var stream []byte

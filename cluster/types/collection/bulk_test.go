@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/vclock"
+	"kvstore/tests/need"
 )
 
 // contents returns the summary of a collection, and the keys of both trees.
@@ -29,6 +30,7 @@ func (s *stored) contents() (vclock.Summary, [2][]string) {
 
 // Edits in bulk give the elements and the index that they give one by one, at their writer and at a replica.
 func TestBulkEqualsSingleEdits(t *testing.T) {
+	need.Long(t)
 	edits := map[vclock.Type]func(c *Copy, name []byte, n int){
 		vclock.TypeSortedSet: func(c *Copy, name []byte, n int) { c.SetScore(name, float64(n%50)) },
 		vclock.TypeHash:      func(c *Copy, name []byte, n int) { c.PutUntil(name, number(n), int64(n%3*(5000+n))) },

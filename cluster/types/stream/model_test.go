@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/vclock"
+	"kvstore/tests/need"
 )
 
 var histories = flag.Uint64("histories", 40, "the number of histories of TestHistories")
@@ -227,6 +228,7 @@ func (w *world) checkEnd() {
 
 // TestHistories checks the rules in the package comment with random histories.
 func TestHistories(t *testing.T) {
+	need.Long(t)
 	for seed := range *histories {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := &world{T: t, Rand: rand.New(rand.NewPCG(seed, 1)), calm: seed%5 == 0, explicit: seed%5 == 1, now: 100, incarnations: 5,

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/vclock"
+	"kvstore/tests/need"
 )
 
 var passing = flag.Int("entries", 20_000, "the number of entries that pass through a trimmed stream")
@@ -17,6 +18,7 @@ var passing = flag.Int("entries", 20_000, "the number of entries that pass throu
 // A trimmed stream whose group acknowledges everything, out of order, keeps its space and its cost without a
 // horizon: at the soft primary, and at a replica that merges its parts.
 func TestTrimmedStreamKeepsItsSpace(t *testing.T) {
+	need.Long(t)
 	primary, replica, random := newNode(t, 1), newNode(t, 2), rand.New(rand.NewPCG(1, 1))
 	run := func(command func(Stream)) { replica.merge(primary.run(command)) }
 	run(func(s Stream) { s.CreateGroup([]byte(theGroup), ID{}, 0) })

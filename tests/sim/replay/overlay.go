@@ -111,7 +111,7 @@ func writeOverlay(tc toolchain, dir string) (string, error) {
 	}
 	for _, e := range edits() {
 		if err := e.apply(src, files); err != nil {
-			return "", fmt.Errorf("%s does not fit the overlay: %w. Adapt tests/sim/replay/overlay.go, or run go test ./tests/sim, which needs no overlay", tc.GOVERSION, err)
+			return "", fmt.Errorf("%s does not fit the overlay: %w. Adapt tests/sim/replay/overlay.go, or run go test ./tests/sim -run NAME, which needs no overlay", tc.GOVERSION, err)
 		}
 	}
 	replace := map[string]string{}

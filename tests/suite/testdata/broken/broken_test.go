@@ -1,0 +1,7 @@
+package broken
+
+import (
+	"testing"
+)
+
+func TestDoesNotCompile(*testing.T) { missing() }

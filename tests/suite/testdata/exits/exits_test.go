@@ -1,0 +1,8 @@
+package exits
+
+import (
+	"testing"
+)
+
+func TestMain(*testing.M)        {}
+func TestNeverBegins(*testing.T) {}
