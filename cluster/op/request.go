@@ -78,6 +78,18 @@ type Request struct {
 	More      Pages // the rest of a long reply, nil if Out is all
 }
 
+// NextAttempt returns a request that asks for the same as r. It has no Owner, no place in a pipeline
+// and no outcome. key and args are lasting copies of r's, whose memory may have been reused.
+func (r *Request) NextAttempt(key []byte, args [][]byte) *Request {
+	return &Request{
+		Op: r.Op, DB: r.DB, Proto: r.Proto, Key: key, Args: args, Lasting: true,
+		Levels: r.Levels, Effective: r.Effective, Client: r.Client, Sender: r.Sender,
+		Paged: r.Paged, Repeats: r.Repeats, OnlyReads: r.OnlyReads,
+		Patience: r.Patience, Rerun: r.Rerun, Glance: r.Glance,
+		IsCounted: true, // with the first attempt
+	}
+}
+
 // Rerun is what the second attempt of a write knows about the first. It is empty in strict mode.
 type Rerun struct {
 	After hlc.Timestamp  // no effect of the first attempt is later

@@ -134,11 +134,8 @@ func (p *repetition) hasTime() bool {
 // Resume implements inflight.Resumer: it makes the next attempt.
 func (p *repetition) Resume(why inflight.Reason) {
 	r := p.request
-	next := &op.Request{
-		Op: r.Op, DB: r.DB, Proto: r.Proto, Key: p.key, Args: p.args, Lasting: true, Levels: r.Levels, Owner: p, Client: r.Client,
-		Sender: r.Sender, Paged: r.Paged, Repeats: r.Repeats, OnlyReads: r.OnlyReads, IsCounted: true, Patience: r.Patience,
-		Rerun: r.Rerun, Glance: r.Glance, Effective: r.Effective,
-	}
+	next := r.NextAttempt(p.key, p.args)
+	next.Owner = p
 	if r.Levels.Timeout != 0 {
 		next.Levels.Timeout = cmp.Or(p.deadline.Left(time.Now()), -1)
 		next.Effective.Timeout = next.Levels.Timeout

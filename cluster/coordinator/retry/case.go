@@ -251,10 +251,9 @@ func (k *keyCase) runAgain(ws []*write) (ended bool) {
 			k.giveUp(w)
 			return true
 		}
-		seconds = append(seconds, &op.Request{
-			Op: r.Op, DB: r.DB, Proto: r.Proto, Key: w.lost.Key, Args: w.lost.Args, Lasting: true,
-			Levels: r.Levels, Client: r.Client, Sender: r.Sender, Rerun: w.rerun,
-		})
+		second := r.NextAttempt(w.lost.Key, w.lost.Args)
+		second.Rerun = w.rerun
+		seconds = append(seconds, second)
 		return false
 	})
 	k.c.do(seconds...)
