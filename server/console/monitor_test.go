@@ -28,6 +28,7 @@ func watch(t *testing.T, vitals map[string]Vitals, names ...string) (*fake, *Mon
 	}
 	m := Start(f)
 	t.Cleanup(m.Stop)
+	time.Sleep(sampleEvery / 2) // changes come between two samples, wherever package tick puts those
 	return f, m
 }
 
