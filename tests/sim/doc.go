@@ -218,7 +218,7 @@
 // # Reproducing a failure
 //
 // A seed decides the IDs of the nodes, the faults, the operations, the values, and the delay or loss
-// of the n-th message of each link. Built by ./replay, as in CI, it also decides the choices of the
+// of the n-th message of each link. Built by ./replay, it also decides the choices of the
 // Go runtime: the order of goroutines, timers and maps, the case of a select, and math/rand. So the
 // run repeats exactly, with the same commit and Go release. make replay checks that, and prints a
 // fingerprint of each run.
