@@ -2,8 +2,11 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"kvstore/cluster/node/registry"
@@ -30,11 +33,12 @@ func (n *Node) openSettings() error {
 	if err == nil {
 		n.calls.Handle(call.Settings, n.settings.Serve)
 		n.calls.Handle(call.Configured, n.serveConfigured)
+		n.calls.Handle(call.Configuration, n.settings.ServePublished)
 	}
 	return err
 }
 
-// configuredWithin bounds the wait for a member that hangs. The caller of AllConfigure asks again.
+// configuredWithin bounds the wait for a member that hangs. The caller asks again.
 const configuredWithin = 2 * time.Second
 
 // AllConfigure reports whether all members have a value in their settings.Memory. It does without those that are
@@ -69,4 +73,50 @@ func (n *Node) serveConfigured(_ context.Context, _ ring.NodeID, request []byte)
 		return nil, errors.New("the node has configured another value")
 	}
 	return nil, nil
+}
+
+// PollConfigurations asks the voters what they have given to settings.Store.Publish. Those of an older protocol can
+// only confirm guesses, which are values by name. The node must have a ring.
+func (n *Node) PollConfigurations(ctx context.Context, guesses map[string][]string) (poll settings.Poll) {
+	ctx, cancel := context.WithTimeout(ctx, configuredWithin)
+	defer cancel()
+	voters := n.ring.Load().Voters()
+	answers := make([]map[string]string, len(voters))
+	var asking sync.WaitGroup
+	for i, id := range voters {
+		switch isOther := id != n.id.Node; {
+		case isOther && !n.calls.Connected(id):
+		case isOther && n.calls.Speaks(id) < settings.PollProtocol:
+			poll.IsPartial = true
+			asking.Go(func() { answers[i] = n.guessConfiguration(ctx, id, guesses) })
+		default:
+			asking.Go(func() { answers[i] = n.askConfiguration(ctx, id) })
+		}
+	}
+	asking.Wait()
+	poll.Answers = slices.DeleteFunc(answers, func(values map[string]string) bool { return values == nil })
+	poll.Silent = len(voters) - len(poll.Answers)
+	return poll
+}
+
+// askConfiguration returns nil if the member does not answer.
+func (n *Node) askConfiguration(ctx context.Context, id ring.NodeID) (values map[string]string) {
+	if body, err := n.calls.Ask(ctx, id, call.Configuration, nil); err != nil || json.Unmarshal(body, &values) != nil {
+		return nil
+	}
+	return values
+}
+
+// guessConfiguration returns the guesses that a member confirms, or nil if it does not answer.
+func (n *Node) guessConfiguration(ctx context.Context, id ring.NodeID, guesses map[string][]string) map[string]string {
+	values := map[string]string{}
+	for name, list := range guesses {
+		if i := slices.IndexFunc(list, func(value string) bool { return n.configures(ctx, id, name, value) }); i >= 0 {
+			values[name] = list[i]
+		}
+	}
+	if ctx.Err() != nil || !n.calls.Connected(id) {
+		return nil
+	}
+	return values
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// A rotation gives the default user the passwords of an edited configuration. It begins at the first node that has them,
+// A rotation gives the default user the passwords of an edited configuration. It begins when a majority has them,
 // and all nodes accept them from then on. The former ones end when the last node has them. Any other change of the
 // passwords in between is newer, and ends the rotation where it stands.
 
@@ -48,7 +48,16 @@ func (u *Users) AcceptsOnly(h Hashes) bool {
 	return joinHashes(d.Passwords) == h && d.noPassword == (h == "")
 }
 
-// BeginRotation begins a rotation at a node that has had the former passwords. A configuration that loses its
+// Accepts reports whether there are passwords, and the default user has them all at this node.
+func (u *Users) Accepts(h Hashes) bool {
+	valid := u.Get(Default).Passwords
+	return h != "" && !slices.ContainsFunc(h.list(), func(one string) bool { return !slices.Contains(valid, one) })
+}
+
+// AcceptAlso gives further passwords to the default user, while it needs one. They are not stored.
+func (u *Users) AcceptAlso(offered func() Hashes) { u.offered.Store(&offered) }
+
+// BeginRotation begins a rotation from the former configured passwords. A configuration that loses its
 // password does not remove one that a command has set.
 func (u *Users) BeginRotation(ctx context.Context, former, next Hashes) error {
 	return u.changeDefault(ctx, func(d *draft) {

@@ -45,6 +45,7 @@ type Users struct {
 	accounts   atomic.Pointer[map[string]*Account] // a change replaces the map
 	exist      atomic.Bool
 	changed    atomic.Pointer[func()]
+	offered    atomic.Pointer[func() Hashes]
 }
 
 // NewUsers returns users that follow a store. Without a store there is only the default user.
@@ -126,7 +127,11 @@ func (u *Users) find(name string) (*Account, *User) {
 	if a == nil {
 		return nil, nil
 	}
-	return a, a.User().withConfigured(u.configuredHashes(name))
+	user := a.User().withConfigured(u.configuredHashes(name))
+	if offered := u.offered.Load(); offered != nil && name == Default && !user.noPassword {
+		user = user.withConfigured((*offered)().list())
+	}
+	return a, user
 }
 
 func (u *Users) configuredHashes(name string) (hashes []string) {

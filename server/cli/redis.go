@@ -83,7 +83,7 @@ func commandsAndUsers(c *config.Config) (*command.Table, []config.User, error) {
 // warnings returns a function that lists where the node is more open, or does less, than it was told.
 func (n *node) warnings(c *config.Config, protect *protection, file *usersFile) func() []string {
 	return func() []string {
-		list := slices.Concat(protect.openings(c, n.cluster.Protected(), n.cluster.AdmitsStrangers()), c.Warnings())
+		list := slices.Concat(protect.openings(c, n.cluster.Protected(), n.cluster.AdmitsStrangers()), c.Warnings(), n.configured.Warnings())
 		if c.Cluster.TLSMode == "adopt" && c.Cluster.Secret == "" && isOpen(c.Cluster.Gossip) {
 			list = append(list, "TLS does not cover gossip, which has the names and addresses of nodes: set cluster.secret")
 		}

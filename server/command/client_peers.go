@@ -28,7 +28,7 @@ type Answer struct {
 	Body []byte
 }
 
-// coversCluster reports whether the commands of the client on clients and settings apply to all nodes.
+// coversCluster reports whether the commands of the client on clients apply to all nodes.
 func (c *Ctx) coversCluster() bool { return c.Env.ClusterScope && c.single() }
 
 // Question returns the request for the other nodes, or nil if a call needs none. isForOne says that at most one node

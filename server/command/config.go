@@ -135,7 +135,7 @@ func runConfigSet(ctx context.Context, c *Ctx) {
 // applyChanges puts changes in force. After false it has replied.
 func (c *Ctx) applyChanges(ctx context.Context, changes []change) (ok bool) {
 	adoptsPassword := slices.ContainsFunc(changes, func(ch change) bool { return ch.key == passwordKey })
-	if c.coversCluster() {
+	if c.Env.ClusterScope {
 		if changes, ok = c.share(ctx, changes); !ok {
 			return false
 		}

@@ -106,9 +106,9 @@ func (c *Ctx) ownSetting(key string) string {
 // that comes from a file, or from CONFIG SET at another node.
 func requirepass(c *Ctx) string {
 	switch own := c.ownSetting(passwordKey); {
-	case c.coversCluster() && c.Env.Users.Open():
+	case c.Env.ClusterScope && c.Env.Users.Open():
 		return ""
-	case c.coversCluster() && c.Env.Users.Login(acl.Default, own) == nil:
+	case c.Env.ClusterScope && c.Env.Users.Login(acl.Default, own) == nil:
 	case own != "" || len(c.Env.Passwords()) == 0:
 		return own
 	}

@@ -1,18 +1,19 @@
-// Package configured reconciles a node's configuration with the users, passwords and settings that its cluster stores.
-// All three follow one rule: the newest change wins. Function decide has that rule, and no other code writes a
-// configured value to the cluster.
+// Package configured reconciles the configurations of nodes with the users, passwords and settings that their cluster
+// stores. All three follow one rule: when a majority of the voters has configured another value than before, that
+// replaces the stored one. Function decide has that rule, and no other code writes a configured value to the cluster.
 //
 // # The life of an edit
 //
-//  1. A node remembers each entry of its configuration from one start to the next. An entry that differs is an edit.
-//  2. The node gets all changes that a majority has, and decides whether the edit is newer than the stored value.
-//  3. If so, it replaces that value for all nodes. The cluster notes the edit, so it counts once, however many files have it.
+//  1. A node that starts asks the voters what they have configured. It asks again while silent ones could decide.
+//  2. Without a majority its value changes nothing. Only a new password is valid beside the others (offer.go).
+//  3. The node that finds a new majority replaces the stored value. It notes that in the cluster's memo, so the
+//     edit counts once, and a later command stays.
 //  4. Once all members have configured the value, it is final: former passwords end, and an override is no longer one.
 //
 // # Invariants
 //
-// A start with an unchanged configuration changes nothing that is stored. Neither does a node without a memory, as
-// with a new directory. Both only add the users that the cluster has never had.
+// A minority changes no stored value. It only adds the users that the cluster has never had. Of a user, only the voters
+// that configure it count. New disks and restores bring back no value that an edit has replaced.
 //
 // Any number of goroutines may use a Keeper.
 package configured

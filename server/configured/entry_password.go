@@ -19,9 +19,9 @@ type storedPassword struct {
 }
 
 func (o *Options) passwordEntry() entry {
-	from, hashes := sourceOf(o.Config.Origin("server.requirepass")), acl.HashesOf(o.Passwords())
+	from, hashes := placeOf(o.Config.Origin("server.requirepass")), acl.HashesOf(o.Passwords())
 	if file := o.Config.Server.RequirepassFile; file != "" {
-		from = sourceOfFile(file)
+		from = file
 	}
 	return entry{passwordName, "the password", string(hashes), from, storedPassword{o, hashes}}
 }

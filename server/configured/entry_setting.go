@@ -18,7 +18,7 @@ func (o *Options) settingEntries() (entries []entry) {
 	values := o.Config.Scoped()
 	for _, f := range config.Fields() {
 		if value, is := values[f.Key]; is {
-			entries = append(entries, entry{f.Key, f.Key, value, sourceOf(o.Config.Origin(f.Key)), storedSetting{o, f, value}})
+			entries = append(entries, entry{f.Key, f.Key, value, placeOf(o.Config.Origin(f.Key)), storedSetting{o, f, value}})
 		}
 	}
 	return entries

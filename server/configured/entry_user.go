@@ -28,7 +28,7 @@ func (o *Options) userEntries(users []config.User) (entries []entry) {
 	for i, u := range users {
 		if last[u.Name] == i {
 			entries = append(entries, entry{userPrefix + u.Name, "the user " + strconv.Quote(u.Name), o.Users.Digest(u.Name, u.Rules),
-				sourceOf(u.Origin), storedUser{o, u}})
+				placeOf(u.Origin), storedUser{o, u}})
 		}
 	}
 	return entries
@@ -48,3 +48,12 @@ func (u storedUser) replace(ctx context.Context, _ string) error {
 func (storedUser) overrule(context.Context) error { return nil }
 func (storedUser) awaitsMembers() bool            { return false }
 func (storedUser) finish(context.Context) error   { return nil }
+
+// versionOfUser returns a number that each change of a user alters, or 0 if there has been none. It takes the name
+// of a user or of its entry.
+func (o *Options) versionOfUser(name string) int64 {
+	if at := o.Node.Users().ChangedAt(strings.TrimPrefix(name, userPrefix)); !at.IsZero() {
+		return at.UnixNano()
+	}
+	return 0
+}

@@ -12,6 +12,7 @@ import (
 
 	"kvstore/cluster"
 	"kvstore/cluster/node/settings"
+	"kvstore/cluster/ring"
 	"kvstore/config"
 	"kvstore/server/acl"
 	"kvstore/storage/tick"
@@ -40,10 +41,7 @@ type Options struct {
 	Logger    zerolog.Logger
 }
 
-// isFinal reports whether all members follow the rule of this package.
-func (o *Options) isFinal() bool { return o.Node.AllSpeak(settings.EditsProtocol) }
-
-func (o *Options) coversCluster() bool { return o.Config.Server.Scope == "cluster" && o.isFinal() }
+func (o *Options) coversCluster() bool { return o.Config.Server.Scope == "cluster" }
 
 // Keeper applies the rule for one node.
 type Keeper struct {
@@ -52,22 +50,31 @@ type Keeper struct {
 	lacksUsers  atomic.Bool
 	differences atomic.Pointer[[]string]
 
-	mu      sync.Mutex      // guards the rest; it is held while the cluster changes
-	entries []entry         // the password precedes the users, of which default may replace it
-	memory  settings.Memory // the values that the rule has dealt with
-	readAt  time.Time       // of the entries
-	listed  [2]uint64       // the digests of the registries for which differences holds
+	mu        sync.Mutex        // guards the rest; it is held while the cluster changes
+	entries   []entry           // the password precedes the users, of which default may replace it
+	memory    settings.Memory   // the values that the rule has dealt with
+	values    map[string]string // of the entries, by name
+	undecided map[string]bool   // names of entries, and of users that the configuration has dropped
+	voters    []ring.NodeID     // of the last round
+	listed    [2]uint64         // the digests of the registries for which differences holds
 }
 
 // Start begins to reconcile the configuration, which has these users. It waits a moment for that.
 func Start(o Options, users []config.User) *Keeper {
-	k := &Keeper{o: o, memory: o.Node.Settings().Memory(), readAt: time.Now()}
+	k := &Keeper{o: o, memory: o.Node.Settings().Memory(), undecided: map[string]bool{}}
 	k.entries = slices.Concat(k.o.settingEntries(), []entry{k.o.passwordEntryBeside(users)}, k.o.userEntries(users))
 	k.differences.Store(new([]string))
-	k.lacksUsers.Store(slices.ContainsFunc(k.entries, func(e entry) bool {
-		isOfUsers := isUser(e.name) || e.value == passwordByUser
-		return isOfUsers && k.verdictOn(e) == replace && !e.stored.isInForce()
-	}))
+	k.o.Users.AcceptAlso(k.o.offered)
+	k.reopen()
+	var unedited []string
+	for _, e := range k.entries {
+		if !k.isEdited(e) {
+			unedited = append(unedited, e.name)
+		}
+	}
+	k.remember(unedited)
+	k.lacksUsers.Store(slices.ContainsFunc(k.entries, k.holdsUpClients))
+	isUrgent := len(unedited) < len(k.entries) || k.LacksUsers()
 	ctx, cancel := context.WithCancel(context.Background())
 	reconciled, ended := make(chan struct{}), make(chan struct{})
 	k.stop = func() {
@@ -76,7 +83,9 @@ func Start(o Options, users []config.User) *Keeper {
 	}
 	go func() {
 		defer close(ended)
-		k.reconcileFirst(ctx)
+		if isUrgent {
+			k.reconcileFirst(ctx)
+		}
 		close(reconciled)
 		k.run(ctx)
 	}()
@@ -85,6 +94,50 @@ func Start(o Options, users []config.User) *Keeper {
 	case <-time.After(startWithin):
 	}
 	return k
+}
+
+// isEdited reports whether the node remembers another value, or that it had no such user. The caller holds mu.
+func (k *Keeper) isEdited(e entry) bool {
+	if former, isRemembered := k.memory.Values[e.name]; isRemembered {
+		return former != e.value
+	}
+	return isUser(e.name) && !k.memory.Since.IsZero()
+}
+
+// holdsUpClients reports whether an entry may be about to change a user. The caller holds mu.
+func (k *Keeper) holdsUpClients(e entry) bool {
+	if !isUser(e.name) && e.value != passwordByUser {
+		return false
+	}
+	isNewUser := isUser(e.name) && e.stored.changedAt().IsZero()
+	return (isNewUser || k.isEdited(e)) && !e.stored.isInForce()
+}
+
+// reopen has the next round decide on all entries. The caller holds mu.
+func (k *Keeper) reopen() {
+	k.values = map[string]string{}
+	for _, e := range k.entries {
+		k.values[e.name], k.undecided[e.name] = e.value, true
+	}
+	for name := range k.memory.Values {
+		if isUser(name) {
+			k.undecided[name] = true
+		}
+	}
+	k.publish()
+}
+
+// editedPrefix precedes the name of an edited entry among the published values. Whichever node first sees the
+// majority has to know that an edit has made it.
+const editedPrefix = "edited "
+
+// publish lets other nodes count the entries. The caller holds mu.
+func (k *Keeper) publish() {
+	values := maps.Clone(k.values)
+	for name := range k.edits() {
+		values[editedPrefix+name] = ""
+	}
+	k.o.Node.Settings().Publish(values)
 }
 
 // Stop ends the work of the keeper. The next start takes up the edits that are left.
@@ -103,8 +156,9 @@ func (k *Keeper) Adopt(users []config.User) {
 		k.memory.Values[e.name], edits[e.name] = e.value, e.value
 	}
 	k.entries = append(slices.DeleteFunc(k.entries, func(e entry) bool { return isUser(e.name) }), adopted...)
-	k.noteEdits(edits)
-	k.remember()
+	k.o.Node.Settings().NoteEdits(edits)
+	k.reopen()
+	k.remember(nil)
 }
 
 // reconcileFirst repeats reconcile until it succeeds, and then admits clients.
@@ -130,8 +184,9 @@ func (k *Keeper) run(ctx context.Context) {
 	review := tick.New(reviewEvery)
 	defer review.Stop()
 	for ctx.Err() == nil {
-		if k.rereadPassword() {
-			k.reconcileFirst(ctx)
+		k.rereadPassword()
+		if err := k.reconcile(ctx); err != nil {
+			k.o.Logger.Debug().Err(err).Msg("the configuration is not compared with those of the others yet")
 		}
 		k.finishAgreed(ctx)
 		k.listDifferences()
@@ -142,94 +197,34 @@ func (k *Keeper) run(ctx context.Context) {
 	}
 }
 
-// rereadPassword reports whether SIGHUP has read other passwords from the configured file. That is an edit too.
-func (k *Keeper) rereadPassword() bool {
+// rereadPassword takes the passwords that SIGHUP has read from the configured file. That is an edit too.
+func (k *Keeper) rereadPassword() {
 	if file := k.o.Config.Server.RequirepassFile; file == "" || k.o.Live.Config().Server.RequirepassFile != file {
-		return false
+		return
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	i := slices.IndexFunc(k.entries, func(e entry) bool { return e.name == passwordName })
-	if k.entries[i].value == string(acl.HashesOf(k.o.Passwords())) {
-		return false
-	}
-	k.entries[i] = k.o.passwordEntry()
-	return true
-}
-
-// reconcile carries out the verdict on each entry. It needs a majority unless all verdicts are keep.
-func (k *Keeper) reconcile(ctx context.Context) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if slices.ContainsFunc(k.entries, func(e entry) bool { return k.verdictOn(e) != keep }) {
-		if err := k.o.Node.Users().Refresh(); err != nil {
-			return err
-		}
-		if err := k.o.Node.Settings().Refresh(); err != nil {
-			return err
-		}
-	}
-	edits := map[string]string{}
-	defer k.noteEdits(edits)
-	for _, e := range k.entries {
-		v := k.verdictOn(e)
-		if err := k.carryOut(ctx, e, v); err != nil {
-			return err
-		}
-		if v != keep {
-			edits[e.name] = e.value
-		}
-		k.memory.Values[e.name] = e.value
-	}
-	k.remember()
-	return nil
-}
-
-// verdictOn goes by this node's copies of the registries. The caller holds mu.
-func (k *Keeper) verdictOn(e entry) verdict {
-	former, isRemembered := k.memory.Values[e.name]
-	isNewUser := isUser(e.name) && !isRemembered && !k.memory.Since.IsZero()
-	return decide(facts{
-		isUser: isUser(e.name), isEdited: isRemembered && former != e.value || isNewUser,
-		isKnownEdit: k.o.Node.Settings().IsLastEdit(e.name, e.value), isForAll: e.stored.isForAll(),
-		startedAt: k.memory.Since, editedAt: e.edited, storedAt: e.stored.changedAt(),
-	})
-}
-
-func (k *Keeper) carryOut(ctx context.Context, e entry, v verdict) (err error) {
-	switch v {
-	case replace:
-		if err = e.stored.replace(ctx, k.memory.Values[e.name]); err == nil {
-			k.o.Logger.Info().Str("entry", e.title).Str("source", e.place).Msg("the configuration has a new value, which holds at all nodes")
-		}
-	case overrule:
-		if err = e.stored.overrule(ctx); err == nil && !e.stored.isInForce() && !e.stored.awaitsMembers() {
-			k.o.Logger.Warn().Str("entry", e.title).Str("source", e.place).Msg("the configuration has changed, but the cluster has a newer value")
-		}
-	}
-	return err
-}
-
-func (k *Keeper) noteEdits(edits map[string]string) {
-	if k.o.isFinal() {
-		k.o.Node.Settings().NoteEdits(edits)
+	if k.entries[i].value != string(acl.HashesOf(k.o.Passwords())) {
+		k.entries[i] = k.o.passwordEntry()
+		k.reopen()
 	}
 }
 
-// remember saves the memory. It forgets the users that have left the configuration, so their return is an edit.
-// The caller holds mu.
-func (k *Keeper) remember() {
-	gone := maps.Clone(k.memory.Values)
-	for _, e := range k.entries {
-		delete(gone, e.name)
-	}
-	for name := range gone {
-		delete(k.memory.Values, name)
-		k.o.Node.Settings().ForgetEdit(name)
+// remember saves the present values of some names. It forgets the users among them that have left the configuration,
+// so their return is an edit. The caller holds mu.
+func (k *Keeper) remember(names []string) {
+	for _, name := range names {
+		if value, isConfigured := k.values[name]; isConfigured {
+			k.memory.Values[name] = value
+		} else {
+			delete(k.memory.Values, name)
+		}
 	}
 	k.listed = [2]uint64{}
+	k.publish()
 	if saved := k.o.Node.Settings().Memory(); saved.Since.IsZero() || !maps.Equal(saved.Values, k.memory.Values) {
-		k.memory.Since = k.readAt
+		k.memory.Since = time.Now()
 		k.o.Node.Settings().Remember(k.memory)
 	}
 }
@@ -240,7 +235,7 @@ func (k *Keeper) finishAgreed(ctx context.Context) {
 	waiting := slices.DeleteFunc(slices.Clone(k.entries), func(e entry) bool { return !e.stored.awaitsMembers() })
 	k.mu.Unlock()
 	for _, e := range waiting {
-		if k.o.isFinal() && k.o.Node.AllConfigure(ctx, e.name, e.value) && e.stored.finish(ctx) == nil {
+		if k.o.Node.AllConfigure(ctx, e.name, e.value) && e.stored.finish(ctx) == nil {
 			k.o.Logger.Info().Str("entry", e.title).Msg("all nodes have configured the value that is in force")
 		}
 	}

@@ -1,103 +1,136 @@
 package configured
 
 import (
-	"context"
-	"os"
-	"regexp"
-	"time"
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
 )
-
-// entry is a user, the password or a setting, as the configuration has it.
-type entry struct {
-	name  string // in the node's memory, and among the cluster's edits
-	title string // for people
-	value string // a digest, unless it is a setting
-	source
-	stored stored
-}
-
-// stored is what the cluster keeps for an entry.
-type stored interface {
-	// changedAt returns the time of the last change. It is zero if each node goes by its own configuration.
-	changedAt() time.Time
-	// isForAll reports whether an edit concerns all nodes even then.
-	isForAll() bool
-	// isInForce reports whether the cluster has the configured value.
-	isInForce() bool
-	// replace stores the configured value. former is the one of the last start.
-	replace(ctx context.Context, former string) error
-	// overrule ends what an outdated configured value still does at this node.
-	overrule(ctx context.Context) error
-	// awaitsMembers reports whether finish is due once all members have configured this value.
-	awaitsMembers() bool
-	finish(ctx context.Context) error
-}
-
-// source says where a value comes from.
-type source struct {
-	place  string    // a file, a flag or a variable; "" for a default
-	edited time.Time // of the file; otherwise zero
-}
-
-var lineNumber = regexp.MustCompile(`:\d+$`)
-
-// sourceOf takes an origin of package config.
-func sourceOf(origin string) source {
-	if origin == "default" {
-		return source{}
-	} else if !lineNumber.MatchString(origin) {
-		return source{place: origin}
-	}
-	return sourceOfFile(lineNumber.ReplaceAllString(origin, ""))
-}
-
-func sourceOfFile(path string) source {
-	info, err := os.Stat(path)
-	if err != nil {
-		return source{place: path}
-	}
-	return source{path, info.ModTime()}
-}
 
 // verdict is what becomes of a configured value.
 type verdict int
 
 const (
 	keep     verdict = iota // nothing changes
-	keepOwn                 // it is an edit, and concerns only this node
+	propose                 // it is an edit that no majority has
 	replace                 // it replaces the stored value
-	overrule                // it is an edit, but the stored value is as new or newer
+	overrule                // it is new at this node, but the stored value is as new or newer
 )
 
-// facts is all that the rule needs to know of an entry. Times are zero if there is none.
-type facts struct {
-	isUser      bool
-	isEdited    bool // the node remembers another value, or that it had no such user
-	isKnownEdit bool // the last edit at any node has had this value
-	isForAll    bool // see stored
-
-	startedAt time.Time // the start that has read the remembered value
-	editedAt  time.Time // the time of the file
-	storedAt  time.Time // the last change of the stored value
+// majority is what the cluster remembers of an entry. It is stored as JSON.
+type majority struct {
+	Value string `json:"value"` // of the last majority
+	// Holders is how many voters configure the entry. It is 0 if there is no Value.
+	Holders int      `json:"holders"`
+	Former  []string `json:"former,omitempty"` // the fingerprints of the values before, the oldest first
+	Cluster uint64   `json:"cluster"`          // a restore gives the cluster another ID
+	// Dropped is the version that a user had when the last configuration dropped it, or 0.
+	Dropped int64 `json:"dropped,omitempty"`
 }
 
-// clockMargin allows for the clocks of two nodes, and for file systems that count whole seconds.
-const clockMargin = 2 * time.Second
+// mostFormer bounds majority.Former.
+const mostFormer = 16
+
+func fingerprint(value string) string {
+	sum := sha256.Sum256([]byte(value))
+	return hex.EncodeToString(sum[:4])
+}
+
+func (t majority) hasValue() bool { return t.Holders > 0 }
+
+func (t majority) is(value string) bool { return t.hasValue() && t.Value == value }
+
+func (t majority) hasHad(value string) bool { return slices.Contains(t.Former, fingerprint(value)) }
+
+// count is how the voters stand to a value.
+type count struct {
+	voters  int
+	silent  int // they have not answered
+	holders int // they configure the entry
+	agreed  int // they have the value
+	editors int // they have it by an edit on which they have not decided yet
+}
+
+// facts is all that the rule needs to know of an entry.
+type facts struct {
+	count
+	value   string
+	last    majority
+	cluster uint64
+
+	isUser    bool
+	isDefault bool // the configuration does not mention it
+	isEdited  bool // the node remembers another value, or that it had no such user
+	isSpent   bool // a file has put the value in force already, as by ACL LOAD
+	isStored  bool
+	isForAll  bool // see stored
+}
+
+// decision is the result of the rule.
+type decision struct {
+	verdict
+	next   majority
+	isOpen bool // the silent voters could make a majority
+}
 
 // decide is the rule.
-func decide(f facts) verdict {
-	isStored := !f.storedAt.IsZero()
-	// Some tools give all files a fixed time. A time before the last start says nothing about an edit since then.
-	hasTime := f.editedAt.After(f.startedAt)
-	switch {
-	case f.isUser && !isStored:
-		return replace
-	case !f.isEdited:
-		return keep
-	case !isStored && !f.isForAll:
-		return keepOwn
-	case isStored && (f.isKnownEdit || hasTime && f.storedAt.Sub(f.editedAt) > clockMargin):
-		return overrule
+func decide(f facts) decision {
+	d, electors := decision{next: f.last}, f.electors()
+	hasMajority := 2*f.agreed > electors
+	if hasMajority {
+		d.next = f.nextMajority(electors)
+	} else {
+		d.isOpen = f.silent > 0 && 2*(f.agreed+f.silent) > electors
 	}
-	return replace
+	switch {
+	case f.isNewUser():
+		d.verdict = replace
+	case !f.isStored && !f.isForAll: // each node goes by its own configuration
+	case hasMajority && f.isChange():
+		d.verdict = replace
+	case !f.isEdited:
+	case hasMajority || f.last.is(f.value) || f.last.hasHad(f.value):
+		d.verdict = overrule
+	default:
+		d.verdict = propose
+	}
+	return d
+}
+
+func (f facts) isNewUser() bool { return f.isUser && !f.isStored }
+
+// electors returns of how many voters the value needs a majority.
+func (f facts) electors() int {
+	switch {
+	case !f.isUser:
+		return f.voters
+	case f.last.is(f.value) && f.silent == 0: // the others have dropped the user
+		return f.holders
+	case f.last.hasValue(): // those who are silent, or have dropped the user since, still count
+		return max(f.holders, min(f.last.Holders, f.voters))
+	case f.isEdited || f.isNewUser():
+		return f.holders
+	}
+	return f.holders + f.silent
+}
+
+// isChange reports whether the value of a majority is newer than the stored one.
+func (f facts) isChange() bool {
+	switch isRestored := f.last.Cluster != f.cluster; {
+	case f.last.is(f.value), f.isSpent && f.isStored:
+		return false
+	case !f.last.hasValue():
+		return f.editors > 0
+	case f.last.hasHad(f.value):
+		return f.editors > 0 && !isRestored
+	}
+	return f.editors > 0 || !f.isDefault
+}
+
+// nextMajority returns what the cluster remembers once a majority has the value.
+func (f facts) nextMajority(electors int) majority {
+	former := f.last.Former
+	if f.last.hasValue() && f.last.Value != f.value {
+		former = append(slices.Clone(former), fingerprint(f.last.Value))
+	}
+	return majority{Value: f.value, Holders: electors, Former: former[max(len(former)-mostFormer, 0):], Cluster: f.cluster}
 }

@@ -1,46 +1,122 @@
 package configured
 
 import (
-	"os"
-	"path/filepath"
+	"cmp"
+	"strings"
 	"testing"
-	"time"
 )
 
-func TestNewestChangeWins(t *testing.T) {
-	at := func(second int) time.Time { return time.Unix(1e9+int64(second), 0) }
-	for name, c := range map[string]struct {
-		facts
-		want verdict
-	}{
-		"a user that the cluster has never had":   {facts{isUser: true, isKnownEdit: true}, replace},
-		"an unchanged user, changed or deleted":   {facts{isUser: true, isForAll: true, storedAt: at(10)}, keep},
-		"a file that was only touched":            {facts{startedAt: at(0), storedAt: at(10), editedAt: at(20)}, keep},
-		"a new node, and nothing stored":          {facts{isForAll: true}, keep},
-		"an edit for this node":                   {facts{isEdited: true}, keepOwn},
-		"an edit for all nodes":                   {facts{isEdited: true, isForAll: true}, replace},
-		"the same, after it was one node's own":   {facts{isEdited: true, isForAll: true, isKnownEdit: true}, replace},
-		"another flag":                            {facts{isEdited: true, startedAt: at(0), storedAt: at(10)}, replace},
-		"an edit that another node has brought":   {facts{isEdited: true, isKnownEdit: true, storedAt: at(10), editedAt: at(20)}, overrule},
-		"an edit after a command":                 {facts{isEdited: true, startedAt: at(0), storedAt: at(10), editedAt: at(20)}, replace},
-		"an edit before a command":                {facts{isEdited: true, startedAt: at(0), editedAt: at(10), storedAt: at(20)}, overrule},
-		"an edit at the time of a command":        {facts{isEdited: true, startedAt: at(0), editedAt: at(19), storedAt: at(20)}, replace},
-		"an edit of a file whose time is a dummy": {facts{isEdited: true, editedAt: time.Unix(1, 0), startedAt: at(0), storedAt: at(20)}, replace},
-	} {
-		if got := decide(c.facts); got != c.want {
-			t.Errorf("%s: verdict %d, want %d", name, got, c.want)
+// model is three nodes with one entry. A value is a letter. "-" is a file without the entry.
+type model struct {
+	isUser        bool
+	files, memory [3]string
+	isDown        [3]bool
+	cluster       uint64
+	last          majority
+	stored        string
+}
+
+func (m *model) start(node int, value string) {
+	m.files[node], m.isDown[node] = value, false
+	m.memory[node] = cmp.Or(m.memory[node], value)
+	f := facts{value: value, last: m.last, cluster: m.cluster, isUser: m.isUser, isDefault: value == "-",
+		isEdited: m.memory[node] != value, isStored: m.stored != "", isForAll: true}
+	r := new(round)
+	for i, file := range m.files {
+		switch {
+		case m.isDown[i]:
+			r.Silent++
+		case m.isUser && file == "-":
+			r.Answers = append(r.Answers, nil)
+		case m.memory[i] != file:
+			r.Answers = append(r.Answers, map[string]string{"": file, editedPrefix: ""})
+		default:
+			r.Answers = append(r.Answers, map[string]string{"": file})
+		}
+	}
+	f.count = r.count("", value)
+	d := decision{next: m.last}
+	if !m.isUser || value != "-" {
+		d = decide(f)
+	}
+	if m.last = d.next; d.verdict == replace {
+		m.stored = value
+	}
+	if !d.isOpen {
+		m.memory[node] = value
+	}
+}
+
+// play takes steps: "1b" starts node 1 with b, "1!" stops it, "1?" also empties its disk, "=x" is a command, and "R"
+// restores all nodes.
+func (m *model) play(steps string) {
+	for step := range strings.FieldsSeq(steps) {
+		switch node, rest := int(step[0]-'0'), step[1:]; {
+		case step == "R":
+			m.cluster, m.isDown = m.cluster+1, [3]bool{true, true, true}
+		case step[0] == '=':
+			m.stored = rest
+		case rest == "?":
+			m.isDown[node], m.memory[node] = true, ""
+		case rest == "!":
+			m.isDown[node] = true
+		default:
+			m.start(node, rest)
 		}
 	}
 }
 
-func TestSourceOfAnOrigin(t *testing.T) {
-	file, edited := filepath.Join(t.TempDir(), "a:1.toml"), time.Unix(1e9, 0)
-	if err := os.WriteFile(file, nil, 0o600); err != nil || os.Chtimes(file, edited, edited) != nil {
-		t.Fatal("cannot write the file", err)
+func TestPrecedenceInEveryOrderOfThreeStarts(t *testing.T) {
+	const founded, rolled = "0a 1a 2a =x ", "0a 1a 2a 0b 1b 2b "
+	// starts has the file of each node. user is what a user comes to, if that is not what a setting does.
+	for name, c := range map[string]struct{ before, starts, want, user string }{
+		"restarts after a command":      {founded, "aaa", "x", ""},
+		"one edit":                      {founded, "baa", "x", ""},
+		"one empty file":                {founded, "-aa", "x", ""},
+		"a bad file is corrected":       {founded + "0b", "aaa", "x", ""},
+		"bad files, one at a time":      {founded + "0b 0a 1b", "aaa", "x", ""},
+		"three different edits":         {founded, "bcd", "x", ""},
+		"two edits":                     {founded, "bba", "b", ""},
+		"a rolling edit":                {founded, "bbb", "b", ""},
+		"an edit while all are down":    {founded + "0! 1! 2!", "bbb", "b", ""},
+		"a command after the majority":  {founded + "0b 1b =y", "bbb", "y", ""},
+		"an edit is taken back":         {rolled, "aaa", "a", ""},
+		"likewise, while one is down":   {rolled + "0a 0! 1a", "aab", "a", ""},
+		"all files lose the entry":      {founded, "---", "-", "x"},
+		"a late node":                   {founded + "2! 0b 1b 0c 1c", "ccb", "c", ""},
+		"a late node after a removal":   {founded + "2! 0- 1-", "--b", "-", "x"},
+		"new disks with new files":      {founded + "0? 1?", "bba", "b", ""},
+		"new disks with old files":      {rolled + "0? 1?", "aab", "b", ""},
+		"new disks with empty files":    {founded + "0? 1?", "--a", "x", ""},
+		"a restore with old files":      {rolled + "R", "aaa", "b", ""},
+		"a restore with new files":      {rolled + "R", "ccc", "c", ""},
+		"an edit after a restore":       {rolled + "R 0b 1b 2b", "aaa", "a", ""},
+		"one node has the entry":        {"0a 1- 2- =x", "b--", "x", "b"},
+		"likewise, and another is down": {"0a 1- 2- =x 2!", "b--", "x", "b"},
+		"no memo yet":                   {"=x", "baa", "x", ""},
+	} {
+		for _, order := range [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
+			for _, isUser := range []bool{false, true} {
+				m, want := model{isUser: isUser, isDown: [3]bool{true, true, true}}, c.want
+				if isUser && c.user != "" {
+					want = c.user
+				}
+				m.play(c.before)
+				for _, node := range order {
+					m.start(node, c.starts[node:node+1])
+				}
+				if m.stored != want {
+					t.Errorf("%s, in the order %v, a user %v: %q is stored, want %q", name, order, isUser, m.stored, want)
+				}
+			}
+		}
 	}
-	for origin, want := range map[string]source{"default": {}, "--cache.policy": {place: "--cache.policy"}, "gone:3": {place: "gone"}, file + ":12": {file, edited}} {
-		if got := sourceOf(origin); got.place != want.place || !got.edited.Equal(want.edited) {
-			t.Errorf("%s: %v, want %v", origin, got, want)
+}
+
+func TestPlaceOfAnOrigin(t *testing.T) {
+	for origin, want := range map[string]string{"default": "", "--cache.policy": "--cache.policy", "a:1.toml:12": "a:1.toml"} {
+		if got := placeOf(origin); got != want {
+			t.Errorf("%s: %q, want %q", origin, got, want)
 		}
 	}
 }

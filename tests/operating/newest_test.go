@@ -57,12 +57,14 @@ type generations struct {
 
 func (g *generations) add() *process.Node {
 	n := process.New(g.t, fmt.Sprint("n", len(g.nodes)+1), slices.Concat(smallDynamo,
-		[]string{"server.scope=cluster", "server.appear=single", "cluster.secret=b2xkIHNlY3JldCBvZiAxNg=="})...)
+		[]string{"server.scope=cluster", "cluster.secret=b2xkIHNlY3JldCBvZiAxNg=="})...)
 	n.Settings = append(n.Settings, "config="+filepath.Join(n.Dir, "kvstore.toml"))
 	if g.nodes = append(g.nodes, n); len(g.nodes) > 1 {
 		n.Settings = append(n.Settings, "cluster.join="+g.nodes[0].Gossip)
 	}
-	n.Program = g.program
+	if n.Program = g.program; n.Program != "" {
+		n.Settings = append(n.Settings, "server.appear=single") // CONFIG SET of 0.7.0 follows the scope only then
+	}
 	writeGeneration(g.t, n, 1)
 	return n.Start()
 }
@@ -100,33 +102,36 @@ func TestNewestChangeWins(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*generations, *process.Conn)
 		want   int // the generation in force
-		files  int // the generation of the files afterwards
 	}{
-		"by command": {want: 2, files: 1, change: func(g *generations, c *process.Conn) {
+		"by command": {want: 2, change: func(g *generations, c *process.Conn) {
 			setGeneration(c, 2)
 			g.awaitStatus(2, "at n3, "+filepath.Join(g.nodes[2].Dir, "users.acl")+` differs from what is in force: the user "shop", the user "intern"`, true)
 			g.awaitStatus(2, "kvstore.toml differs from what is in force: cache.max_size, the password", true)
 		}},
-		"by file": {want: 2, files: 2, change: func(g *generations, _ *process.Conn) {
+		"by file": {want: 2, change: func(g *generations, _ *process.Conn) {
 			g.edit(g.nodes[0], 2)
-			g.await("the first edit", g.nodes[1:], "shop2 default1 default2", 2)
-			g.awaitStatus(2, "overrides the configuration", true)
+			g.await("the first edit", g.nodes[1:], "shop1 default1 default2", 1)
 			g.edit(g.nodes[1], 2)
+			g.await("the second edit", g.nodes[2:], "shop2 default1 default2", 2)
+			g.awaitStatus(2, "overrides the configuration", true)
 			g.edit(g.nodes[2], 2)
 			g.awaitStatus(2, "overrides the configuration", false)
 			g.awaitStatus(2, "kvstore.toml differs", false)
 		}},
-		"by command, while the files change": {want: 3, files: 2, change: func(g *generations, _ *process.Conn) {
+		"by command, while the files change": {want: 3, change: func(g *generations, _ *process.Conn) {
 			g.edit(g.nodes[0], 2)
-			g.await("the first edit", g.nodes[1:], "shop2 default1 default2", 2)
-			setGeneration(login(g.t, g.nodes[1], "default2"), 3)
 			g.edit(g.nodes[1], 2)
+			g.await("the second edit", g.nodes[2:], "shop2 default1 default2", 2)
+			setGeneration(login(g.t, g.nodes[1], "default2"), 3)
 			g.edit(g.nodes[2], 2)
 		}},
-		"by file, after a command": {want: 3, files: 3, change: func(g *generations, c *process.Conn) {
+		"by file, after a command": {want: 3, change: func(g *generations, c *process.Conn) {
 			setGeneration(c, 2)
 			g.edit(g.nodes[0], 3)
-			g.await("the first edit", g.nodes, "shop3 default2 default3", 3)
+			g.await("the first edit", g.nodes, "shop2 default2 default3", 2)
+			g.edit(g.nodes[0], 1)
+			g.await("its correction", g.nodes, "shop2 default2", 2)
+			g.edit(g.nodes[0], 3)
 			g.edit(g.nodes[1], 3)
 			g.edit(g.nodes[2], 3)
 		}},
@@ -167,14 +172,14 @@ func TestNewestChangeWins(t *testing.T) {
 				destroy(t, n)
 			}
 			for i, n := range g.nodes {
-				writeGeneration(t, n, c.files)
+				writeGeneration(t, n, 1)
 				mustRun(t, "restore", backups[i], "--all=again", "--storage.dir="+n.Data())
 				n.Launch()
 			}
 			for _, n := range g.nodes {
 				process.Await(t, func() bool { return isListening(t, n) }, n.Output)
 			}
-			check("a restore")
+			check("a restore with old files")
 		})
 	}
 }
@@ -187,33 +192,49 @@ func isListening(t *testing.T, n *process.Node) bool {
 	return err == nil
 }
 
-// A file has changed since the last start, and is older than a command all the same.
+// What ACL SAVE writes is no edit.
 func TestChangedFileIsNotAlwaysNewer(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
 	g := &generations{t: t}
 	n := g.add()
 	c := login(t, n, "default1")
-	c.Expect("ACL SETUSER intern +get", "OK")
-	writeGeneration(t, n, 2)
-	time.Sleep(2100 * time.Millisecond) // a node takes times that are closer for equal
-	setGeneration(c, 3)
-	g.restart(n)
-	g.await("an edit and a command", g.nodes, "intern1 shop3 default3", 3)
-
-	c = login(t, n, "default3")
 	for _, command := range []string{"ACL SETUSER saved on >p", "ACL SAVE"} {
 		c.Expect(command, "OK")
 	}
 	c.Expect("ACL DELUSER intern saved", "2")
 	g.restart(n)
-	login(t, n, "default3").Expect("ACL USERS", "[default shop]")
+	login(t, n, "default1").Expect("ACL USERS", "[default shop]")
 
 	n.Stop() // the way back in for an operator who is locked out
 	if err := os.Remove(filepath.Join(n.Data(), "users")); err != nil {
 		t.Fatal(err)
 	}
 	login(t, n.Start(), "saved p")
+}
+
+func TestStatusNamesAUserThatAllFilesHaveDropped(t *testing.T) {
+	need.Long(t)
+	t.Parallel()
+	const intern = "server.users=intern on >first +get"
+	first := process.New(t, "n1", intern).Start()
+	nodes := []*process.Node{first, process.New(t, "n2", intern, "cluster.join="+first.Gossip).Start()}
+	restart := func(n *process.Node, users string) {
+		n.Stop()
+		n.Settings = slices.Concat(n.Settings, []string{"server.users=" + users})
+		n.Start()
+	}
+	const warning = "ACL DELUSER intern"
+	restart(nodes[1], "")
+	awaitWarning(t, nodes[1], warning, false)
+	restart(nodes[0], "")
+	awaitStatus(t, nodes[1], warning)
+	process.Dial(t, nodes[0].Client).Expect("ACL SETUSER intern", "OK")
+	awaitWarning(t, nodes[1], warning, false)
+	for _, password := range []string{"second", "third"} { // one node suffices for a user that no other has
+		restart(nodes[0], "intern on >"+password)
+		awaitReply(t, process.Dial(t, nodes[1].Client), "AUTH intern "+password, "OK")
+	}
 }
 
 // The passwords of a file change without a restart, and the admin port needs no login because of them.
@@ -268,7 +289,7 @@ func TestFileOfUsersKeepsThePassword(t *testing.T) {
 	}
 }
 
-// The previous release remembers its configured settings, but no users. It also opens what this one has stored.
+// The previous release remembers no majority. It also opens what this one has stored.
 func TestUpgradeBringsNoUserBack(t *testing.T) {
 	need.Machine(t, "the git history")
 	t.Parallel()
@@ -281,12 +302,12 @@ func TestUpgradeBringsNoUserBack(t *testing.T) {
 	g.restart(n)
 	g.await("the upgrade", g.nodes, "shop2 default2", 2)
 	g.edit(n, 3)
-	g.await("an edit", g.nodes, "shop3 default2 default3", 3)
+	g.await("an edit", g.nodes, "shop3 default3", 3)
 	n.Program = g.program
 	g.restart(n)
-	g.await("the way back", g.nodes, "intern1 shop3 default2 default3", 3)
+	g.await("the way back", g.nodes, "shop3 default3", 3)
 	n.Program = ""
 	g.restart(n)
 	mustRun(t, "cluster", "finalize", "--admin.listen="+n.Admin, "--server.requirepass=default3")
-	g.await("the final upgrade", g.nodes, "intern1 shop3 default3", 3)
+	g.await("the final upgrade", g.nodes, "shop3 default3", 3)
 }

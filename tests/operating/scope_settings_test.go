@@ -55,7 +55,7 @@ func TestConfigSetCoversTheCluster(t *testing.T) {
 	restart(nodes[1], "cache.policy=noeviction")
 	expectSetting(t, nodes, policy, "noeviction")
 	restart(nodes[1], "cache.policy=allkeys-lru")
-	expectSetting(t, nodes, policy, "allkeys-lru")
+	expectSetting(t, nodes, policy, "noeviction")
 	expectSetting(t, nodes, events, "")
 }
 
@@ -71,7 +71,7 @@ func TestOverrideEndsOnceAllHaveConfiguredIt(t *testing.T) {
 	}
 	process.Dial(t, nodes[0].Client).Expect("CONFIG SET timeout 300", "OK")
 	restart(nodes[0], "400s")
-	awaitReply(t, process.Dial(t, nodes[1].Client), "CONFIG GET timeout", "400")
+	expectSetting(t, nodes, "timeout", "300")
 	restart(nodes[1], "400s")
 	awaitWarning(t, nodes[0], "overrides the configuration", false)
 	restart(nodes[0], "500s")

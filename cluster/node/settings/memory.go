@@ -35,7 +35,7 @@ func (s *Store) Configures(name, value string) bool {
 	return ok && own == value
 }
 
-// editMark precedes the name and the value of an entry that says what the last edit of any configuration has been.
+// editMark precedes the name and the value of an entry that says which value a configuration has last put in force.
 const editMark = "+"
 
 // NoteEdits tells all nodes of edits, by name. It needs EditsProtocol, but no majority.

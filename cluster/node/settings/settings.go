@@ -3,7 +3,8 @@
 // Such a value is an entry of a registry. So it needs a majority, survives restarts, and reaches nodes that return
 // or join. It takes the place of each node's configured value, and is an override until all have configured it.
 //
-// A Store also has what package server/configured needs to tell new configurations from old ones; see memory.go.
+// A Store also has what package server/configured needs to tell new configurations from old ones; see memory.go
+// and poll.go.
 //
 // Any number of goroutines may use a Store.
 package settings
@@ -33,6 +34,7 @@ type Store struct {
 	*registry.Registry
 	configured map[string]string
 	memory     atomic.Pointer[Memory]
+	published  atomic.Pointer[map[string]string]
 }
 
 // file is what a node saves, as JSON.

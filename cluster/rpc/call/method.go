@@ -134,6 +134,8 @@ const (
 	Settings Method = 191
 	// Configured asks whether the callee has configured a value; see Node.AllConfigure. Since protocol 14.
 	Configured Method = 192
+	// Configuration asks for all that the callee has configured; see Node.PollConfigurations. Since protocol 15.
+	Configuration Method = 193
 	// Greeting carries the first requests of a connection; see package greeting. Since protocol 14.
 	Greeting Method = 230
 	// Spans asks how far apart the keys of recent transactions lie; see package span. Since protocol 13.
