@@ -49,9 +49,11 @@ var (
 	ErrNoPart       = node.ErrNoPart
 	ErrOldPlace     = node.ErrOldPlace
 	ErrOtherCluster = node.ErrOtherCluster
-	ErrPlaceTaken   = node.ErrPlaceTaken
-	ErrRefused      = node.ErrRefused
-	ErrRejoin       = node.ErrRejoin
+	// ErrAlone: the directory is a cluster of one node, and a seed belongs to another cluster.
+	ErrAlone      = node.ErrAlone
+	ErrPlaceTaken = node.ErrPlaceTaken
+	ErrRefused    = node.ErrRefused
+	ErrRejoin     = node.ErrRejoin
 )
 
 // Open opens a directory and starts its node; see node.Open.
@@ -72,3 +74,6 @@ func RestoreSource(ctx context.Context, o RestoreOptions, s backup.Source, name 
 
 // Verify fails whenever the restore of a part would; see node.Verify.
 func Verify(ctx context.Context, s backup.Source) error { return node.Verify(ctx, s) }
+
+// Seed is an address of Options.Join, and its last answer.
+type Seed = node.Seed

@@ -163,7 +163,7 @@ func (d *delegate) reasonToRefuse(name string, b []byte) (Meta, error) {
 		}
 	}
 	if m.ClusterID != 0 && d.self.ClusterID != 0 && m.ClusterID != d.self.ClusterID {
-		return m, fmt.Errorf("node %q (%v) belongs to cluster %016x, this node to %016x", m.Name, m.NodeID, m.ClusterID, d.self.ClusterID)
+		return m, &ringError{fmt.Errorf("node %q (%v) belongs to cluster %016x, this node to %016x", m.Name, m.NodeID, m.ClusterID, d.self.ClusterID)}
 	}
 	if m.Name == d.self.Name && m.RPC == d.self.RPC && m.RPC != "" {
 		return m, fmt.Errorf("node %v is named %q and is at %s like this node, and is not known to be dead yet", m.NodeID, m.Name, m.RPC)

@@ -143,15 +143,11 @@ type Members struct {
 	closed    bool
 	left      bool
 	exchanged map[string]bool // see Answers
+	seeds     []SeedAnswer    // nil until they were asked
 }
 
 // Start starts gossip. If the address is in use, the error names it.
 func Start(o Options) (*Members, error) {
-	if o.Lookup == nil {
-		o.Lookup = func(ctx context.Context, host string) ([]netip.Addr, error) {
-			return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-		}
-	}
 	if o.Barred == nil {
 		o.Barred = func(net.Addr) bool { return false }
 	}
@@ -218,7 +214,9 @@ func gossipKey(secret []byte) ([]byte, error) {
 // Join asks the nodes at these gossip addresses to accept this node. It returns the number of nodes
 // that answered, and an error if none did.
 func (m *Members) Join(seeds []string) (int, error) {
-	joined, errs := m.askAll(seeds)
+	answers := m.askAll(seeds)
+	errs := errorsOf(answers)
+	joined := len(answers) - len(errs)
 	if joined == 0 {
 		return 0, fmt.Errorf("join %v: %w", seeds, joinLines(errs))
 	}

@@ -33,12 +33,17 @@ const (
 	otherPassword
 	// otherName: a member has this node's name.
 	otherName
+	// otherRing: both nodes are members, of different clusters with one name.
+	otherRing
 )
 
 // nameError is the objection to a node whose name is in use.
 type nameError struct{ text string }
 
 func (e *nameError) Error() string { return e.text }
+
+// ringError is the objection to a member of another cluster.
+type ringError struct{ error }
 
 // seedError is the reason for which a seed did not accept this node.
 type seedError struct {
@@ -81,12 +86,9 @@ func splitSeed(seed string) (host string, port uint16, err error) {
 	return host, uint16(n), nil
 }
 
-// resolve returns the addresses of a host name.
-func (m *Members) resolve(host string) ([]netip.Addr, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), streamTimeout)
-	defer cancel()
-	defer context.AfterFunc(m.transport.ctx, cancel)()
-	return m.o.Lookup(ctx, host)
+// resolveByDefault returns the addresses of a host name.
+func resolveByDefault(ctx context.Context, host string) ([]netip.Addr, error) {
+	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 }
 
 // join makes a full exchange with the node at a gossip address. Errors are of type seedError.
@@ -102,6 +104,8 @@ func (m *Members) join(addr string) error {
 	case nil:
 	case *nameError:
 		return &seedError{otherName, err}
+	case *ringError:
+		return &seedError{otherRing, why}
 	default:
 		return &seedError{absent, why}
 	}
@@ -124,6 +128,8 @@ func explain(why obstacle, name, label string, err error) string {
 		return "encrypts in another way: cluster.secret must be the same on all nodes of a cluster"
 	case otherPassword:
 		return "has no password in common with this node: set the same server.requirepass on all nodes (with users, the password of one who may run CONFIG SET), or the same cluster.secret"
+	case otherRing:
+		return "is in another cluster: " + oneLine(err)
 	case otherName:
 		return fmt.Sprintf("has a member of this node's name, node.name = %q, already: give this node another, or stop that one if this node replaces it (%s)", name, oneLine(err))
 	}

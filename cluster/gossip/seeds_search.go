@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -19,7 +20,7 @@ import (
 const maxConcurrentJoins = 16
 
 // search looks for members until Close. It asks the seeds every probeInterval while this node is
-// alone, and every rejoinEvery until Options.Complete is true. It also asks the last addresses of
+// alone, and every rejoinEvery until Options.Complete is true and none refuses. It also asks the last addresses of
 // dead members. Names are resolved each time, because their addresses change while nodes start.
 func (m *Members) search() {
 	wait := time.NewTimer(0)
@@ -32,7 +33,7 @@ func (m *Members) search() {
 		case <-wait.C:
 		}
 		every := rejoinEvery
-		if len(m.o.Seeds) > 0 && !m.isComplete() {
+		if len(m.o.Seeds) > 0 && m.needsSeeds() {
 			if errs := m.askSeeds(); m.isAlone() {
 				every = probeInterval
 				m.recordRefusal(errs, warnings, began)
@@ -41,9 +42,15 @@ func (m *Members) search() {
 		if !m.isAlone() {
 			m.refusal.Store(nil)
 		}
-		_, _ = m.askAll(m.absentAddrs()) // fails until they are back
+		m.askAll(m.absentAddrs()) // fails until they are back
 		wait.Reset(every)
 	}
+}
+
+// needsSeeds reports whether search asks the seeds.
+func (m *Members) needsSeeds() bool {
+	answers := m.SeedAnswers()
+	return answers == nil || !m.isComplete() || slices.ContainsFunc(answers, SeedAnswer.Refuses)
 }
 
 // absentAddrs returns the addresses of the dead members, and that of one missing node, which tells of the others.
@@ -61,12 +68,13 @@ func (m *Members) absentAddrs() []string {
 
 // askSeeds asks all seeds. If all of them wait for each other, it agrees on their key and asks again.
 func (m *Members) askSeeds() []error {
-	_, errs := m.askAll(m.o.Seeds)
-	if obstacleOf(errs) <= waiting && m.followKey() {
+	answers := m.askAll(m.o.Seeds)
+	if obstacleOf(errorsOf(answers)) <= waiting && m.followKey() {
 		m.o.Key.Agree()
-		_, errs = m.askAll(m.o.Seeds)
+		answers = m.askAll(m.o.Seeds)
 	}
-	return errs
+	m.keepAnswers(answers)
+	return errorsOf(answers)
 }
 
 // recordRefusal records why no seed accepts this node, and logs it from time to time.
@@ -112,43 +120,42 @@ func (m *Members) isComplete() bool {
 }
 
 // askAll asks all addresses of the seeds, except that of this node, whose own answer proves
-// nothing. It returns the number of nodes that answered, and the errors of the others.
-func (m *Members) askAll(seeds []string) (joined int, errs []error) {
-	var addrs []string
+// nothing.
+func (m *Members) askAll(seeds []string) []SeedAnswer {
+	answers, isAsked := []SeedAnswer{}, map[string]bool{m.delegate.local().Gossip: true}
 	for _, seed := range seeds {
 		found, err := m.Lookup(seed)
 		if err != nil {
-			errs = append(errs, &seedError{absent, err})
+			answers = append(answers, SeedAnswer{Seed: seed, Addr: seed, err: &seedError{absent, err}})
 		}
 		for _, addr := range found {
-			if at := addr.String(); at != m.delegate.local().Gossip && !slices.Contains(addrs, at) {
-				addrs = append(addrs, at)
+			if at := addr.String(); !isAsked[at] {
+				answers, isAsked[at] = append(answers, SeedAnswer{Seed: seed, Addr: at}), true
 			}
 		}
 	}
-	results := make([]error, len(addrs))
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, maxConcurrentJoins)
-	for i, addr := range addrs {
-		slots <- struct{}{}
-		wg.Go(func() {
-			results[i] = m.ask(addr)
-			<-slots
-		})
-	}
-	wg.Wait()
-	for _, err := range results {
-		if err != nil {
-			errs = append(errs, err)
-		} else {
-			joined++
+	for i := range answers {
+		if a := &answers[i]; a.err == nil {
+			slots <- struct{}{}
+			wg.Go(func() {
+				a.err = m.ask(a.Addr)
+				<-slots
+			})
 		}
 	}
-	return joined, errs
+	wg.Wait()
+	return answers
 }
 
 // Lookup returns all addresses of a seed.
 func (m *Members) Lookup(seed string) ([]netip.AddrPort, error) {
+	return LookupSeed(m.transport.ctx, seed, m.o.Lookup)
+}
+
+// LookupSeed returns all addresses of a seed. For resolve see Options.Lookup.
+func LookupSeed(ctx context.Context, seed string, resolve func(context.Context, string) ([]netip.Addr, error)) ([]netip.AddrPort, error) {
 	if at, err := netip.ParseAddrPort(seed); err == nil {
 		return []netip.AddrPort{netip.AddrPortFrom(at.Addr().Unmap(), at.Port())}, nil
 	}
@@ -156,7 +163,12 @@ func (m *Members) Lookup(seed string) ([]netip.AddrPort, error) {
 	if err != nil {
 		return nil, err
 	}
-	ips, err := m.resolve(host)
+	if resolve == nil {
+		resolve = resolveByDefault
+	}
+	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
+	defer cancel()
+	ips, err := resolve(ctx, host)
 	if err != nil {
 		return nil, fmt.Errorf("look up %s: %w", seed, err)
 	}
@@ -165,4 +177,11 @@ func (m *Members) Lookup(seed string) ([]netip.AddrPort, error) {
 		addrs[i] = netip.AddrPortFrom(ip.Unmap(), port)
 	}
 	return addrs, nil
+}
+
+// MeansSelf reports whether an address of a seed means this node, which announces own. The name of a machine may mean
+// the loopback there (127.0.1.1), at which no other node can be.
+func MeansSelf(addr, own netip.AddrPort) bool {
+	byLoopback := addr.Port() == own.Port() && addr.Addr().IsLoopback() && !own.Addr().IsLoopback()
+	return addr == own || byLoopback
 }

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/replica/datadir"
@@ -31,6 +31,8 @@ type founder struct {
 	// founders are the ids, in their order, of the nodes with which the node would found a cluster;
 	// nil while one is missing. Guarded like promise.
 	founders []ring.NodeID
+	// objections has the errors of the founders that were asked last, by gossip address.
+	objections atomic.Pointer[map[string]error]
 }
 
 // open reads what the node has promised before it had a ring.
@@ -215,12 +217,12 @@ func (f *founder) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte, 
 	if err := r.Decode(body[head+8*len(founders):]); err != nil {
 		return nil, err
 	}
+	if q := int(binary.BigEndian.Uint32(body[8:])); q != f.o.Ring.Partitions && f.ring.Load() == nil {
+		return nil, otherPartitions(f.o.Ring.Partitions, q)
+	}
 	if r.Cluster != 0 && f.ring.Load() == nil {
 		var same bool
 		_ = f.ring.Hold(func() error { same = slices.Equal(founders, f.founders); return nil }) // no error
-		if q := int(binary.BigEndian.Uint32(body[8:])); q != f.o.Ring.Partitions {
-			return nil, fmt.Errorf("cluster.partitions is %s there and %s here", partitionsText(f.o.Ring.Partitions), partitionsText(q))
-		}
 		if !same {
 			return nil, errors.New("it does not see the same nodes yet, or its cluster.join names others")
 		}
@@ -233,18 +235,24 @@ func (f *founder) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte, 
 	return self.Append(a.Append(nil))
 }
 
-// partitionsText returns a number of partitions as the setting has it.
-func partitionsText(q int) string {
-	if q == 0 {
-		return "auto"
+// otherPartitions returns the objection to a founder with another number of partitions, in that node's words. The usual
+// cause is the profile.
+func otherPartitions(there, here int) error {
+	const remedy = "set the same cluster.profile and cluster.partitions on all nodes"
+	switch {
+	case there == 0:
+		return fmt.Errorf("cluster.partitions is auto there, as with the profile redis, and %d here: %s", here, remedy)
+	case here == 0:
+		return fmt.Errorf("cluster.partitions is %d there, as with the profile dynamo, and auto here: %s", there, remedy)
 	}
-	return strconv.Itoa(q)
+	return fmt.Errorf("cluster.partitions is %d there and %d here", there, here)
 }
 
 // askAll asks all other founders at once. It adds their answers, and brings what is known of them
 // up to date. It returns why a node did not answer.
 func (f *founder) askAll(ctx context.Context, all []gossip.Meta, ids []ring.NodeID, r forming.Request, answers map[ring.NodeID]forming.Answer) (silent error) {
-	var mu sync.Mutex // guards silent, answers and all
+	var mu sync.Mutex // guards silent, answers, objections and all
+	objections := map[string]error{}
 	var wg sync.WaitGroup
 	for i := range all {
 		if all[i].NodeID == f.self {
@@ -255,6 +263,7 @@ func (f *founder) askAll(ctx context.Context, all []gossip.Meta, ids []ring.Node
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
+				objections[all[i].Gossip] = err
 				silent = fmt.Errorf("node %s at %s: %w", all[i].Name, all[i].RPC, err)
 				return
 			}
@@ -262,7 +271,16 @@ func (f *founder) askAll(ctx context.Context, all []gossip.Meta, ids []ring.Node
 		})
 	}
 	wg.Wait()
+	f.objections.Store(&objections)
 	return silent
+}
+
+// objectionAt returns why the node at a gossip address has not agreed to found a cluster, while this one has none.
+func (f *founder) objectionAt(addr string) error {
+	if objections := f.objections.Load(); objections != nil && f.ring.Load() == nil {
+		return (*objections)[addr]
+	}
+	return nil
 }
 
 // ask sends a request to another founder; see serve.
@@ -336,12 +354,10 @@ func (f *founder) find(peers *gossip.Members) (all []gossip.Meta, missing error)
 	return all, nil
 }
 
-// isNamed reports whether a node's gossip address is one of those that a name stands for. The name
-// of a machine may mean the loopback there (127.0.1.1), at which no other node can be.
+// isNamed reports whether a node's gossip address is one of those that a name stands for.
 func (f *founder) isNamed(m gossip.Meta, addrs []netip.AddrPort) bool {
 	at, err := netip.ParseAddrPort(m.Gossip)
 	return err == nil && slices.ContainsFunc(addrs, func(a netip.AddrPort) bool {
-		byLoopback := a.Port() == at.Port() && a.Addr().IsLoopback() && !at.Addr().IsLoopback()
-		return a == at || m.NodeID == f.self && byLoopback
+		return a == at || m.NodeID == f.self && gossip.MeansSelf(a, at)
 	})
 }

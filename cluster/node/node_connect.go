@@ -59,7 +59,7 @@ func (n *Node) connect() error {
 		n.work.Go(n.weight.run)
 	}
 	n.member.Join()
-	return nil
+	return n.member.AwaitSeeds()
 }
 
 // listen makes the transport. Messages wait until it is there.

@@ -78,9 +78,14 @@ func (n *Node) discardRemoved() error {
 	if id, _, err := n.dir.Identity(); err != nil || !id.AutoRemoved {
 		return nil // Dir.Start reports the error
 	}
+	n.log.Warn().Msg("deleting the data that the node had before its removal; it joins as a new node")
+	return n.discard()
+}
+
+// discard deletes the engine, and then the identity.
+func (n *Node) discard() error {
 	if err := storage.Destroy(n.dir.FS, n.dir.Path); err != nil {
 		return err
 	}
-	n.log.Warn().Msg("deleted the data that the node had before its removal; it joins as a new node")
 	return n.dir.ForgetNode()
 }

@@ -20,6 +20,7 @@ type NodeList struct {
 	FewPartitions string               `json:"few_partitions,omitempty"`  // the advice to double the partitions, if a node has few
 	Waiting       []string             `json:"waiting,omitempty"`         // for each member without data, how to give it some
 	Profile       *Profile             `json:"profile,omitempty"`         // absent with the defaults of the profile dynamo
+	Seeds         []Seed               `json:"seeds,omitempty"`           // the other addresses of cluster.join
 	Overrides     map[string]string    `json:"overrides,omitempty"`       // the settings that CONFIG SET has changed for all nodes
 	Open          []string             `json:"open,omitempty"`            // what other machines may do unauthenticated
 	Filling       int                  `json:"filling,omitempty"`         // number of partitions that other nodes are filling
@@ -36,6 +37,13 @@ type NodeList struct {
 	Nodes         []Node               `json:"nodes"`
 	DataCentres   []console.DataCentre `json:"datacenters,omitempty"` // absent if there is only one
 	NeedsBoth     string               `json:"needs_both,omitempty"`  // the warning that two data centres run at quorum
+}
+
+// Seed is an address of cluster.join, and its last answer.
+type Seed struct {
+	Addr     string `json:"address"`
+	Answer   string `json:"answer"`
+	IsMember bool   `json:"member"`
 }
 
 // Profile is cluster.profile of a node.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 
+	"kvstore/cluster"
 	"kvstore/cluster/ring"
 	"kvstore/config"
 	"kvstore/server/admin"
@@ -43,6 +44,8 @@ type source struct {
 	config func() *config.Config
 	// overrides returns the settings that CONFIG SET has changed for all nodes.
 	overrides func() map[string]string
+	// seeds returns the answers of cluster.join.
+	seeds func() []cluster.Seed
 	// centres adds the data centres.
 	centres func(*admin.NodeList)
 }
@@ -73,6 +76,11 @@ func (s *source) Nodes() admin.NodeList {
 	}
 	if s.config != nil {
 		list.Profile = profileOf(s.config(), s.node.Ring())
+	}
+	if s.seeds != nil {
+		for _, seed := range s.seeds() {
+			list.Seeds = append(list.Seeds, admin.Seed(seed))
+		}
 	}
 	if s.overrides != nil {
 		list.Overrides = s.overrides()

@@ -192,7 +192,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 		Source: &source{node: n.cluster, clusterName: c.Cluster.Name, join: n.cluster.MergeNodes, clock: n.cluster.ClockSkew, openings: n.openings, healthy: n.cluster.Healthy,
 			filling: func() *admin.FillProgress { return fillProgressOf(n.cluster) }, unsettled: n.cluster.Unsettled, upgrade: n.cluster.Upgrade,
 			moves: func() *admin.Moves { return movesOf(n.cluster) }, routable: n.routable, abstaining: n.cluster.Abstaining, missingVotes: n.cluster.MissingVotes, backups: backer{n.cluster}.describe,
-			config: live.Config, overrides: n.cluster.Settings().Overrides, centres: func(list *admin.NodeList) { describeCentres(n.cluster, list) }},
+			seeds: n.cluster.Seeds, config: live.Config, overrides: n.cluster.Settings().Overrides, centres: func(list *admin.NodeList) { describeCentres(n.cluster, list) }},
 		Guard:       protect.guard(c, n.cluster.Protected),
 		MayStop:     n.cluster.MayStop,
 		AnyMayStop:  n.cluster.AnyMayStop,

@@ -151,6 +151,7 @@ func writeStatus(out io.Writer, list admin.NodeList, now time.Time) error {
 			why = "see its log for the reason"
 		}
 		_, err := fmt.Fprintf(out, "cluster %s: the node is not in a ring yet: %s\n", list.Cluster, strings.TrimPrefix(why, op.ErrNotReady.Error()+": "))
+		writeSeeds(out, list.Seeds)
 		return err
 	}
 	self := "the answering node"
@@ -166,6 +167,7 @@ func writeStatus(out io.Writer, list admin.NodeList, now time.Time) error {
 	if list.Profile != nil {
 		fmt.Fprintln(out, profileText(list.Profile))
 	}
+	writeSeeds(out, list.Seeds)
 	writeOverrides(out, list.Overrides)
 	if !list.Ready {
 		fmt.Fprintf(out, "%s is not ready: %s\n", self, list.Reason)
@@ -231,6 +233,15 @@ func writeStatus(out io.Writer, list admin.NodeList, now time.Time) error {
 	}
 	_, err := fmt.Fprintln(out, "\n* the answering node; it reports the states. PRIMARY: partitions whose writes go to the node first.")
 	return err
+}
+
+// writeSeeds prints the answer of each seed, unless the table of the members has them all.
+func writeSeeds(out io.Writer, seeds []admin.Seed) {
+	if slices.ContainsFunc(seeds, func(s admin.Seed) bool { return !s.IsMember }) {
+		for _, s := range seeds {
+			fmt.Fprintf(out, "the seed %s %s\n", s.Addr, s.Answer)
+		}
+	}
 }
 
 // byName orders nodes by name. The ring orders them by ID.

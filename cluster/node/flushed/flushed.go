@@ -78,6 +78,12 @@ type Keeper struct {
 	list    []*kept // oldest first
 }
 
+// MayExist reports whether a data directory has a checkpoint, or cannot be read.
+func MayExist(fsys vfs.FS, dir string) bool {
+	names, err := fsys.List(dir)
+	return err != nil || slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, prefix) })
+}
+
 // Open finds the checkpoints of earlier runs, and removes those that a kill has left incomplete.
 func Open(o Options) (*Keeper, error) {
 	k := &Keeper{o: o, keepFor: o.For}

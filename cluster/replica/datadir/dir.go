@@ -233,7 +233,29 @@ func (d Dir) SaveReceipts(b []byte) error { return d.writeSummed(receiptsName, b
 // ForgetNode makes the directory that of a new node. The clock stays, and so does the ring, which
 // tells the new node where its cluster is.
 func (d Dir) ForgetNode() error {
-	for _, name := range []string{RegisterName, PromiseName, frozenName, PlannedName, receiptsName, IdentityName} {
+	return d.removeInOrder(RegisterName, PromiseName, frozenName, PlannedName, receiptsName, IdentityName)
+}
+
+// ForgetCluster removes what a node knows of its cluster. Before the ring goes, it marks the node as removed, so a
+// start after a crash either still finds the ring, or goes on to ForgetNode.
+func (d Dir) ForgetCluster() error {
+	id, _, err := d.Identity()
+	if err != nil {
+		return err
+	}
+	if err := d.removeInOrder(usersName, revokedName, functionsName, settingsName, prefixesName, keyName, plainName,
+		metName, unrestoredName, sumsName, backedUpName, expectedName, memberName); err != nil {
+		return err
+	}
+	id.AutoRemoved = true
+	if err := d.SaveIdentity(id); err != nil {
+		return err
+	}
+	return d.removeInOrder(RingName)
+}
+
+func (d Dir) removeInOrder(names ...string) error {
+	for _, name := range names {
 		if err := d.remove(name); err != nil {
 			return err
 		}
