@@ -42,6 +42,7 @@ type loopConn struct {
 	broken        bool // replies no longer reach the client; see Paced
 	closing       bool // Close was called
 	lastFlushed   bool // Close was called, and no reply is left outside unsent
+	dropsInput    bool // the server has closed its half; see Interrupting
 	closed        bool
 	writeErr      error     // the error of the last write
 	lastProgress  time.Time // the last progress, from which the timeout counts
@@ -144,6 +145,9 @@ func (c *loopConn) read() {
 	}
 	n, err := readNow(c.fd, c.loop.buffer[:limit])
 	switch {
+	case n > 0 && c.dropsInput:
+		c.loop.bytesMoved += n
+		c.lastProgress = time.Now()
 	case n > 0:
 		c.loop.bytesMoved += n
 		c.receive(c.loop.buffer[:n])
@@ -183,7 +187,7 @@ func (c *loopConn) endInput() {
 // updateEpollMask updates the events that epoll reports.
 func (c *loopConn) updateEpollMask() {
 	var wanted uint32
-	if !c.paused && !c.inputClosed {
+	if (!c.paused || c.dropsInput) && !c.inputClosed {
 		wanted = epollInput
 	}
 	if c.Pending() > 0 {
@@ -302,7 +306,7 @@ func (c *loopConn) sendUnsent() {
 	}
 	c.updateEpollMask()
 	if c.lastFlushed {
-		c.end(c.closeReason())
+		c.finish()
 	} else {
 		c.session.Drained()
 	}
@@ -321,7 +325,7 @@ func (c *loopConn) startTimeout() {
 // timeout has expired.
 func (c *loopConn) checkTimeout(now time.Time) bool {
 	switch {
-	case c.closed, c.Pending() == 0 && !c.inputClosed:
+	case c.closed, c.Pending() == 0 && !c.inputClosed && !c.dropsInput:
 		c.inWithTimeout = false
 	case now.Sub(c.lastProgress) <= c.loop.linger:
 		return true
@@ -367,7 +371,27 @@ func (c *loopConn) flush(err error) {
 		c.breakOff(c.writeErr)
 	}
 	if c.lastFlushed && c.Pending() == 0 {
-		c.end(c.closeReason())
+		c.finish()
+	}
+}
+
+// finish closes the connection after its last reply.
+func (c *loopConn) finish() {
+	if reason := c.closeReason(); reason != nil || !hasInterrupted(c.session) {
+		c.end(reason)
+	} else if !c.dropsInput {
+		c.sayGoodbye()
+		c.dropsInput = true
+		_ = unix.Shutdown(c.fd, unix.SHUT_WR) // the next read reports a broken socket
+		c.updateEpollMask()
+		c.startTimeout()
+	}
+}
+
+// sayGoodbye ends the output of TLS, if that is complete and still open.
+func (c *loopConn) sayGoodbye() {
+	if c.tls != nil && c.Pending() == 0 && !c.dropsInput {
+		c.writeSocket(c.tls.Goodbye())
 	}
 }
 
@@ -388,9 +412,7 @@ func (c *loopConn) end(err error) {
 	c.probing.Lock()
 	c.closed = true
 	c.probing.Unlock()
-	if c.tls != nil && c.Pending() == 0 {
-		c.writeSocket(c.tls.Goodbye())
-	}
+	c.sayGoodbye()
 	c.loop.closeFD(c.fd)
 	c.unsent, c.records = nil, nil
 	c.sent = 0

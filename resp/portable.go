@@ -87,6 +87,7 @@ type portableConn struct {
 	broken      bool // see Paced
 	closing     bool // Close was called
 	lastFlushed bool // Close was called and all replies are in out: close once out is empty
+	dropsInput  bool // the server has closed its half; see Interrupting
 	closed      bool
 	reason      error
 }
@@ -166,10 +167,14 @@ func (c *portableConn) read() error {
 func (c *portableConn) receive(in []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.paused && !c.closed {
+	for c.paused && !c.closed && !c.dropsInput {
 		c.resumed.Wait()
 	}
 	if c.closed {
+		return
+	}
+	if c.dropsInput {
+		c.nc.SetReadDeadline(time.Now().Add(c.linger))
 		return
 	}
 	c.session.Receive(in)
@@ -205,7 +210,7 @@ func (c *portableConn) write() {
 		}
 		done := c.closed
 		if c.lastFlushed && len(c.out) == 0 {
-			c.end(nil)
+			c.finish()
 			done = true
 		}
 		c.mu.Unlock()
@@ -242,6 +247,18 @@ func (c *portableConn) breakOff(err error) bool {
 		c.paced.Broken()
 	}
 	return hasLeft && c.broken
+}
+
+// finish closes the connection after its last reply. The caller holds mu.
+func (c *portableConn) finish() {
+	half, hasHalves := c.socket.(interface{ CloseWrite() error })
+	if !hasHalves || !hasInterrupted(c.session) || half.CloseWrite() != nil {
+		c.end(nil)
+		return
+	}
+	c.dropsInput = true
+	c.nc.SetReadDeadline(time.Now().Add(c.linger))
+	c.resumed.Broadcast()
 }
 
 // end makes both goroutines finish. The caller holds mu.

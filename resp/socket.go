@@ -44,6 +44,19 @@ type Paced interface {
 	IsWorking() bool
 }
 
+// Interrupting is a Session that may close its connection in the middle of a command. Most clients read nothing before
+// they have sent all, and a close would reset their connection. So the socket only closes its half after the replies,
+// and drops the input until that ends or pauses for Options.Linger.
+type Interrupting interface {
+	// HasInterrupted reports whether the client may still be sending.
+	HasInterrupted() bool
+}
+
+func hasInterrupted(s Session) bool {
+	i, is := s.(Interrupting)
+	return is && i.HasInterrupted()
+}
+
 // Events is the interface between the sockets and the server.
 type Events interface {
 	// Refuse decides about a new connection. If text is not empty, the connection is closed after

@@ -37,6 +37,8 @@ type echo struct {
 	watches  bool // the sockets notice that a connection has closed even while it is paused
 	sessions chan *echoSession
 	ended    chan error
+
+	interrupts atomic.Bool
 }
 
 func newEcho() *echo {

@@ -136,8 +136,7 @@ func (s *session) makeRoomForInput() bool {
 		}
 		text = command.AppendError(nil, s.server.refusal(err))
 	}
-	s.reject(text)
-	s.closeAfterReplies()
+	s.interrupt(text)
 	return true
 }
 

@@ -11,12 +11,13 @@ import (
 type input struct {
 	pools *pools
 
-	buf      *buffer // nil if empty; buf[:pos] has run already
-	pos      int     // at most half of buf; then the rest moves to the start
-	received uint64  // all bytes of the connection
-	loan     loanState
-	paused   bool // the connection does not read
-	ended    bool // the client has closed its half of the connection
+	buf           *buffer // nil if empty; buf[:pos] has run already
+	pos           int     // at most half of buf; then the rest moves to the start
+	received      uint64  // all bytes of the connection
+	loan          loanState
+	paused        bool // the connection does not read
+	ended         bool // the client has closed its half of the connection
+	isInterrupted bool // a command was refused before its end, as for a value that is too large
 }
 
 // loanState says who uses the buffer of an input.
@@ -33,6 +34,13 @@ func (in *input) count(bytes int) { in.received += uint64(bytes) }
 
 // end notes that no more will arrive.
 func (in *input) end() { in.ended = true }
+
+// interrupt drops the partial command. Lent bytes stay until consume.
+func (in *input) interrupt() {
+	if in.isInterrupted = true; in.loan == notLent {
+		in.close()
+	}
+}
 
 func (in *input) isEmpty() bool { return in.buf == nil }
 

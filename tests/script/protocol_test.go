@@ -143,3 +143,15 @@ func TestValueOverLimit(t *testing.T) {
 		t.Errorf("a key of 70,000 bytes: %s", got)
 	}
 }
+
+// The value is larger than the buffers of the sockets, and the client reads only when it has sent all.
+func TestTooLargeValueGetsItsError(t *testing.T) {
+	need.Long(t)
+	t.Parallel()
+	for limit, want := range map[string]string{"server.max_value=1MiB": "invalid bulk length", "server.memory_budget=256MiB": "server.memory_budget"} {
+		c := process.Dial(t, process.Single(t, limit).Client)
+		if got, err := c.Try("SET", "k", strings.Repeat("x", 100<<20)); !strings.Contains(got, want) || !c.Closed() {
+			t.Errorf("with %s: got %q and %v", limit, got, err)
+		}
+	}
+}
