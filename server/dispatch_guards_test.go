@@ -147,7 +147,7 @@ func TestEachGuardMeetsEachSpelling(t *testing.T) {
 			g.do(g.client, cmd("ACL", "SETUSER", "u", "on", "nopass", "%R~*", "+@all")+cmd("AUTH", "u", "any"))
 		}, "no permissions"},
 		{"disabled", func(g *guarded) { _ = g.server.table.Disable([]string{"append"}) }, "unknown"},
-		{"upgrade", func(g *guarded) { g.server.table.Lookup([]byte("append")).Protocol = futureProtocol }, "is upgraded"},
+		{"upgrade", func(g *guarded) { g.server.table.Lookup([]byte("append")).Protocol = futureProtocol }, "is upgraded, and kvstore cluster finalize"},
 		{"cache", (*guarded).fillCache, "oom command not allowed"},
 		{"subscriber", func(g *guarded) { g.do(g.client, cmd("SUBSCRIBE", "c")) }, "allowed in this context"},
 		{"memory", func(g *guarded) {

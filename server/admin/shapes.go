@@ -19,7 +19,7 @@ type NodeList struct {
 	Upgrade       string               `json:"upgrade,omitempty"`         // what an upgrade waits for; absent once it is final
 	FewPartitions string               `json:"few_partitions,omitempty"`  // the advice to double the partitions, if a node has few
 	Waiting       []string             `json:"waiting,omitempty"`         // for each member without data, how to give it some
-	Profile       *Profile             `json:"profile,omitempty"`         // absent with the defaults of the profile dynamo
+	Profile       *Profile             `json:"profile,omitempty"`         // absent without a ring
 	Seeds         []Seed               `json:"seeds,omitempty"`           // the other addresses of cluster.join
 	Overrides     map[string]string    `json:"overrides,omitempty"`       // the settings that CONFIG SET has changed for all nodes
 	Open          []string             `json:"open,omitempty"`            // what other machines may do unauthenticated

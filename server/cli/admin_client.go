@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"syscall"
+	"time"
 
 	"kvstore/config"
 	"kvstore/config/textfile"
@@ -22,6 +24,46 @@ func (s *shell) adminClient(file string, flags []config.Setting) (client *admin.
 	if err != nil {
 		return nil, "", err
 	}
+	return s.clientOf(c)
+}
+
+// statusClient is adminClient that turns to a demo on its default ports, if no setting names an address and no node has the
+// default one. Only a status for people does so: a script, or a change of a cluster, must not get another one.
+func (s *shell) statusClient(file string, flags []config.Setting, isForPeople bool) (client *admin.Client, addr string, err error) {
+	c, _, err := s.load(file, flags)
+	if err != nil {
+		return nil, "", err
+	}
+	if isForPeople && c.Origin("admin.listen") == "default" {
+		if addr = findDemo(c.Admin.Listen, demoPort); addr != "" {
+			fmt.Fprintf(s.stderr, "kvstore: no node is running at %s; this is the demo, at --admin.listen=%s\n", c.Admin.Listen, addr)
+			return admin.NewClient(addr), addr, nil // the password of a node is not for the demo
+		}
+	}
+	return s.clientOf(c)
+}
+
+// findDemo returns the admin address of a running node of the demo on a port, or "" if there is none or a node runs at own.
+func findDemo(own string, port int) string {
+	isListening := func(addr string) bool {
+		conn, err := net.DialTimeout("tcp", addr, time.Second)
+		if err == nil {
+			conn.Close()
+		}
+		return !errors.Is(err, syscall.ECONNREFUSED)
+	}
+	if isListening(own) {
+		return ""
+	}
+	for i := range demoSize {
+		if addr := local(port + i + adminDistance); isListening(addr) {
+			return addr
+		}
+	}
+	return ""
+}
+
+func (s *shell) clientOf(c *config.Config) (client *admin.Client, addr string, err error) {
 	if c.Admin.Listen == "" {
 		return nil, "", errors.New(`admin.listen = "" (` + c.Origin("admin.listen") + `): the node's HTTP server is disabled; use --admin.listen=HOST:PORT`)
 	}

@@ -49,7 +49,7 @@ func TestStatusShowsTheProfileInEffect(t *testing.T) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
-	if p := profileOf(config.Default(), existing); p != nil {
+	if p := profileOf(config.Default(), existing); p == nil || p.Name != config.ProfileDynamo {
 		t.Errorf("the defaults show %v", p)
 	}
 }

@@ -46,7 +46,7 @@ type demo struct {
 
 func runDemo(s *shell, args []string) error {
 	v := newInvocation("demo")
-	count, port, dir := v.Int("nodes", 3, ""), v.Int("port", 7001, ""), v.String("dir", "", "")
+	count, port, dir := v.Int("nodes", demoSize, ""), v.Int("port", demoPort, ""), v.String("dir", "", "")
 	var link *wan
 	v.Func("wan", "", func(text string) (err error) {
 		link = new(wan)

@@ -12,6 +12,8 @@ import (
 
 const (
 	demoHost = "127.0.0.1"
+	demoSize = 3    // unless --nodes names another
+	demoPort = 7001 // of the first node, unless --port names another
 	// The offsets from a node's port to its other ports. They are the same for all nodes, so that a
 	// demo in an existing directory finds its nodes again. They are small enough to stay below the
 	// range of ephemeral ports.

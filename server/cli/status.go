@@ -30,7 +30,7 @@ func runStatus(s *shell, args []string) error {
 	if *top < 1 || *top > admin.MaxTop {
 		return usageError(fmt.Sprintf("status: --top=%d is out of range; allowed: 1 to %d", *top, admin.MaxTop))
 	}
-	client, addr, err := s.adminClient(*file, v.settings)
+	client, addr, err := s.statusClient(*file, v.settings, !*inSync && !*level && !*asJSON)
 	if err != nil {
 		return err
 	}

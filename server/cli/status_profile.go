@@ -10,7 +10,7 @@ import (
 )
 
 // profileOf returns what a node's profile has come to. The ring, which may be nil, decides on the partitions and
-// the primary. The result is nil for the profile dynamo, unless pipelines are ordered or the ring makes a choice.
+// the primary. The result is nil without a ring.
 func profileOf(c *config.Config, r *ring.Ring) *admin.Profile {
 	if r == nil {
 		return nil
@@ -22,9 +22,6 @@ func profileOf(c *config.Config, r *ring.Ring) *admin.Profile {
 	p.Settings["cluster.prefer_primary"], p.Settings["cluster.partitions"] = strconv.FormatBool(r.OnePrimary), strconv.Itoa(r.Q)
 	if r.Follows {
 		p.Settings["cluster.partitions"] = "auto"
-	}
-	if isUsed := p.Name == config.ProfileRedis || r.Follows || r.OnePrimary; !isUsed && !c.Server.OrderedPipelines {
-		return nil
 	}
 	return p
 }

@@ -87,6 +87,9 @@ func AppendError(out []byte, err error) []byte {
 	if op.IsInternal(err) { // every run that has to wait ends so, and its reply is dropped
 		return redcon.AppendError(out, "ERR "+op.TextOf(err))
 	}
+	if errors.Is(err, op.ErrOldMember) { // its own text is part of the protocol between nodes
+		return redcon.AppendError(out, "ERR "+op.TextOf(err)+", and kvstore cluster finalize has run")
+	}
 	for _, e := range clusterErrors {
 		if errors.Is(err, e.err) {
 			code := ""
