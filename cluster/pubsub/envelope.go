@@ -79,14 +79,25 @@ func (h *Hub) PublishBeside(e Envelope, kind Kind, channel, payload []byte) (sen
 	return sent
 }
 
-// maxRemembered is how many messages a node knows again at least: two seconds of 60,000 a second, which a retry takes
-// after a pause.
-const maxRemembered = 1 << 17
+const (
+	// leastRemembered is how many messages a node knows again at least: two seconds of 60,000 a second, which a retry
+	// takes after a pause. The first node's copy may come much later, from its outbox. So a node also remembers the
+	// numbers for keepFor, in as much memory as its own outbox may take.
+	leastRemembered = 1 << 17
+	// rememberedSize is about what a number takes in both maps together.
+	rememberedSize = 48
+)
 
 // numbers has the latest numbers of delivered messages.
 type numbers struct {
 	mu           sync.Mutex
 	newer, older map[uint64]struct{} // guarded by mu
+	since        time.Time           // of newer; guarded by mu
+	most         int                 // for newer; guarded by mu
+}
+
+func (n *numbers) isFull() bool {
+	return len(n.newer) >= leastRemembered && (len(n.newer) >= n.most || time.Since(n.since) >= keepFor)
 }
 
 // add reports whether a number is new.
@@ -97,7 +108,8 @@ func (n *numbers) add(number uint64) bool {
 	if _, isOlder := n.older[number]; isNewer || isOlder {
 		return false
 	}
-	if n.newer == nil || len(n.newer) == maxRemembered {
+	if n.newer == nil || n.isFull() {
+		n.since, n.most = time.Now(), outboxLimit()/rememberedSize
 		n.older, n.newer = n.newer, make(map[uint64]struct{})
 	}
 	n.newer[number] = struct{}{}

@@ -79,3 +79,21 @@ func TestNewProcessGetsNoMessagesOfItsPredecessor(t *testing.T) {
 		fresh.expect(t)
 	})
 }
+
+func TestMessageOfATransactionComesOnceAfterABusyCut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 2)
+		r := n.subscribe(t, 1, Channel, "c")
+		e := n.hubs[0].Address(Channel, []byte("c"))
+		n.setLink(0, 1, false)
+		for _, h := range n.hubs {
+			h.PublishTo(e, Channel, []byte("c"), []byte("1"))
+		}
+		for number := range uint64(2 * leastRemembered) {
+			n.hubs[1].delivered.add(number)
+		}
+		n.setLink(0, 1, true)
+		n.settle()
+		r.expect(t, "c 1")
+	})
+}
