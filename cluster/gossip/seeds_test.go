@@ -117,9 +117,9 @@ func TestObstacles(t *testing.T) {
 					c.self(o)
 				}
 			})
-			joined, errs := m.askAll([]string{c.seed(t)})
+			errs := errorsOf(m.askAll([]string{c.seed(t)}))
 			why := obstacleOf(errs)
-			if said := explain(why, "n2", "red", joinLines(errs)); joined != 0 || why != c.want || !strings.Contains(said, c.said) || strings.Contains(said, "\n") {
+			if said := explain(why, "n2", "red", joinLines(errs)); len(errs) != 1 || why != c.want || !strings.Contains(said, c.said) || strings.Contains(said, "\n") {
 				t.Errorf("obstacle %d, want %d: %s", why, c.want, said)
 			}
 		})
