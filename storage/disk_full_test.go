@@ -105,6 +105,21 @@ func TestUnloggedWritesAreNotRead(t *testing.T) {
 			if _, _, ready, err := db.TryGet(nil, []byte(k)); !errors.Is(err, ErrFull) || !ready {
 				t.Errorf("TryGet(%s): ready %v, %v", k, ready, err)
 			}
+			snapshot := db.NewSnapshot()
+			if v, _, err := snapshot.Get(nil, []byte(k)); !errors.Is(err, ErrFull) {
+				t.Errorf("Get(%s) of a snapshot = %q, %v", k, v, err)
+			}
+			for _, open := range []func(IterOptions) (*Iter, error){db.NewIter, snapshot.NewIter} {
+				it, err := open(IterOptions{})
+				if err != nil || !it.SeekGE([]byte("kept")) {
+					t.Fatalf("an iterator misses a logged key: %v", err)
+				}
+				if it.SeekGE([]byte(k)) || it.SeekLT([]byte(k+"+")) || !errors.Is(it.Err(), ErrFull) {
+					t.Errorf("an iterator at %s: %v", k, it.Err())
+				}
+				it.Close()
+			}
+			snapshot.Close()
 		}
 		for k, want := range map[string]string{"kept": "1", "never": ""} {
 			if v, found, err := db.Get([]byte("dst:"), []byte(k)); err != nil || found != (want != "") || string(v) != "dst:"+want {

@@ -47,6 +47,7 @@ type Iter struct {
 	origin []byte
 	// omitsLost makes it pass over keys whose values are lost. Otherwise it fails there, or returns their heads.
 	omitsLost bool
+	refused   refusedTail
 }
 
 // position is the state of an Iter relative to its inner iterator.
@@ -63,7 +64,7 @@ const (
 )
 
 // NewIter returns an iterator over the current content.
-func (d *DB) NewIter(o IterOptions) (*Iter, error) { return d.newIter(o, nil) }
+func (d *DB) NewIter(o IterOptions) (*Iter, error) { return stopAtRefused(d.newIter(o, nil)) }
 
 // newIter is NewIter for values, or for heads if these are not nil.
 func (d *DB) newIter(o IterOptions, heads *sstable.HeadScan) (*Iter, error) {
@@ -245,6 +246,9 @@ func (i *Iter) advance(ok, skip bool) bool {
 		if i.inner.Seq() > i.seq || skip && bytes.Compare(key, i.key) <= 0 {
 			continue
 		}
+		if i.failIfRefused() {
+			return false
+		}
 		live := i.live()
 		if i.isResolved = live && i.inner.Kind() == entry.KindRef; i.isResolved {
 			i.value = append(i.value[:0], i.inner.Value()...)
@@ -277,6 +281,9 @@ func (i *Iter) retreat(ok bool) bool {
 		live, kind, seq := false, entry.KindDelete, uint64(0)
 		for ok && bytes.Equal(i.inner.Key(), i.key) {
 			if i.inner.Seq() <= i.seq {
+				if i.failIfRefused() {
+					return false
+				}
 				if live = i.live(); live {
 					i.value, kind, seq = append(i.value[:0], i.inner.Value()...), i.inner.Kind(), i.inner.Seq()
 				}

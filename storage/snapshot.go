@@ -44,12 +44,15 @@ func (s *Snapshot) Get(dst, key []byte) (value []byte, found bool, err error) {
 		return dst, false, ErrClosed
 	}
 	value, found, _, err = state.get(dst, key, s.seq, true)
+	if tail := s.db.refusedTail(); err == nil && tail.err != nil && s.seq > tail.after {
+		value, found, _, err = s.db.checkLogged(state, len(dst), key, value, found, true)
+	}
 	state.release()
 	return value, found, err
 }
 
 // NewIter returns an iterator over the snapshot. It stays valid after the snapshot is closed.
-func (s *Snapshot) NewIter(o IterOptions) (*Iter, error) { return s.newIter(o, nil) }
+func (s *Snapshot) NewIter(o IterOptions) (*Iter, error) { return stopAtRefused(s.newIter(o, nil)) }
 
 func (s *Snapshot) newIter(o IterOptions, heads *sstable.HeadScan) (*Iter, error) {
 	if s.closed.Load() {

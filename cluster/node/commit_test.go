@@ -12,16 +12,17 @@ import (
 // The disk gets room and is full again, and no turn ends in between.
 func TestEachRefusedWriteFailsItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk, refusals := vfs.NewMem(), 0
+		disk, refusals, next := vfs.NewMem(), 0, storage.LSN(0)
 		db, err := storage.Open("db", storage.Options{FS: disk})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer db.Close()
-		c := newCommitter(db, func() {}, func() { refusals++ })
+		c := newCommitter(db, func() {}, func(at storage.LSN) { refusals, next = refusals+1, at })
 		defer c.stop()
 		for round := 1; round <= 2; round++ {
 			synctest.Wait()
+			began := c.logFrom.Load()
 			disk.SetCapacity(disk.Used())
 			if _, err := db.Set([]byte("key"), noise(1000)); err != nil {
 				t.Fatal(err)
@@ -29,11 +30,17 @@ func TestEachRefusedWriteFailsItsTurn(t *testing.T) {
 			if c.EndTurn() {
 				t.Errorf("write %d is acknowledged, and not in the log", round)
 			}
-			if time.Sleep(failedFor); !c.EndTurn() || refusals != round {
-				t.Errorf("after write %d a turn without writes fails, or %d refusals are reported", round, refusals)
+			c.resumeAt(next)
+			if time.Sleep(time.Minute); c.EndTurn() || !c.withholds(began) {
+				t.Errorf("write %d may leave after a minute", round)
+			}
+			if c.withholds(c.logFrom.Load()) || refusals != round {
+				t.Errorf("after write %d new work is withheld, or %d refusals are reported", round, refusals)
 			}
 			disk.SetCapacity(1 << 40)
-			time.Sleep(time.Minute)
+			if time.Sleep(time.Minute); c.withholds(began) {
+				t.Errorf("write %d is withheld, and in the log", round)
+			}
 		}
 	})
 }

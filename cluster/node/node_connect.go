@@ -80,7 +80,7 @@ func (n *Node) listen() error {
 		n.reach.Away(id, began)
 		n.notices.PeerAway(id)
 	}
-	o.Handler, o.BeforeFlush, o.Loops = events{n}, n.commits.Commit, n.o.Loops
+	o.Handler, o.BeforeFlush, o.Withholds, o.Loops = events{n}, n.commits.Commit, n.Withholds, n.o.Loops
 	o.Oldest, o.Uptime, o.Pong = n.gate.Oldest, n.state.Uptime, n.state.Pong
 	o.Starved, o.PingsAlways = n.isStarved, n.pingsAlways
 	n.reportHealth(&o)

@@ -36,6 +36,7 @@ func newNotices(n *Node) *notices {
 		Resumes: n.newestProtocol() >= pubsub.ResumeProtocol, Closed: s.logClosed, IsCutOff: func() bool { return n.CutOff() != nil },
 		Reported: func(spans []byte) { s.reported.Note(spans, time.Now()) },
 		Send: func(to ring.NodeID, m *wire.Message) error {
+			m.LogFrom = n.LogFrom()
 			return n.rpc.Send(to, rpc.Foreground, m)
 		},
 		IsApart: func(id ring.NodeID) bool {

@@ -19,7 +19,9 @@ import (
 type View struct {
 	Serial uint32 // number of the view at this node
 	// Leaving says that the node is about to stop. It refuses writes that other nodes forward.
-	Leaving    bool
+	Leaving bool
+	// LogFrom is the wire.Message.LogFrom of a request that begins with this view.
+	LogFrom    uint64
 	Ring       *ring.Ring
 	Epoch      ring.Epoch // see EpochOf
 	Self       ring.NodeID
@@ -101,6 +103,16 @@ func (v *View) AsLeaving() *View {
 	leaving := *v
 	leaving.Leaving = true
 	return &leaving
+}
+
+// WithLogFrom returns the same view with a LogFrom. A request that goes on by a newer view keeps its own.
+func (v *View) WithLogFrom(position uint64) *View {
+	if v.LogFrom == position {
+		return v
+	}
+	other := *v
+	other.LogFrom = position
+	return &other
 }
 
 // compareWith finds out which partitions have changed since the view before, which may be nil.

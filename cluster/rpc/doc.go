@@ -36,8 +36,8 @@
 //
 // No message is sent before a BeforeFlush that began after its Send. So if the caller applies a
 // write before it sends a message about it, no peer hears of a write that is not in the log. When
-// BeforeFlush fails, the pending messages are dropped and their connections closed, because they
-// might be about such a write.
+// BeforeFlush fails, Options.Withholds says which messages might be about such a write. Their
+// connections are closed, with all pending messages.
 //
 // On the receiving side, one goroutine per connection reads up to a megabyte at once. It passes
 // each message to Handler.Receive, and then calls Handler.EndBatch, which ends the turn. With

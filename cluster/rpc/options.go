@@ -125,6 +125,8 @@ type Options struct {
 	Handler Handler
 	// BeforeFlush runs before a flush writes; see the package comment. nil: no call.
 	BeforeFlush func() error
+	// Withholds reports whether an error of BeforeFlush concerns a message with this wire.Message.LogFrom. nil: always.
+	Withholds func(logFrom uint64) bool
 	// RTT is called with each measured round trip of a Ping on a foreground connection. It must not
 	// block. nil: no call.
 	RTT func(id ring.NodeID, d time.Duration)
@@ -218,6 +220,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Epoch == nil {
 		o.Epoch = func() ring.Epoch { return 0 }
+	}
+	if o.Withholds == nil {
+		o.Withholds = func(uint64) bool { return true }
 	}
 	if o.BeforeFlush == nil {
 		o.BeforeFlush = func() error { return nil }

@@ -181,15 +181,10 @@ func (t *Transport) Flush() {
 			}
 			return
 		}
-		if err := t.o.BeforeFlush(); err != nil {
-			for _, l := range claimed {
-				l.fail(fmt.Errorf("commit before sending: %w", err))
-			}
-			return
-		}
+		err := t.o.BeforeFlush()
 		more := claimed[:0]
 		for _, l := range claimed {
-			if l.flush() {
+			if l.survives(err) && l.flush() {
 				more = append(more, l)
 			}
 		}

@@ -35,6 +35,7 @@ type call struct {
 	op      *Op
 	process *process
 	req     op.Request
+	logFrom uint64
 }
 
 // schedule schedules the next burst after a random delay with the given mean.
@@ -191,6 +192,7 @@ func (k *call) arrive(words []string) {
 	k.req = op.Request{
 		Op: k.client.w.ops[operation(o.Command)], Proto: 2, Key: []byte(o.Key), Args: args, Levels: o.Levels, Owner: k,
 	}
+	k.logFrom = node.LogFrom()
 	node.Submit(&k.req)
 	for _, a := range append(args, k.req.Key) {
 		for i := range a {
@@ -209,12 +211,16 @@ func (k *call) Complete(*op.Request) {
 			k.client.connectionLost(k)
 			return
 		}
+		node := k.process.node
 		reply := func(err error) {
+			if !node.Withholds(k.logFrom) {
+				err = nil
+			}
 			if leave := func() { k.client.answered(k, err) }; !w.net.Hold(k.process.machine.index, leave) {
 				leave()
 			}
 		}
-		if k.process.node.OnCommitted(func(err error) { w.loop.after(0, func() { reply(err) }) }) {
+		if node.OnCommitted(func(err error) { w.loop.after(0, func() { reply(err) }) }) {
 			reply(nil)
 		}
 	})

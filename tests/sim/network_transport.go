@@ -40,6 +40,7 @@ type outgoing struct {
 	class   rpc.Class
 	kind    wire.Kind
 	bytes   []byte
+	logFrom uint64
 	session *session
 	caller  chan *wire.Message // set instead of session for the answer to a call
 }
@@ -133,7 +134,7 @@ func (t *Transport) Send(to ring.NodeID, class rpc.Class, m *wire.Message) error
 	if m.Kind == wire.Control || m.Kind == wire.ControlReply {
 		class = rpc.Bulk // as older releases send them; it allows more orders, and repeats nothing
 	}
-	out := outgoing{to: to, class: class, kind: m.Kind, session: t.sending[to]}
+	out := outgoing{to: to, class: class, kind: m.Kind, logFrom: m.LogFrom, session: t.sending[to]}
 	if out.session == nil {
 		out.caller = t.callers[to]
 	}
@@ -175,10 +176,10 @@ func (t *Transport) Flush() {
 	}
 	var toPeers []outgoing
 	for _, out := range queue {
-		switch {
-		case err != nil && out.session != nil:
+		switch isWithheld := err != nil && t.o.Withholds(out.logFrom); {
+		case isWithheld && out.session != nil:
 			n.end(out.session, fmt.Errorf("commit before sending: %w", err), time.Millisecond)
-		case err != nil:
+		case isWithheld:
 		case out.caller != nil:
 			if answer := func() { out.deliverToCaller() }; !n.hold(t.machine, answer) {
 				n.loop.after(time.Millisecond, answer)

@@ -62,8 +62,9 @@ type Node struct {
 	rival       atomic.Uint64 // the ID of the hidden rival, or 0; see rival.go
 	messages    sync.Pool
 
-	mu    sync.Mutex
-	peers map[ring.NodeID]*quorum.Peer // guarded by mu
+	mu      sync.Mutex
+	logFrom uint64                       // guarded by mu; see SetLogFrom
+	peers   map[ring.NodeID]*quorum.Peer // guarded by mu
 
 	incarnations   incarnations
 	reachWaiters   reachWaiters

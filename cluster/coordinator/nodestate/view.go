@@ -7,10 +7,21 @@ import (
 	"kvstore/cluster/owner"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
 )
 
 // View returns the present view, or nil before the first ring.
 func (n *Node) View() *quorum.View { return n.view.Load() }
+
+// SetLogFrom raises quorum.View.LogFrom for the requests that begin from now on.
+func (n *Node) SetLogFrom(position uint64) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.logFrom = max(n.logFrom, position)
+	if v := n.View(); v != nil {
+		n.view.Store(v.WithLogFrom(n.logFrom))
+	}
+}
 
 // AdoptRing replaces the view, and wakes all requests; see coordinator.Coordinator.SetRing.
 func (n *Node) AdoptRing(r *ring.Ring, settled bool) {
@@ -42,7 +53,7 @@ func (n *Node) replaceView(r *ring.Ring) (before, v *quorum.View, due time.Time)
 	n.Options.Terms.SetRing(r, !n.Options.Replica.HoldsData())
 	n.mu.Lock()
 	before = n.View()
-	v = quorum.NewView(before, r, n.Options.Self, &n.starting, n.peerLocked)
+	v = quorum.NewView(before, r, n.Options.Self, &n.starting, n.peerLocked).WithLogFrom(max(n.logFrom, wire.LogStart))
 	if before == nil {
 		n.loadPending(v)
 	}

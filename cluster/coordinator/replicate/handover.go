@@ -25,7 +25,10 @@ type UnfinishedWrite struct {
 // maxUnfinished bounds the bytes that are passed on with leads.
 const maxUnfinished = 1 << 20
 
-var errUnfinished = errors.New("too many writes are under way to be passed on")
+var (
+	errUnfinished = errors.New("too many writes are under way to be passed on")
+	errUnlogged   = errors.New("a write is under way that the log may have refused")
+)
 
 // HandOver returns the writes that move with the leads of some partitions, or an error if they are too many.
 // asked is the stamp of the request for the leads.
@@ -34,6 +37,9 @@ func (c *Coordinator) HandOver(given map[ring.Partition]bool, asked hlc.Timestam
 	_, all := c.node.Waiters.All()
 	for _, w := range all {
 		if r, ok := w.(*Replication); ok {
+			if r.mayBeUnlogged() {
+				return nil, errUnlogged
+			}
 			writes, size = r.handOver(given, asked, writes, size)
 		}
 	}
@@ -41,6 +47,13 @@ func (c *Coordinator) HandOver(given map[ring.Partition]bool, asked hlc.Timestam
 		return nil, errUnfinished
 	}
 	return writes, nil
+}
+
+// mayBeUnlogged reports whether the replication waits, and began before the last refusal of the log.
+func (r *Replication) mayBeUnlogged() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.id != 0 && r.to.View.LogFrom < r.c.node.View().LogFrom
 }
 
 // handOver adds the object to the writes that move with some leads, and to their size. asked is the stamp of

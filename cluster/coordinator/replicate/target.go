@@ -34,7 +34,9 @@ func (t *Target) Aim(v *quorum.View, key replica.Key, l op.Levels) {
 }
 
 // Follow makes the target go by a newer view, in which the key may belong to the other half of its partition.
-func (t *Target) Follow(v *quorum.View) { t.View, t.Partition = v, v.Ring.PartitionOf(t.Key.Token) }
+func (t *Target) Follow(v *quorum.View) {
+	t.View, t.Partition = v.WithLogFrom(t.View.LogFrom), v.Ring.PartitionOf(t.Key.Token)
+}
 
 // IsAlone reports whether no other node gets the write.
 func (t *Target) IsAlone() bool {

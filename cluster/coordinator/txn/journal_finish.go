@@ -195,7 +195,7 @@ func (c *Coordinator) acceptJournal(v *quorum.View, from ring.NodeID, m *wire.Me
 			c.node.Redirect(parts[0], from)
 			reply.Status, reply.Body = message.StatusOf(err), []byte(err.Error())
 		}
-		_ = c.node.Send(from, c.node.View(), reply) // the other node notices a lost connection
+		_ = c.node.Send(from, c.node.View().WithLogFrom(v.LogFrom), reply) // the other node notices a lost connection
 	}) {
 		c.node.Reject(from, m, wire.Overloaded, "")
 	}

@@ -413,6 +413,9 @@ func (h *Handoff) Delivering(p ring.Partition) bool {
 
 // ask brings a batch, or a part of a collection, to a node.
 func (h *Handoff) ask(ctx context.Context, to ring.NodeID, method call.Method, body []byte) ([]byte, error) {
+	if err := h.o.Commit(); err != nil { // the body may have records that were read before the log refused them
+		return nil, err
+	}
 	within := batchWithin + time.Duration(len(body)>>20)*time.Second
 	if h.isDistant(to) {
 		within *= distantFactor

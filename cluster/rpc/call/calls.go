@@ -67,6 +67,8 @@ type Options struct {
 	Name func(ring.NodeID) string
 	// EndTurn commits the log and sends what is queued for other nodes.
 	EndTurn func()
+	// LogFrom returns the wire.Message.LogFrom of work that begins now. It may be nil.
+	LogFrom func() uint64
 	// Ping is called while an answer is overdue. It may be nil.
 	Ping func(ring.NodeID)
 	Work *work.Group
@@ -296,7 +298,14 @@ func classOf(m *wire.Message) rpc.Class {
 }
 
 func (c *Calls) message(method Method, body []byte) wire.Message {
-	return wire.Message{Kind: wire.Control, Method: uint8(method), Body: body, Now: int64(c.o.Clock.Last()), Epoch: c.epoch()}
+	return wire.Message{Kind: wire.Control, Method: uint8(method), Body: body, Now: int64(c.o.Clock.Last()), Epoch: c.epoch(), LogFrom: c.logFrom()}
+}
+
+func (c *Calls) logFrom() uint64 {
+	if c.o.LogFrom == nil {
+		return wire.LogStart
+	}
+	return c.o.LogFrom()
 }
 
 func (c *Calls) epoch() ring.Epoch {
@@ -332,7 +341,7 @@ func (c *Calls) Lost(id ring.NodeID) {
 
 // Receive serves a call of another node on a goroutine of its own.
 func (c *Calls) Receive(from ring.NodeID, m *wire.Message) {
-	reply := wire.Message{Kind: wire.ControlReply, ID: m.ID, Method: m.Method}
+	reply := wire.Message{Kind: wire.ControlReply, ID: m.ID, Method: m.Method, LogFrom: c.logFrom()}
 	if err := c.o.Clock.Observe(hlc.Timestamp(m.Now)); err != nil {
 		reply.Status, reply.Body = wire.Refused, []byte(clockRefusal+err.Error())
 		_ = c.answer(from, &reply) // an event loop cannot wait

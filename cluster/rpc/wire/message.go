@@ -305,7 +305,13 @@ type Message struct {
 	Lasting bool
 	// Background means that nothing waits for the message, and that others may overtake it. It is not sent.
 	Background bool
+	// LogFrom is a position in the sender's log: the message tells of no operation before it that the log lacks. It is 0
+	// if the message tells of no operation at all. It is not sent.
+	LogFrom uint64
 }
+
+// LogStart is the LogFrom of a node whose log has refused nothing.
+const LogStart = 1
 
 // isTimed reports whether the message has the field Sent.
 func (m *Message) isTimed() bool { return m.Flags&Timed != 0 && (m.Kind == Write || m.Kind == Branch) }
