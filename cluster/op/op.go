@@ -26,6 +26,9 @@ type Op struct {
 	// the default mode too, and has to write even an element that has its value; see collection.Copy.Repeats. Nil
 	// means never.
 	Repeats func(args [][]byte) bool
+	// HasContext says that the write replaces only what its client has seen. A second run at most adds an equal sibling.
+	// So it is retried at each level up to a quorum, even if the first run may have had its effect, and hides nothing.
+	HasContext bool
 	// Declines reports whether the write leaves a key that exists as it is, and needs none of its bytes. Nil
 	// means never.
 	Declines func(args [][]byte) bool

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestCollectionsAtWOneNeedOnlyRReplicas kills two of three replicas, one after the other.
-func TestCollectionsAtWOneNeedOnlyRReplicas(t *testing.T) {
+// TestWritesAtWOneNeedOnlyRReplicas kills two of three replicas, one after the other.
+func TestWritesAtWOneNeedOnlyRReplicas(t *testing.T) {
 	runScene(t, func(c *Config) { c.Machines, c.Pipeliners, c.Loops = 3, 1, 1 }, func(s *scene) {
 		s.awaitSettled()
 		l := s.listen(0)
@@ -18,9 +18,8 @@ func TestCollectionsAtWOneNeedOnlyRReplicas(t *testing.T) {
 		l.do("quorum set sloppy")
 		s.machines[1].kill()
 		s.runFor(time.Second)
-		expect("all one rpush list a", "NOQUORUM")
 		expect("quorum one rpush list a", "1")
-		expect("quorum one incr number", "NOQUORUM")
+		expect("all one incr number", "1")
 		s.machines[2].kill()
 		s.runFor(time.Second)
 		expect("quorum one rpush list b", "NOQUORUM")

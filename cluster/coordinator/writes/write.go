@@ -159,6 +159,7 @@ type writeReads struct {
 	read       bool           // a quorum held seen
 	shares     bool           // the writes that wait for this one have not got seen yet
 	agreed     *vclock.Object // what a quorum held for an earlier write of the key; nil if unknown
+	isWide     bool           // the read under way asks more than a majority, and may do without them
 	reconciled bool           // the local copy has got the elements of the quorum that was read
 }
 
@@ -175,6 +176,7 @@ func (w *writeOp) enter(next writeState) {
 		if isNew {
 			w.c.node.Options.Replica.Do(w)
 		} else {
+			w.c.node.NoticePause(time.Now()) // or the lead could go between the run and its replication
 			w.c.node.Options.Replica.Resume(w)
 		}
 	case writeRepairing:
@@ -279,7 +281,8 @@ func (w *writeOp) replicate() {
 	if w.seen != nil || w.read || w.isLong {
 		now = time.Now()
 	}
-	w.rep.Start(&replicate.Payload{Object: w.enc, Links: w.link, Reply: w.call.Out, Covering: w.call.Covers(), Fenced: w.To.Strict, Depends: w.depends}, now)
+	needsLead := w.depends && !w.Cmd.Op.HasContext
+	w.rep.Start(&replicate.Payload{Object: w.enc, Links: w.link, Reply: w.call.Out, Covering: w.call.Covers(), Fenced: w.To.Strict, Depends: needsLead}, now)
 }
 
 // Replicated implements replicate.Write: it is the step of the state replicating.

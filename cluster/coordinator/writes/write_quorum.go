@@ -22,7 +22,11 @@ func (w *writeOp) readQuorum() {
 	if w.holds {
 		c.queues.noteRead(w.To.Key.Token)
 	}
-	c.reads.ReadForWrite(w, w.To.View, w.To.Key, w.enc, w.To.Levels.Mode, w.To.Deadline.Left(time.Now()))
+	left := w.To.Deadline.Left(time.Now())
+	if w.isWide = !w.isWide && w.skipsDownReplicas() && w.wantsMoreThanQuorum(); w.isWide {
+		left = min(left/2, quorum.SilentAfter+2*w.To.View.RoundTripAt(w.To.Levels.W))
+	}
+	c.reads.ReadForWrite(w, w.To.View, w.To.Key, w.enc, w.To.Levels.Mode, left)
 }
 
 // ReadsFor implements reads.WriteReader.
@@ -37,6 +41,23 @@ func (w *writeOp) ReadsFor() (collects vclock.Term, isQuery bool) {
 // and a reply must tell only of values that a quorum read meets. What was acknowledged to clients of a
 // data centre by its own replicas is met at those, wherever the soft primary is.
 func (w *writeOp) Need(v *quorum.View) (op.Level, quorum.Tally) {
+	level, t := w.overlap(v)
+	if w.skipsDownReplicas() {
+		g := &t.Groups[0]
+		usable, _, unknown := v.Survey(w.To.Partition)
+		up, size := bits.OnesCount64((usable|unknown)&g.Members), bits.OnesCount64(g.Members)
+		if g.Need = min(g.Need, max(up, min(w.To.Levels.R.Count(size, size), size/2+1))); !w.isWide {
+			g.Need = min(g.Need, size/2+1)
+		}
+		if level > 0 {
+			level = op.Level(g.Need)
+		}
+	}
+	return level, t
+}
+
+// overlap is Need while all replicas answer.
+func (w *writeOp) overlap(v *quorum.View) (op.Level, quorum.Tally) {
 	place := v.Placements[w.To.Partition]
 	if w.onlyReads {
 		t, _ := quorum.NewReadTally(w.To.Levels.R, &place)
@@ -54,29 +75,33 @@ func (w *writeOp) Need(v *quorum.View) (op.Level, quorum.Tally) {
 		}
 		return op.LocalQuorum, t
 	case l > 0:
-		if level = quorum.ReadLevel(place.N, int(l)); w.skipsDownReplicas() {
-			usable, _, unknown := v.Survey(w.To.Partition)
-			up := bits.OnesCount64((usable | unknown) & place.All())
-			level = min(level, op.Level(max(up, w.To.Levels.R.Count(place.N, place.N))))
-		}
+		level = quorum.ReadLevel(place.N, int(l))
 	}
 	t, _ := quorum.NewReadTally(level, &place)
 	return level, t
 }
 
-// skipsDownReplicas reports whether R replicas suffice for the write's read while others are down. That
-// holds for collections at a W below a majority, which would otherwise be less available than a quorum.
-// Their elements merge, so a missed write is not lost.
+// skipsDownReplicas reports whether the write's read does without the replicas that cannot answer. A sloppy write below
+// a majority would otherwise be less available than one at a quorum. It reads the replicas that are up, and at least
+// R or a majority, whichever is less. If more than a majority do not answer soon, a majority suffices.
 func (w *writeOp) skipsDownReplicas() bool {
-	isMinority := w.To.Levels.W > 0 && !w.To.IsMajority()
+	isMinority := w.To.Levels.W == op.LocalOne || w.To.Levels.W > 0 && !w.To.IsMajority()
 	isSloppy := w.To.Levels.Mode == op.Sloppy && !w.To.Strict
-	return isMinority && isSloppy && w.Cmd.Op.Elements
+	return isMinority && isSloppy && !w.onlyReads
+}
+
+// wantsMoreThanQuorum reports whether the write should read more than a majority, and so many replicas answer promptly.
+func (w *writeOp) wantsMoreThanQuorum() bool {
+	_, t := w.overlap(w.To.View)
+	_, prompt, _ := w.To.View.Survey(w.To.Partition)
+	g := t.Groups[0]
+	return min(g.Need, bits.OnesCount64(prompt&g.Members)) > bits.OnesCount64(g.Members)/2+1
 }
 
 // leastRead returns R if the write skips replicas that are down, else All. Writes share a read only if
 // they agree in it.
 func (w *writeOp) leastRead() op.Level {
-	if !w.onlyReads && w.skipsDownReplicas() {
+	if w.skipsDownReplicas() {
 		return w.To.Levels.R
 	}
 	return op.All
@@ -89,7 +114,14 @@ func (w *writeOp) readsLikeWrite() bool {
 }
 
 // ReadDone implements reads.Reader: it is the step of the states reading and confirming.
-func (w *writeOp) ReadDone(o *vclock.Object, err error) { w.enter(w.quorumRead(o, err)) }
+func (w *writeOp) ReadDone(o *vclock.Object, err error) {
+	if err != nil && w.isWide {
+		w.readQuorum()
+		return
+	}
+	w.isWide = false
+	w.enter(w.quorumRead(o, err))
+}
 
 // quorumRead decides what follows the read of a quorum, which also brings its replicas up to date. The
 // reply of a run that had read a quorum before, and changed nothing, stands if a quorum holds what that

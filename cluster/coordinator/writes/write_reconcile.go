@@ -17,6 +17,7 @@ import (
 // time runs out, nothing was written, and the next write finds less to do.
 func (w *writeOp) Reconcile(with []reads.Holder) {
 	c := w.c
+	w.isWide = false
 	c.node.Metrics.Repairs.Add(uint64(len(with)))
 	c.node.Options.Collections.Go(w.To.Deadline.At(), func(ctx context.Context) {
 		defer c.node.Options.EndTurn()
