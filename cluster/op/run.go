@@ -141,10 +141,25 @@ func (c *Run) Imply() error {
 	c.implied, c.context = true, nil
 	if !c.Exists {
 		c.Remove()
+		c.context = c.sparingRivals()
 		return nil
 	}
 	c.Expire(c.Deadline)
 	return collection.Try(c.noteEdits)
+}
+
+// sparingRivals returns the context of a tombstone that only says again that the key does not exist.
+func (c *Run) sparingRivals() *vclock.Context {
+	if !c.HasRivals() {
+		return nil
+	}
+	spent := new(vclock.Context)
+	for _, s := range c.Object.Siblings {
+		if s.Kind != vclock.String || vclock.Expired(s.Deadline, c.Now) {
+			spent.Dots = append(spent.Dots, s.Dot)
+		}
+	}
+	return spent
 }
 
 // IsImplied reports whether the effect comes from Imply.
@@ -206,6 +221,10 @@ func (c *Run) expire(rules vclock.Rules, o *vclock.Object, dot vclock.Dot) (int,
 		return c.restore(rules, o, dot)
 	case c.Counter:
 		return rules.Increment(o, dot, 0, c.newDeadline, true)
+	case rules.Renews && c.showsString() && c.implied:
+		return rules.Repeat(o, dot, c.Deadline)
+	case rules.Renews && c.showsString():
+		return rules.Renew(o, dot, c.newDeadline, c.Now)
 	}
 	return rules.Expire(o, dot, c.Value, c.newDeadline)
 }
@@ -214,9 +233,11 @@ func (c *Run) expire(rules vclock.Rules, o *vclock.Object, dot vclock.Dot) (int,
 func (c *Run) restore(rules vclock.Rules, o *vclock.Object, dot vclock.Dot) (int, error) {
 	switch {
 	case !c.Exists:
-		return rules.Put(o, dot, nil, vclock.Sibling{Kind: vclock.Tombstone}, false)
+		return rules.Put(o, dot, c.sparingRivals(), vclock.Sibling{Kind: vclock.Tombstone}, false)
 	case c.Counter:
 		return rules.Increment(o, dot, 0, c.Deadline, false)
+	case rules.Renews && c.showsString():
+		return rules.Repeat(o, dot, c.Deadline)
 	}
 	return rules.Alter(o, dot, c.Value, true, c.Deadline)
 }

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"bytes"
 	"encoding/binary"
 
 	"kvstore/cluster/ring"
@@ -106,9 +105,8 @@ func (Describer) AppendHead(dst, stored, record []byte) []byte {
 	}
 	var h Head
 	dst = h.describe(dst, stored, record)
-	var room [32]byte
 	outline := vclock.BareOutline(record)
-	if outline != nil && bytes.Equal(outline, vclock.AppendPlainOutline(room[:0], h.Newest, h.Deadline)) {
+	if vclock.IsPlainOutline(outline) {
 		return append(dst, plainOutline)
 	}
 	return append(dst, outline...)

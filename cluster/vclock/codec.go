@@ -29,7 +29,8 @@ import (
 //	form 1, String; node a1; 1700000000000.7; "v"
 //
 // Every object has exactly one encoding: equal objects have equal bytes. The form of collections is
-// in collection_codec.go, that of strict keys in strict.go, and notes are in notes_codec.go.
+// in collection_codec.go, that of strict keys in strict.go, notes are in notes_codec.go, and renewals in
+// renewal_codec.go.
 const (
 	formMask    = 0xf0
 	formPlain   = 0x10
@@ -121,7 +122,9 @@ func (o *Object) appendSiblings(dst []byte) []byte {
 // tag returns the kind and the deadline bit of a sibling.
 func (s *Sibling) tag() byte {
 	tag := byte(s.Kind)
-	if s.Notes != (Notes{}) {
+	if s.isRenewal() {
+		tag = kindRenewed
+	} else if s.Notes != (Notes{}) {
 		tag = kindNoted
 	}
 	if s.Deadline != 0 {
@@ -132,7 +135,9 @@ func (s *Sibling) tag() byte {
 
 // appendHead appends a sibling without its tag and value.
 func (s *Sibling) appendHead(dst []byte) []byte {
-	dst = AppendDot(dst, s.Dot)
+	if dst = AppendDot(dst, s.Dot); s.isRenewal() {
+		return s.appendRenewal(dst)
+	}
 	if s.Deadline != 0 {
 		dst = binary.BigEndian.AppendUint64(dst, uint64(s.Deadline))
 	}
@@ -278,7 +283,7 @@ func (s *Sibling) decodeHead(tag byte, b []byte) (rest []byte, err error) {
 	if tag&^(kindMask|deadlineBit) != 0 || s.Kind < String {
 		return nil, corrupt("kind")
 	}
-	if s.Kind > kindNoted {
+	if s.Kind > kindRenewed {
 		return nil, ErrNewer
 	}
 	if len(b) < dotSize {
@@ -288,7 +293,9 @@ func (s *Sibling) decodeHead(tag byte, b []byte) (rest []byte, err error) {
 	if s.Time == 0 {
 		return nil, corrupt("dot without a time")
 	}
-	b = b[dotSize:]
+	if b = b[dotSize:]; s.Kind == kindRenewed {
+		return s.decodeRenewal(b, tag&deadlineBit != 0)
+	}
 	if tag&deadlineBit != 0 {
 		if len(b) < 8 {
 			return nil, corrupt("deadline cut short")

@@ -154,9 +154,9 @@ func TestNewerObjects(t *testing.T) {
 	const dot = "00000000000000a1 0000000000000007"
 	for name, text := range map[string]string{
 		"form":                "44" + dot,
-		"kind":                "16" + dot,
+		"kind":                "17" + dot,
 		"note":                "15" + dot + "05",
-		"kind of one sibling": "20 0000000000000009 00 01 06" + dot,
+		"kind of one sibling": "20 0000000000000009 00 01 07" + dot,
 	} {
 		b, err := hex.DecodeString(strings.ReplaceAll(text, " ", ""))
 		if err != nil {

@@ -82,6 +82,18 @@
 // A string or a collection that is written without a deadline ends the timers that its writer has seen, and
 // yields to all others. So a key that begins anew does not get its old deadline back.
 //
+// # Renewals
+//
+// EXPIRE writes no value, so it must change neither the values nor what a client's context covers. Its event is a
+// renewal: it repeats the string that GET shows, and notes the write of that string as its origin. The other values
+// keep their dots, and get the deadline with the renewal as their timer:
+//
+//	two clients write      siblings (A,10) "apples", (A,11) "pears"
+//	A: EXPIRE k 60         siblings (A,10) "apples" 60 by timer (A,12), (A,12) "pears" 60 from (A,11)
+//
+// A client's context covers a renewal if it covers the origin. Merge marks a renewal as outdated if the other side has
+// replaced the origin by a write. Its deadline still counts then, but its value does not.
+//
 // # Hiding
 //
 // Some versions are cumulative: a counter, a HyperLogLog, a chunk or a field with a new deadline repeats

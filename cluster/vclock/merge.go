@@ -52,10 +52,12 @@ func mergeSiblings(dst, a, b *Object) {
 				s = &b.Siblings[j]
 			}
 			dst.Siblings = append(dst.Siblings, *s)
+			dst.Newest().Outdated = a.Siblings[i].Outdated || b.Siblings[j].Outdated
 			i++
 			j++
 		}
 	}
+	dst.markOutdated(a, b)
 }
 
 // nextSide returns the source of the next sibling in order: a negative number for a's i-th, a

@@ -27,7 +27,7 @@ func (o *Object) read() (r reading) {
 	}
 	for i := range o.Siblings {
 		switch s := &o.Siblings[i]; {
-		case s.Kind == Edit, r.hasLapsed(s):
+		case s.Kind == Edit, r.hasLapsed(s), o.isPrematureEnd(s):
 		case s.Kind == Counter:
 			r.counts = true
 		case r.base == nil || s.written() >= r.base.written():
@@ -110,7 +110,7 @@ func (r *reading) hasLapsed(s *Sibling) bool { return r.lapsed.At != 0 && s.Time
 func (s *Sibling) isValue() bool { return s.Kind == String || s.Kind == Counter }
 
 // written returns the time at which a client has written the content of a string or a tombstone.
-func (s *Sibling) written() hlc.Timestamp { return cmp.Or(s.Since, s.Time) }
+func (s *Sibling) written() hlc.Timestamp { return cmp.Or(s.Origin.Time, s.Since, s.Time) }
 
 // count returns the sum of the whole increments that nothing has replaced or ended.
 func (o *Object) count(r *reading) (total int128) {

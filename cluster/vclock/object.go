@@ -39,6 +39,7 @@ func (k Kind) String() string {
 type Sibling struct {
 	Dot
 	Kind     Kind
+	Outdated bool  // a renewal whose value a concurrent write has replaced
 	Deadline int64 // expiry in Unix milliseconds, 0 for never
 	Value    []byte
 	Delta    int64
@@ -46,15 +47,21 @@ type Sibling struct {
 }
 
 // comparePayload orders the payloads of two siblings. Siblings with the same dot have the same
-// payload, unless a replica is faulty or Spend has added to it. Then all replicas choose the same one.
+// payload, unless a replica is faulty, or Spend or Renew has changed it. Then all replicas choose the same one.
 func (s *Sibling) comparePayload(t *Sibling) int {
 	return cmp.Or(
 		cmp.Compare(s.Kind, t.Kind),
+		s.Timer.Compare(t.Timer),
 		cmp.Compare(s.Deadline, t.Deadline),
 		cmp.Compare(s.Delta, t.Delta),
 		bytes.Compare(s.Value, t.Value),
 		s.Notes.compare(&t.Notes),
 	)
+}
+
+// lacksChangeOf reports whether t, which has the same dot, has changed since it was equal to s.
+func (s *Sibling) lacksChangeOf(t *Sibling) bool {
+	return s.Notes.compare(&t.Notes) < 0 || t.Outdated && !s.Outdated
 }
 
 // Object is everything that a replica stores for one key: a dotted version vector set. The zero
@@ -149,8 +156,8 @@ func (o *Object) CoversSiblings(p *Object) bool {
 		}
 	}
 	for i := range p.Siblings {
-		if s := &p.Siblings[i]; s.Past != nil {
-			if j, found := o.find(s.Dot); found && o.Siblings[j].Notes.compare(&s.Notes) < 0 {
+		if s := &p.Siblings[i]; s.Past != nil || s.Timer.Time > s.Time || s.Outdated {
+			if j, found := o.find(s.Dot); found && o.Siblings[j].lacksChangeOf(s) {
 				return false
 			}
 		}

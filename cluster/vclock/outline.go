@@ -44,6 +44,17 @@ func BareOutline(b []byte) []byte {
 	return b[:len(b)-len(s.Value)]
 }
 
+// IsPlainOutline reports whether AppendPlainOutline can stand in for a bare outline. A write that replaces a
+// renewal does not need its origin.
+func IsPlainOutline(outline []byte) bool {
+	if len(outline) == 0 || outline[0]&formMask != formPlain {
+		return false
+	}
+	var s Sibling
+	_, err := s.decodeHead(outline[0]&^formMask, outline[1:])
+	return err == nil && s.Notes == Notes{Origin: s.Origin}
+}
+
 // AppendPlainOutline appends the bare outline of an object that has nothing but a string with a dot and a deadline.
 func AppendPlainOutline(dst []byte, dot Dot, deadline int64) []byte {
 	s := Sibling{Dot: dot, Kind: String, Deadline: deadline}

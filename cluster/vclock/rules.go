@@ -20,6 +20,8 @@ type Rules struct {
 	KeepsDeadlines bool
 	// Fractions lets counters add other numbers than whole ones. It needs Sums and RulesProtocol.
 	Fractions bool
+	// Renews allows Renew and Repeat. It needs RenewalProtocol.
+	Renews bool
 	// Horizon is a time up to which all replicas have seen all events. No counter continues a sum that was spent
 	// by then, unless the object has that counter.
 	Horizon hlc.Timestamp
@@ -42,7 +44,7 @@ func (r Rules) Put(o *Object, dot Dot, ctx *Context, s Sibling, sets bool) (drop
 	if s.Deadline != 0 {
 		s.Timer = r.timer(o, dot, sets)
 	}
-	r.notePast(o, &s, func(t *Sibling) bool { return ctx != nil && !ctx.Covers(t.Dot) })
+	r.notePast(o, &s, func(t *Sibling) bool { return ctx != nil && !ctx.replaces(t) })
 	return r.update(o, dot, ctx, s)
 }
 
@@ -75,8 +77,8 @@ func (s *Sibling) endSeenTimers(o *Object) {
 // NoDeadline returns the Collection.Expiry of an event that empties a collection or begins it anew.
 func (r Rules) NoDeadline(dot Dot) Expiry { return Expiry{Dot: dot, Void: r.KeepsDeadlines} }
 
-// Expire gives the string that o shows another deadline; 0 removes it. The event repeats the value, but is no
-// newer than its write: a concurrent SET or DEL holds.
+// Expire is Renew for an element, and for a key without Renews. The event replaces all siblings by the value. With
+// timers it is no newer than the write of that value: a concurrent SET or DEL holds.
 func (r Rules) Expire(o *Object, dot Dot, value []byte, deadline int64) (dropped int, err error) {
 	s := Sibling{Dot: dot, Kind: String, Value: value, Deadline: deadline}
 	if s.Timer = r.timer(o, dot, true); s.Timer == dot && len(o.Siblings) > 0 {

@@ -72,7 +72,7 @@ func (r Rules) update(o *Object, dot Dot, ctx *Context, s Sibling) (dropped int,
 	all, before := ctx.CoversAll(&o.Context), o.Context.lastOf(dot.Node)
 	kept := o.Siblings[:0]
 	for _, sibling := range o.Siblings {
-		if !ctx.Covers(sibling.Dot) {
+		if !ctx.replaces(&sibling) {
 			kept = append(kept, sibling)
 		}
 	}
@@ -118,7 +118,7 @@ func (o *Object) checkDot(dot Dot, ctx *Context) error {
 // countUnseen returns the number of siblings that ctx does not cover.
 func (o *Object) countUnseen(ctx *Context) (n int) {
 	for i := range o.Siblings {
-		if !ctx.Covers(o.Siblings[i].Dot) {
+		if !ctx.replaces(&o.Siblings[i]) {
 			n++
 		}
 	}

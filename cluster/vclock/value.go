@@ -72,7 +72,7 @@ func (o *Object) fractionalValue(r *reading, buf []byte) Value {
 // Joined returns the value that clients see, given the Data of Value. That is the same string, unless it
 // is a HyperLogLog and has siblings that are too. Their union then has the additions of all of them.
 //
-// Every operation must see the union: EXPIRE, for one, replaces all siblings by the value that it sees.
+// Every operation must see the union: PFADD, for one, replaces all siblings by the value that it sees.
 func (o *Object) Joined(newest []byte) []byte {
 	if !hll.Looks(newest) {
 		return newest

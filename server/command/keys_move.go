@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/vclock"
 	"kvstore/resp"
 	"kvstore/storage/budget"
 	"kvstore/storage/pieces"
@@ -28,6 +29,8 @@ type mover struct {
 	store *op.Op
 	// storeElements is store for the packed elements of a collection.
 	storeElements *op.Op
+	// storeSibling is store for a value that replaces nothing.
+	storeSibling *op.Op
 	// drop deletes the key if it still equals the fetched data: event fetched.
 	drop *op.Op
 	// announce has only an event, which follows that of drop: event.
@@ -40,13 +43,14 @@ func newMover() *mover {
 		store: &op.Op{Name: "move-store", Write: true, Run: storeWith((*op.Call).Put),
 			Depends: func(args [][]byte) bool { return len(args) > 3 }},
 		storeElements: &op.Op{Name: "move-store-elements", Write: true, Run: storeWith(putElements), Writes: packedSize},
+		storeSibling:  &op.Op{Name: "move-store-sibling", Write: true, Run: storeWith(putSibling), Protocol: vclock.RenewalProtocol},
 		drop:          &op.Op{Name: "move-drop", Write: true, Run: runDrop, Completion: opDropAgain},
 		announce:      &op.Op{Name: "move-announce", Write: true, Run: runAnnounce, Protocol: 9},
 	}
 }
 
 func (m *mover) ops() []*op.Op {
-	return []*op.Op{m.fetch, m.store, m.storeElements, m.drop, m.announce, opDropAgain, opFetchBatch, opStoreBatch}
+	return []*op.Op{m.fetch, m.store, m.storeElements, m.storeSibling, m.drop, m.announce, opDropAgain, opFetchBatch, opStoreBatch}
 }
 
 // appendFetched appends the data of a key. It appends nothing if the key does not exist, otherwise
@@ -67,6 +71,9 @@ func appendFetched(dst []byte, c *op.Call) []byte {
 			packRange(c, t, 0, c.Collection(t).Len())
 		}
 		return pieces.Append(binary.BigEndian.AppendUint64(head, versionOf(c)), c.Out)
+	}
+	if c.HasRivals() && c.KnowsRenewals() {
+		return appendFetchedSiblings(dst, c)
 	}
 	dst = binary.BigEndian.AppendUint64(dst, uint64(c.Deadline))
 	return pieces.Append(dst, c.Text())
@@ -192,6 +199,7 @@ func (m *mover) put(ctx context.Context, c *Ctx, event string, db uint8, key, fe
 	if isTooLarge(fetched) && c.Tx == nil {
 		return putBatches(ctx, c, event, db, key, fetched, nx)
 	}
+	fetched, siblings := m.cutSiblings(fetched)
 	op, args, err := m.storing(event, fetched)
 	if err != nil {
 		return false, err
@@ -207,7 +215,10 @@ func (m *mover) put(ctx context.Context, c *Ctx, event string, db uint8, key, fe
 	if !ok {
 		return false, errors.New("a node answered " + strconv.Quote(string(reply)))
 	}
-	return stored == 1, nil
+	for i := 0; stored == 1 && i < len(siblings) && err == nil; i++ {
+		_, err = c.Do(ctx, m.storeSibling, db, key, siblings[i]...)
+	}
+	return stored == 1, err
 }
 
 func (m *mover) rename(ctx context.Context, c *Ctx) {

@@ -48,7 +48,7 @@ func isWorthBatches(col *collection.Copy) bool {
 
 // isTooLarge reports whether fetched data has an error in place of its elements.
 func isTooLarge(fetched []byte) bool {
-	return hasElements(fetched) && !packed(fetched[fetchedHead:]).kind().IsCollection()
+	return hasElements(fetched) && !hasSiblings(fetched) && !packed(fetched[fetchedHead:]).kind().IsCollection()
 }
 
 // opFetchBatch is opPackBatch for a key whose version is still Args[1]. Otherwise it replies with nothing.

@@ -12,6 +12,8 @@ func runDel(c *op.Call) {
 	replyBool(c, c.Exists)
 	if c.Exists {
 		deleteKey(c)
+	} else if c.HasRivals() {
+		c.Remove()
 	}
 }
 

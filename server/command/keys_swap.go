@@ -63,12 +63,16 @@ func (m *mover) swapKeys(c *Ctx, a, b uint8) error {
 	const noEvent = "move-swap" // see notifyMove
 	for i, read := range reads {
 		write := op.Step{Op: m.drop, DB: read.DB, Key: read.Key, Args: dropArgs(noEvent, read.Out)}
-		if other := reads[i^1].Out; len(other) > 0 {
+		other, siblings := m.cutSiblings(reads[i^1].Out)
+		if len(other) > 0 {
 			if write.Op, write.Args, err = m.storing(noEvent, other); err != nil {
 				return err
 			}
 		}
 		writes = append(writes, write)
+		for _, args := range siblings {
+			writes = append(writes, op.Step{Op: m.storeSibling, DB: read.DB, Key: read.Key, Args: args})
+		}
 	}
 	return c.Tx.do(writes)
 }

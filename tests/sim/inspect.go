@@ -133,6 +133,9 @@ func (p versions) check(name string, o *vclock.Object, unrecorded bool) *Violati
 		if !known && (byLeader || unrecorded) || s.Node == vclock.Contested {
 			continue
 		}
+		if s.Timer.Time > s.Time { // a renewal has given it its deadline
+			made.Deadline = s.Deadline
+		}
 		if held := (Written{Key: name, Kind: s.Kind, Payload: payload(s), Deadline: s.Deadline}); !known || !held.same(made) {
 			return &Violation{"dots", fmt.Sprintf("%+v is held under %v, which was made for %+v", held, s.Dot, made)}
 		}

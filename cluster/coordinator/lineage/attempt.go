@@ -53,6 +53,9 @@ func (a Attempt) MayRunOn(o *vclock.Object) bool {
 		return true
 	}
 	for _, e := range o.Context.Entries {
+		if e.Time > after && o.RenewsSeen(e, seen) { // such as one of the same inquiry, which has hidden nothing
+			continue
+		}
 		if e.Time = min(e.Time, after); !seen.Covers(e) {
 			return false
 		}

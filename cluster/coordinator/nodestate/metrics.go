@@ -28,6 +28,7 @@ type Metrics struct {
 	ReadsSynced       atomic.Uint64 // reads of the local copy that a Sync validated
 	ReadsFellBack     atomic.Uint64 // reads whose level allows Sync, and that asked about their key
 	Hedges            atomic.Uint64 // reads that asked one replica more than needed
+	SiblingReads      atomic.Uint64 // reads that have met several values
 	ContextsBounded   atomic.Uint64 // context entries dropped
 	ClocksAhead       atomic.Uint64 // messages refused because of their timestamp
 	CorruptReads      atomic.Uint64
@@ -77,5 +78,12 @@ func (m *Metrics) Count(err error) {
 		m.Overloaded.Add(1)
 	default:
 		m.Failed.Add(1)
+	}
+}
+
+// CountSiblings follows a run of a client's read.
+func (m *Metrics) CountSiblings(c *op.Run) {
+	if c.HasRivals() {
+		m.SiblingReads.Add(1)
 	}
 }

@@ -200,6 +200,7 @@ func (r *copyReader) run(k replica.Key, s *op.Step) (version uint64, err error) 
 	began := s.StartTiming(&r.s.Object, len(r.s.Stored()))
 	err = c.Do(s.Op)
 	s.EndTiming(began)
+	r.c.node.Metrics.CountSiblings(c)
 	if _, waits := err.(*replica.Wait); waits {
 		return 0, errWouldWait
 	} else if err != nil || c.Does() != op.NoEffect {

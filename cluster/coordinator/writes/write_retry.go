@@ -103,6 +103,9 @@ func (w *writeOp) builtUpon(o *vclock.Object) bool {
 
 // undo takes the effect of the last run out of the object.
 func (w *writeOp) undo(o *vclock.Object) error {
+	if o.UndoRenewal(w.Cmd.Dot, w.call.Deadline) {
+		return nil
+	}
 	o.Drop(w.Cmd.Dot)
 	if len(w.before) == 0 {
 		return nil
