@@ -100,7 +100,10 @@ type Rerun struct {
 func (r *Rerun) Hides() bool { return r != nil && r.After != 0 }
 
 // CanRepeat reports whether a second run of the write leaves what one run does.
-func (r *Request) CanRepeat() bool { return r.Repeats || r.Op.Repeats != nil && r.Op.Repeats(r.Args) }
+func (r *Request) CanRepeat() bool {
+	isAssignment := r.Repeats || r.Op.Repeats != nil && r.Op.Repeats(r.Args)
+	return isAssignment || r.Op.HasContext
+}
 
 // Glance says when the local copy alone may answer a read whose reply no client sees. In any case that copy has
 // missed no write so far, and has or gets those under way.

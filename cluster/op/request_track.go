@@ -94,3 +94,10 @@ func (r *Request) Blocked() bool {
 	state := r.After.Track.state.Load()
 	return state>>32 == r.afterUse && state&pathMask != ended
 }
+
+// HasNeighbours reports whether other writes of a pipeline to the same key are under way. A repeat could change their
+// order. After false, later ones wait for this one.
+func (r *Request) HasNeighbours() bool {
+	writesOneKey := r.Op.Write && r.Op != Transaction
+	return writesOneKey && (r.Track.Leave() || r.Blocked())
+}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/deadline"
+	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -18,6 +19,20 @@ func (n *Node) Deadline(now time.Time, timeout time.Duration) deadline.Deadline 
 // AllowHandover is deadline.Deadline.AllowHandover under the present ring.
 func (n *Node) AllowHandover(d *deadline.Deadline, timeout time.Duration) {
 	d.AllowHandover(time.Now(), timeout, n.View().Epoch)
+}
+
+// ExcusePause gives a client's write the time of a handover if this node or a peer has stood still since it began. The
+// stalls of several nodes add up to more than a timeout, although no node fails.
+func (n *Node) ExcusePause(d *deadline.Deadline, r *op.Request) {
+	if isPatient := r.Levels.Timeout == 0 && !n.IsHurried(r); isPatient && (n.HasPausedSince(r.Submitted) || n.HasPeerPausedSince(r.Submitted)) {
+		n.AllowHandover(d, n.WriteTimeout())
+	}
+}
+
+// HasPausedSince reports whether this process has stood still after an Uptime.
+func (n *Node) HasPausedSince(uptime int64) bool {
+	now := time.Now()
+	return int64(n.Owner.RanFor(now)) < n.UptimeAt(now)-uptime
 }
 
 // tickerHost implements progress.Host.

@@ -76,7 +76,7 @@ type repetition struct {
 // Take takes over a request, unless it returns false. It does not block.
 func (c *Repeater) Take(f Failure) bool {
 	r := f.Request
-	if !message.TraitsOf(f.Err).MayRepeat(!r.Op.Write || r.OnlyReads) || hasNeighbours(r) {
+	if !message.TraitsOf(f.Err).MayRepeat(!r.Op.Write || r.OnlyReads) || r.HasNeighbours() {
 		return false
 	}
 	p, isRepeat := r.Owner.(*repetition)
@@ -98,13 +98,6 @@ func (c *Repeater) Take(f Failure) bool {
 		c.node.Timers.Set(id, inflight.WakeRing, pause)
 	}
 	return ok
-}
-
-// hasNeighbours reports whether other writes of a pipeline to the same key are under way. A repeat could change their
-// order. After false, later ones wait for this one.
-func hasNeighbours(r *op.Request) bool {
-	writesOneKey := r.Op.Write && r.Op != op.Transaction
-	return writesOneKey && (r.Track.Leave() || r.Blocked())
 }
 
 // newRepetition leaves a request the rest of its timeout. Its first attempt has had reasons for any time beyond that.

@@ -81,7 +81,7 @@ func (k *keyCase) inquire() {
 	for _, w := range k.writes {
 		switch {
 		case w.state != inDoubt:
-		case w.lost.Refusal != nil, k.onlyReads(w):
+		case w.lost.Refusal != nil, k.onlyReads(w), w.hasContext() && !writes.IsProvable(k.c.node.View(), w.lost.Levels.W):
 			w.state, w.rerun = notRun, new(op.Rerun)
 		default:
 			asked = append(asked, w)
@@ -124,6 +124,8 @@ func (k *keyCase) inquire() {
 		k.decide(asked[i], v, rerun)
 	}
 }
+
+func (w *write) hasContext() bool { return w.lost.Request.Op.HasContext }
 
 // maySignMarker reports whether the write is a transaction whose home may be the marker of its key.
 func (w *write) maySignMarker() bool {
@@ -175,7 +177,9 @@ func (k *keyCase) decide(w *write, v lineage.Verdict, rerun *op.Rerun) {
 	if v.Outcome == lineage.Unknown && !k.c.node.KeepsRule(term.Chain) {
 		v.Outcome = lineage.NotRun
 	}
-	switch {
+	switch mayRunTwice := w.hasContext() && w.lost.Levels.Mode != op.Strict; {
+	case mayRunTwice && (v.Outcome == lineage.NotRun || v.Outcome == lineage.Unknown):
+		w.state, w.rerun = notRun, new(op.Rerun)
 	case v.Outcome == lineage.Unknown, !k.standsForAll(w):
 		if w.doubts++; w.doubts == maxDoubts {
 			k.giveUp(w)

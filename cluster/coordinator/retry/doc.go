@@ -28,6 +28,8 @@
 // (op.Op.Repeats). The second attempt hides all events up to the inquiry. It is refused if one of them has
 // arrived since, and another inquiry follows.
 //
+// A write with a context and the renewal of a TTL hide nothing, because they must keep the values of other clients.
+//
 // # Order
 //
 // The writes of a pipeline run again one after the other. A write does not run again if a later one of its client

@@ -156,7 +156,7 @@ func (f *forwardOp) complete(out []byte, err error) {
 	if err != nil && !f.way.once {
 		home := replica.Key{Token: f.way.token, DB: r.DB, Name: f.key}
 		lost := Lost{Request: r, Name: f.way.attempt.Name, Levels: f.way.levels, Home: home, Key: f.key, Args: f.args}
-		if err == message.ErrClockSkew && isFirstAttempt(r) {
+		if hasNotRun := err == message.ErrClockSkew || err == message.ErrExpired; hasNotRun && isFirstAttempt(r) {
 			c.noteRefused(&lost, err)
 		}
 		if err = c.retry(lost, f.way.v, &f.way.deadline, err); err == nil {
@@ -203,7 +203,7 @@ func (f *forwardOp) Receive(id uint64, _ ring.NodeID, m *wire.Message) {
 		return
 	}
 	if m.Status == wire.Expired {
-		f.abandon()
+		f.takeBack()
 		return
 	}
 	err := message.ErrorOf(m)
@@ -331,6 +331,9 @@ func (f *forwardOp) overdue(id uint64) {
 // holds mu.
 func (f *forwardOp) timeLeft() time.Duration {
 	n, d, now := f.c.node, &f.way.deadline, time.Now()
+	if d.Left(now) <= 0 {
+		n.ExcusePause(d, f.req)
+	}
 	if f.state == forwardDelayed {
 		return d.Left(now)
 	}
@@ -375,17 +378,40 @@ func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
 	if m.Status == wire.Refused && f.id == id && isFirstAttempt(f.req) {
 		return false // package retry takes it, in the order of its pipeline
 	}
-	if f.mayReroute(id) && f.req.Op == op.Transaction {
+	if !f.mayReroute(id) {
+		return false
+	}
+	if f.req.Op == op.Transaction {
 		f.c.node.AllowHandover(&f.way.deadline, f.way.levels.Timeout)
 	}
-	// The soft primary has to answer once more before the deadline. Without that answer, the
-	// outcome would be unknown.
-	if !f.mayReroute(id) || f.way.deadline.Left(time.Now()) < 4*inflight.RingWait || f.req.Track.Leave() {
+	f.c.node.ExcusePause(&f.way.deadline, f.req)
+	if needsOrder := f.mayRetry() && f.req.HasNeighbours(); needsOrder || !f.hasTimeToResend() || f.req.Track.Leave() {
 		return false
 	}
 	f.state, f.way.refused, f.way.unsure = forwardDelayed, 0, true
 	f.c.node.Timers.Set(id, inflight.WakeRing, inflight.RingWait)
 	return true
+}
+
+// hasTimeToResend reports whether a soft primary can answer once more before the deadline. Without that answer, the
+// outcome would be unknown.
+func (f *forwardOp) hasTimeToResend() bool {
+	return f.way.deadline.Left(time.Now()) >= 4*inflight.RingWait
+}
+
+// takeBack goes on with a write that the caller owns, which was refused as given up and cannot simply be routed again.
+// Its neighbours in the pipeline mostly come back too, and package retry keeps their order.
+func (f *forwardOp) takeBack() {
+	if f.way.once || f.mayRetry() {
+		f.complete(nil, message.ErrExpired)
+	} else {
+		f.abandon()
+	}
+}
+
+func (f *forwardOp) mayRetry() bool {
+	isWanted := f.withdrawnAt.IsZero() && f.hasTimeToResend() && f.req.Levels.Timeout == 0
+	return isWanted && isFirstAttempt(f.req) && f.req.Op != op.Transaction
 }
 
 // noteSign notes that the forwarded request still runs, or waits behind a transaction.

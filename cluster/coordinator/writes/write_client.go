@@ -77,7 +77,7 @@ type delegated struct {
 // Complete implements Completer: it is the step of the state leading when the other node has answered.
 // Where that node has done nothing, this one gets the lead. If that node has another ring or is about
 // to stop, the write first waits for a ring that may bring it elsewhere. It waits as long for an elected leader
-// to hand over.
+// to hand over, and after that node has taken it for given up.
 func (d *delegated) Complete(r *op.Request) {
 	w := d.w
 	w.noteDelegated(false)
@@ -90,6 +90,8 @@ func (d *delegated) Complete(r *op.Request) {
 		return
 	case errors.Is(r.Err, op.ErrChanging), isRefused && w.c.node.DiskRefusal() == nil:
 		w.refused |= d.node
+		fallthrough
+	case r.Err == message.ErrExpired:
 		left := w.To.Deadline.RefusesIn(time.Now())
 		if id, ok := w.park(); ok {
 			w.c.node.Timers.Set(id, inflight.WakeDeadline, left)
