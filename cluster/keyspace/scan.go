@@ -23,6 +23,8 @@ type Query struct {
 	// Pattern, unless nil, is the glob that names have to match. Count then bounds the work, too.
 	Pattern []byte
 	Type    op.Type // only keys of this type; None for all
+	// Dead adds the keys that are deleted or have expired, as long as they are stored. Such a key can have living siblings.
+	Dead bool
 	// AnyType, if set, names the keys that are returned in spite of Type.
 	AnyType func(key []byte) bool
 }

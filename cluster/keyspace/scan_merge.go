@@ -20,13 +20,16 @@ func (k *Keyspace) readRange(ctx context.Context, r *ring.Ring, q Query, lo, hi 
 	if q.Pattern == nil || len(q.Pattern) > maxPattern {
 		request.pattern = []byte("*")
 	}
+	if q.Dead {
+		request.selects = matchingRecords
+	}
 	read := func() (s scanned, disputed []found, err error) {
 		lists, err := k.scanAt(ctx, holders, replicas, need, request)
 		if slices.ContainsFunc(lists, func(l foundList) bool { return l.doubtful }) {
 			all := k.holders(ctx, r, p, levels.R, op.Strict, len(replicas))
 			lists = append(lists, k.scanEach(ctx, all, request)...)
 		}
-		s, disputed = mergeLists(lists, request.hi)
+		s, disputed = mergeLists(lists, request.hi, q.Dead)
 		return s, disputed, err
 	}
 	first, disputed, err := read()
@@ -34,7 +37,7 @@ func (k *Keyspace) readRange(ctx context.Context, r *ring.Ring, q Query, lo, hi 
 		request.takesOutrun = true
 		first, disputed, err = read()
 	}
-	if err != nil || len(disputed) == 0 {
+	if err != nil || len(disputed) == 0 || q.Dead {
 		return first, err
 	}
 	request.lo, request.hi, request.selects = disputed[0].token, disputed[len(disputed)-1].token+1, matchingRecords
@@ -49,8 +52,8 @@ func (k *Keyspace) mayTakeOutrun(l op.Level) bool {
 }
 
 // mergeLists returns the living keys of a range that ends at hi, as far as all lists reach. disputed is those of
-// them that some list lacks.
-func mergeLists(lists []foundList, hi ring.Token) (s scanned, disputed []found) {
+// them that some list lacks. withDead is Query.Dead.
+func mergeLists(lists []foundList, hi ring.Token, withDead bool) (s scanned, disputed []found) {
 	s.next = hi
 	var all []found
 	for _, l := range lists {
@@ -72,7 +75,7 @@ func mergeLists(lists []foundList, hi ring.Token) (s scanned, disputed []found) 
 				versions++
 			}
 		}
-		if newest.shown == op.None {
+		if newest.shown == op.None && (!withDead || versions == 0) {
 			continue
 		}
 		if s.live = append(s.live, newest); versions < len(lists) {

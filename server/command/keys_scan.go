@@ -84,6 +84,10 @@ func runScan(ctx context.Context, c *Ctx) {
 			return
 		}
 	}
+	c.replyPage(page)
+}
+
+func (c *Ctx) replyPage(page ScanPage) {
 	c.Array(2)
 	c.BulkString(strconv.FormatUint(page.Cursor, 10))
 	c.Array(len(page.Keys))

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"context"
 	"strconv"
 
 	"github.com/tidwall/redcon"
@@ -34,14 +35,14 @@ func vclockCommand() *Command {
 					integerArg("seconds").after("EX"), integerArg("milliseconds").after("PX"),
 					timeArg("unix-time-seconds").after("EXAT"), timeArg("unix-time-milliseconds").after("PXAT"),
 					tokenArg("keepttl", "KEEPTTL")).optional()},
-				Op: &op.Op{Name: "vclock|set", Write: true, Run: runVClockSet, After: replySeen},
+				Op: &op.Op{Name: "vclock|set", Write: true, Run: runVClockSet, After: replySeen, HasContext: true},
 			},
 			{
 				Name: "del", Arity: 4, Flags: Write, Since: ourVersion, Complexity: "O(1)",
 				FirstKey: 2, LastKey: 2, Step: 1, KeyUse: KeyRW | KeyDelete,
 				Summary: "Deletes the values that the context covers. Returns the context extended by this deletion.",
 				Args:    []Arg{keyArg("key"), context},
-				Op:      &op.Op{Name: "vclock|del", Write: true, Run: runVClockDel, After: replySeen},
+				Op:      &op.Op{Name: "vclock|del", Write: true, Run: runVClockDel, After: replySeen, HasContext: true},
 			},
 			{
 				Name: "info", Arity: 3, Flags: ReadOnly, Since: ourVersion,
@@ -57,6 +58,13 @@ func vclockCommand() *Command {
 				Summary: "Returns the value of a strict key and its fencing number, which grows with each write.",
 				Args:    []Arg{keyArg("key")},
 				Op:      &op.Op{Name: "vclock|fence", Type: op.String, Run: runVClockFence},
+			},
+			{
+				Name: "scan", Arity: -3, Flags: ReadOnly | NoScript | NoMulti, Since: "0.8.0",
+				Complexity: "O(COUNT) for a call, O(N) to go through all N stored keys",
+				Summary:    "Iterates like SCAN, and also over deleted and expired keys, which can have living siblings.",
+				Args:       []Arg{integerArg("cursor"), patternArg("pattern").after("MATCH").optional(), integerArg("count").after("COUNT").optional()},
+				Wait:       runVClockScan,
 			},
 			{
 				Name: "compare", Arity: 4, Flags: Fast, Since: ourVersion, Complexity: "O(1)",
@@ -84,6 +92,7 @@ func runVClockHelp(c *Ctx) {
 		"DEL <key> <context>", "    Delete the values that the context covers. Return the context extended by this deletion.",
 		"INFO <key>", "    Return node, time, clock, size and kind of every sibling.",
 		"FENCE <key>", "    Return [value, number] of a strict key, or nil. The number grows with each write.",
+		"SCAN <cursor> [MATCH <pattern>] [COUNT <count>]", "    Like SCAN, but also return deleted and expired keys, which can have living siblings.",
 		"COMPARE <context> <context>", "    Return equal, before, after or concurrent.")
 }
 
@@ -105,7 +114,6 @@ func runVClockGet(c *op.Call) {
 // siblingValues appends the live values of the key, newest first. All counter siblings, together
 // with the sibling that they count from, form one value. That is the value that GET returns.
 func siblingValues(dst [][]byte, c *op.Call) [][]byte {
-	siblings := c.Object.Siblings
 	if c.Chunked() != nil {
 		dst = append(dst, c.Text())
 	}
@@ -113,18 +121,13 @@ func siblingValues(dst [][]byte, c *op.Call) [][]byte {
 		c.ReserveReply(c.Collection(c.Type()).Bytes())
 		dst = append(dst, versions(c.Collection(c.Type()))...)
 	}
-	var base *vclock.Sibling // of the value that GET returns
-	if c.Type() == op.String && c.Chunked() == nil {
-		if base, _ = c.Object.Counted(); c.Counter {
-			dst = append(dst, c.Value)
-		} else {
-			dst = append(dst, base.Value)
-		}
+	if c.Counter {
+		dst = append(dst, c.Value)
+	} else if s := c.Shown(); s != nil {
+		dst = append(dst, s.Value)
 	}
-	for i := len(siblings) - 1; i >= 0; i-- {
-		if s := &siblings[i]; s.Kind == vclock.String && s != base && !vclock.Expired(s.Deadline, c.Now) {
-			dst = append(dst, s.Value)
-		}
+	for s := range c.Rivals() {
+		dst = append(dst, s.Value)
 	}
 	return dst
 }
@@ -246,6 +249,21 @@ func incarnationText(i vclock.Incarnation) string {
 	const digits = 16
 	text := strconv.FormatUint(uint64(i), 16)
 	return "0000000000000000"[:digits-len(text)] + text
+}
+
+func runVClockScan(ctx context.Context, c *Ctx) {
+	o := scanOptions{count: keysCount}
+	switch text := o.parse(c.Args[1:]); {
+	case text != "":
+		c.Error(text)
+	case o.typed:
+		c.Error(resp.ErrTextSyntax)
+	default:
+		var page ScanPage
+		if page, c.Err = c.scan(ctx, ScanQuery{Cursor: o.cursor, Count: o.count, Pattern: o.pattern, Dead: true}); c.Err == nil {
+			c.replyPage(page)
+		}
+	}
 }
 
 func runVClockCompare(c *Ctx) {
