@@ -79,6 +79,8 @@ func (s *oneKeyServer) reply(words []string, hasKey bool) string {
 		return "*1\r\n*0\r\n"
 	case "DBSIZE", "EXISTS":
 		return either(":1\r\n", ":0\r\n")
+	case "VCLOCK":
+		return "-NOPERM\r\n"
 	case "SCAN":
 		return "*2\r\n" + bulk("0") + either("*1\r\n"+bulk("k"), "*0\r\n")
 	case "DUMP":

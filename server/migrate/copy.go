@@ -46,12 +46,13 @@ type copier struct {
 	streams  streamMarks   // as they were copied
 	expiring expiringNames // nil in an export
 
-	sample  *sample
-	refused map[key]error
-	losses  losses
-	warned  map[string]bool // the reasons of refusals
-	changed examples        // the keys that have differed in this round of drain
-	large   examples        // the large keys of that round
+	sample   *sample
+	refused  map[key]error
+	siblings siblings
+	losses   losses
+	warned   map[string]bool // the reasons of refusals
+	changed  examples        // the keys that have differed in this round of drain
+	large    examples        // the large keys of that round
 }
 
 // scan is a part of a pass: the keys of a database at one server.
@@ -134,6 +135,7 @@ func (c *copier) survey(ctx context.Context) error {
 // beginPass puts all keys in doubt.
 func (c *copier) beginPass() {
 	c.pass, c.keys, c.refused, c.losses, c.streams = nil, 0, map[key]error{}, losses{}, streamMarks{}
+	c.siblings = siblings{keys: map[key]bool{}}
 	for _, db := range c.dbs {
 		c.addToPass(db)
 	}
@@ -199,7 +201,7 @@ func (c *copier) continueQueue(ctx context.Context) error {
 		names = append(names, []byte(name))
 	}
 	for _, db := range c.dbs {
-		if err := c.copy(ctx, db, names); err != nil {
+		if _, err := c.copy(ctx, db, names); err != nil {
 			return err
 		}
 	}
@@ -221,24 +223,32 @@ func (c *copier) continuePass(ctx context.Context) (err error) {
 // copyPage copies the next page of a scan, and returns its length. Of the keys of the destination it takes only those
 // that the origin lacks.
 func (c *copier) copyPage(ctx context.Context, s *scan) (keys int, err error) {
-	names, next, err := scanPage(s.at.Conn, s.at.dbs.own(s.db), s.cursor)
+	names, next, err := c.nextPage(s)
 	if keys = len(names); err == nil && !s.ofOrigin {
 		names, err = c.lacking(s.db, names)
 	}
+	var found int64
 	if err == nil {
-		err = c.copy(ctx, s.db, names)
+		found, err = c.copy(ctx, s.db, names)
 	}
 	if err != nil {
 		return 0, whileFilling(err)
 	}
 	if s.ofOrigin {
-		c.keys += int64(keys)
+		c.keys += found
 	}
 	s.cursor = next
 	if next == "0" {
 		c.pass = c.pass[1:]
 	}
 	return keys, nil
+}
+
+func (c *copier) nextPage(s *scan) (names [][]byte, next string, err error) {
+	if s.ofOrigin {
+		return c.siblings.scanPage(s.at, s.db, s.cursor)
+	}
+	return scanPage(s.at.Conn, s.at.dbs.own(s.db), s.cursor)
 }
 
 // lacking returns the names of the keys that the origin lacks.
@@ -250,24 +260,37 @@ func (c *copier) lacking(db int, names [][]byte) (all [][]byte, err error) {
 	return all, err
 }
 
-// copy makes keys of a database equal.
-func (c *copier) copy(ctx context.Context, db int, all [][]byte) error {
+// copy makes keys of a database equal, and returns how many of them the origin has.
+func (c *copier) copy(ctx context.Context, db int, all [][]byte) (found int64, _ error) {
 	for _, t := range c.from.trackers() {
 		for names := t.ownNames(all); len(names) > 0; {
 			began := time.Now()
 			keys, err := t.readSome(db, names)
 			if err == nil {
+				found += countFound(keys)
+				err = c.siblings.check(t, db, keys)
+			}
+			if err == nil {
 				err = c.to.equalize(ctx, db, keys)
 			}
 			if err != nil {
-				return err
+				return 0, err
 			}
 			c.remember(db, keys)
 			c.rest(db, keys, time.Since(began))
 			names = names[len(keys):]
 		}
 	}
-	return nil
+	return found, nil
+}
+
+func countFound(keys []dumped) (n int64) {
+	for i := range keys {
+		if keys[i].exists() || keys[i].refused != nil {
+			n++
+		}
+	}
+	return n
 }
 
 // remember notes which of the copied keys are streams, and which may expire. It offers them to the sample.

@@ -90,7 +90,10 @@ func (b *copying) leftOut(ctx context.Context) (string, error) {
 	for k, why := range c.refused {
 		refused.add(why, k)
 	}
-	switch lost := c.losses.warnings(c.to.String()); {
+	for k := range c.siblings.keys {
+		refused.add(errSiblings, k)
+	}
+	switch lost := c.losses.warnings(c.to.String()) + c.siblings.warning(); {
 	case len(refused) == 0:
 		return lost, nil
 	case b.Skip:
@@ -118,6 +121,12 @@ func (c *copier) catchUp(ctx context.Context) error {
 // keys that keep changing, so it takes about as long as the one in the pause.
 func (c *copier) rehearse(ctx context.Context) (took time.Duration, err error) {
 	for k := range c.refused {
+		c.queue = append(c.queue, k.name)
+	}
+	if err := c.siblings.checkEmpty(c.from.trackers()[0], c.dbs); err != nil {
+		return 0, err
+	}
+	for k := range c.siblings.keys { // a sibling expires without a notice
 		c.queue = append(c.queue, k.name)
 	}
 	if err := c.catchUp(ctx); err != nil {

@@ -382,8 +382,17 @@ func (s *session) flush() error {
 
 // scanPage returns a page of the keys of a database.
 func scanPage(c *client.Conn, db int, cursor string) (keys [][]byte, next string, err error) {
+	return scanPageBy(c, db, cursor, "SCAN")
+}
+
+// scanPageBy is scanPage for any command with the arguments and the reply of SCAN.
+func scanPageBy(c *client.Conn, db int, cursor, command string, sub ...string) (keys [][]byte, next string, err error) {
 	var commands client.Commands
-	commands.Begin("SELECT", 1).Int(int64(db)).Begin("SCAN", 3).Word(cursor).Word("COUNT").Int(batchKeys)
+	commands.Begin("SELECT", 1).Int(int64(db)).Begin(command, len(sub)+3)
+	for _, word := range sub {
+		commands.Word(word)
+	}
+	commands.Word(cursor).Word("COUNT").Int(batchKeys)
 	replies, err := c.All(&commands)
 	if err = cmp.Or(err, replies[0].Err(), replies[1].Err()); err != nil {
 		return nil, cursor, err
