@@ -115,7 +115,7 @@ func (w watched) Sample() console.Sample {
 	n, m, engine := w.node, w.node.Requests(), w.node.Storage()
 	s := console.Sample{
 		Figures: console.Figures{Version: Version, Hints: map[string]int64{}, Compared: n.Entropy().Keys.Load(), Repaired: n.Entropy().Differing.Load()},
-		Total: console.Counters{Reads: m.KeyReads.Load(), Writes: m.KeyWrites.Load(), NoQuorum: m.NoQuorum.Load(), Timeouts: m.Timeouts.Load(),
+		Total: console.Counters{Reads: m.KeyReads.Load(), SiblingReads: m.SiblingReads.Load(), Writes: m.KeyWrites.Load(), NoQuorum: m.NoQuorum.Load(), Timeouts: m.Timeouts.Load(),
 			Overloaded: m.Overloaded.Load(), Damage: uint64(engine.DamageFound)},
 		Delivered: map[string]uint64{}, ClockSkew: n.ClockSkew(), Strained: n.Strained(), SlowDisk: n.SlowDisk(),
 	}

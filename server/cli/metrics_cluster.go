@@ -48,6 +48,7 @@ func clusterSampler(n *cluster.Node) admin.Sampler {
 			{"strict_carries_total", "Strict keys written again without a change, by a new leader or to settle a timeout.", m.StrictCarries.Load()},
 			{"strict_leader_reads_total", "Strict reads that the replicas could not answer without the leader.", m.StrictLeaderReads.Load()},
 			{"strict_overruled_total", "Writes of the default mode that were lost because their key had become strict.", m.StrictOverruled.Load()},
+			{"sibling_reads_total", "Reads of a key with siblings, of which a plain GET returns at most one.", m.SiblingReads.Load()},
 			{"read_repairs_total", "Replicas repaired by a read.", m.Repairs.Load()},
 			{"silent_forwards_total", "Forwarded writes with an unknown outcome, because the other node stopped responding.", m.AbandonedForwards.Load()},
 			{"requests_repeated_total", "Further attempts of requests that had stored nothing. Clients only wait longer.", m.Repeated.Load()},

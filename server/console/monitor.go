@@ -60,12 +60,12 @@ type Sample struct {
 
 // Counters count from the start of a node.
 type Counters struct {
-	Reads, Writes, NoQuorum, Timeouts, Overloaded, Damage, HintsDropped uint64
-	Transactions, SpreadScripts                                         uint64   // all, and the scripts with keys of other primaries
-	Waited                                                              []Waited // always in the same order
-	Elections                                                           uint64   // that the node has won
-	DiskDelays                                                          uint64   // writes that have waited for flushes or compactions
-	Latency                                                             []int64  // see Figures.Latency
+	Reads, SiblingReads, Writes, NoQuorum, Timeouts, Overloaded, Damage, HintsDropped uint64
+	Transactions, SpreadScripts                                                       uint64   // all, and the scripts with keys of other primaries
+	Waited                                                                            []Waited // always in the same order
+	Elections                                                                         uint64   // that the node has won
+	DiskDelays                                                                        uint64   // writes that have waited for flushes or compactions
+	Latency                                                                           []int64  // see Figures.Latency
 }
 
 // Waited is how long clients have waited for one thing.
@@ -93,9 +93,10 @@ type Monitor struct {
 	aliveFrom     map[string]time.Time // by ID; only members that are alive
 	history       []reading            // oldest first
 	reads, writes float64              // per second
-	latency       []int64              // see Figures.Latency
-	leader        string               // the last one that a view has had
-	wholeAt       time.Time            // when the node last lacked no copy
+	siblingReads  float64
+	latency       []int64   // see Figures.Latency
+	leader        string    // the last one that a view has had
+	wholeAt       time.Time // when the node last lacked no copy
 	findings      findings
 	recorded      findings // those of which own tells
 	seen, own     journal  // events of the view, and of this node
@@ -164,6 +165,7 @@ func (m *Monitor) sample() {
 	defer m.mu.Unlock()
 	name, recent := m.view.Self, m.history[max(0, len(m.history)-rateSamples)]
 	seconds := max(now.Sub(recent.at), sampleEvery).Seconds()
+	m.siblingReads = float64(s.Total.SiblingReads-recent.SiblingReads) / seconds
 	m.reads, m.writes = float64(s.Total.Reads-recent.Reads)/seconds, float64(s.Total.Writes-recent.Writes)/seconds
 	m.latency = slices.Clone(s.Total.Latency)
 	for i, earlier := range recent.Latency {
@@ -202,7 +204,7 @@ func (m *Monitor) vitals() *Vitals {
 	v.Work, v.Hot, v.Slow = m.source.Activity()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	v.Reads, v.Writes, v.Latency = m.reads, m.writes, m.latency
+	v.Reads, v.SiblingReads, v.Writes, v.Latency = m.reads, m.siblingReads, m.writes, m.latency
 	v.Findings, v.Events = m.findings, slices.Clone(m.own.events)
 	for _, member := range m.view.Members {
 		if member.State == dead {

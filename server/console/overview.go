@@ -126,6 +126,7 @@ type Figures struct {
 	Version      string           `json:"version"`
 	Mode         string           `json:"mode,omitempty"` // replication.mode
 	Reads        float64          `json:"reads_a_second"`
+	SiblingReads float64          `json:"sibling_reads_a_second,omitempty"`
 	Writes       float64          `json:"writes_a_second"`
 	Clients      int              `json:"clients"`
 	DiskStored   int64            `json:"disk_stored"`

@@ -120,7 +120,7 @@ func (hundred) Ask(ctx context.Context, id string) ([]byte, error) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	f := console.Figures{Version: "0.1.0", Reads: float64(9000 + 100*i), Writes: 2000, Clients: 40 + i, DiskStored: 80 << 30, DiskFree: 400 << 30}
+	f := console.Figures{Version: "0.1.0", Reads: float64(9000 + 100*i), SiblingReads: 5, Writes: 2000, Clients: 40 + i, DiskStored: 80 << 30, DiskFree: 400 << 30}
 	if i%10 == 1 {
 		f.Hints = map[string]int64{"17": 1200}
 	}
@@ -160,6 +160,7 @@ func TestHundredNodes(t *testing.T) {
 	p.Open("http://viewer:p@" + server.Addr().String())
 	p.Await("#hot", "Only users who may run SLOWLOG GET")
 	p.Await("#total-hints", "12,000")
+	p.Await("#total-requests", "with siblings")
 	p.Await("#nodes [data-member='42']", "no answer")
 	p.Await("#nodes tbody tr:first-child", "kv-17")
 	if got := strings.Count(p.Text("#ring .node title"), "kv-"); got != 100 {

@@ -42,11 +42,13 @@ export function tiles(o) {
   const lost = o.table.filter((replicas) => replicas.every(down)).length;
   const owed = o.members.filter((m) => m.owed > 0).length;
   const waited = stall(o.members);
+  const met = total(o, 'sibling_reads_a_second');
+  const siblings = met > 0 ? ` · ${count(Math.ceil(met))} with siblings` : '';
   let replicas = ['good', `of ${plural(o.partitions, 'partition')}`];
   if (short) replicas = ['warning', `fewer in ${plural(short, 'partition')}`];
   if (lost) replicas = ['critical', `none in ${plural(lost, 'partition')}`];
   return [
-    tile('requests', 'Requests a second', count, 'c0', `${count(total(o, 'reads_a_second'))} reads · ${count(total(o, 'writes_a_second'))} writes`),
+    tile('requests', 'Requests a second', count, 'c0', `${count(total(o, 'reads_a_second'))} reads · ${count(total(o, 'writes_a_second'))} writes${siblings}`),
     tile('p50', 'Latency, p50', delay, 'c3', 'as clients see it'),
     tile('p99', 'Latency, p99', delay, waited ? 'warning' : 'c4',
       html('a', { href: '#', 'data-guide': 'slow.md#when-it-is-slow' }, waited ? `No reply for ${waited}` : 'Find the cause')),
