@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -24,6 +25,7 @@ type listener struct {
 	waiting []func(redcon.RESP)
 	pushed  func(redcon.RESP)
 	closed  func() // or nil
+	isRESP3 bool
 }
 
 // toRESP2 rewrites those parts of RESP3 that listeners get.
@@ -33,7 +35,7 @@ func (s *scene) listen(m int) *listener {
 	l, f := &listener{s: s}, s.machines[m].process.frontend
 	f.opened++
 	l.socket = f.loops.all[f.opened%len(f.loops.all)].open(f.events, func(b []byte) {
-		b = []byte(toRESP2.Replace(string(b)))
+		b = bytes.Clone(b)
 		l.later(func() { l.receive(b) })
 	}, func() {
 		if l.closed != nil {
@@ -47,7 +49,7 @@ func (l *listener) later(do func()) { l.s.loop.at(l.s.loop.instant(time.Now().Ad
 
 // send sends a command. then takes its reply, unless it is nil.
 func (l *listener) send(command string, then func(redcon.RESP)) {
-	l.waiting = append(l.waiting, then)
+	l.waiting, l.isRESP3 = append(l.waiting, then), l.isRESP3 || strings.HasPrefix(command, "hello 3")
 	l.later(func() { l.socket.receive([]byte(command + "\r\n")) })
 }
 
@@ -59,6 +61,9 @@ func (l *listener) do(command string) (reply redcon.RESP) {
 }
 
 func (l *listener) receive(b []byte) {
+	if l.isRESP3 {
+		b = []byte(toRESP2.Replace(string(b)))
+	}
 	for l.in = append(l.in, b...); ; {
 		n, r := redcon.ReadNextRESP(l.in)
 		if n == 0 {

@@ -17,8 +17,9 @@ import (
 
 // Written is a version as its node made it. A dot identifies it.
 type Written struct {
-	Empties  bool // it leaves a collection without elements, which is collected like a tombstone
-	Strict   bool // the leader of a strict key has made it
+	Empties  bool   // it leaves a collection without elements, which is collected like a tombstone
+	Name     string // of its op.Op
+	Strict   bool   // the leader of a strict key has made it
 	Key      string
 	Kind     vclock.Kind
 	Payload  string
@@ -200,6 +201,7 @@ func (w *World) recordVersion(operation *op.Op, c *op.Call) {
 	s := c.Object.Newest()
 	what := Written{Key: string(c.Key), Kind: s.Kind, Payload: payload(s), Deadline: s.Deadline, Op: opOf(c.Args)}
 	what.Strict, what.madeIn = c.Strict(), workingCopy{c, c.Now}
+	what.Name = operation.Name
 	what.Empties = s.Kind == vclock.Edit && c.Object.Collection.Summary.Oldest == 0
 	what.Again, what.Floor = w.net.attempts.isRepeated(operation.Name, c.Args), c.Object.Context.Floor
 	what.Replaces, what.Cumulative = replacesKey(operation, what), isCumulative(s) && (s.Kind != vclock.Counter || w.c.Centres < 2)
