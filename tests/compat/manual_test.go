@@ -55,7 +55,8 @@ func TestManual(t *testing.T) {
 		"":      process.Cluster(t, 3, process.Dynamo, "cluster.partitions=8"),
 		"redis": process.Cluster(t, 3),
 	}
-	t.Run("recipes", func(t *testing.T) { runRecipes(t, demos["redis"]) })
+	t.Run("recipes", func(t *testing.T) { runRecipes(t, "recipes.md", 4, demos["redis"]) })
+	t.Run("cart", func(t *testing.T) { runRecipes(t, "cart.md", 1, demos[""]) })
 
 	// The pages for operators come last, because they create a user.
 	pages, typed := []string{"../../README.md"}, 0
@@ -89,10 +90,10 @@ func TestManual(t *testing.T) {
 	}
 }
 
-// runRecipes runs each program of the page with the ports of the nodes, and compares its output with the next block.
-func runRecipes(t *testing.T, nodes []*process.Node) {
-	blocks := blocksOf(t, "../../docs/use/recipes.md")
-	if len(blocks) < 8 || len(blocks)%2 != 0 {
+// runRecipes runs each program of a page with the ports of the nodes, and compares its output with the next block.
+func runRecipes(t *testing.T, page string, least int, nodes []*process.Node) {
+	blocks := blocksOf(t, "../../docs/use/"+page)
+	if len(blocks) < 2*least || len(blocks)%2 != 0 {
 		t.Fatalf("the page has %d blocks", len(blocks))
 	}
 	var ports []string
