@@ -94,9 +94,6 @@ func (p *presence) forgetGivenUp() { p.gaveUp.Store(false) }
 
 func (p *presence) hasGivenUp() bool { return p.gaveUp.Load() }
 
-// HasClosed implements op.Sender.
-func (p *presence) HasClosed() bool { return p.probe().Closed }
-
 // mayHaveLeft is HasLeft at this moment.
 func (p *presence) mayHaveLeft() bool { return p.HasLeft(p.process.pauses(time.Now())) }
 

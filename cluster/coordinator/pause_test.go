@@ -35,8 +35,6 @@ type leavingSender bool
 
 func (s leavingSender) HasLeft(pauses uint64) bool { return bool(s) && pauses > 0 }
 
-func (s leavingSender) HasClosed() bool { return bool(s) }
-
 // A write waits for a quorum or for a route when the process pauses for less than its timeout.
 func TestWaitingWriteOfAClientThatHasLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -70,15 +68,16 @@ func TestWaitingWriteOfAClientThatHasLeft(t *testing.T) {
 // A soft primary refuses a write after its pause, and the client's node would send it again.
 func TestClientLeavesWhileItsPrimaryPauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, leaves := range []leavingSender{false, true} {
+		for _, leaves := range []impatientSender{false, true} {
 			tc, list := newFiveNodes(t, op.Sloppy, "k")
 			primary, entry, r := list[0], list[1], &clientRequest{done: make(chan struct{})}
 			time.Sleep(inflight.Tick)
 			primary.node.Pong(entry.id, 0, entry.node.Uptime())
 			entry.node.Pong(primary.id, 0, primary.node.Uptime()+1)
-			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, leaves, time.Minute
+			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, new(impatientSender), time.Minute
 			r.Args = [][]byte{[]byte("set"), r.Key, []byte("old")}
 			entry.Submit(&r.Request)
+			*r.Sender.(*impatientSender) = leaves
 			time.Sleep(quorum.LapseAfter + inflight.Tick)
 			primary.node.Pong(entry.id, 0, entry.node.Uptime())
 			tc.deliverAll()
@@ -93,7 +92,7 @@ func TestClientLeavesWhileItsPrimaryPauses(t *testing.T) {
 // The soft primary has stood still, and refuses a write as too old. The client's node has not paused.
 func TestWriteOfAClientThatHasLeftIsNotSentAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, leaves := range []leavingSender{false, true} {
+		for _, leaves := range []impatientSender{false, true} {
 			tc, list := newFiveNodes(t, op.Sloppy, "k")
 			primary, entry, r := list[0], list[1], &clientRequest{done: make(chan struct{})}
 			time.Sleep(time.Second)
@@ -102,9 +101,10 @@ func TestWriteOfAClientThatHasLeftIsNotSentAgain(t *testing.T) {
 				primary.node.Pong(entry.id, 0, entry.node.Uptime()+1)
 			}
 			ping()
-			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, leaves, time.Minute
+			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, new(impatientSender), time.Minute
 			r.Args = [][]byte{[]byte("set"), r.Key, []byte("old")}
 			entry.Submit(&r.Request)
+			*r.Sender.(*impatientSender) = leaves
 			time.Sleep(quorum.LapseAfter + inflight.Tick)
 			ping()
 			tc.deliverUntil(r)
@@ -115,47 +115,46 @@ func TestWriteOfAClientThatHasLeftIsNotSentAgain(t *testing.T) {
 	})
 }
 
-// A write has waited at a healthy node while a third one stands still, and is turned away there. A node that is only
-// late makes no client's write be dropped.
+// A write has waited at a healthy node while a third one stands still, and is turned away there.
 func TestWriteOfAClientThatHasLeftIsNotRoutedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, c := range []struct {
-			leaves   leavingSender
-			silent   time.Duration
-			isStored bool
-		}{{false, owner.PauseAfter, true}, {true, owner.PauseAfter, false}, {true, quorum.SilentAfter, true}} {
+		for _, leaves := range []impatientSender{false, true} {
 			tc, list := newFiveNodes(t, op.Sloppy, "k")
 			primary, entry, r := list[0], list[1], &clientRequest{done: make(chan struct{})}
-			entry.node.Options.Silent = func(id ring.NodeID) time.Duration { return map[ring.NodeID]time.Duration{list[4].id: c.silent}[id] }
-			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, c.leaves, time.Minute
+			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, new(impatientSender), time.Minute
 			r.Args = [][]byte{[]byte("set"), r.Key, []byte("old")}
 			entry.Submit(&r.Request)
+			*r.Sender.(*impatientSender) = leaves
 			time.Sleep(quorum.LapseAfter/2 + inflight.Tick)
 			entry.node.SetReach(list[4].id, quorum.Suspect)
 			primary.node.Leave()
 			tc.deliverAll()
 			time.Sleep(inflight.RingWait + 2*inflight.Tick)
-			if tc.settle(); entry.hasRecord("k") != c.isStored {
-				t.Errorf("%+v: the key has %q; %v", c, entry.values("k"), r.Err)
+			if tc.settle(); entry.hasRecord("k") == bool(leaves) {
+				t.Errorf("the client leaves: %v; the key has %q; %v", leaves, entry.values("k"), r.Err)
 			}
 		}
 	})
 }
 
-// A forwarded transaction waits at a healthy node while a third one pauses. It loses its key to a later write.
+// A forwarded transaction waits at a healthy node. It loses its key to a later write.
 func TestTransactionOfAClientThatHasLeftDoesNotRunAgain(t *testing.T) {
-	for leaves, want := range map[leavingSender]string{false: "3", true: "2"} {
+	for leaves, want := range map[impatientSender]string{false: "3", true: "2"} {
 		inTxnScene(t, func(s *txnScene) {
 			key := s.tags.Replace("A1")
 			s.a.node.Note(owner.Stale, s.ring.PartitionOf(ring.TokenOf(0, []byte(key))))
 			r := &clientRequest{done: make(chan struct{})}
-			r.Op, r.Owner, r.Sender, r.Key, r.Args = op.Transaction, r, leaves, []byte(key), [][]byte{[]byte("incr " + key)}
+			r.Op, r.Owner, r.Sender, r.Key, r.Args = op.Transaction, r, new(impatientSender), []byte(key), [][]byte{[]byte("incr " + key)}
 			s.c.Submit(&r.Request)
 			s.deliver(s.c, s.a, wire.Write)
 			for until := time.Now().Add(quorum.LapseAfter + inflight.Tick); time.Now().Before(until); time.Sleep(inflight.Tick) {
 				s.a.Heartbeat()
 			}
-			s.a.node.NotePeerPause()
+			if leaves {
+				*r.Sender.(*impatientSender) = true
+				s.c.WithdrawGivenUp()
+				s.deliver(s.c, s.a, wire.Branch)
+			}
 			later := s.plain(s.a, "incr A1")
 			s.expect(later, "1")
 			s.flowFor(time.Second)
@@ -168,8 +167,6 @@ func TestTransactionOfAClientThatHasLeftDoesNotRunAgain(t *testing.T) {
 type impatientSender bool
 
 func (s *impatientSender) HasLeft(uint64) bool { return bool(*s) }
-
-func (s *impatientSender) HasClosed() bool { return bool(*s) }
 
 func TestWaitingWriteOfAClientThatGaveUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -62,23 +62,27 @@ func TestRefusedVoteAbortsAllBranches(t *testing.T) {
 	})
 }
 
-// A forwarded transaction waits for room in the journal while a node pauses. Its client may have written since.
+// A forwarded transaction waits for room in the journal. Its client may have written since.
 func TestLargeTransactionOfAClientThatHasLeftDoesNotRunAfterItsWait(t *testing.T) {
 	large := strings.Repeat("x", 2*op.Large)
-	for leaves, want := range map[leavingSender]string{false: "3", true: "2"} {
+	for leaves, want := range map[impatientSender]string{false: "3", true: "2"} {
 		inStrictScene(t, func(s *txnScene) {
 			s.expect(s.run(s.a, "set A1 x; set A2 x; set A3 x; incr A4"), "OK,OK,OK,1,")
 			s.flow()
 			first := s.run(s.a, "set A1 "+large+"; set A2 "+large)
 			r := &clientRequest{done: make(chan struct{})}
 			r.Args = bytes.Split([]byte(s.tags.Replace("set A3 "+large+"; incr A4")), []byte("; "))
-			r.Op, r.Owner, r.Sender, r.Key = op.Transaction, r, leaves, []byte(s.tags.Replace("A3"))
+			r.Op, r.Owner, r.Sender, r.Key = op.Transaction, r, new(impatientSender), []byte(s.tags.Replace("A3"))
 			s.b.Submit(&r.Request)
 			s.deliver(s.b, s.a, wire.Write)
 			for until := time.Now().Add(quorum.LapseAfter + inflight.Tick); time.Now().Before(until); time.Sleep(inflight.Tick) {
 				s.a.Heartbeat()
 			}
-			s.a.node.NotePeerPause()
+			if leaves {
+				*r.Sender.(*impatientSender) = true
+				s.b.WithdrawGivenUp()
+				s.deliver(s.b, s.a, wire.Branch)
+			}
 			s.expect(first, "OK,OK,")
 			s.flowFor(time.Second)
 			s.expect(s.plain(s.a, "incr A4"), want)

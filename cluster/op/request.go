@@ -14,13 +14,11 @@ type Completer interface {
 	Complete(r *Request)
 }
 
-// Sender is the client of a request.
+// Sender is the client of a request. Only its session decides whether it has left.
 type Sender interface {
 	// HasLeft reports whether the client has given up, or may have done so while this process stood still,
 	// which it has done so many times. Its writes then end with ErrTimeout. Any goroutine may call it, under any lock.
 	HasLeft(pauses uint64) bool
-	// HasClosed reports whether the client has closed its connection. It may be called like HasLeft.
-	HasClosed() bool
 }
 
 // Request is one operation on one key. The caller may reuse a Request; the coordinator owns it from

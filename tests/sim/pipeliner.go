@@ -226,7 +226,7 @@ func (c *pipeliner) send(pipeline [][]string) {
 // goes on while replies arrive.
 func (c *pipeliner) leaveUnlessAnswered() {
 	w, l := c.w, c.conn
-	first, last, patience := l.sent[0], l.sent[len(l.sent)-1], replyTimeout
+	first, last, patience := l.sent[0], l.sent[len(l.sent)-1], cmp.Or(w.c.ReplyTimeout, replyTimeout)
 	if w.c.Patient {
 		patience = 10 * time.Second
 	}

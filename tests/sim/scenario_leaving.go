@@ -14,6 +14,10 @@ func pausesAndLeaving(c *Config, r *rand.Rand) {
 	pausesAndRepeats(c, r)
 	c.Scenario, c.Patient, c.Skew = leavingClients{}, false, 0
 	c.FaultBetween[0] = replyTimeout - 100*time.Millisecond
+	if r.IntN(2) == 0 { // no lease lapses in these pauses
+		c.ReplyTimeout = time.Duration(220+r.IntN(200)) * time.Millisecond
+		c.FaultBetween = [2]time.Duration{c.ReplyTimeout, replyTimeout}
+	}
 }
 
 // leavingProfile takes a part of the seeds of "pauses and repeats", so that other seeds keep their profiles.

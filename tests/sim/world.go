@@ -49,6 +49,7 @@ type Config struct {
 	Once          []Fault          // each strikes once
 	FaultEvery    time.Duration    // mean time between faults while clients work; 0: no faults
 	FaultFor      time.Duration    // mean length of a fault
+	ReplyTimeout  time.Duration    // if set, pipeliners give up after this time
 	FaultBetween  [2]time.Duration // if set, the lengths of faults are drawn uniformly between these
 	BlindSockets  bool             // servers see a close only after the input before it, which must break an invariant
 	Spared        int              // the first machines, which no fault of the plan chooses

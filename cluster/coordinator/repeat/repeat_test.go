@@ -28,9 +28,8 @@ type scene struct {
 }
 
 func (s *scene) Complete(r *op.Request) { s.answers <- r }
-func (s *scene) HasLeft(uint64) bool    { return s.HasClosed() }
 
-func (s *scene) HasClosed() bool {
+func (s *scene) HasLeft(uint64) bool {
 	select {
 	case <-s.left:
 		return true

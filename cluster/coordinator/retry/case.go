@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
@@ -251,7 +252,7 @@ func (k *keyCase) runAgain(ws []*write) (ended bool) {
 	var seconds []*op.Request
 	ws = slices.DeleteFunc(ws, func(w *write) bool {
 		r := w.lost.Request
-		if r.Sender != nil && r.Sender.HasClosed() { // it may have written a newer value at another node
+		if k.c.node.HasLeft(nodestate.SendingOfClient(r), time.Now()) { // it may have written a newer value at another node
 			k.giveUp(w)
 			return true
 		}

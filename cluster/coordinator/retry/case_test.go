@@ -117,10 +117,10 @@ func TestRefusedFirstAttemptNeedsNoInquiry(t *testing.T) {
 	})
 }
 
-func TestWriteOfAClosedConnectionDoesNotRunAgain(t *testing.T) {
+func TestWriteOfAClientThatHasLeftDoesNotRunAgain(t *testing.T) {
 	inBothModes(t, func(s *scene) {
 		c := s.send("a", nil)
-		c.hasClosed = true
+		c.hasLeft = true
 		s.lose(c)
 		s.expect(c, op.ErrTimeout)
 		s.expectSeconds()

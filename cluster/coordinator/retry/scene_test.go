@@ -96,13 +96,12 @@ func (s *scene) now() hlc.Timestamp {
 type client struct {
 	op.Request
 	lost        writes.Lost
-	hasClosed   bool
+	hasLeft     bool
 	completions int
 }
 
 func (c *client) Complete(*op.Request) { c.completions++ }
-func (c *client) HasLeft(uint64) bool  { return false }
-func (c *client) HasClosed() bool      { return c.hasClosed }
+func (c *client) HasLeft(uint64) bool  { return c.hasLeft }
 
 // send begins the first attempt of a write. after is the write before it in its pipeline, or nil.
 func (s *scene) send(value string, after *client) *client {

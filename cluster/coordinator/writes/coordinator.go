@@ -33,6 +33,7 @@ type Coordinator struct {
 	claiming sync.Mutex // held while a claim joins the queues of its keys
 	queues   queues
 	batcher  batcher
+	stalls   stalls
 }
 
 // Transactions is all that this package needs of package txn.
@@ -54,6 +55,7 @@ func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordin
 	c := &Coordinator{node: node, replicas: replicas, reads: r, repeats: repeats}
 	c.queries.running, c.queries.replies = make(chan struct{}, runningQueries), make(map[uint64]*reply)
 	c.queries.views.last = make(map[viewKind]*viewRound)
+	c.stalls.held = make(map[ring.NodeID][]*Job)
 	c.batcher.ended.L = &c.batcher.mu
 	c.writeOps.New = func() any { return newWriteOp(c) }
 	c.jobs.New = func() any { return &Job{c: c} }

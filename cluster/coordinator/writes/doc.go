@@ -20,7 +20,7 @@
 // answers its client after the first acknowledgement.
 //
 // If B fails before its answer, A hands the write to package retry (lost.go). If the client gives up, A withdraws
-// it (forward_withdraw.go).
+// it (forward_withdraw.go). After a stall, B reads the withdrawals first (job_stall.go).
 //
 // A soft primary whose disk refuses writes has written nothing. A then sends the write to the next
 // replica, to each once, and in sloppy mode to fallbacks. It does the same at a local level, if a soft primary in

@@ -43,7 +43,7 @@ func (f *forwardOp) hasLostClient(now time.Time) bool {
 	if d, ok := f.req.Owner.(*delegated); ok {
 		return f.c.node.HasLeft(d.w.Sending, now)
 	}
-	return f.req.Sender != nil && f.req.Sender.HasLeft(f.c.node.Owner.PausesAt(now))
+	return f.req.Sender != nil && f.c.node.HasLeft(nodestate.SendingOfClient(f.req), now)
 }
 
 // AcceptWithdrawal takes a message with WithdrawMethod.

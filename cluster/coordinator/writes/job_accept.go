@@ -38,7 +38,9 @@ func (c *Coordinator) Accept(v *quorum.View, from ring.NodeID, m *wire.Message) 
 		j.Release()
 		return
 	}
-	j.begin(true)
+	if !c.holdAfterStall(j, age) {
+		j.begin(true)
+	}
 }
 
 // accept decides whether this node runs a forwarded write, and which nodes are to acknowledge it.
