@@ -3,6 +3,7 @@ package resp
 import (
 	"crypto/tls"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,10 +15,11 @@ import (
 func TestHandshakesTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var computing atomic.Int64
+		turns := max(runtime.GOMAXPROCS(0)/2, 1)
 		certificate := selfSigned(t).Certificates[0]
 		l := newLobby(newSecurity(Options{TLS: &tls.Config{SessionTicketsDisabled: true}}))
 		l.security.config.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			if n := computing.Add(1); n > int64(cap(l.computing)) {
+			if n := computing.Add(1); n > int64(turns) {
 				t.Errorf("%d handshakes compute at once", n)
 			}
 			defer computing.Add(-1)
@@ -25,7 +27,7 @@ func TestHandshakesTakeTurns(t *testing.T) {
 			return &certificate, nil
 		}
 		var all sync.WaitGroup
-		for i := range 10 * cap(l.computing) {
+		for i := range 10 * turns {
 			near, far := net.Pipe()
 			isSilent := i%5 == 0
 			all.Go(func() {

@@ -75,7 +75,7 @@ func (t *Transport) secure(conn net.Conn) (_ net.Conn, isException bool, _ error
 			return conn, true, nil
 		}
 	}
-	return listen.NewTLS(tls.Server, conn, t.o.TLS()), false, nil
+	return listen.NewTLS(tls.Server, t.handshakes.Queue(conn), t.o.TLS()), false, nil
 }
 
 // peekedConn is a connection whose first bytes are in a buffer.

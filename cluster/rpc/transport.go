@@ -19,6 +19,7 @@ import (
 
 // Transport connects this node with its peers. See the package comment.
 type Transport struct {
+	handshakes listen.Handshakes
 	o          Options
 	log        zerolog.Logger
 	listener   net.Listener

@@ -130,6 +130,9 @@ func Start(o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	if o.TLS != nil {
+		l = tls.NewListener(listen.QueueHandshakes(l), o.TLS)
+	}
 	s := newServer(o)
 	s.listener = l
 	s.wg.Go(s.watch)
@@ -284,9 +287,6 @@ func (s *Server) accept() {
 		if err != nil { // such as too many open files
 			time.Sleep(greetInterval / 10)
 			continue
-		}
-		if s.o.TLS != nil {
-			socket = tls.Server(socket, s.o.TLS)
 		}
 		s.wg.Go(func() { s.serve(socket) })
 	}
