@@ -18,6 +18,8 @@ const (
 	roomShare = 8
 	// keptSize is what a message takes in the outbox besides its bytes.
 	keptSize = 160
+	// chunkLength is how many messages are allocated together. One growing array would be copied all the time.
+	chunkLength = 256
 )
 
 // message is a published message on its way to other nodes.
@@ -48,33 +50,40 @@ type outbox struct {
 	// mu guards the rest. It is held while messages enter streams, so that they do so by ordinal. It comes after the
 	// hub's lock, and before that of a stream.
 	mu          sync.Mutex
-	messages    []message
+	chunks      []*[chunkLength]message // the first has the message after gone
+	gone        uint64                  // the ordinal up to which the messages are no longer kept
 	size, limit int
 	goneAt      time.Time // when the message at ordinal gone was published
 }
 
 func outboxLimit() int { return int(min(maxBehind, max(budget.Room()/roomShare, window))) }
 
-// gone returns the ordinal up to which the messages are no longer kept.
-func (b *outbox) gone() uint64 { return b.last.Load() - uint64(len(b.messages)) }
+func (b *outbox) at(ordinal uint64) *message {
+	i := ordinal - 1
+	return &b.chunks[i/chunkLength-b.gone/chunkLength][i%chunkLength]
+}
 
-func (b *outbox) at(ordinal uint64) *message { return &b.messages[ordinal-b.gone()-1] }
+func (b *outbox) oldest() *message { return b.at(b.gone + 1) }
 
 // add keeps a copy of a message.
-func (b *outbox) add(e Envelope, kind Kind, channel, payload []byte) *message {
-	all := slices.Concat([]byte(e), channel, payload)
-	b.messages = append(b.messages, message{ordinal: b.last.Add(1), at: time.Now(), kind: kind,
-		envelope: all[:len(e)], channel: all[len(e):][:len(channel)], payload: all[len(e)+len(channel):]})
-	m := &b.messages[len(b.messages)-1]
+func (b *outbox) add(from *message) *message {
+	if b.last.Load()%chunkLength == 0 {
+		b.chunks = append(b.chunks, new([chunkLength]message))
+	}
+	ordinal, all := b.last.Add(1), slices.Concat([]byte(from.envelope), from.channel, from.payload)
+	m := b.at(ordinal)
+	m.ordinal, m.at, m.kind, m.isNumbered = ordinal, time.Now(), from.kind, from.isNumbered
+	m.envelope, all = all[:len(from.envelope)], all[len(from.envelope):]
+	m.channel, m.payload = all[:len(from.channel)], all[len(from.channel):]
 	b.size += m.size()
 	return m
 }
 
 func (b *outbox) removeOldest() {
-	m := &b.messages[0]
+	m := b.oldest()
 	b.size, b.goneAt, *m = b.size-m.size(), m.at, message{}
-	if b.messages = b.messages[1:]; len(b.messages) == 0 {
-		b.messages = nil // frees the array of a burst
+	if b.gone++; b.gone%chunkLength == 0 {
+		b.chunks[0], b.chunks = nil, b.chunks[1:]
 	}
 }
 
@@ -86,8 +95,7 @@ func (h *Hub) spread(m message, to []*stream, interests []*remoteInterest) {
 	b := &h.outbox
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	kept := b.add(m.envelope, m.kind, m.channel, m.payload)
-	kept.isNumbered = m.isNumbered
+	kept := b.add(&m)
 	for _, s := range to {
 		s.offer(kept, interests)
 	}
@@ -98,7 +106,7 @@ func (h *Hub) spread(m message, to []*stream, interests []*remoteInterest) {
 
 // giveUpOldest removes a message that some nodes may lack. The caller holds mu and the outbox's lock.
 func (h *Hub) giveUpOldest() {
-	m := &h.outbox.messages[0]
+	m := h.outbox.oldest()
 	interests := h.appendInterests(make([]*remoteInterest, 0, 16), m.kind, m.channel)
 	for _, r := range interests {
 		if s := &r.peer.out; m.isFor(s, interests) {
@@ -128,10 +136,10 @@ func (h *Hub) checkOutbox() (sent bool) {
 		sent = sent || s.sent != before
 		s.mu.Unlock()
 	}
-	for b.gone() < min(taken, fed) {
+	for b.gone < min(taken, fed) {
 		b.removeOldest()
 	}
-	for old := time.Now().Add(-keepFor); b.gone() < fed && b.messages[0].at.Before(old); {
+	for old := time.Now().Add(-keepFor); b.gone < fed && b.oldest().at.Before(old); {
 		h.giveUpOldest()
 	}
 	return sent

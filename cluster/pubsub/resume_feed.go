@@ -25,7 +25,7 @@ func (s *stream) fed() uint64 {
 	if s.feed.next == 0 {
 		return s.hub.outbox.last.Load()
 	}
-	return max(s.feed.next-1, s.hub.outbox.gone())
+	return max(s.feed.next-1, s.hub.outbox.gone)
 }
 
 // offer sends the newest message, unless that has to wait.
@@ -135,7 +135,7 @@ func (s *stream) resume(request []byte) {
 	}
 	ordinal = max(ordinal, s.feed.taken) // a new process needs nothing that its predecessor has had
 	var lostAt time.Time
-	if ordinal < h.outbox.gone() {
+	if ordinal < h.outbox.gone {
 		lostAt = h.outbox.goneAt
 	}
 	s.feed.next = ordinal + 1

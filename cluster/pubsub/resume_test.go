@@ -1,6 +1,7 @@
 package pubsub
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -57,6 +58,24 @@ func TestOutboxKeepsToTheBudget(t *testing.T) {
 		n.settle()
 		if early.expect(t, "closed"); len(late.got) != fitting {
 			t.Errorf("got %.8q, want %d messages", late.got, fitting)
+		}
+	})
+}
+
+func TestLongOutboxKeepsItsOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, 2)
+		r := n.subscribe(t, 1, Channel, "c")
+		for _, length := range []int{chunkLength, 1, 3 * chunkLength} {
+			var want []string
+			n.setLink(0, 1, false)
+			for i := range length {
+				n.publish(0, Channel, "c", fmt.Sprint(i))
+				want = append(want, fmt.Sprint("c ", i))
+			}
+			n.setLink(0, 1, true)
+			n.pass(tellEvery)
+			r.expect(t, want...)
 		}
 	})
 }
