@@ -13,14 +13,16 @@ import (
 func TestComparisonFetchesNoFailedWrite(t *testing.T) {
 	runScene(t, func(c *Config) { c.Keys[0].Check, c.Period = Kept, 5*time.Second }, func(s *scene) {
 		order := s.preferenceList("k")
-		first := s.set(order[0], quorums, Acknowledged)
+		first := s.set(order[0], ones, Acknowledged)
 		s.runFor(time.Second)
-		disk := s.machines[order[0]].disk
-		disk.SetCapacity(disk.Used())
-		s.set(order[0], ones, Unknown)
+		full := s.machines[order[1]]
+		s.isolate(full.index)
+		full.disk.SetCapacity(full.disk.Used())
+		s.set(full.index, ones, Unknown)
+		s.heal()
 		s.runFor(20 * time.Second)
-		s.machines[order[0]].kill()
-		disk.SetCapacity(-1)
+		full.kill()
+		full.disk.SetCapacity(-1)
 		s.get(order[2], quorums, first)
 	})
 }
