@@ -171,7 +171,7 @@ func (f *fetcher) fetch(m gossip.Meta) error {
 	defer cancel()
 	var has []byte
 	own := f.ring.Load()
-	if own != nil && f.o.Deltas() {
+	if own != nil {
 		has = binary.BigEndian.AppendUint64(nil, own.Hash())
 	}
 	b, err := f.calls.AskAt(ctx, m.Name, m.RPC, call.Ring, has)

@@ -60,7 +60,6 @@ func openOn(t *testing.T, disk vfs.FS) *lone {
 	must(t, err)
 	n := &lone{Options: Options{
 		Self:     gossip.Meta{Name: "alone", DC: "dc1", Rack: "rack1", Weight: 1, Client: "127.0.0.1:1", Gossip: "127.0.0.1:2"},
-		Deltas:   func() bool { return true },
 		Founding: func() error { return nil },
 		Ring:     ring.Options{ClusterName: "kvstore", Partitions: 16, N: 3}, Secrets: func() [][]byte { return [][]byte{nil} },
 		Dir: datadir.Dir{FS: disk, Path: "data"}, ID: &datadir.Identity{Node: 50, Incarnation: 1}, View: NewView(), Began: time.Now(), Now: time.Now,

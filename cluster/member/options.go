@@ -38,8 +38,6 @@ type Options struct {
 	CatchUp func(*ring.Ring) error
 	// Grow doubles the partitions until there are q; see ring.Outgrown.
 	Grow func(ctx context.Context, q int) error
-	// Deltas reports whether all members decode the deltas of rings.
-	Deltas func() bool
 
 	Key       *memberkey.Key                           // nil with a secret
 	Secrets   func() [][]byte                          // at least one, maybe empty

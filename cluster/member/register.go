@@ -61,7 +61,7 @@ func (g *register) open(known *ring.Ring, now hlc.Timestamp) error {
 	g.acceptor = a
 	g.proposer = consensus.NewProposer(consensus.Options{
 		Self: g.id.Node, Ring: g.ring.Load, Adopt: g.adopt, Ask: g.ask, Random: datadir.Random64, Logger: g.log,
-		Recent: &g.recent, Deltas: g.o.Deltas,
+		Recent: &g.recent,
 	})
 	g.calls.Handle(call.Consensus, g.serve)
 	return nil

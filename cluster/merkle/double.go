@@ -50,7 +50,7 @@ func (k *Keeper) send(ctx context.Context, to ring.NodeID, body []byte) ([]byte,
 	if err := k.checkSize(r); err != nil {
 		return nil, err
 	}
-	if pace.IsUrgent(ctx) && k.o.AllSpeak != nil && k.o.AllSpeak(urgentProtocol) {
+	if pace.IsUrgent(ctx) {
 		body = append([]byte{opUrgent}, body...)
 	}
 	if to != k.o.Self {

@@ -93,9 +93,6 @@ const (
 	opUrgent byte = 31
 )
 
-// urgentProtocol is the first protocol with opUrgent.
-const urgentProtocol = 14
-
 // Flags of a state.
 const (
 	flagInexact    byte = 1 << iota // its sums are not exact, or about to change considerably

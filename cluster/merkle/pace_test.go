@@ -104,13 +104,9 @@ func TestBothEndsOfACopySpareClients(t *testing.T) {
 	})
 }
 
-// A source of an earlier release does not know opUrgent, and rests as before.
 func TestAFillDoesNotRestForClients(t *testing.T) {
 	const keys, work = 500, 500 * workOfARecord
-	for _, c := range []struct {
-		end                  int
-		isFinalized, isQuick bool
-	}{{0, false, true}, {0, true, true}, {1, true, true}, {1, false, false}} {
+	for end := range 2 {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, 2)
 			w.clients.Store(true)
@@ -118,11 +114,11 @@ func TestAFillDoesNotRestForClients(t *testing.T) {
 				w.set(name, "v", 1)
 			}
 			w.nodes[0].begin(nil)
-			k, o := w.nodes[0].keeper, &w.nodes[c.end].keeper.o
-			k.o.AllSpeak, o.Store = func(uint16) bool { return c.isFinalized }, slowStore{o.Store}
+			k, o := w.nodes[0].keeper, &w.nodes[end].keeper.o
+			o.Store = slowStore{o.Store}
 			began := time.Now()
-			if err := k.fill(t.Context(), 0); err != nil || time.Since(began) < 3*work != c.isQuick {
-				t.Errorf("%+v: %v of work took %v: %v", c, work, time.Since(began), err)
+			if err := k.fill(t.Context(), 0); err != nil || time.Since(began) >= 3*work {
+				t.Errorf("with node %d slow, the fill takes %v: %v", end, time.Since(began), err)
 			}
 		})
 	}

@@ -35,7 +35,7 @@ type introduction struct {
 // openGreeter connects package greeting to the node.
 func (n *Node) openGreeter() {
 	n.greeter = greeting.NewGreeter(greeting.Options{
-		Ask: n.calls.Ask, Handle: n.serveTopic, IsFinal: func() bool { return n.AllSpeak(greeting.Protocol) },
+		Ask: n.calls.Ask, Handle: n.serveTopic,
 	})
 	n.calls.Handle(call.Greeting, n.greeter.Serve)
 }

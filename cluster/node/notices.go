@@ -23,9 +23,6 @@ type notices struct {
 	wanted    chan struct{} // holds a token after deadlines was set
 }
 
-// gapProtocol is the first protocol whose nodes tell each other of lost messages and of reported keys.
-const gapProtocol = 14
-
 // Hub returns the node's part of publish/subscribe.
 func (n *Node) Hub() *pubsub.Hub { return n.notices.Hub }
 

@@ -34,8 +34,6 @@ func (s *notices) dutyFor(slot ring.Slot, deadline int64, now time.Time) expiry.
 	}
 	isPrimary := s.n.state.IsPrimary(v, v.Ring.OfSlot(slot))
 	switch duty := s.reported.Duty(slot, deadline, isPrimary, now); {
-	case !isPrimary && !s.n.AllSpeak(gapProtocol):
-		return expiry.Strike
 	case v.Leaving && duty == expiry.Report: // its events might not leave any more
 		return expiry.Wait
 	default:
@@ -87,7 +85,7 @@ func (s *notices) Pace() bool {
 // tellReported tells the other replicas of this node's partitions how far it has got.
 func (s *notices) tellReported() {
 	v := s.n.state.View()
-	if v == nil || !s.n.AllSpeak(gapProtocol) {
+	if v == nil {
 		return
 	}
 	spans := make(map[ring.NodeID][]byte)

@@ -19,7 +19,7 @@ func (n *Node) openPrefixes() error {
 	}
 	n.prefixes, err = prefix.Open(registry.Options{
 		What: "strict prefixes", Self: n.id.Node, Ring: n.ring.Load, Save: n.dir.SavePrefixes, Work: n.work, Logger: n.log,
-		Connected: n.calls.Connected, Outdated: func() {}, OwnFirst: func() bool { return n.AllSpeak(registry.OwnProtocol) },
+		Connected: n.calls.Connected, Outdated: func() {}, OwnFirst: true,
 		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 			return n.calls.Ask(ctx, to, call.Prefixes, body)
 		},

@@ -18,9 +18,6 @@ import (
 	"kvstore/cluster/ring/transfer"
 )
 
-// deltaProtocol is the first protocol whose nodes decode the deltas of rings.
-const deltaProtocol = 14
-
 // openMember builds the node's part in the ring. The node may begin a new incarnation.
 func (n *Node) openMember(store engine.Store, found opened) (err error) {
 	o := &n.o
@@ -29,7 +26,6 @@ func (n *Node) openMember(store engine.Store, found opened) (err error) {
 		Ring: ring.Options{ClusterName: o.ClusterName, Partitions: o.Partitions, N: o.Replication.N, PerDC: o.Replication.PerDC,
 			// A founder with a fixed number may be of the previous release. The preference then follows later.
 			Follows: o.AutoPartitions, OnePrimary: o.AutoPartitions && o.PreferPrimary},
-		Deltas:  func() bool { return n.AllSpeak(deltaProtocol) },
 		CatchUp: n.spreadRegistries,
 		Grow:    func(ctx context.Context, q int) error { return n.doubler.Grow(ctx, q) },
 		Gossip:  gossip.Options{Bind: o.Gossip, Transport: o.GossipTransport, Stretch: o.GossipStretch, Lookup: o.Lookup, Starved: n.isStarved},

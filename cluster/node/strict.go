@@ -7,7 +7,6 @@ import (
 
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/internal/codec"
-	"kvstore/cluster/owner/election"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica/datadir"
@@ -92,7 +91,7 @@ func (h termHost) Compare(ctx context.Context, p ring.Partition, with ring.NodeI
 // Sweep asks for the late records last, so that the answer covers all that the comparison has seen.
 func (h termHost) Sweep(ctx context.Context, p ring.Partition, with ring.NodeID) (doubtsFrom hlc.Timestamp, err error) {
 	lacksFrom, err := h.n.keeper.Sweep(ctx, p, with)
-	if err != nil || !h.AllSpeak(election.Protocol) {
+	if err != nil {
 		return term.AllLate, err
 	}
 	answer, err := h.n.calls.Ask(ctx, with, call.Late, binary.BigEndian.AppendUint16(nil, uint16(p)))

@@ -14,7 +14,7 @@ func bitCommands() []*Command {
 		get    = "GET encoding offset"
 		change = "OVERFLOW WRAP|SAT|FAIL | SET encoding offset value | INCRBY encoding offset increment"
 	)
-	f := elementFamily{kind: op.String, group: GroupBitmap, category: CatBitmap, complexity: few, protocol: 9}
+	f := elementFamily{kind: op.String, group: GroupBitmap, category: CatBitmap, complexity: few}
 	ranges := f
 	ranges.complexity = all
 	fields := f.op("bitfield key ["+get+" | "+change+"] ...", "3.2.0", grows, keyUpdated|KeyAccess|KeyVariable, bitFields(true),

@@ -8,7 +8,6 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/vclock"
 	"kvstore/storage/budget"
 )
 
@@ -25,7 +24,7 @@ func (s *sparseBits) isTooLarge() bool {
 }
 
 // opPackBits replies with a plus, the length of a string in 8 bytes, and its packed chunks that are not zero.
-var opPackBits = &op.Op{Name: "bits-pack", Type: op.String, WrongType: replyWrongType, Protocol: vclock.ExtendedProtocol, Run: func(c *op.Call) {
+var opPackBits = &op.Op{Name: "bits-pack", Type: op.String, WrongType: replyWrongType, Run: func(c *op.Call) {
 	t, p, chunks := textOf(c), packed{byte(op.Chunks)}, 0
 	if t.chunks != nil {
 		c.ReserveReply(min(t.chunks.Bytes(), collection.MaxChunked))
@@ -125,7 +124,7 @@ func (s *sparseBits) pack() packed {
 }
 
 // opStoreBits replaces the key by the packed chunks in Args[0].
-var opStoreBits = &op.Op{Name: "bits-store", Write: true, Protocol: vclock.ExtendedProtocol, Run: func(c *op.Call) {
+var opStoreBits = &op.Op{Name: "bits-store", Write: true, Run: func(c *op.Call) {
 	packed(c.Args[0]).replace(c)
 	c.Notify(op.EventString, "set")
 }}

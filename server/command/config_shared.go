@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"kvstore/cluster/node/settings"
 	"kvstore/config"
 	"kvstore/server/acl"
 )
@@ -20,15 +19,6 @@ type SharedSettings interface {
 
 const passwordKey = "server.requirepass"
 
-// scoped returns the values of the settings that CONFIG SET changes for all nodes. A node without a ring cannot tell
-// whether an upgrade is final, and must not take a setting for itself alone.
-func (c *Ctx) scoped(of *config.Config) map[string]string {
-	if c.lacksRing() || c.Env.Cluster.AllSpeak(settings.EditsProtocol) {
-		return of.Scoped()
-	}
-	return of.Shared()
-}
-
 // share makes the changes that concern all nodes, and returns those that are left to this one. After false it has replied.
 func (c *Ctx) share(ctx context.Context, changes []change) (local []change, ok bool) {
 	next, at, err := c.Env.Shared.Try(pairsOf(changes))
@@ -36,7 +26,7 @@ func (c *Ctx) share(ctx context.Context, changes []change) (local []change, ok b
 		c.configRefused(changes[at].asked, err.Error())
 		return nil, false
 	}
-	shared, overrides := c.scoped(next), map[string]string{}
+	shared, overrides := next.Scoped(), map[string]string{}
 	for _, ch := range changes {
 		if value, isShared := shared[ch.key]; isShared && ch.asked != ch.key {
 			overrides[ch.key] = value

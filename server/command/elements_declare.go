@@ -15,7 +15,6 @@ type elementFamily struct {
 	category Categories
 
 	complexity string // "" for that of collections
-	protocol   uint16 // see Command.Protocol
 }
 
 func familyOf(kind op.Type) elementFamily {
@@ -40,7 +39,7 @@ const (
 // declare returns a command with the name, arguments and arity of a synopsis; see parseSynopsis.
 func (f elementFamily) declare(synopsis, since string, flags Flags, summary string) *Command {
 	words := strings.Fields(spaceBrackets.Replace(synopsis))
-	c := &Command{Name: words[0], Since: since, Flags: flags, Summary: summary, Group: f.group, Categories: f.category, Protocol: f.protocol}
+	c := &Command{Name: words[0], Since: since, Flags: flags, Summary: summary, Group: f.group, Categories: f.category}
 	c.Args, _ = parseSynopsis(words[1:])
 	if c.Arity = 1 + requiredArgs(c.Args); strings.ContainsAny(synopsis, "[.") {
 		c.Arity = -c.Arity
@@ -59,7 +58,7 @@ func (f elementFamily) op(synopsis, since string, flags Flags, use KeyUse, run f
 }
 
 func (f elementFamily) operation(name string, write bool, run func(elementCall)) *op.Op {
-	return &op.Op{Name: name, Write: write, Protocol: f.protocol, Elements: f.kind.IsCollection(), Run: func(c *op.Call) { run(elementCall{c, f.kind}) }}
+	return &op.Op{Name: name, Write: write, Elements: f.kind.IsCollection(), Run: func(c *op.Call) { run(elementCall{c, f.kind}) }}
 }
 
 // variant returns an operation for those calls of a command for which when holds.

@@ -76,7 +76,7 @@ func runReplConf(c *Ctx) {
 // opsExport are the operations that export a key, by dialect.
 var opsExport = [...]*op.Op{
 	rdb.Redis:  {Name: "export", Run: func(c *op.Call) { runExport(c, rdb.Redis) }},
-	rdb.Valkey: {Name: "export-valkey", Protocol: deadlinesProtocol, Run: func(c *op.Call) { runExport(c, rdb.Valkey) }},
+	rdb.Valkey: {Name: "export-valkey", Run: func(c *op.Call) { runExport(c, rdb.Valkey) }},
 }
 
 // runExport returns the record of the key in Args[0], or nothing. That of a collection is incomplete

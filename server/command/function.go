@@ -15,7 +15,7 @@ import (
 
 // functionCommands returns FUNCTION and the commands that call functions.
 func functionCommands() []*Command {
-	f := elementFamily{group: GroupScripting, category: CatScripting, complexity: "O(N) in the size of the libraries", protocol: 9}
+	f := elementFamily{group: GroupScripting, category: CatScripting, complexity: "O(N) in the size of the libraries"}
 	sub := func(synopsis string, flags Flags, run func(context.Context, *Ctx), summary string) *Command {
 		c := f.declare(synopsis, "7.0.0", flags|NoScript, summary)
 		if c.Wait = run; c.Arity < 0 { // the container counts too
@@ -35,7 +35,7 @@ func functionCommands() []*Command {
 		evalCommand("fcall_ro", "function", ReadOnly, byFunction, "Runs a function that has the flag `no-writes`."),
 	}
 	for _, c := range all {
-		c.Since, c.Protocol = "7.0.0", f.protocol
+		c.Since = "7.0.0"
 	}
 	return append(all, &Command{
 		Name: "function", Arity: -2, Since: "7.0.0", Group: GroupScripting, Complexity: "Depends on subcommand.",

@@ -21,7 +21,7 @@ func geoCommands() []*Command {
 		search = " (FROMMEMBER member | FROMLONLAT longitude latitude) (BYRADIUS radius" + unit + " | BYBOX width height" + unit + ")" + order
 	)
 	f := familyOf(op.SortedSet)
-	f.group, f.category, f.protocol = GroupGeo, CatGeo, 9
+	f.group, f.category = GroupGeo, CatGeo
 	all := []*Command{
 		f.op("geoadd key [NX|XX] [CH] (longitude latitude member) ...", "3.2.0", grows, keyUpdated, runGeoAdd, "Sets the positions of members, and returns how many are new."),
 		f.op("geopos key [member] ...", "3.2.0", ReadOnly, keyRead, lookUpEach(replyPosition), "Returns the longitude and latitude of each member, or nil."),

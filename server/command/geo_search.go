@@ -258,7 +258,7 @@ func (f geoForm) reply(c elementCall) {
 }
 
 // opPackPlaces is a search that stores, with a packed reply. Its command names the form.
-var opPackPlaces = elementFamily{kind: op.SortedSet, protocol: 9}.operation("geo-places", false, func(c elementCall) {
+var opPackPlaces = elementFamily{kind: op.SortedSet}.operation("geo-places", false, func(c elementCall) {
 	q, p := geoQuery{form: geoForm(bytes.ToLower(c.Args[0])), stores: true}, packed{byte(op.SortedSet)}
 	if !q.parse(c) {
 		return

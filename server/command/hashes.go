@@ -12,10 +12,8 @@ import (
 // hashCommands returns Redis's hash family.
 func hashCommands() []*Command {
 	f := familyOf(op.Hash)
-	newer := f
-	newer.protocol = 9
 	return append(fieldDeadlineCommands(),
-		newer.op("hgetdel key FIELDS numfields field ...", "8.0.0", fastWrite, keyTaken, runHGetDel, "Removes fields, and returns the value of each, or nil. From Redis 8."),
+		f.op("hgetdel key FIELDS numfields field ...", "8.0.0", fastWrite, keyTaken, runHGetDel, "Removes fields, and returns the value of each, or nil. From Redis 8."),
 		f.naming(2, 2, f.op("hset key (field value) ...", "2.0.0", fastGrows, keyUpdated, setFields("hset"), "Sets fields, and returns how many are new.").repeating()),
 		f.naming(2, 2, f.op("hmset key (field value) ...", "2.0.0", fastGrows, keyUpdated, setFields("hmset"), "Sets fields.").replacedBy("4.0.0", "HSET").repeating()),
 		f.op("hsetnx key field value", "2.0.0", fastGrows, keyInserted, lookUpOne(setNewField), "Sets a field unless it exists."),

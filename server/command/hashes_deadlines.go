@@ -8,9 +8,6 @@ import (
 	"kvstore/cluster/vclock"
 )
 
-// deadlinesProtocol is the first protocol version whose nodes know deadlines of fields.
-const deadlinesProtocol = vclock.ExtendedProtocol
-
 // fieldDeadlineCommands returns the commands for the deadlines of the fields of a hash.
 func fieldDeadlineCommands() []*Command {
 	const (
@@ -19,7 +16,6 @@ func fieldDeadlineCommands() []*Command {
 		until  = "EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds"
 	)
 	f := familyOf(op.Hash)
-	f.protocol = deadlinesProtocol
 	get := f.op("hgetex key ["+until+" | PERSIST]"+fields, "8.0.0", fastWrite, keyUpdated|KeyAccess, runHGetEx,
 		"Returns the value of each field, or nil, and sets or removes its TTL. From Redis 8.")
 	get.KeyNote = "RW and UPDATE because it changes the TTL"

@@ -36,7 +36,7 @@ func appendDumpedFields(b []byte, c *op.Call, d rdb.Dialect, limit int) []byte {
 }
 
 // opExportFields replies with name, value and deadline of each field, in one array.
-var opExportFields = &op.Op{Name: "export-fields", Protocol: deadlinesProtocol, Run: func(call *op.Call) {
+var opExportFields = &op.Op{Name: "export-fields", Run: func(call *op.Call) {
 	c := elementCall{call, op.Hash}
 	if col := c.open(); col != nil {
 		c.array(3 * col.Len())

@@ -10,7 +10,7 @@ import (
 // hyperLogLogCommands returns Redis's family of HyperLogLogs. They are plain strings, whose concurrent
 // versions are joined before any operation sees them; see vclock.Object.Joined.
 func hyperLogLogCommands() []*Command {
-	f := elementFamily{kind: op.String, group: GroupHyperLogLog, category: CatHyperLogLog, complexity: "O(N) in the number of arguments", protocol: 9}
+	f := elementFamily{kind: op.String, group: GroupHyperLogLog, category: CatHyperLogLog, complexity: "O(N) in the number of arguments"}
 	count := f.atomic("pfcount key ...", "2.8.9", ReadOnly, []KeySpec{keysFrom(1, KeyRW|KeyAccess)}, runPFCountOfSeveral,
 		"Estimates the number of distinct elements in all keys together. It never writes.").with(WritesInRedis)
 	count.Variant = f.variant("pfcount", false, runPFCount, func(args [][]byte) bool { return len(args) == 2 })
@@ -88,7 +88,7 @@ func runPFMerge(c *keysCall) {
 }
 
 // opStoreSketch makes Args[0] the value of the key, and keeps its deadline.
-var opStoreSketch = &op.Op{Name: "pfmerge-store", Write: true, Protocol: 9, Run: func(c *op.Call) {
+var opStoreSketch = &op.Op{Name: "pfmerge-store", Write: true, Run: func(c *op.Call) {
 	putSketch(c, c.Args[0])
 	c.Out = append(c.Out, "+OK\r\n"...)
 }}

@@ -43,7 +43,7 @@ const jsonSince = "8.0.0"
 
 func jsonCommands() []*Command {
 	f := familyOf(typeJSON)
-	f.protocol, f.complexity = vclock.JSONProtocol, costOfValue
+	f.complexity = costOfValue
 	declare := func(synopsis string, flags Flags, use KeyUse, run func(*jsonCall), summary string) *Command {
 		c := f.op(synopsis, jsonSince, flags, use, nil, summary)
 		c.Name = "json." + c.Name
@@ -58,7 +58,6 @@ func jsonCommands() []*Command {
 		return declare(synopsis, flags, keyUpdated|KeyAccess, run, summary)
 	}
 	power := write("numpowby key path exponent", grows, calculating(document.Power), "Raises numbers to a power.")
-	power.Protocol, power.Op.Protocol = jsonFormatProtocol, jsonFormatProtocol
 	return append(jsonCommandsOnKeys(f), jsonDebugCommand(f),
 		write("set key path value [NX|XX] [FORMAT JSON|STRING] [FPHA FP16|BF16|FP32|FP64]", grows, runJSONSet, "Sets a document, replaces values in it, or adds a member. The key keeps its TTL. `FPHA` has no effect."),
 		write("merge key path value [FORMAT JSON|STRING]", grows, runJSONMerge, "Applies a patch of RFC 7396 to each match: objects merge, and `null` in an object removes a member. Without a match it is `JSON.SET`."),
@@ -97,5 +96,5 @@ func jsonDebugCommand(f elementFamily) *Command {
 
 // jsonOp returns an operation on a document. Its name is its keyspace event.
 func jsonOp(name string, write bool, run func(*jsonCall)) *op.Op {
-	return &op.Op{Name: name, Write: write, Protocol: vclock.JSONProtocol, Elements: true, Run: func(c *op.Call) { runOnDocument(c, name, run) }}
+	return &op.Op{Name: name, Write: write, Elements: true, Run: func(c *op.Call) { runOnDocument(c, name, run) }}
 }

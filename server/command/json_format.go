@@ -15,9 +15,6 @@ const (
 	formatExpand                    // the types of RESP3 at all levels
 )
 
-// jsonFormatProtocol is the first protocol version with JSON.NUMPOWBY and with FORMAT.
-const jsonFormatProtocol = 11
-
 // formatAt returns the format that two arguments name. An unknown one is negative, but only behind FORMAT in
 // capitals: "format" is also a likely dotted path.
 func formatAt(args [][]byte) (f jsonFormat, found bool) {
@@ -31,7 +28,7 @@ func formatAt(args [][]byte) (f jsonFormat, found bool) {
 // withFormat gives the calls with FORMAT an operation of their own. Older nodes would take the option for paths.
 func withFormat(c *Command) *Command {
 	formatted := *c.Op
-	formatted.Name, formatted.Protocol = c.Name+"-format", jsonFormatProtocol
+	formatted.Name = c.Name + "-format"
 	c.Variant = &Variant{Op: &formatted, When: hasFormat}
 	return c
 }

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"bytes"
 	"fmt"
 	"strings"
 	"testing"
@@ -124,12 +123,7 @@ func TestJSONFormats(t *testing.T) {
 		JSON.ARRPOP k FORMAT EXPAND format           => -ERR a dotted path takes only FORMAT STRINGS
 		JSON.ARRPOP k FORMAT EXPAND $.format         => *1 %1 $1 a *0
 		JSON.ARRPOP k FORMAT STRINGS $.format 0      => *1 $1 1`)
-	table := NewTable()
-	for call, want := range map[string]uint16{"JSON.GET k format": 10, "JSON.GET k FORMAT EXPAND": 11, "JSON.ARRPOP k FORMAT EXPAND $": 11, "JSON.NUMPOWBY k $ 1": 11} {
-		if cmd, _ := table.Resolve(nil, bytes.Fields([]byte(call))); cmd.Protocol != want || cmd.Op.Protocol != want {
-			t.Errorf("%s: protocol %d, of its operation %d", call, cmd.Protocol, cmd.Op.Protocol)
-		}
-	}
+
 }
 
 func TestRefusedJSONChangesNothing(t *testing.T) {

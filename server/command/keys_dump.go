@@ -34,9 +34,9 @@ func dumpCommands() []*Command {
 	asking.Name, asking.Since, asking.Flags = "restore-asking", "3.0.0", asking.Flags|Asking
 	asking.Summary = "Is `RESTORE` that is never redirected. Nodes of Redis Cluster send it in `MIGRATE`."
 	valkey := *all[0]
-	valkey.Name, valkey.Since, valkey.Protocol = "dump-valkey", "7.4.0", deadlinesProtocol
+	valkey.Name, valkey.Since = "dump-valkey", "7.4.0"
 	valkey.Summary = "Is `DUMP` for Valkey, which has a format of its own for hashes with expiring fields."
-	valkey.Op = &op.Op{Name: valkey.Name, Protocol: valkey.Protocol, Run: dumpFor(rdb.Valkey)}
+	valkey.Op = &op.Op{Name: valkey.Name, Run: dumpFor(rdb.Valkey)}
 	return append(all, &asking, &valkey, migrateCommand())
 }
 

@@ -21,7 +21,7 @@ const migrateProtocol = 10
 // migrateCommand returns MIGRATE. No key is held while another server answers. So a key is deleted only if it
 // is still the one that was sent.
 func migrateCommand() *Command {
-	f := elementFamily{group: GroupGeneric, category: CatKeyspace | CatDangerous, complexity: costOfValue, protocol: migrateProtocol}
+	f := elementFamily{group: GroupGeneric, category: CatKeyspace | CatDangerous, complexity: costOfValue}
 	c := f.declare("migrate host port key db milliseconds [COPY] [REPLACE] [AUTH password | AUTH2 username password] [KEYS key ...]",
 		"2.6.0", Write|MovableKeys|NoScript|NoMulti,
 		"Sends keys to another server by `RESTORE`, without TLS, and deletes them here. A key that is written meanwhile stays, and the reply is an error. "+
@@ -41,7 +41,7 @@ func migrateCommand() *Command {
 
 // opMigrateFetch replies like DUMP. After a payload follow the key's milliseconds to live and its version, 8
 // bytes each. Like mover.fetch it runs at the soft primary.
-var opMigrateFetch = &op.Op{Name: "migrate-fetch", Write: true, Protocol: migrateProtocol, Run: func(c *op.Call) {
+var opMigrateFetch = &op.Op{Name: "migrate-fetch", Write: true, Run: func(c *op.Call) {
 	if dumpFor(rdb.Redis)(c); c.Exists && c.Out[0] != '-' {
 		left := min(max(c.Deadline-c.Now, 1), c.Deadline)
 		c.Out = appendIntPair(c.Out, int(left), int(versionOf(c)))
@@ -49,7 +49,7 @@ var opMigrateFetch = &op.Op{Name: "migrate-fetch", Write: true, Protocol: migrat
 }}
 
 // opMigrateDrop deletes the key if its version is Args[0], and replies whether the key is gone.
-var opMigrateDrop = &op.Op{Name: "migrate-drop", Write: true, Protocol: migrateProtocol, Run: func(c *op.Call) {
+var opMigrateDrop = &op.Op{Name: "migrate-drop", Write: true, Run: func(c *op.Call) {
 	same := hasVersion(c, c.Args[0])
 	if replyBool(c, same || !c.Exists); same {
 		deleteKey(c)

@@ -45,7 +45,7 @@ func newMover() *mover {
 		storeElements: &op.Op{Name: "move-store-elements", Write: true, Run: storeWith(putElements), Writes: packedSize},
 		storeSibling:  &op.Op{Name: "move-store-sibling", Write: true, Run: storeWith(putSibling), Protocol: vclock.RenewalProtocol},
 		drop:          &op.Op{Name: "move-drop", Write: true, Run: runDrop, Completion: opDropAgain},
-		announce:      &op.Op{Name: "move-announce", Write: true, Run: runAnnounce, Protocol: 9},
+		announce:      &op.Op{Name: "move-announce", Write: true, Run: runAnnounce},
 	}
 }
 
@@ -159,7 +159,7 @@ func runDrop(c *op.Call) {
 }
 
 // opDropAgain is mover.drop for a key that may be gone already. It replies only if the key is gone afterwards.
-var opDropAgain = &op.Op{Name: "move-drop-again", Write: true, Protocol: 12, Run: func(c *op.Call) {
+var opDropAgain = &op.Op{Name: "move-drop-again", Write: true, Run: func(c *op.Call) {
 	from := len(c.Out)
 	if runDrop(c); c.Exists && string(c.Out[from:]) != ":1\r\n" {
 		c.Out = c.Out[:from]

@@ -304,7 +304,7 @@ func comparedCommands(t *Table) (names []string) {
 		}
 		container, _, _ := strings.Cut(c.fullName, "|")
 		elements := c.Categories&(CatHash|CatSet|CatSortedSet|CatList) != 0 && c.Flags&Blocking == 0 && c.Name != "zrank" && c.Name != "zrevrank" // these changed in 7.2
-		if elements || c.Protocol > 0 || container == "function" || c.Group == GroupString || c.Group == GroupGeneric && c.Name != "wait" ||
+		if elements || c.Categories&(CatBitmap|CatGeo|CatHyperLogLog|CatStream) != 0 || strings.HasPrefix(c.Name, "fcall") || container == "function" || c.Group == GroupString || c.Group == GroupGeneric && c.Name != "wait" ||
 			slices.Contains([]string{"memory", "module", "latency", "lastsave", "save", "slowlog", "monitor"}, container) || c.fullName == "client|pause" || c.fullName == "client|unpause" {
 			names = append(names, c.fullName)
 		}

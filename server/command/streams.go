@@ -10,7 +10,6 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/types/stream"
-	"kvstore/cluster/vclock"
 	"kvstore/resp"
 )
 
@@ -54,7 +53,6 @@ func (f streamFamily) container(name, summary string, subs ...*Command) *Command
 func streamCommands() []*Command {
 	const trimming = "MAXLEN|MINID [=|~] threshold [LIMIT count]"
 	f := streamFamily{familyOf(op.Stream)}
-	f.protocol = vclock.ExtendedProtocol
 	all := []*Command{
 		f.op("xadd key [NOMKSTREAM] "+referencesSyntax+" ["+trimming+"] id (field value) ...", "5.0.0", fastGrows, keyUpdated, runXAdd,
 			"Adds an entry with an ID, or with a new one for `*`, and returns the ID.").random(),

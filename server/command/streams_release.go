@@ -11,7 +11,6 @@ const referencesSyntax = "[KEEPREF|DELREF|ACKED]"
 // releaseCommands returns the commands of Redis 8 with which consumers finish entries, or give them back.
 func (f streamFamily) releaseCommands() []*Command {
 	const ids = " IDS numids id ..."
-	f.protocol = 10
 	return []*Command{
 		f.op("xdelex key "+referencesSyntax+ids, "8.2.0", fastWrite, keyReduced, runXDelEx,
 			"Removes entries: with `DELREF` also from all groups, and with `ACKED` only those that all groups have acknowledged."),

@@ -95,7 +95,7 @@ func setCommands() []*Command {
 					tokenArg("keepttl", "KEEPTTL").since("6.0.0"),
 				).optional()},
 			Op:           &op.Op{Name: "set", Write: true, Run: runSet, Depends: setDepends, Repeats: setRepeats, Declines: setDeclines},
-			Variant:      &Variant{When: setIsNewer, Op: &op.Op{Name: "set-if", Write: true, Run: runSet, Protocol: 9}},
+			Variant:      &Variant{When: setIsNewer, Op: &op.Op{Name: "set-if", Write: true, Run: runSet}},
 			ReturnsValue: setReturns, keyUseOf: setKeyUse,
 		}),
 		oneKey(KeyOW|KeyInsert, &Command{

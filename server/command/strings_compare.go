@@ -21,7 +21,7 @@ func compareCommands() []*Command {
 			Op:      &op.Op{Name: "delex", Write: true, Run: runDelEx},
 			Variant: &Variant{
 				When: func(args [][]byte) bool { return len(args) == 4 && parseOption(args[2])&optsNewer != 0 },
-				Op:   &op.Op{Name: "delex-if", Write: true, Run: runDelEx, Protocol: 9},
+				Op:   &op.Op{Name: "delex-if", Write: true, Run: runDelEx},
 			},
 		}),
 		f.op("delifeq key value", "9.0.0", fastWrite, keyReduced, runDelIfEq, "Deletes a key if it has the given value. From Valkey 9."),
@@ -31,7 +31,7 @@ func compareCommands() []*Command {
 
 // newStrings is the family of the commands on strings that nodes know since protocol 9.
 func newStrings(complexity string) elementFamily {
-	return elementFamily{kind: op.String, group: GroupString, category: CatString, complexity: complexity, protocol: 9}
+	return elementFamily{kind: op.String, group: GroupString, category: CatString, complexity: complexity}
 }
 
 func comparisonArgs() (args []Arg) {

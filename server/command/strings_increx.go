@@ -10,14 +10,10 @@ import (
 	"kvstore/resp"
 )
 
-// incrExProtocol is the version from which nodes know INCREX.
-const incrExProtocol = 14
-
 func incrExCommand() *Command {
 	const synopsis = "increx key [BYFLOAT amount | BYINT increment] [SATURATE] [LBOUND lowerbound] [UBOUND upperbound] " +
 		"[EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST] [ENX]"
 	f := newStrings("O(1)")
-	f.protocol = incrExProtocol
 	return f.op(synopsis, "8.8.0", fastGrows, keyUpdated|KeyAccess, runIncrEx,
 		"Increments a number within bounds, and sets its TTL. Returns the value and the applied increment. From Redis 8.8.")
 }

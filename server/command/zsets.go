@@ -23,7 +23,7 @@ func sortedSetCommands() []*Command {
 	add.Traits, add.names.unless = Pushes, func(args [][]byte) bool { return new(zaddOptions).set(args[2]) }
 	add.Op.Repeats = func(args [][]byte) bool { return !add.names.unless(args) }
 	scan := f.op("zscan key cursor [MATCH pattern] [COUNT count] [NOSCORES]", "2.8.0", ReadOnly, keyRead, runElementScan, "Returns some members and the next cursor, which is valid on every node.").random()
-	scan.Variant = elementFamily{kind: f.kind, protocol: 9}.variant("zscan-names", false, runElementScan, func(args [][]byte) bool {
+	scan.Variant = elementFamily{kind: f.kind}.variant("zscan-names", false, runElementScan, func(args [][]byte) bool {
 		_, found := cutScanFlag(args, "noscores")
 		return found
 	})

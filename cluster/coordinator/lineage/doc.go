@@ -16,6 +16,3 @@
 //
 // Package retry gets the present version, and makes sure that the answer stays true.
 package lineage
-
-// Protocol is the first version of the protocol with names and links.
-const Protocol = 10

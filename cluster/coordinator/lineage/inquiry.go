@@ -13,7 +13,7 @@ import (
 var (
 	// Inquire replies with the State of its key, which a quorum then holds. It gives a strict key a version that
 	// bars all names up to a time; see InquiryArgs.
-	Inquire = &op.Op{Name: "inquire", Write: true, Protocol: Protocol, Run: func(*op.Call) {}}
+	Inquire = &op.Op{Name: "inquire", Write: true, Run: func(*op.Call) {}}
 	// Sign is the last step of a named transaction. It adds the signature in its argument to the link of its key,
 	// which it writes again if the program has not. It replies only if it cannot.
 	Sign = &op.Op{Name: "sign", Write: true, Run: func(*op.Call) {}}

@@ -21,16 +21,15 @@ func (n *Node) ReviewElections() {
 	v, keys := n.View(), n.strictKeys.Load()
 	isAllStrict := keys != nil && keys.inForce.All
 	isPossible := v != nil && !v.Ring.LocalPrimaries && n.Options.Campaigns != nil
-	isFinal := n.othersElect.Load() || n.AllSpeak(election.Protocol)
-	elects := isAllStrict && isPossible && isFinal
+	elects := isAllStrict && isPossible
 	if n.elects.Swap(elects) || elects {
 		n.Leaders.Notify(election.Event{Cause: election.Tick})
 	}
 }
 
-// ServeElection takes the messages of another node's keeper. They prove that the upgrade is final.
+// ServeElection takes the messages of another node's keeper.
 func (n *Node) ServeElection(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
-	if !n.othersElect.Swap(true) {
+	if !n.elects.Load() { // the other node may have been the first to see the facts
 		n.ReviewElections()
 	}
 	return nil, n.Leaders.Serve(from, body)

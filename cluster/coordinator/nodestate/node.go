@@ -49,7 +49,6 @@ type Node struct {
 	refusesLarge              atomic.Bool
 
 	elects      atomic.Bool   // see HasElections
-	othersElect atomic.Bool   // another node has sent a message about leaders
 	slowDisk    atomic.Bool   // this node's disk is slow
 	strained    atomic.Bool   // this node is short of processor time
 	outlier     atomic.Bool   // see SetOutlier

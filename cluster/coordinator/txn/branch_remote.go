@@ -202,7 +202,7 @@ func (r *remote) sendSteps() bool {
 	if !r.isDue {
 		return false
 	}
-	if r.rounds++; r.rounds == 1 && r.d.c.node.AllSpeak(instantProtocol) {
+	if r.rounds++; r.rounds == 1 {
 		r.send(branchRunAt, r.unsent)
 	} else {
 		r.send(r.d.stepsMethod(), r.unsent)

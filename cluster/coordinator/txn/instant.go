@@ -16,8 +16,6 @@ import (
 // and for new deadlines. The first steps for another node bring the instant along.
 
 const (
-	// instantProtocol is the first protocol with branchRunAt.
-	instantProtocol = 14
 	// trustedSkew is how far a branch follows the clock of the program's node where its own clock disagrees. A lock can
 	// end so much earlier, so this is the least that spans the usual difference between synchronized clocks.
 	trustedSkew = 2 * time.Millisecond

@@ -28,7 +28,7 @@ type link struct {
 	from  ring.NodeID
 }
 
-func (link) Speaks(ring.NodeID) uint16       { return since }
+func (link) Speaks(ring.NodeID) uint16       { return rpc.Newest }
 func (l link) Connected(id ring.NodeID) bool { return !l.group.down[id] }
 
 func (l link) Send(to ring.NodeID, _ rpc.Class, m *wire.Message) error {

@@ -15,8 +15,6 @@ import (
 
 const (
 	evictName, dropName = "evict", "drop-expired"
-	// since is the first protocol version with these operations.
-	since = 9
 	// expiryMargin is how long a value must have expired before it is dropped. It is longer than the clock
 	// skew that nodes accept.
 	expiryMargin = time.Second
@@ -30,8 +28,8 @@ const (
 // another node has written since.
 func Ops() []*op.Op {
 	return []*op.Op{
-		{Name: evictName, Write: true, Protocol: since, Run: runEvict},
-		{Name: dropName, Write: true, Protocol: since, Run: runDrop},
+		{Name: evictName, Write: true, Run: runEvict},
+		{Name: dropName, Write: true, Run: runDrop},
 	}
 }
 

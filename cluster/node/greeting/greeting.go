@@ -7,8 +7,8 @@
 // then takes its answer, and makes further calls only for what differs.
 //
 // The callee stops at the first handler that fails or has to wait for long. The remaining requests
-// are then sent as calls of their own, so each error is that of its topic. All requests travel that
-// way until an upgrade is final. A handler may therefore get a request twice.
+// are then sent as calls of their own, so each error is that of its topic. A handler
+// may therefore get a request twice.
 //
 // # Messages
 //
@@ -25,9 +25,6 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 )
-
-// Protocol is the first protocol that has call.Greeting.
-const Protocol = 14
 
 // answerWithin is how long a handler that waits may hold back the answers before its own. It is
 // well below the time for which requests wait for a new connection.
@@ -56,8 +53,6 @@ type Topic struct {
 type Options struct {
 	// Ask calls another node. Handle runs this node's handler of a method.
 	Ask, Handle func(ctx context.Context, id ring.NodeID, method call.Method, body []byte) ([]byte, error)
-	// IsFinal reports whether all members speak Protocol.
-	IsFinal func() bool
 }
 
 // Greeter greets other nodes, and answers them. Its methods may be called concurrently.
@@ -142,9 +137,6 @@ func (in *Greeting) Run(ctx context.Context, id ring.NodeID) error {
 
 // askTogether returns the answers for the first topics that have a request.
 func (g *Greeter) askTogether(ctx context.Context, id ring.NodeID, all []opened) (answers [][]byte, _ error) {
-	if !g.o.IsFinal() {
-		return nil, nil
-	}
 	var body []byte
 	for _, t := range all {
 		if t.finish != nil {

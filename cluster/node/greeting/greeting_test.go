@@ -16,7 +16,6 @@ import (
 
 // pair is two nodes with the topics a to e. b has nothing to ask, and e is optional.
 type pair struct {
-	isOld                 bool
 	fails, waits, differs call.Method // its handler fails twice; takes a second; its Finish fails once
 	failures              int
 	story                 []string // calls in capitals, with G for the greeting; finished topics; ! for an error
@@ -54,7 +53,7 @@ func (p *pair) topic(m call.Method) Topic {
 }
 
 func (p *pair) greet(ctx context.Context) string {
-	g := NewGreeter(Options{Handle: p.handle, IsFinal: func() bool { return !p.isOld }})
+	g := NewGreeter(Options{Handle: p.handle})
 	g.o.Ask = func(ctx context.Context, id ring.NodeID, m call.Method, body []byte) ([]byte, error) {
 		if m == call.Greeting {
 			p.story = append(p.story, "G")
@@ -75,7 +74,6 @@ func TestCallsOfAGreeting(t *testing.T) {
 		want string
 	}{
 		"nothing differs":            {pair{}, "G a c d e"},
-		"the upgrade is not final":   {pair{isOld: true}, "A a C c D d"},
 		"a handler waits":            {pair{waits: 'c'}, "G a C c D d"},
 		"an optional handler waits":  {pair{waits: 'e'}, "G a c d"},
 		"a handler fails":            {pair{fails: 'c'}, "G a C ! G c d e"},
@@ -102,7 +100,7 @@ func TestMalformedGreetings(t *testing.T) {
 func TestSilentNodesKeepTheirPlacesBriefly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int64
-		g := NewGreeter(Options{IsFinal: func() bool { return true }, Ask: func(ctx context.Context, _ ring.NodeID, _ call.Method, _ []byte) ([]byte, error) {
+		g := NewGreeter(Options{Ask: func(ctx context.Context, _ ring.NodeID, _ call.Method, _ []byte) ([]byte, error) {
 			asked.Add(1)
 			<-ctx.Done()
 			return nil, ctx.Err()

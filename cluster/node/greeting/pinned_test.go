@@ -16,8 +16,7 @@ func checkPinnedGreeting(t *testing.T) {
 	p := pinned.Open(t)
 	var g *Greeter
 	g = NewGreeter(Options{
-		IsFinal: func() bool { return true },
-		Handle:  func(context.Context, ring.NodeID, call.Method, []byte) ([]byte, error) { return []byte("answer"), nil },
+		Handle: func(context.Context, ring.NodeID, call.Method, []byte) ([]byte, error) { return []byte("answer"), nil },
 		Ask: func(ctx context.Context, id ring.NodeID, _ call.Method, request []byte) ([]byte, error) {
 			answer, err := g.Serve(ctx, id, request)
 			p.Check("request", request)

@@ -113,9 +113,6 @@ const (
 	ownOnly                 // both: in place of all entries, the answer has those that its sender has written
 )
 
-// OwnProtocol is the first protocol that has the flag ownOnly.
-const OwnProtocol = 14
-
 func (m message) encode() []byte {
 	return m.entries.append(binary.BigEndian.AppendUint64([]byte{m.flags}, m.digest))
 }

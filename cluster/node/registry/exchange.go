@@ -98,7 +98,7 @@ func (r *Registry) Greet(id ring.NodeID) (request []byte, finish func(context.Co
 
 // firstFlags returns the flags of the request that begins an exchange.
 func (r *Registry) firstFlags() byte {
-	if r.o.OwnFirst != nil && r.o.OwnFirst() {
+	if r.o.OwnFirst {
 		return ownOnly
 	}
 	return 0

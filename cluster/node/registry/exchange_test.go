@@ -44,7 +44,7 @@ func TestAGreetingCarriesWhatDiffers(t *testing.T) {
 				saved[writer.String()] = entry{version: version{2, writer}, value: "new"}
 			}
 			nodes[i], _ = Open(Options{
-				Self: ring.NodeID(i + 1), Ask: ask, Connected: func(ring.NodeID) bool { return true }, OwnFirst: func() bool { return c.ownFirst },
+				Self: ring.NodeID(i + 1), Ask: ask, Connected: func(ring.NodeID) bool { return true }, OwnFirst: c.ownFirst,
 				Outdated: func() {}, Save: func([]byte) error { return nil }, Work: work.NewGroup(nil),
 			}, saved.append(nil))
 		}

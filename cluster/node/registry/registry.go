@@ -28,9 +28,9 @@ type Options struct {
 	Ask func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error)
 	// Outdated is called after updates of which one is Late.
 	Outdated func()
-	// OwnFirst is for a registry with an entry of each member. It reports whether two nodes that differ may
-	// try their own entries before all. That needs OwnProtocol.
-	OwnFirst func() bool
+	// OwnFirst is for a registry with an entry of each member. Two nodes that differ then
+	// try their own entries before all.
+	OwnFirst bool
 	// Save stores the argument of the next Open durably.
 	Save   func([]byte) error
 	Work   *work.Group

@@ -38,7 +38,7 @@ func (s *Store) Configures(name, value string) bool {
 // editMark precedes the name and the value of an entry that says which value a configuration has last put in force.
 const editMark = "+"
 
-// NoteEdits tells all nodes of edits, by name. It needs EditsProtocol, but no majority.
+// NoteEdits tells all nodes of edits, by name. It needs no majority.
 func (s *Store) NoteEdits(values map[string]string) {
 	marked := map[string]string{}
 	for name, value := range values {

@@ -19,10 +19,6 @@ import (
 	"kvstore/cluster/node/registry"
 )
 
-// EditsProtocol is the first protocol whose nodes know agreed values, edits, call.Configured, and all keys of
-// config.Config.Scoped.
-const EditsProtocol = 14
-
 // A mark precedes each value, because the registry takes an empty value for a deletion.
 const (
 	overrideMark = "="
@@ -99,7 +95,7 @@ func (s *Store) Override(ctx context.Context, values map[string]string) error {
 	return s.Change(ctx, func(func(string) string) (map[string]string, error) { return marked, nil })
 }
 
-// Agree ends an override that still has this value, and keeps the value for all nodes. It needs EditsProtocol.
+// Agree ends an override that still has this value, and keeps the value for all nodes.
 func (s *Store) Agree(ctx context.Context, name, value string) error {
 	return s.endOverride(ctx, name, value, agreedMark+value)
 }

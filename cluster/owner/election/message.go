@@ -8,9 +8,6 @@ import (
 	"kvstore/cluster/vclock"
 )
 
-// Protocol is the version from which nodes have these messages.
-const Protocol = 14
-
 // Kind is the kind of a message. Nodes send these numbers.
 type Kind uint8
 

@@ -21,9 +21,8 @@ type cluster struct {
 	before func(from, to ring.NodeID, r *Request) error
 	seed   uint64 // guarded by mu
 
-	wholeRings bool         // the upgrade is not final
-	carried    sync.Map     // has the rings of all nodes by hash
-	bytes      atomic.Int64 // of all requests and answers
+	carried sync.Map     // has the rings of all nodes by hash
+	bytes   atomic.Int64 // of all requests and answers
 }
 
 type clusterNode struct {
@@ -74,7 +73,7 @@ func (n *clusterNode) restart() {
 	}
 	n.proposer = NewProposer(Options{
 		Self: n.id, Ring: n.ring, Adopt: n.adopt, Random: n.cluster.random,
-		Recent: n.recent, Deltas: func() bool { return !n.cluster.wholeRings },
+		Recent: n.recent,
 		Ask: func(ctx context.Context, m *ring.Member, body []byte) ([]byte, error) {
 			return n.cluster.ask(ctx, n.id, m.ID, body)
 		},

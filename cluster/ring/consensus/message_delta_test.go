@@ -12,22 +12,19 @@ func TestRingsTravelAsDeltas(t *testing.T) {
 	need.Long(t)
 	const members, away = 60, 20
 	for name, c := range map[string]struct {
-		missed     int // rings, by the first nodes
-		proposer   ring.NodeID
-		wholeRings bool
-		perMember  [2]float64 // the least and the most bytes, in rings
+		missed    int // rings, by the first nodes
+		proposer  ring.NodeID
+		perMember [2]float64 // the least and the most bytes, in rings
 	}{
-		"all have the base":             {0, members, false, [2]float64{0, 0.2}},
-		"members are one ring behind":   {1, members, false, [2]float64{0, 0.3}},
-		"members are five rings behind": {5, members, false, [2]float64{0, 0.3}},
-		"the proposer is behind":        {5, 1, false, [2]float64{0, 0.4}},
-		"their ring is forgotten":       {12, members, false, [2]float64{0.3, 2}},
-		"the upgrade is not final":      {0, members, true, [2]float64{2, 3}},
+		"all have the base":             {0, members, [2]float64{0, 0.2}},
+		"members are one ring behind":   {1, members, [2]float64{0, 0.3}},
+		"members are five rings behind": {5, members, [2]float64{0, 0.3}},
+		"the proposer is behind":        {5, 1, [2]float64{0, 0.4}},
+		"their ring is forgotten":       {12, members, [2]float64{0.3, 2}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := newCluster(t, members)
-				h.wholeRings = c.wholeRings
 				renew := func(by ring.NodeID) *ring.Ring {
 					r, err := h.nodes[by].proposer.Change(t.Context(), ring.Renew)
 					if err != nil {

@@ -25,10 +25,8 @@ type Options struct {
 	// this node, and may be in a ring that no node has adopted yet. Calls are concurrent. Ask
 	// gives up by itself on a member that does not answer.
 	Ask func(ctx context.Context, m *ring.Member, body []byte) ([]byte, error)
-	// Recent has the last rings that the node has adopted. Deltas reports whether all members
-	// decode deltas from them.
+	// Recent has the last rings that the node has adopted.
 	Recent *ring.Recent
-	Deltas func() bool
 	// Random returns a random number for the pause after a lost attempt.
 	Random func() uint64
 	Logger zerolog.Logger
@@ -401,9 +399,6 @@ type outgoing struct {
 
 func (a *attempt) outgoing(r Request, base *ring.Ring) *outgoing {
 	return &outgoing{r, base, sync.OnceValue(func() []byte {
-		if !a.o.Deltas() {
-			return r.Encode()
-		}
 		return r.encodeDelta(a.o.Recent.Before(cmp.Or(r.Ring, base)), a.o.Recent)
 	})}
 }
