@@ -18,13 +18,13 @@ const (
 	crowdedRead = bufferAllowance
 )
 
-// distanceReporter is an optional interface of the cluster; see cluster.Node.Distance.
+// distanceReporter is a part of Node; see cluster.Node.Distance.
 type distanceReporter interface {
 	Distance() time.Duration
 	RoundTrip() time.Duration
 }
 
-// crowdingWatcher is an optional interface of the cluster; see cluster.Node.WatchCrowding.
+// crowdingWatcher is a part of Node; see cluster.Node.WatchCrowding.
 type crowdingWatcher interface{ WatchCrowding(isCrowded func() bool) }
 
 // newGates returns gates that let one connection fill each event loop.
@@ -178,7 +178,7 @@ func (s *session) firstSlot(cmd *command.Command, args [][]byte) int {
 	return int(ring.SlotOf(first))
 }
 
-// availability is an optional interface of the cluster; see cluster.Node.IsUnavailable.
+// availability is a part of Node; see cluster.Node.IsUnavailable.
 type availability interface {
 	HasUnavailableKeys() bool
 	IsUnavailable(key []byte, levels op.Levels) bool

@@ -5,7 +5,7 @@ import (
 	"kvstore/server/command"
 )
 
-// flusher is an optional interface of the cluster; see cluster.Node.Holds. Without it nothing is ever held.
+// flusher is a part of Node; see cluster.Node.Holds. Without it nothing is ever held.
 type flusher interface{ Holds() *hold.Set }
 
 func holdsOf(c command.Keyspace) *hold.Set {

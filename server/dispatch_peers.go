@@ -9,7 +9,7 @@ import (
 	"kvstore/server/command"
 )
 
-// clientRelay is an optional interface of the cluster. Without it, commands on clients stay at this node.
+// clientRelay is a part of Node. Without it, commands on clients stay at this node.
 type clientRelay interface {
 	ServeClients(func(from ring.NodeID, request []byte) ([]byte, error))
 	AskClients(ctx context.Context, request []byte) iter.Seq2[ring.NodeID, []byte]

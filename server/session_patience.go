@@ -102,7 +102,7 @@ func (s *session) checkPatience(now time.Time) {
 	}
 }
 
-// withdrawer is an optional interface of the cluster; see cluster.Node.WithdrawGivenUp.
+// withdrawer is a part of Node; see cluster.Node.WithdrawGivenUp.
 type withdrawer interface{ WithdrawGivenUp() }
 
 // withdraw drops the requests that other nodes have of a client that has left.

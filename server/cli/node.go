@@ -93,7 +93,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	}
 	shared := followSettings(n.cluster, live, log.Logger)
 	env := &command.Env{
-		Table: table, Cluster: n.cluster, Config: live, Shared: shared, Stats: command.NewStats(table), Shutdown: n.requestShutdown, SyncLog: n.cluster.SyncLog,
+		Table: table, Cluster: server.Node(n.cluster), Config: live, Shared: shared, Stats: command.NewStats(table), Shutdown: n.requestShutdown, SyncLog: n.cluster.SyncLog,
 		Scripts: newScripts(live, n.cluster, log.Logger), Rates: &command.KeyRates{Node: n.cluster}, Cache: n.cluster.Cache(),
 		Databases: c.Server.Databases, Single: c.Server.Appear == "single", CutOff: n.cluster.CutOff, MissingVotes: n.cluster.MissingVotes,
 		WriteError: n.cluster.WriteError,
