@@ -10,6 +10,7 @@
 // Five systems do the same work:
 //
 //	profile           three nodes with cluster.profile = "redis", which lose their leader
+//	tls               the same, and clients use TLS
 //	kvstore           three nodes, N=3 R=2 W=2, all settings at their defaults
 //	sentinel          a master and two replicas, appendonly, each beside a Sentinel with
 //	                  down-after-milliseconds and failover-timeout of 1 s
@@ -82,7 +83,7 @@ const (
 
 var (
 	allFaults  = []string{"kill", "busy", "blackhole", "pause", "restart"}
-	allSystems = []string{"profile", "kvstore", "sentinel", "redis", "redis-1s"}
+	allSystems = []string{"profile", "tls", "kvstore", "sentinel", "redis", "redis-1s"}
 )
 
 // bench is one run of the program.

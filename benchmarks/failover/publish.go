@@ -23,7 +23,7 @@ var (
 // titles are the names of faults and systems in the pages.
 var titles = map[string]string{
 	"kill": "`kill -9`", "busy": "`kill -9`, 50 clients", "blackhole": "a lost machine", "pause": "SIGSTOP", "restart": "graceful restart",
-	"profile": "kvstore, profile `redis`: the leader", "kvstore": "kvstore, profile `dynamo`",
+	"profile": "kvstore, profile `redis`: the leader", "tls": "kvstore, profile `redis`, TLS", "kvstore": "kvstore, profile `dynamo`",
 	"sentinel": "Redis with Sentinel, timeout of 1 s", "redis": "Redis Cluster, default timeout", "redis-1s": "Redis Cluster, timeout of 1 s",
 }
 
@@ -49,7 +49,7 @@ func (b *bench) systemsFor(fault string) []string {
 	case !b.publish, fault == "kill":
 		return b.systems
 	case slices.Contains(readmeFaults, fault):
-		return []string{"profile", "kvstore", "sentinel"}
+		return []string{"profile", "tls", "kvstore", "sentinel"}
 	}
 	return []string{"profile", "kvstore"}
 }

@@ -29,6 +29,7 @@ type systemType struct {
 
 var systems = [...]systemType{
 	{"profile", 5 * time.Second, kvstoreWith(harness.Leader, "cluster.profile=redis")},
+	{"tls", 5 * time.Second, startWithTLS},
 	{"kvstore", 5 * time.Second, kvstoreWith(secondNode)},
 	{"sentinel", 8 * time.Second, startSentinels},
 	{"redis", 35 * time.Second, redisWith(15 * time.Second)},
@@ -69,6 +70,30 @@ func kvstoreWith(victim func([]*lab.Node) (int, error), settings ...string) func
 			close:      kill,
 		}, nil
 	}
+}
+
+// startWithTLS gives clients a port of their own. The usual one stays plain for the questions of this program.
+func startWithTLS(ctx context.Context, n *lab.Net, program, dir string) (*system, error) {
+	const port = ":6380"
+	settings, err := lab.SettingsForTLS(dir)
+	if err != nil {
+		return nil, err
+	}
+	var addresses []string
+	leader := func(nodes []*lab.Node) (int, error) {
+		for _, node := range nodes {
+			addresses = append(addresses, node.Host.IP+port)
+		}
+		return harness.Leader(nodes)
+	}
+	s, err := kvstoreWith(leader, append(settings, "cluster.profile=redis", "server.listen="+port, "server.listen_plain=:6379")...)(ctx, n, program, dir)
+	if err != nil {
+		return nil, err
+	}
+	s.newClient = func(number int) harness.Client {
+		return &lab.Client{Addresses: addresses, At: number, DialWithin: dialWithin, ReplyWithin: replyWithin, IsSecure: true}
+	}
+	return s, nil
 }
 
 func secondNode([]*lab.Node) (int, error) { return 1, nil }

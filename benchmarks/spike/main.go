@@ -9,6 +9,7 @@
 //	redis    one Redis
 //	profile  kvstore with cluster.profile = "redis"
 //	dynamo   kvstore with cluster.profile = "dynamo"
+//	tls      as profile, and clients use TLS
 //
 // Each server has a quota of processor time (quota.go), which needs root. So the load generator can offer far more
 // than the servers can do, even on a small machine.
@@ -36,7 +37,7 @@ import (
 
 var block = publish.Block{Page: "benchmarks/README.md", Name: "spike"}
 
-var allSystems = []string{"redis", "profile", "dynamo"}
+var allSystems = []string{"redis", "profile", "dynamo", "tls"}
 
 // redisShare is the part of a node's quota at which Redis has about the capacity of three nodes.
 const redisShare = 0.2

@@ -10,7 +10,7 @@ import (
 	"kvstore/benchmarks/publish"
 )
 
-var titles = map[string]string{"redis": "Redis", "profile": "kvstore, profile `redis`", "dynamo": "kvstore, profile `dynamo`"}
+var titles = map[string]string{"redis": "Redis", "profile": "kvstore, profile `redis`", "dynamo": "kvstore, profile `dynamo`", "tls": "kvstore, profile `redis`, TLS"}
 
 // report prints the table, and with -publish writes it into the page.
 func (b *bench) report(out io.Writer, machine string, results map[string][]result) error {

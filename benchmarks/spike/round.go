@@ -64,11 +64,15 @@ func (b *bench) round(ctx context.Context, system string) (r result, err error) 
 			return r, err
 		}
 	}
-	if r.capacity, err = b.capacity(ctx, addresses); err != nil {
+	connect := dial
+	if system == "tls" {
+		connect = lab.DialTLS
+	}
+	if r.capacity, err = b.capacity(ctx, newPool(addresses, waitingClients, connect)); err != nil {
 		return r, err
 	}
 	fmt.Fprintf(b.progress, "# %s: a capacity of %.0f requests/s\n", system, r.capacity)
-	u := &users{pool: newPool(addresses, poolSize, dial), request: requests[b.kind], patience: patience, tries: tries}
+	u := &users{pool: newPool(addresses, poolSize, connect), request: requests[b.kind], patience: patience, tries: tries}
 	defer u.leave()
 	for _, p := range phases {
 		t := u.arrive(ctx, p.load*r.capacity, time.Duration(p.length*float64(b.phase)))
@@ -86,8 +90,8 @@ func (b *bench) round(ctx context.Context, system string) (r result, err error) 
 }
 
 // capacity returns the requests a second that waiting clients get served.
-func (b *bench) capacity(ctx context.Context, addresses []string) (float64, error) {
-	u := &users{pool: newPool(addresses, waitingClients, dial), request: requests[b.kind], patience: lab.Patience, tries: 1}
+func (b *bench) capacity(ctx context.Context, p *pool) (float64, error) {
+	u := &users{pool: p, request: requests[b.kind], patience: lab.Patience, tries: 1}
 	defer u.leave()
 	u.repeat(ctx, waitingClients, b.phase/5) // warms up
 	t := u.repeat(ctx, waitingClients, b.phase*3/5)
@@ -106,11 +110,18 @@ func (b *bench) start(ctx context.Context, system, dir string) ([]*lab.Server, [
 		}
 		return r.Servers, r.Addresses, nil
 	}
-	profile := "cluster.profile=redis"
-	if system == "dynamo" {
-		profile = "cluster.profile=dynamo"
+	settings := []string{"cluster.profile=redis"}
+	switch system {
+	case "dynamo":
+		settings = []string{"cluster.profile=dynamo"}
+	case "tls":
+		secure, err := lab.SettingsForTLS(dir)
+		if err != nil {
+			return nil, nil, err
+		}
+		settings = append(settings, secure...)
 	}
-	k, err := harness.StartKvstore(ctx, b.program, dir, b.nodes, profile)
+	k, err := harness.StartKvstore(ctx, b.program, dir, b.nodes, settings...)
 	if err != nil {
 		return nil, nil, err
 	}

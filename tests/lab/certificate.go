@@ -4,6 +4,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -38,4 +39,19 @@ func WriteCertificate(dir, ip string) (cert, key string, err error) {
 	}
 	der, err = x509.MarshalPKCS8PrivateKey(own)
 	return cert, key, write(key, "PRIVATE KEY", der, err)
+}
+
+// SettingsForTLS writes a certificate, and returns the settings that make a node require TLS of its clients.
+func SettingsForTLS(dir string) ([]string, error) {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, err
+	}
+	cert, key, err := WriteCertificate(dir, "127.0.0.1")
+	return []string{"server.tls_cert=" + cert, "server.tls_key=" + key}, err
+}
+
+// DialTLS makes a whole handshake with such a node, whatever its address is.
+func DialTLS(address string, within time.Duration) (net.Conn, error) {
+	dialer := tls.Dialer{NetDialer: &net.Dialer{Timeout: within}, Config: &tls.Config{InsecureSkipVerify: true}}
+	return dialer.Dial("tcp", address)
 }

@@ -12,6 +12,7 @@ type Client struct {
 	At        int // counts the servers tried; the current one is At modulo the number of addresses
 	// DialWithin and ReplyWithin limit the time of a connection attempt and of a request.
 	DialWithin, ReplyWithin time.Duration
+	IsSecure                bool // the servers have TLS
 
 	conn *Conn
 }
@@ -26,10 +27,21 @@ func (c *Client) Close() {
 	}
 }
 
+func (c *Client) dial() (*Conn, error) {
+	if !c.IsSecure {
+		return Dial(c.String(), c.DialWithin)
+	}
+	socket, err := DialTLS(c.String(), c.DialWithin)
+	if err != nil {
+		return nil, err
+	}
+	return NewConn(socket), nil
+}
+
 // Do sends a command and returns the reply. It also returns an error for an error reply.
 func (c *Client) Do(args ...string) (reply Reply, err error) {
 	for tries := 0; c.conn == nil; tries++ {
-		if c.conn, err = Dial(c.String(), c.DialWithin); err != nil {
+		if c.conn, err = c.dial(); err != nil {
 			if c.At++; tries == len(c.Addresses) {
 				return reply, err
 			}
