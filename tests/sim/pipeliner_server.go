@@ -78,6 +78,7 @@ type clientConn struct {
 	over    bool
 
 	toClient, toServer sequence
+	waitsSince         time.Time // of the last byte that was sent; zero after a reply. See resp.Peer.Waited
 }
 
 // sequence keeps the order of one direction of a connection. When a pause ends, a new event can run
@@ -128,6 +129,7 @@ func (l *clientConn) answer(do func()) {
 
 // send sends bytes to the server.
 func (l *clientConn) send(b []byte) {
+	l.waitsSince = time.Now()
 	l.arrive(func() { l.socket.unread.Add(int64(len(b))) }, func() {
 		l.socket.receive(b)
 		l.socket.loop.post(func() { l.socket.unread.Add(-int64(len(b))) })
@@ -150,7 +152,7 @@ func (l *clientConn) receive(b []byte) {
 	if l.over {
 		return
 	}
-	l.in = append(l.in, b...)
+	l.in, l.waitsSince = append(l.in, b...), time.Time{}
 	for len(l.sent) > 0 {
 		n, _ := redcon.ReadNextRESP(l.in)
 		if n == 0 {
@@ -177,6 +179,15 @@ func (l *clientConn) end() {
 
 // leave closes the connection from the client's side.
 func (l *clientConn) leave() {
-	l.arrive(func() { l.socket.hungUp.Store(!l.client.w.c.BlindSockets) }, l.socket.leave)
+	var waited time.Duration
+	if !l.waitsSince.IsZero() {
+		waited = time.Since(l.waitsSince)
+	}
+	l.arrive(func() {
+		if !l.client.w.c.BlindSockets {
+			l.socket.waited.Store(int64(waited))
+			l.socket.hungUp.Store(true)
+		}
+	}, l.socket.leave)
 	l.end()
 }
