@@ -193,6 +193,7 @@ func Start(o Options) (*Members, error) {
 		m.transport.closed, m.transport.answerKey = m.followKey, m.answerKey
 		m.wg.Go(m.announceKey)
 	}
+	m.transport.isNew = m.isNew
 	m.transport.open()
 	m.wg.Go(m.reportEvents)
 	m.wg.Go(m.search)

@@ -14,6 +14,7 @@ type SeedAnswer struct {
 	Lasted time.Duration
 
 	err   error // a seedError, or nil if it has accepted this node
+	isNew bool  // it refuses this member, and has no cluster itself
 	since time.Time
 }
 
@@ -24,6 +25,9 @@ func (a SeedAnswer) Accepts() bool { return a.err == nil }
 
 // Refuses reports whether a node runs there, and keeps this one out.
 func (a SeedAnswer) Refuses() bool { return a.obstacle() > absent }
+
+// MayBeForeign reports whether the seed refuses, and has not said that it is a new node.
+func (a SeedAnswer) MayBeForeign() bool { return a.Refuses() && !a.isNew }
 
 // IsForeign reports whether the seed is known to be a member of another cluster.
 func (a SeedAnswer) IsForeign() bool { return a.obstacle() == otherRing }
@@ -53,7 +57,7 @@ func (m *Members) keepAnswers(answers []SeedAnswer) {
 	for i := range answers {
 		a := &answers[i]
 		a.Text, a.since = m.describe(*a), now
-		if last, isKnown := earlier[a.Addr]; isKnown && last.obstacle() == a.obstacle() {
+		if last, isKnown := earlier[a.Addr]; isKnown && last.obstacle() == a.obstacle() && last.isNew == a.isNew {
 			a.since, a.Lasted = last.since, now.Sub(last.since)
 		}
 	}
@@ -70,7 +74,9 @@ func (m *Members) describe(a SeedAnswer) string {
 		return "waits for other nodes too"
 	case why == absent:
 		return "was not reached: " + oneLine(a.err)
-	case why == otherPassword && m.Self().ClusterID != 0: // a member proves only its key
+	case a.isNew:
+		return "is a new node that has not joined; its log says why"
+	case why == otherPassword && !m.isNew(): // a member proves only its key
 		return "is in another cluster, or has another password"
 	default:
 		return explain(why, m.o.Self.Name, m.o.Label, a.err)

@@ -141,6 +141,7 @@ func (m *Members) askAll(seeds []string) []SeedAnswer {
 			slots <- struct{}{}
 			wg.Go(func() {
 				a.err = m.ask(a.Addr)
+				a.isNew = a.Refuses() && !m.isNew() && m.isNewAt(a.Addr)
 				<-slots
 			})
 		}

@@ -30,6 +30,7 @@ type transport struct {
 	barred    func(from net.Addr) bool
 	starved   func() bool             // nil: never
 	closed    func() bool             // see Members.followKey; set before open
+	isNew     func() bool             // see newLabel; set before open
 	answerKey func(net.Conn)          // nil without Options.Key; set before open
 	lines     *logWriter              // logs each refused stream
 	packets   chan *memberlist.Packet // packets of allowed addresses; never closed
@@ -56,7 +57,8 @@ const (
 const drainLimit = 1 << 20
 
 func newTransport(inner memberlist.Transport, o *Options, lines *logWriter) *transport {
-	t := &transport{Transport: inner, label: o.Label, barred: o.Barred, starved: o.Starved, lines: lines, closed: func() bool { return false },
+	never := func() bool { return false }
+	t := &transport{Transport: inner, label: o.Label, barred: o.Barred, starved: o.Starved, lines: lines, closed: never, isNew: never,
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), replies: make(map[string]*reply)}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
@@ -149,6 +151,8 @@ func (t *transport) check(conn net.Conn) {
 	}
 	answer := nameRefusal
 	switch {
+	case label == newLabel && t.isNew():
+		answer = newAnswer
 	case barred:
 		answer = barredRefusal
 		t.lines.barredStream(conn.RemoteAddr())

@@ -10,17 +10,18 @@ import (
 )
 
 // A node that is a cluster by itself does not serve while a seed keeps it out, because its operator believes that it is
-// part of the seed's cluster. A larger cluster serves: a stranger at an old address must not stop it.
+// part of the seed's cluster. A larger cluster serves: a stranger at an old address must not stop it. The refusal of a
+// new node does not count, because that node serves nobody.
 
 // ErrAlone says that the directory is a cluster of one node, and that a seed belongs to another one.
 var ErrAlone = errors.New("the directory is a cluster of its own")
 
 const (
-	// seedsWithin is how long a start waits for a refusal to end. A new node with a password refuses until it has asked
-	// for the key.
+	// seedsWithin is how long a start waits for a refusal to end. A new node of 0.7.0 cannot say that it is new, and
+	// with a password it refuses until it has asked for the key.
 	seedsWithin = 3 * time.Second
-	// refusedFor is how long a seed may keep out a node that serves. A new node with a wrong setting gives up sooner, and
-	// so stops no other. foreignFor applies to a member of another cluster, which gives up at once if it is alone too.
+	// refusedFor is how long a seed may keep out a node that serves. Such a new node with a wrong setting gives up
+	// sooner. foreignFor applies to a member of another cluster, which gives up at once if it is alone too.
 	refusedFor, foreignFor = 20 * time.Second, 3 * time.Second
 	// How often a node looks at the answers: while it starts, and afterwards.
 	startLookEvery, lookEvery = 20 * time.Millisecond, time.Second
@@ -66,7 +67,7 @@ func (m *Member) isAloneWithSeeds() bool {
 // checkSeeds returns ErrAlone if a seed has refused for one time, or has been foreign for another.
 func (m *Member) checkSeeds(refused, foreign time.Duration) error {
 	for _, a := range m.seedAnswers() {
-		if a.Refuses() && a.Lasted >= refused || a.IsForeign() && a.Lasted >= foreign {
+		if a.MayBeForeign() && a.Lasted >= refused || a.IsForeign() && a.Lasted >= foreign {
 			return fmt.Errorf("%w, and the seed %s %s", ErrAlone, a.Addr, a.Text)
 		}
 	}

@@ -94,6 +94,24 @@ func TestLoneNodeWithDataTakesInItsSeeds(t *testing.T) {
 	awaitStatus(t, second.Start(), "the seed "+stranger.Gossip+" is in another cluster")
 }
 
+func TestNewSeedWithAWrongSettingStopsNoLoneNode(t *testing.T) {
+	need.Long(t)
+	t.Parallel()
+	for _, mistake := range []string{"server.requirepass=typo", "cluster.name=typo"} {
+		t.Run(mistake, func(t *testing.T) {
+			t.Parallel()
+			lone, seed := process.New(t, "n1", "server.requirepass=p").Start(), process.New(t, "n2", mistake)
+			login(t, lone, "p").Expect("SET k v", "OK")
+			lone.Stop()
+			nameEachOther(lone, seed)
+			seed.Launch()
+			awaitStatus(t, seed, "the seed "+lone.Gossip)
+			login(t, lone.Start(), "p").Expect("GET k", "v")
+			awaitStatus(t, lone, "the seed "+seed.Gossip+" is a new node")
+		})
+	}
+}
+
 func TestStatusNamesTheProfileOfASeed(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
