@@ -153,7 +153,7 @@ func (r *round) decideDropped(name string) bool {
 	case r.Silent > 0 || r.IsPartial:
 		return false
 	case c.holders == 0:
-		r.store(name, majority{Dropped: r.o.versionOfUser(name)})
+		r.store(name, last.dropped(r.o.versionOfUser(name)))
 		r.o.Node.Settings().ForgetEdit(name)
 	case c.holders == c.agreed:
 		last.Holders = c.holders

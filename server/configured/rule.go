@@ -25,6 +25,8 @@ type majority struct {
 	Cluster uint64   `json:"cluster"`          // a restore gives the cluster another ID
 	// Dropped is the version that a user had when the last configuration dropped it, or 0.
 	Dropped int64 `json:"dropped,omitempty"`
+	// MostHolders is the peak of Holders. Files drop a user one by one, so Holders is mostly 1 in the end.
+	MostHolders int `json:"most_holders,omitempty"`
 }
 
 // mostFormer bounds majority.Former.
@@ -40,6 +42,20 @@ func (t majority) hasValue() bool { return t.Holders > 0 }
 func (t majority) is(value string) bool { return t.hasValue() && t.Value == value }
 
 func (t majority) hasHad(value string) bool { return slices.Contains(t.Former, fingerprint(value)) }
+
+// dropped returns the memo of a user with a version, whom no voter configures any more.
+func (t majority) dropped(version int64) majority {
+	return majority{Former: t.history(), Dropped: version, MostHolders: t.MostHolders}
+}
+
+// history returns Former for a memo that no longer has the Value.
+func (t majority) history() []string {
+	if !t.hasValue() {
+		return t.Former
+	}
+	former := append(slices.Clone(t.Former), fingerprint(t.Value))
+	return former[max(len(former)-mostFormer, 0):]
+}
 
 // count is how the voters stand to a value.
 type count struct {
@@ -75,6 +91,7 @@ type decision struct {
 // decide is the rule.
 func decide(f facts) decision {
 	d, electors := decision{next: f.last}, f.electors()
+	d.next.Dropped = 0 // this node configures the entry
 	hasMajority := 2*f.agreed > electors
 	if hasMajority {
 		d.next = f.nextMajority(electors)
@@ -107,6 +124,8 @@ func (f facts) electors() int {
 		return f.holders
 	case f.last.hasValue(): // those who are silent, or have dropped the user since, still count
 		return max(f.holders, min(f.last.Holders, f.voters))
+	case f.last.hasHad(f.value): // all have dropped the user, so this may be an old file
+		return max(f.holders, min(f.last.MostHolders, f.voters))
 	case f.isEdited || f.isNewUser():
 		return f.holders
 	}
@@ -129,8 +148,8 @@ func (f facts) isChange() bool {
 // nextMajority returns what the cluster remembers once a majority has the value.
 func (f facts) nextMajority(electors int) majority {
 	former := f.last.Former
-	if f.last.hasValue() && f.last.Value != f.value {
-		former = append(slices.Clone(former), fingerprint(f.last.Value))
+	if !f.last.is(f.value) {
+		former = f.last.history()
 	}
-	return majority{Value: f.value, Holders: electors, Former: former[max(len(former)-mostFormer, 0):], Cluster: f.cluster}
+	return majority{Value: f.value, Holders: electors, MostHolders: max(f.last.MostHolders, electors), Former: former, Cluster: f.cluster}
 }

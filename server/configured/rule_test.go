@@ -38,6 +38,8 @@ func (m *model) start(node int, value string) {
 	d := decision{next: m.last}
 	if !m.isUser || value != "-" {
 		d = decide(f)
+	} else if f.holders+f.silent == 0 {
+		d.next = m.last.dropped(1)
 	}
 	if m.last = d.next; d.verdict == replace {
 		m.stored = value
@@ -93,6 +95,10 @@ func TestPrecedenceInEveryOrderOfThreeStarts(t *testing.T) {
 		"an edit after a restore":       {rolled + "R 0b 1b 2b", "aaa", "a", ""},
 		"one node has the entry":        {"0a 1- 2- =x", "b--", "x", "b"},
 		"likewise, and another is down": {"0a 1- 2- =x 2!", "b--", "x", "b"},
+		"an old file after a removal":   {founded + "0- 1- 2- =y", "a--", "y", ""},
+		"a removal is taken back":       {founded + "0- 1- 2- =y", "aa-", "a", ""},
+		"a new value after a removal":   {founded + "0- 1- 2- =y", "b--", "y", "b"},
+		"the only file has it again":    {"0a 1- 2- 0- =y", "a--", "y", "a"},
 		"no memo yet":                   {"=x", "baa", "x", ""},
 	} {
 		for _, order := range [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
