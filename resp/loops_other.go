@@ -5,6 +5,7 @@ package resp
 import (
 	"errors"
 	"net"
+	"time"
 )
 
 // Loops is a set of event loops. This system has no implementation.
@@ -15,6 +16,9 @@ func NewLoops(int) (*Loops, error) { return nil, nil }
 
 // Len returns 1: all connections count as one loop.
 func (l *Loops) Len() int { return 1 }
+
+// BusyFor returns 0.
+func (l *Loops) BusyFor() time.Duration { return 0 }
 
 // Close does nothing.
 func (l *Loops) Close() {}

@@ -108,6 +108,8 @@ type Options struct {
 
 	// CPUTime, when set, returns the processor time that the process has used. It tells a busy node from an ill one.
 	CPUTime func() time.Duration
+	// BusyFor, when set, returns for how long one of Loops has worked without sleeping. It tells load from a slow link.
+	BusyFor func() time.Duration
 	// IdleTime, when set, returns how long the processors of the machine have had no work. With both, background work
 	// takes what is free.
 	IdleTime func() time.Duration

@@ -83,7 +83,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 		}
 	}()
 	if n.loops != nil {
-		options.Loops = peerLoops{n.loops}
+		options.Loops, options.BusyFor = peerLoops{n.loops}, n.loops.BusyFor
 	}
 	files := newFileBudget(log.Logger)
 	options.Storage.MaxOpenTables = files.tables(0, 0)

@@ -11,8 +11,8 @@
 //
 // The judges of a node are its co-replicas in its data centre, so distance makes no outlier. A judge compares
 // the node's answers to pings with those of the other nodes that it judges (record.go). Each answer has a Report,
-// which adds the wait for the disk, and excuses a node that has more work than its judge. Idle pings are few, so a
-// late answer starts quick ones.
+// which adds the wait for the disk. A node with more work than its judge is excused for the delays that it has
+// measured in itself. Idle pings are few, so a late answer starts quick ones.
 //
 // A judge that waits for a processor, or whose clients wait for their turn, excuses a node that waits for a processor
 // too, unless that node does much less work. Under too much load the leader is late, and each other one would be.

@@ -130,6 +130,9 @@ func TestWhatMakesAnOutlier(t *testing.T) {
 		{"a delay that clients hardly notice", three, slowTo(3, leastLate), Report{}, None},
 		{"more work than others", three, slowTo(3, slow), Report{Late: slow, Work: time.Second}, None},
 		{"more work and a very slow link", three, slowTo(3, busyLate+slow), Report{Work: time.Second}, Link},
+		{"more work and a slow link", three, slowTo(3, slow), Report{Work: 2 * time.Second, Busy: slow / 10}, Link},
+		{"more work in long turns", three, slowTo(3, slow), Report{Work: time.Second, Busy: slow}, None},
+		{"more work for its disk", three, slowTo(3, fast), Report{Work: time.Second, Disk: slow}, None},
 		{"even load", three, between(func(_, _ ring.NodeID) bool { return true }), Report{}, None},
 		{"one link of two nodes", three, between(func(from, to ring.NodeID) bool { return from+to == 4 }), Report{}, None},
 		{"distance", []string{"a", "a", "b"}, slowTo(3, slow), Report{}, None},
@@ -266,8 +269,8 @@ func TestSkew(t *testing.T) {
 }
 
 func TestBytes(t *testing.T) {
-	r := Report{Clock: 300, Disk: time.Microsecond, Late: 2 * time.Microsecond, Work: 3 * time.Microsecond}
-	if b := r.Append(nil); string(b) != "\xac\x02\x01\x02\x03" {
+	r := Report{Clock: 300, Disk: time.Microsecond, Late: 2 * time.Microsecond, Work: 3 * time.Microsecond, Busy: 4 * time.Microsecond}
+	if b := r.Append(nil); string(b) != "\xac\x02\x01\x02\x03\x04" {
 		t.Errorf("report %x", b)
 	} else if got, ok := decodeReport(append(b, 9)); !ok || got != r {
 		t.Errorf("with a later field it reads as %v, %v", got, ok)

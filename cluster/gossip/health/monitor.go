@@ -145,7 +145,7 @@ func (m *Monitor) isLate(a answer, own Report, others norm) bool {
 	if isOverloaded && a.worksLike(own) { // another node would fare no better in its place
 		a.rtt = 0
 	}
-	return a.took() > others.limit(a.isBusierThan(own))
+	return a.took() > max(others.limit(), a.excuse(own))
 }
 
 // Waited takes the time for which a request has waited for a node. A long one starts quick pings.
@@ -155,7 +155,7 @@ func (m *Monitor) Waited(id ring.NodeID, took time.Duration) {
 	}
 	defer m.mu.Unlock()
 	if p, now := m.peers[id], time.Now(); p == nil || now.After(p.quickUntil) {
-		if others, isJudged := m.normFor(id, now); isJudged && took > others.limit(false) {
+		if others, isJudged := m.normFor(id, now); isJudged && took > others.limit() {
 			m.quicken(m.peerOf(id), now)
 		}
 	}

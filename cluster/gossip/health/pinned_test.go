@@ -10,7 +10,12 @@ import (
 
 func TestPinned040Messages(t *testing.T) {
 	p := pinned.Open(t)
-	p.Check("report", Report{Clock: 0x018bcfe568000007, Disk: time.Second, Late: time.Millisecond, Work: time.Minute}.Append(nil))
+	report := Report{Clock: 0x018bcfe568000007, Disk: time.Second, Late: time.Millisecond, Work: time.Minute}.Append(nil)
+	released := report[:len(report)-1] // without Busy
+	p.Check("report", released)
+	if r, ok := decodeReport(released); !ok || r.excuse(Report{}) != busyLate {
+		t.Errorf("a released report is %+v, %v; its work must excuse it", r, ok)
+	}
 	p.Check("opinions", opinions{1: {cause: 1, isFresh: true}, 2: {cause: 2}}.encode())
 	p.Check("causes", fmt.Appendf(nil, "%d", []Cause{Link, Disk, Processor, Unsteady, Clock, HungDisk}))
 }

@@ -11,7 +11,7 @@ const (
 	// An answer is late if it takes more than leastLate, and lateFactor times as long as is usual at other nodes.
 	leastLate  = 10 * time.Millisecond
 	lateFactor = 5
-	// busyLate is leastLate for a node that has more work than its judge.
+	// busyLate is the longest delay that load excuses.
 	busyLate = quorum.SilentAfter
 	// A node is slow if slowAnswers of its last window answers were late. They take more than a second.
 	window, slowAnswers = 16, 12
@@ -76,12 +76,7 @@ func normOf(others []*record, now time.Time) (n norm, ok bool) {
 }
 
 // limit returns the time after which an answer is late.
-func (n norm) limit(isBusy bool) time.Duration {
-	if isBusy {
-		return max(busyLate, lateFactor*n.usual)
-	}
-	return max(leastLate, lateFactor*n.usual)
-}
+func (n norm) limit() time.Duration { return max(leastLate, lateFactor*n.usual) }
 
 // usual returns the time that three quarters of the answers keep to.
 func (r *record) usual() time.Duration {

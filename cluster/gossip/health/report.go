@@ -8,7 +8,7 @@ import (
 	"kvstore/cluster/vclock/hlc"
 )
 
-// Report is what a node says of itself in its answer to a ping. Its bytes are four varints, in the order of the
+// Report is what a node says of itself in its answer to a ping. Its bytes are five varints, in the order of the
 // fields and with times in microseconds. Later releases may add more.
 type Report struct {
 	Clock hlc.Timestamp // see hlc.Clock.Present
@@ -16,12 +16,14 @@ type Report struct {
 	Late  time.Duration // how late the node's timers fire
 	// Work is the processor time that the node uses in a second.
 	Work time.Duration
+	// Busy is for how long the node's own work may have kept the ping waiting. Since protocol 15.
+	Busy time.Duration
 }
 
 // Append appends the bytes of the report.
 func (r Report) Append(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(r.Clock))
-	for _, d := range []time.Duration{r.Disk, r.Late, r.Work} {
+	for _, d := range []time.Duration{r.Disk, r.Late, r.Work, r.Busy} {
 		b = binary.AppendUvarint(b, uint64(d.Microseconds()))
 	}
 	return b
@@ -30,10 +32,27 @@ func (r Report) Append(b []byte) []byte {
 func decodeReport(b []byte) (r Report, ok bool) {
 	in := codec.NewReader(b)
 	r.Clock = hlc.Timestamp(in.Uvarint())
-	for _, d := range []*time.Duration{&r.Disk, &r.Late, &r.Work} {
-		*d = time.Duration(min(in.Uvarint(), uint64(time.Hour/time.Microsecond))) * time.Microsecond
+	next := func() time.Duration {
+		return time.Duration(min(in.Uvarint(), uint64(time.Hour/time.Microsecond))) * time.Microsecond
 	}
-	return r, !in.Failed()
+	r.Disk, r.Late, r.Work = next(), next(), next()
+	ok = !in.Failed()
+	if r.Busy = next(); in.Failed() {
+		r.Busy = busyLate // an older node does not measure it
+	}
+	return r, ok
+}
+
+// excuse returns how late load may make the answer of a node. Only delays that the node has measured in itself
+// count, because a leader always has more work than its judge.
+func (r Report) excuse(judge Report) time.Duration {
+	switch {
+	case !r.isBusierThan(judge):
+		return 0
+	case r.isThrottled(): // Late is only a sample of its waits for a processor
+		return busyLate
+	}
+	return min(leastLate+r.Late+r.Busy+r.Disk, busyLate)
 }
 
 // leastWork is the Work below which load delays no answer.
@@ -53,7 +72,7 @@ func (r Report) worksLike(judge Report) bool { return r.isThrottled() && r.Work 
 
 // silentFor returns the answer of a node that has sent this report last, as far as a silence tells of it.
 func (r Report) silentFor(d time.Duration) answer {
-	r.Disk = 0
+	r.Disk, r.Busy = 0, d
 	return answer{Report: r, rtt: d}
 }
 

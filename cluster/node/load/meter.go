@@ -5,7 +5,7 @@
 //	are there clients worth sparing?                         transfer                        Clients
 //	does the node get too little processor time?             other nodes, operators          Strained
 //	is the disk slow?                                        other nodes, operators          SlowDisk
-//	why does the node answer late?                           health                          DiskWait, Work
+//	why does the node answer late?                           health                          DiskWait, Work, BusyFor
 //	how much can the disk take?                              the plan of the ring, reports   Room
 //
 // One goroutine of the node calls Measure and MeasureDisk every Interval. All other methods may be
@@ -21,6 +21,7 @@ package load
 import (
 	"context"
 	"encoding/binary"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -46,7 +47,7 @@ type Requests interface {
 	SetSlowDisk(yes bool)
 }
 
-// Options configure a Meter. All fields are required but SyncAlways and CPUTime.
+// Options configure a Meter. All fields are required but SyncAlways, CPUTime and BusyFor.
 type Options struct {
 	Self     ring.NodeID
 	Ring     func() *ring.Ring
@@ -61,6 +62,8 @@ type Options struct {
 	SyncAlways bool
 	// CPUTime returns the processor time that the process has used.
 	CPUTime func() time.Duration
+	// BusyFor returns for how long an event loop has worked without sleeping.
+	BusyFor func() time.Duration
 	// Free returns how many bytes are free on the disk.
 	Free func() (int64, error)
 	// Recovered is called when the node was strained, or its disk slow, and is not any more. Other
@@ -84,6 +87,8 @@ const (
 	strainedFor = 2 * time.Second
 	// starvedFor is how long the node itself stays patient. It bridges the gaps between late measurements.
 	starvedFor = 30 * time.Second
+	// fullWork is the Work for each processor from which goroutines queue for one.
+	fullWork = 750 * time.Millisecond
 	// atStart is the rate of requests that a node assumes before the first measurement: it may just
 	// be back, with clients waiting.
 	atStart = 1000
@@ -168,6 +173,17 @@ func (m *Meter) Measure() {
 
 // Work returns the processor time that the process uses in a second, over about the last second.
 func (m *Meter) Work() time.Duration { return time.Duration(m.work.Load()) }
+
+// BusyFor returns for how long the node's own work may have kept a message waiting.
+func (m *Meter) BusyFor() time.Duration {
+	switch {
+	case m.Work() >= fullWork*time.Duration(runtime.GOMAXPROCS(0)):
+		return time.Second // the time that Work covers
+	case m.o.BusyFor != nil:
+		return m.o.BusyFor()
+	}
+	return 0
+}
 
 func (m *Meter) measureWork(now time.Time) {
 	if m.o.CPUTime == nil {
