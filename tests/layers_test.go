@@ -47,6 +47,7 @@ cluster/coordinator/lineage cluster/coordinator/sequence cluster/coordinator/spa
 cluster/gossip/reach cluster/gossip/health
 cluster/gossip
 cluster/gossip/memberkey
+cluster/quorum/stranded
 cluster/quorum
 cluster/replica/engine cluster/replica/datadir
 cluster/replica

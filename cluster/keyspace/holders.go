@@ -33,18 +33,21 @@ func (k *Keyspace) replicas(r *ring.Ring, p ring.Partition, l op.Level) []ring.N
 	return k.within(r, p, l, r.Replicas(p))
 }
 
-// firstPrompt returns the first of some replicas of a partition that writes do not pass by, or else the first of all.
+// firstPrompt returns which of some replicas of a partition would get a write, or else the first of all.
 func (k *Keyspace) firstPrompt(r *ring.Ring, p ring.Partition, replicas []ring.NodeID) ring.NodeID {
 	v := k.o.Requests.View()
 	if v == nil || v.Ring.Q != r.Q {
 		return replicas[0]
 	}
 	usable, prompt := v.Reachable(p)
-	prompt = k.o.Requests.Preferred(v, p, usable, prompt)
+	var offered uint64
 	for _, id := range replicas {
-		if pos := v.ReplicaPosition(p, id); pos >= 0 && prompt&(1<<pos) != 0 {
-			return id
+		if pos := v.ReplicaPosition(p, id); pos >= 0 {
+			offered |= 1 << uint(pos)
 		}
+	}
+	if pos := k.o.Requests.FirstToAsk(v, p, usable&offered, prompt); pos >= 0 {
+		return v.IDAt(p, pos)
 	}
 	return replicas[0]
 }

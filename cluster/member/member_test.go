@@ -43,6 +43,7 @@ func (*lone) SetReach(ring.NodeID, quorum.Reach) {}
 func (*lone) SetStarting(bool)                   {}
 func (*lone) Heartbeat()                         {}
 func (*lone) Pauses() uint64                     { return 0 }
+func (*lone) SetUnfilled(ring.NodeID, bool)      {}
 func (*lone) SetBehind(bool)                     {}
 func (*lone) HasGaps() bool                      { return false }
 

@@ -69,9 +69,25 @@ func (n *Node) reclaim(live int64) bool {
 // fillsCache reports whether this node is being filled as a member of a cache, as after it was abandoned.
 func (n *Node) fillsCache() bool { return n.evictor.IsActive() && n.keeper.Metrics.Filling.Load() > 0 }
 
-// hasOutdatedCache reports whether this node misses the keys of a cache, so that others have to choose what is evicted.
-func (n *Node) hasOutdatedCache() bool {
-	return n.fillsCache() || n.evictor.IsActive() && n.refusesWrites()
+// isOutdated reports whether this node misses keys, so that others have to run writes, and to choose what is evicted.
+func (n *Node) isOutdated() bool {
+	return n.hasLostCopies() || n.fillsCache() || n.evictor.IsActive() && n.refusesWrites()
+}
+
+// hasLostCopies reports whether this node fills a copy that the ring takes for whole. The copies that replace those of
+// a dead member do not count, because all nodes may fill some at once.
+func (n *Node) hasLostCopies() bool {
+	v := n.state.View()
+	if v == nil || n.keeper.Metrics.Filling.Load() == 0 {
+		return false
+	}
+	for p, here := range v.Local {
+		first, _ := v.Ring.TokenRange(ring.Partition(p))
+		if here >= 0 && v.Placements[p].Filling>>uint(here)&1 == 0 && !n.state.Filled(first) {
+			return true
+		}
+	}
+	return false
 }
 
 func (n *Node) refusesWrites() bool { return n.db.WriteError() != nil }

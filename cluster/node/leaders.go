@@ -1,11 +1,85 @@
 package node
 
 import (
+	"cmp"
 	"math/bits"
+	"slices"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 )
+
+// This file shows clients and operators how package nodestate ranks replicas.
+
+// rankProtocol is the version from which nodes rank replicas for clients. Older nodes name the preference list. All
+// nodes have to name the same masters, or a scan of each master's slots would miss keys.
+const rankProtocol = 15
+
+// Ranked returns the replicas of a partition as indexes of r.Members, in the order in which clients should use those
+// that are not dead. The caller must not change the list.
+func (n *Node) Ranked(r *ring.Ring, p ring.Partition) []uint16 {
+	if v := n.state.View(); v != nil && v.Ring == r && n.AllSpeak(rankProtocol) {
+		return n.state.Ranked(v, p)
+	}
+	return r.ReplicaIndexes(p)
+}
+
+// RanksLast reports whether Ranked puts a member behind the others, unless it leads: it is degraded, or being filled.
+func (n *Node) RanksLast(id ring.NodeID) bool {
+	peer := n.state.PeerOf(id)
+	return (peer.IsOutlier() || peer.IsUnfilled()) && n.AllSpeak(rankProtocol)
+}
+
+// Masters returns the members in the order in which a client should use them for all its keys, or nil if the ring
+// prefers none. The first one ranks first in most partitions of the preferred primary.
+func (n *Node) Masters() []ring.NodeID {
+	r := n.ring.Load()
+	if r == nil {
+		return nil
+	}
+	order, firsts := r.PrimaryOrder(), map[ring.NodeID]int{}
+	for p := range ring.Partition(r.Q) {
+		if len(order) > 0 && r.Holds(p, order[0]) {
+			firsts[r.Members[n.Ranked(r, p)[0]].ID]++
+		}
+	}
+	for _, id := range order {
+		if firsts[id] == 0 && n.RanksLast(id) {
+			firsts[id] = -1
+		}
+	}
+	slices.SortStableFunc(order, func(a, b ring.NodeID) int { return cmp.Compare(firsts[b], firsts[a]) })
+	return order
+}
+
+// primaryAmong returns the replica in a set of positions that would get a write of this node now, or 0.
+func (n *Node) primaryAmong(v *quorum.View, p ring.Partition, positions uint64) ring.NodeID {
+	usable, prompt := v.Reachable(p)
+	if pos := n.state.FirstToAsk(v, p, usable&positions&v.Placements[p].All(), prompt); pos >= 0 {
+		return v.IDAt(p, pos)
+	}
+	return 0
+}
+
+// countPrimaries returns of how many partitions each member is the primary. With local primaries, each data centre has one.
+func (n *Node) countPrimaries() map[ring.NodeID]int {
+	v, counts := n.state.View(), map[ring.NodeID]int{}
+	if v == nil {
+		return counts
+	}
+	for p := range ring.Partition(v.Ring.Q) {
+		place := &v.Placements[p]
+		scopes := []uint64{place.All()}
+		if v.Ring.LocalPrimaries {
+			scopes = place.DCs[:place.NumDCs]
+		}
+		for _, scope := range scopes {
+			counts[n.primaryAmong(v, p, scope)]++
+		}
+	}
+	return counts
+}
 
 // Leaders returns for how many partitions this node sends its writes to each member at present. A partition has no
 // leader while this node cannot tell, or while its writes are strict and lack a majority.

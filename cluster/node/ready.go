@@ -21,19 +21,40 @@ func (n *Node) Ready() error {
 	return n.checkVotes()
 }
 
-// Reachable returns nil if clients may come to this node. Keys that lack a quorum lack it at every node, so they
+// Serves returns nil if this node can serve the clients that it has. Keys that lack a quorum lack it at every node, so they
 // count only if no key is left. A full disk does not count, because clients have to read and delete then.
-func (n *Node) Reachable() error {
+func (n *Node) Serves() error {
 	if err := cmp.Or(n.checkItself(storage.ErrFull), checkRestored(n.state.View()), n.CutOff()); err != nil {
 		return err
 	}
 	if err := n.checkVotes(); err != nil && n.votes.BlocksAll() {
 		return err
 	}
-	if n.db.WriteError() != nil {
+	return nil
+}
+
+// TakesClients returns nil if clients may come to this node: it serves, and does not leave them to others while it
+// catches up. It waits for no other node.
+func (n *Node) TakesClients() error {
+	if err := n.Serves(); err != nil {
+		return err
+	}
+	if n.refusesWrites() {
 		return nil // the full disk is why it has no reliable copy
 	}
-	return n.spare.StepsBack(n.work.Context())
+	return n.spare.StepsBack()
+}
+
+// Reachable is TakesClients for a caller that can wait for the latest word of the other nodes.
+func (n *Node) Reachable() error {
+	n.askWhoTakesClients()
+	return n.TakesClients()
+}
+
+func (n *Node) askWhoTakesClients() {
+	if n.Serves() == nil && !n.refusesWrites() {
+		n.spare.Review(n.work.Context())
+	}
 }
 
 // checkItself returns why this node takes no requests, whatever the others do.

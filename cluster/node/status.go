@@ -57,39 +57,24 @@ func (n *Node) Self() ring.Member { return n.member.Self() }
 // NameOf returns a member's name, its id when it has none.
 func (n *Node) NameOf(id ring.NodeID) string { return n.ring.Name(id) }
 
-// electedLeader returns the leader of a key, or 0 unless it is this node or one that this node hears.
-func (n *Node) electedLeader(t ring.Token) ring.NodeID {
-	v := n.state.View()
-	if v == nil || !n.state.HasElections() {
-		return 0
-	}
-	p := v.Ring.PartitionOf(t)
-	if id := n.state.Leaders.Leader(p); id == v.Self && v.Stores(p) || n.state.Followed(v, p) >= 0 {
-		return id
-	}
-	return 0
-}
-
 // KeyInfo says where a key lives. Besides the replicas it names the fallbacks that act for them, or
 // that keep a hint of the key. It asks the nodes that can be reached for their hints.
 func (n *Node) KeyInfo(ctx context.Context, db uint8, key []byte) (KeyInfo, error) {
-	r := n.ring.Load()
-	if r == nil {
+	v := n.state.View()
+	if v == nil {
 		return KeyInfo{}, op.ErrNotReady
 	}
-	t := ring.TokenOf(db, key)
+	r, t := v.Ring, ring.TokenOf(db, key)
 	p := r.PartitionOf(t)
 	info := KeyInfo{Slot: int(t.Slot()), Partition: int(p), Epoch: r.Epoch}
 	hints := n.handoff.CountOf(ctx, r, db, key)
 	var away []string // replicas that have no fallback yet
-	primary, leader := false, n.electedLeader(t)
+	primary := n.primaryAmong(v, p, v.Placements[p].Scope(n.state.Defaults().W))
 	for _, id := range r.Replicas(p) {
 		row := n.replicaInfo(r, id, hints[id])
 		row.Role = "replica"
-		isApart := r.AreApart(n.id.Node, id) && n.state.Defaults().W.IsNearby()
-		mayLead := !isApart && (leader == 0 || leader == id)
-		if !primary && mayLead && row.State == gossip.Alive.String() {
-			row.Role, primary = "primary", true
+		if id == primary {
+			row.Role = "primary"
 		}
 		if id != n.id.Node && !n.rpc.Connected(id) {
 			away = append(away, row.Name)
@@ -147,13 +132,13 @@ func (n *Node) Nodes() []NodeStatus {
 			heard[m.NodeID] = m
 		}
 	}
-	nodes := make([]NodeStatus, len(r.Members))
+	nodes, primaries := make([]NodeStatus, len(r.Members)), n.countPrimaries()
 	for i := range r.Members {
 		id := r.Members[i].ID
 		m := heard[id]
 		nodes[i] = NodeStatus{
 			Member: n.member.Located(r.Members[i]), State: n.State(id), Heartbeat: m.Heartbeat,
-			Connected: id == n.id.Node || n.reach.Usable(id), Epoch: m.Epoch,
+			Connected: id == n.id.Node || n.reach.Usable(id), Epoch: m.Epoch, PrimaryPartitions: primaries[id],
 		}
 		if id == n.id.Node {
 			nodes[i].Heartbeat, nodes[i].Epoch = n.o.Now(), r.Epoch
@@ -164,25 +149,10 @@ func (n *Node) Nodes() []NodeStatus {
 			nodes[i].Hints, nodes[i].HintBytes, nodes[i].HintsDropped = s.Count, s.Bytes, s.Dropped
 		}
 	}
-	for p := range r.Q {
-		countPartition(nodes, r.ReplicaIndexes(ring.Partition(p)), r.LocalPrimaries)
+	for p := range ring.Partition(r.Q) {
+		for _, i := range r.ReplicaIndexes(p) {
+			nodes[i].Partitions++
+		}
 	}
 	return nodes
 }
-
-// countPartition counts a partition for its replicas, and as primary for the first that is not dead. With local
-// primaries, each data centre has a first one.
-func countPartition(nodes []NodeStatus, replicas []uint16, hasLocalPrimaries bool) {
-	for place, m := range replicas {
-		node := &nodes[m]
-		node.Partitions++
-		precedes := func(other uint16) bool {
-			return !nodes[other].isDead() && (!hasLocalPrimaries || nodes[other].DC == node.DC)
-		}
-		if !node.isDead() && !slices.ContainsFunc(replicas[:place], precedes) {
-			node.PrimaryPartitions++
-		}
-	}
-}
-
-func (s *NodeStatus) isDead() bool { return s.State == gossip.Dead.String() }

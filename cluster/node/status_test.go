@@ -21,6 +21,7 @@ func TestKeyInfoNamesFallbacks(t *testing.T) {
 	others.up = append(others.up, replicas[0], replicas[2])
 	for _, id := range others.up {
 		n.reach.Observe(id, gossip.Connected)
+		n.reach.Introduced(id, n.reach.Connected(id))
 	}
 	rows := func() (rows []string) {
 		t.Helper()

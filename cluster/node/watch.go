@@ -28,6 +28,12 @@ func (n *Node) watch() {
 			n.strict.table.CheckClock(n.clock)
 			n.reach.Tick(now)
 			n.votes.Tick(now)
+			if v := n.state.View(); v != nil {
+				n.state.Stranded.Tick(v, now, n.tellStranded)
+			}
+			if n.spare.IsReviewDue(now) {
+				n.work.Go(n.askWhoTakesClients)
+			}
 			n.prefixes.Refresh()
 			n.state.ReviewElections()
 			n.restored.save()

@@ -39,6 +39,7 @@ type Peer struct {
 	// expected is until when the peer counts as running although it cannot be used, as uptime.
 	expected atomic.Int64
 	outlier  atomic.Bool   // see IsOutlier
+	unfilled atomic.Bool   // see IsUnfilled
 	heard    atomic.Uint64 // the peer's bypass count, as it last told this node
 	met      atomic.Bool   // see WasMet
 	backlog  atomic.Int64  // see BacklogAt
@@ -71,6 +72,12 @@ func (p *Peer) SetOutlier(yes bool) { p.outlier.Store(yes) }
 
 // IsOutlier reports whether the peer runs writes only if no other replica can; see package health.
 func (p *Peer) IsOutlier() bool { return p.outlier.Load() }
+
+// SetUnfilled sets what IsUnfilled returns.
+func (p *Peer) SetUnfilled(yes bool) { p.unfilled.Store(yes) }
+
+// IsUnfilled reports whether the peer says that it lacks data which no hint will bring.
+func (p *Peer) IsUnfilled() bool { return p.unfilled.Load() }
 
 // SetLatency sets the 95th percentile of the peer's latency.
 func (p *Peer) SetLatency(p95 time.Duration) { p.p95.Store(int64(p95)) }

@@ -233,9 +233,18 @@ func (v *View) Survey(p ring.Partition) (usable, prompt, unknown uint64) {
 
 // WithoutOutliers takes the outliers out of a set of positions, unless it has no others.
 func (v *View) WithoutOutliers(p ring.Partition, positions uint64) uint64 {
+	return v.without(p, positions, (*Peer).IsOutlier)
+}
+
+// WithoutUnfilled is WithoutOutliers for the nodes that are being filled.
+func (v *View) WithoutUnfilled(p ring.Partition, positions uint64) uint64 {
+	return v.without(p, positions, (*Peer).IsUnfilled)
+}
+
+func (v *View) without(p ring.Partition, positions uint64, matches func(*Peer) bool) uint64 {
 	others := positions
 	for set := positions; set != 0; set &= set - 1 {
-		if pos := bits.TrailingZeros64(set); v.PeerAt(p, pos).IsOutlier() {
+		if pos := bits.TrailingZeros64(set); matches(v.PeerAt(p, pos)) {
 			others &^= 1 << uint(pos)
 		}
 	}

@@ -11,6 +11,7 @@ type router interface {
 	Ring() *ring.Ring
 	Self() ring.Member
 	State(id ring.NodeID) string
+	Ranked(r *ring.Ring, p ring.Partition) []uint16
 	CutOff() error
 	Replication() (n int, l op.Levels)
 	// Located returns a member with its current addresses.
@@ -18,7 +19,7 @@ type router interface {
 }
 
 // redirect returns a function for server.Options.Redirect. A key is served here if this node holds
-// a replica. Otherwise the client is sent to the first replica that is not dead, as in CLUSTER
+// a replica. Otherwise the client is sent to the best replica that is not dead, as in CLUSTER
 // SLOTS. If all replicas are dead, this node replies with the error itself. So does a node that is cut
 // off, because the replicas that it reaches are cut off too. A node that writes at a local level
 // sends no client to another data centre.
@@ -34,10 +35,11 @@ func redirect(n router) func(key []byte) (slot int, addr string) {
 			return int(slot), ""
 		}
 		_, levels := n.Replication()
-		for _, id := range r.Replicas(p) {
-			isDistant := levels.W.IsNearby() && r.Member(id).DC != n.Self().DC
-			if !isDistant && n.State(id) != "dead" {
-				m := n.Located(*r.Member(id))
+		for _, i := range n.Ranked(r, p) {
+			m := r.Members[i]
+			isDistant := levels.W.IsNearby() && m.DC != n.Self().DC
+			if !isDistant && n.State(m.ID) != "dead" {
+				m = n.Located(m)
 				return int(slot), command.ClientAddress(&m)
 			}
 		}

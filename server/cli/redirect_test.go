@@ -21,6 +21,13 @@ func (f fakeRouter) State(id ring.NodeID) string {
 	return "alive"
 }
 
+// Ranked reverses the preference list.
+func (fakeRouter) Ranked(r *ring.Ring, p ring.Partition) []uint16 {
+	ranked := slices.Clone(r.ReplicaIndexes(p))
+	slices.Reverse(ranked)
+	return ranked
+}
+
 func (fakeRouter) CutOff() error { return nil }
 
 func (fakeRouter) Replication() (int, op.Levels) { return 0, op.Levels{} }
@@ -46,7 +53,8 @@ func TestRedirect(t *testing.T) {
 	for p := r.OfSlot(ring.SlotOf(key)); r.Holds(p, 1); p = r.OfSlot(ring.SlotOf(key)) {
 		key = append(key, 'k') // find a key without a replica on node 1
 	}
-	replicas := r.Replicas(r.OfSlot(ring.SlotOf(key)))
+	replicas := slices.Clone(r.Replicas(r.OfSlot(ring.SlotOf(key))))
+	slices.Reverse(replicas)
 	if !slices.Contains(replicas, 2) {
 		t.Fatalf("the key is on %v, without the new member", replicas)
 	}

@@ -3,12 +3,10 @@ package cli
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"net"
 
 	"kvstore/cluster"
 	"kvstore/cluster/gossip"
-	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/config"
 	"kvstore/server/acl"
@@ -34,14 +32,10 @@ func (c sentinelCluster) Outlook() (s sentinel.Outlook) {
 			s.Peers = append(s.Peers, uint64(m.ID))
 		}
 	}
-	if r := c.node.Ring(); r != nil {
-		for _, id := range r.PrimaryOrder() {
-			s.Preferred = append(s.Preferred, uint64(id))
-		}
+	for _, id := range c.node.Masters() {
+		s.Preferred = append(s.Preferred, uint64(id))
 	}
-	err := c.node.Ready() // CutOff decides about missing replicas
-	s.Serves = (err == nil || errors.Is(err, op.ErrNoQuorum) || errors.Is(err, op.ErrFull)) && c.node.CutOff() == nil
-	s.Full = errors.Is(err, op.ErrFull)
+	s.Serves, s.Full, s.RanksLast = c.node.Serves() == nil, c.node.WriteError() != nil, c.node.RanksLast(self.ID)
 	return s
 }
 

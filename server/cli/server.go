@@ -176,10 +176,18 @@ func (n *node) stopObstacle() string {
 	return ""
 }
 
-// routable returns why no clients should be routed to the node, or nil.
-func (n *node) routable() error {
+// checkStarted returns an error until the node waits for signals.
+func (n *node) checkStarted() error {
 	if !n.running.Load() {
 		return errors.New("the node is starting")
+	}
+	return nil
+}
+
+// routable returns why no clients should be routed to the node, or nil.
+func (n *node) routable() error {
+	if err := n.checkStarted(); err != nil {
+		return err
 	}
 	if n.leaving.Load() {
 		return errors.New("the node is about to stop")

@@ -4,8 +4,6 @@ import (
 	"context"
 	"net"
 	"strconv"
-
-	"kvstore/cluster/op"
 )
 
 // single reports whether the client sees a standalone Redis, and not a node of Redis Cluster.
@@ -60,18 +58,13 @@ func onlyAsCluster(cmd *Command) *Command {
 
 func (c *Ctx) lacksRing() bool { return c.Env.HasRing != nil && !c.Env.HasRing() }
 
-// noMaster returns why clients that look for a master must not take this node, or nil.
-func (c *Ctx) noMaster() error {
-	if c.lacksRing() {
-		return op.ErrNotReady
+// objection returns the error of a check of Env, which may be nil.
+func objection(check func() error) error {
+	if check == nil {
+		return nil
 	}
-	return c.cutOff()
+	return check()
 }
 
 // cutOff returns why the node must not offer itself to clients, or nil.
-func (c *Ctx) cutOff() error {
-	if c.Env.CutOff == nil {
-		return nil
-	}
-	return c.Env.CutOff()
-}
+func (c *Ctx) cutOff() error { return objection(c.Env.CutOff) }

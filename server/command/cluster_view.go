@@ -11,10 +11,10 @@ import (
 // clusterView is a consistent snapshot of the ring for CLUSTER NODES, SLOTS and SHARDS.
 //
 // Every node is a master, because each accepts any command for any key. The slots of a partition
-// are listed under its soft primary, the first node of its preference list. The other holders
+// are listed under the replica that Topology.Ranked puts first. The other holders
 // follow as replicas. A node that writes at a local level names only those of its data centre, if one of them serves.
 //
-// A suspect node keeps its slots. Otherwise clients would move their connections back and forth,
+// A node that stalls keeps its slots. Otherwise clients would move their connections back and forth,
 // although any other node can serve them meanwhile. A dead node loses its slots, as in Redis.
 // Otherwise clients without another way to find the data would have to wait until the node is back
 // or removed.
@@ -88,7 +88,7 @@ func (c *Ctx) viewOf(cutOff bool) *clusterView {
 		n.setAddress(m, local, c.Env.Info.Port)
 		v.nodes = append(v.nodes, n)
 	}
-	v.setRanges(r, cutOff)
+	v.setRanges(c.Env.Cluster, r, cutOff)
 	return v
 }
 
@@ -100,11 +100,11 @@ const (
 
 // setRanges sets the ranges and the nodes' slots from the ring. It merges adjacent partitions with
 // the same holders and omits nodes that do not serve.
-func (v *clusterView) setRanges(r *ring.Ring, cutOff bool) {
+func (v *clusterView) setRanges(t Topology, r *ring.Ring, cutOff bool) {
 	for p := range r.InOrder() {
 		first, last := r.SlotRange(p)
 		var holders []int
-		for _, i := range r.ReplicaIndexes(p) {
+		for _, i := range t.Ranked(r, p) {
 			if v.nodes[i].serves {
 				holders = append(holders, int(i))
 			}

@@ -62,6 +62,8 @@ type Env struct {
 	IsLeaving func() bool
 	// CutOff returns why clients should go to other nodes; see cluster.Node.CutOff. It may be nil.
 	CutOff func() error
+	// Serves and TakesClients are those of cluster.Node. nil stands for no objection.
+	Serves, TakesClients func() error
 	// MissingVotes explains why strict requests fail; see cluster.Node.MissingVotes. It may be nil.
 	MissingVotes func() string
 	// OnFlush is told who has sent FLUSHDB or FLUSHALL, before it runs. It must not block, and may be nil.

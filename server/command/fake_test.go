@@ -36,6 +36,8 @@ func (f *fakeCluster) Self() ring.Member   { return f.self }
 func (f *fakeCluster) Nodes() []NodeStatus { return f.nodes }
 func (f *fakeCluster) Ready() error        { return f.ready }
 
+func (*fakeCluster) Ranked(r *ring.Ring, p ring.Partition) []uint16 { return r.ReplicaIndexes(p) }
+
 func (*fakeCluster) AllSpeak(uint16) bool { return true }
 
 func (f *fakeCluster) Expired() int64 { return 7 }

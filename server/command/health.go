@@ -13,7 +13,7 @@ func healthCommand() *Command {
 
 func runHealth(c *Ctx) {
 	switch {
-	case c.noMaster() != nil:
+	case objection(c.Env.TakesClients) != nil:
 		c.Simple("unavailable")
 	case c.Env.IsLeaving != nil && c.Env.IsLeaving():
 		c.Simple("stopping")

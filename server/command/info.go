@@ -241,7 +241,7 @@ func infoStats(_ context.Context, c *Ctx, w *infoWriter) {
 // ring describes the replication.
 func infoReplication(_ context.Context, c *Ctx, w *infoWriter) {
 	role := "master"
-	if c.noMaster() != nil { // load balancers and clients of Sentinel look for the master here
+	if objection(c.Env.Serves) != nil { // load balancers and clients of Sentinel look for the master here
 		role = "unavailable"
 	}
 	w.line("role", role)

@@ -146,7 +146,7 @@ func (e *Env) noteFlush(s *Session, db uint8, args [][]byte) {
 }
 
 func runRole(c *Ctx) {
-	if c.Err = c.noMaster(); c.Err != nil {
+	if c.Err = objection(c.Env.Serves); c.Err != nil {
 		return
 	}
 	c.Array(3)

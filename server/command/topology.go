@@ -30,6 +30,8 @@ type Topology interface {
 	Ring() *ring.Ring
 	Self() ring.Member
 	Nodes() []NodeStatus
+	// Ranked returns the replicas of a partition in the order for clients; see cluster.Node.Ranked.
+	Ranked(r *ring.Ring, p ring.Partition) []uint16
 	Ready() error // nil if the node is in a ring and serves requests
 	SetReplication(l op.Levels)
 	Replication() (n int, l op.Levels) // as configured

@@ -2,7 +2,8 @@
 //
 // There is no election, because every node is a correct master. The nodes only have to name the same one,
 // since some clients follow the last message of any Sentinel. So the nodes exchange greetings, and rank each
-// other by a rule that depends only on what they say of themselves (master). A node greets all members when
+// other by a rule that depends only on what they say of themselves, and on ranks that all nodes know (master).
+// A node greets all members when
 // its greeting changes, and otherwise a few in turn (greetings.go). Gossip and the connections tell which
 // members have failed. When the answer of a node changes, it tells its subscribers. A node that loses the
 // master first makes sure that it still reaches the others.
@@ -41,8 +42,9 @@ type Outlook struct {
 	Members int
 	Serves  bool // clients may come to it
 	Full    bool // its disk is full, so other nodes are better; if all are, clients still have to read and delete
-	// Preferred has the members in the order in which they are preferred as primaries. It is empty by default.
+	// Preferred has the members in the order in which clients should use them. It is empty if the ring prefers none.
 	Preferred []uint64
+	RanksLast bool // it is degraded, or being filled
 }
 
 // isReady reports whether other nodes may name this one. So a node that was in a minority begins its
@@ -81,6 +83,7 @@ type member struct {
 	Master, Sentinel string
 	ReadySince       int64 // Unix milliseconds; 0 while it cannot serve, or stops
 	Proven           bool  // its probation is over
+	RanksLast        bool  `json:",omitempty"`
 
 	NoMaster, NoReplica bool
 }
@@ -196,7 +199,10 @@ func (s *Server) tick() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
-	s.outlook, s.self.ReadySince = outlook, 0
+	if s.self.RanksLast && !outlook.RanksLast {
+		s.since = now.UnixMilli() // a node that has recovered is like one that has returned
+	}
+	s.outlook, s.self.ReadySince, s.self.RanksLast = outlook, 0, outlook.RanksLast
 	if outlook.isReady() && !s.leaving {
 		if now.Sub(s.lastReady) > silence { // a shorter gap, as when the second node joins, costs no rank
 			s.since = now.UnixMilli()

@@ -24,6 +24,7 @@ type world struct {
 	mute      int    // its greetings are lost, although its connections stand
 	name      string // whose master the test follows
 	preferred []uint64
+	last      []int
 	greetings int
 }
 
@@ -41,7 +42,7 @@ func (v view) Outlook() Outlook {
 			ids = append(ids, uint64(id))
 		}
 	}
-	return Outlook{Peers: ids, Members: len(v.servers), Serves: len(ids) > 0, Preferred: v.preferred}
+	return Outlook{Peers: ids, Members: len(v.servers), Serves: len(ids) > 0, Preferred: v.preferred, RanksLast: slices.Contains(v.last, v.id)}
 }
 
 func (v view) Greet(ctx context.Context, id uint64, greeting []byte) ([]byte, error) {
@@ -226,4 +227,17 @@ func TestAllNamesFollowThePreferredPrimary(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestNameLeavesADegradedNodeForGood(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		var got []int
+		for _, w.last = range [][]int{nil, {0}, nil, {0, 1, 2}} {
+			got = append(got, w.after(t, 2*silence, -1, -1))
+		}
+		if !slices.Equal(got, []int{0, 1, 1, 1}) {
+			t.Errorf("the masters are %v", got)
+		}
+	})
 }

@@ -54,11 +54,14 @@ func TestANodeThatIsFilledHoldsUpTheNextStop(t *testing.T) {
 	nodes[2].Settings = append(nodes[2].Settings, "transfer.rate=64KiB")
 	nodes[2].Launch()
 	awaitResponse(t, nodes[2], "/readyz", "503 the node lacks the data")
+	check := process.Dial(t, nodes[2].Client)
+	awaitReply(t, check, "HEALTH", "unavailable")
 	awaitStatus(t, nodes[0], "n3 does not count towards the quorum")
 
 	nodes[1].Signal(syscall.SIGTERM)
 	awaitStatus(t, nodes[0], "without n2: n3 lacks data or votes")
 	awaitResponse(t, nodes[1], "/metrics", "\nkvstore_stop_waiting 1\n")
+	awaitReply(t, check, "HEALTH", "serving")
 	awaitResponse(t, nodes[2], "/readyz", "200 ready")
 	c.Expect("SET k v", "OK")
 

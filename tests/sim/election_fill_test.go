@@ -9,7 +9,7 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// A cluster without requests elects nobody. So a leader that comes back with an empty disk is the first candidate again.
+// A leader that comes back with an empty disk leaves its keys to others, but serves them if it has to.
 func TestLeaderThatIsBeingFilled(t *testing.T) {
 	inElectorates(t, func(e *electorate, emptied *machine) {
 		second := e.machines[e.preferenceList("a")[1]]
@@ -35,10 +35,15 @@ func TestLeaderThatIsBeingFilled(t *testing.T) {
 		e.runFor(3 * time.Second)
 		expectLeader(second)
 
-		// It hands over only once a minute, so now it has to answer itself.
+		// Only it reaches both others. It hands over only once a minute, so then it has to answer itself.
+		third := e.preferenceList("a")[2]
+		e.net.Block(second.index, third)
+		for range 8 {
+			e.runFor(500 * time.Millisecond)
+			l.do("incr {a}count")
+		}
+		e.net.Unblock(second.index, third)
 		e.runFor(3 * time.Second)
-		second.stop(second.start)
-		e.runFor(6 * time.Second)
 		expectLeader(emptied)
 		e.serveBut(nil)
 		if e.runFor(3 * time.Second); emptied.up().Entropy().Filling.Load() == 0 {

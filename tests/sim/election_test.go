@@ -295,7 +295,7 @@ func TestLeadersFollowANewRing(t *testing.T) {
 	})
 }
 
-// A node that is no replica asks the first one. That passes the write on to its stand-in, which just then hands back.
+// A write of the first replica, or of a node that is no replica, is on its way to the stand-in when that hands back.
 func TestWriteCrossesATransfer(t *testing.T) {
 	need.Long(t)
 	inElectorates(t, func(e *electorate, leader *machine) {
@@ -310,6 +310,7 @@ func TestWriteCrossesATransfer(t *testing.T) {
 		leader.start()
 		e.runFor(25 * time.Second)
 		e.net.SlowLink(leader.index, replicas[1], 40*time.Millisecond)
+		e.net.SlowLink(asked, replicas[1], 40*time.Millisecond)
 		e.sent()
 		claim, before := fmt.Sprintf("call %d.0", calls.Election), e.sumOfTerms()
 		for end := time.Now().Add(10 * time.Second); e.sent().byClass[claim] == 0 && time.Now().Before(end); {

@@ -27,6 +27,9 @@ func (n *Node) Strained() bool { return n.strained.Load() }
 // soft primaries.
 func (n *Node) SetBehind(yes bool) { n.setAvoided(&n.behind, yes) }
 
+// SetUnfilled says whether a node, which may be this one, tells all members that it lacks data.
+func (n *Node) SetUnfilled(id ring.NodeID, yes bool) { n.PeerOf(id).SetUnfilled(yes) }
+
 // SetOutlier says whether a node, which may be this one, is an outlier. Other replicas take its leads.
 func (n *Node) SetOutlier(id ring.NodeID, yes bool) {
 	if n.PeerOf(id).SetOutlier(yes); id == n.Options.Self {

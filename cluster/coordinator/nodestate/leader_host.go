@@ -33,7 +33,7 @@ func (h electionHost) Facts() election.Facts {
 	v, now := h.View(), time.Now()
 	return election.Facts{
 		Now: now, Self: v.Self, RoundTrip: v.Distance(), Health: h.health(now), ClientsWait: h.Options.ClientsWait(),
-		Contact: h.contact, Missing: h.missing,
+		Contact: h.contact, Missing: h.missing, Members: v.Ring.Members,
 	}
 }
 

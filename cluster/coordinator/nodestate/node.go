@@ -17,6 +17,7 @@ import (
 	"kvstore/cluster/owner/election"
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/quorum"
+	"kvstore/cluster/quorum/stranded"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/storage/prefetch"
@@ -25,9 +26,11 @@ import (
 // Node is this node as its requests see it. All methods may be called concurrently. The exported fields are
 // set by New.
 type Node struct {
-	Options  Options
-	Owner    *owner.Table     // the lead and the trust of the partitions; events with actions have to pass Step
-	Leaders  *election.Keeper // in use while HasElections
+	Options Options
+	Owner   *owner.Table     // the lead and the trust of the partitions; events with actions have to pass Step
+	Leaders *election.Keeper // in use while HasElections
+	// Stranded knows the replicas that reach no majority.
+	Stranded stranded.Table
 	Timers   *inflight.Timers
 	Tasks    *inflight.Tasks
 	Links    *lineage.Log // that other nodes have sent

@@ -12,11 +12,7 @@ import (
 // no node can acknowledge.
 func (n *Node) SoftPrimary(v *quorum.View, partition ring.Partition, l op.Levels, usable, prompt, unknown, gone uint64) (member int, bad uint64) {
 	place := &v.Placements[partition]
-	candidates := place.All() & place.Scope(l.W)
-	if prompt = n.Preferred(v, partition, usable, prompt&candidates); prompt == 0 {
-		prompt = v.WithoutOutliers(partition, usable&candidates)
-	}
-	member, bad = quorum.First(0, prompt), place.Writers()&^usable
+	member, bad = n.FirstToAsk(v, partition, usable&place.All()&place.Scope(l.W), prompt), place.Writers()&^usable
 	if bad == 0 || l.Mode != op.Sloppy {
 		return member, bad
 	}
@@ -28,16 +24,8 @@ func (n *Node) SoftPrimary(v *quorum.View, partition ring.Partition, l op.Levels
 	return member, bad &^ filled
 }
 
-// Preferred returns the position of the elected leader as a set, if that is usable. Otherwise it is WithoutAvoided.
-func (n *Node) Preferred(v *quorum.View, p ring.Partition, usable, prompt uint64) uint64 {
-	if pos := n.leaderToAsk(v, p); pos >= 0 && usable>>uint(pos)&1 != 0 {
-		return 1 << uint(pos)
-	}
-	return n.WithoutAvoided(v, p, prompt)
-}
-
-// WithoutAvoided takes this node out of a set of positions while other replicas are preferred to it.
-func (n *Node) WithoutAvoided(v *quorum.View, p ring.Partition, prompt uint64) uint64 {
+// withoutAvoided takes this node out of a set of positions while other replicas are preferred to it.
+func (n *Node) withoutAvoided(v *quorum.View, p ring.Partition, prompt uint64) uint64 {
 	isAvoided := n.avoided() || v.Leaving || n.yieldsToRival(v, p)
 	if here := v.Local[p]; here >= 0 && isAvoided {
 		return prompt &^ (1 << uint(here))
@@ -74,8 +62,8 @@ func (n *Node) LeadHolder(v *quorum.View, p ring.Partition, l op.Level) (pos int
 	}
 	if place := &v.Placements[p]; n.outlier.Load() && !isBoundHere(place, l) {
 		usable, prompt := v.Reachable(p)
-		others := n.WithoutAvoided(v, p, place.All()&place.Scope(l))
-		return quorum.First(usable&others, prompt&others)
+		others := n.withoutAvoided(v, p, place.All()&place.Scope(l))
+		return n.FirstToAsk(v, p, usable&others, prompt)
 	}
 	pos = v.ReplicaPosition(p, n.Owner.Holder(v.LeadOf(p, l)))
 	if pos < 0 || pos >= v.Placements[p].N || !n.CanRun(v, p, pos, l) {

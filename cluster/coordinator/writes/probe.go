@@ -99,7 +99,7 @@ func (ProbeDone) withoutLead(w *writeOp) bool {
 // that only one of the two gives way.
 func (w *writeOp) givesWay() bool {
 	w.leadWaits++
-	isBehind := int(w.To.View.Local[w.To.Partition]) > w.To.Place().First(w.To.Levels.W)
+	isBehind := int(w.To.View.Local[w.To.Partition]) != w.c.node.AgreedFirst(w.To.View, w.To.Partition, w.To.Levels.W)
 	hasWaited := w.leadWaits > 2 || w.leadWaits > 1 && isBehind
 	return hasWaited && w.c.node.Owner.IsRefused(w.To.Lead())
 }

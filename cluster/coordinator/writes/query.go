@@ -13,7 +13,6 @@ import (
 	"kvstore/cluster/coordinator/reads"
 	"kvstore/cluster/coordinator/repeat"
 	"kvstore/cluster/op"
-	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/storage/budget"
@@ -138,9 +137,9 @@ func (c *Coordinator) query(ctx context.Context, r *op.Request, q *wire.Message)
 		}
 	}
 	usable, prompt := v.Reachable(partition)
-	prompt, place := c.node.Preferred(v, partition, usable, prompt), &v.Placements[partition]
+	place := &v.Placements[partition]
 	for usable &= place.All() & place.Scope(op.Level(q.R)); usable != 0; {
-		pos := quorum.First(usable, prompt&usable)
+		pos := c.node.FirstToAsk(v, partition, usable, prompt)
 		usable &^= 1 << uint(pos)
 		switch last := c.queryAt(ctx, v.IDAt(partition, pos), r, q); {
 		case last == nil, errors.Is(last, op.ErrTimeout):

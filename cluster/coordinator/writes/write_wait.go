@@ -87,7 +87,8 @@ func (w *writeOp) leader() (pos int) {
 // node may have just started, and have no connection to it yet. The lead then stays where it is.
 func (w *writeOp) passedPrimary() (pos int) {
 	_, prompt, _ := w.To.View.SurveyAt(w.To.Partition, w.To.Levels.W)
-	if pos = quorum.First(0, prompt); pos < 0 || pos >= int(w.To.View.Local[w.To.Partition]) || !w.c.node.CanRun(w.To.View, w.To.Partition, pos, w.To.Levels.W) {
+	pos = w.c.node.FirstToAsk(w.To.View, w.To.Partition, prompt, prompt)
+	if pos < 0 || pos >= int(w.To.View.Local[w.To.Partition]) || !w.c.node.CanRun(w.To.View, w.To.Partition, pos, w.To.Levels.W) {
 		return -1
 	}
 	return pos

@@ -12,7 +12,7 @@ import (
 // A node that is owed hints knows less than the other replicas. If it ran the writes of a large collection, it
 // would have to fetch the missing elements first. So requests avoid it. All nodes have to agree in that, the
 // node itself too, or they would take the leads from each other. So each node tells the others whom it owes
-// hints. The body of that call is a list of node ids, of 8 bytes each, big endian.
+// hints. The body of that call is a list of node ids, of 8 bytes each, big endian. A node that is being filled names itself.
 //
 // Hints for a data centre with its own primaries do not count. Its nodes would all be avoided while the line is full.
 //
@@ -105,6 +105,7 @@ func (m *Monitor) shareDebts(r *ring.Ring, now time.Time) {
 	isDue := isNew || isRepeated && now.Sub(m.told.at) >= owedEvery
 	if isDue {
 		m.told = debts{owed, now, turn}
+		m.requests.SetUnfilled(m.o.Self, slices.Contains(owed, m.o.Self))
 		m.requests.SetBehind(m.isBehind())
 	}
 	m.mu.Unlock()

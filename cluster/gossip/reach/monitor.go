@@ -56,6 +56,7 @@ type Requests interface {
 	SetReach(id ring.NodeID, r quorum.Reach)
 	SetStarting(yes bool)
 	SetBehind(yes bool)
+	SetUnfilled(id ring.NodeID, yes bool)
 	HasGaps() bool
 	Heartbeat()
 	Pauses() uint64
@@ -370,6 +371,7 @@ func (m *Monitor) update(id ring.NodeID) (returned bool) {
 	case m.peers[id].away:
 		reach = quorum.Down
 	}
+	m.requests.SetUnfilled(id, slices.Contains(m.heard[id].to, id))
 	before := m.requests.ReachOf(id)
 	m.requests.SetReach(id, reach)
 	return reach == quorum.Up && (before == quorum.Slow || before == quorum.Suspect)

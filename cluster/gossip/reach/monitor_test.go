@@ -26,6 +26,7 @@ type told struct {
 func (t *told) ReachOf(id ring.NodeID) quorum.Reach     { return t.reach[id] }
 func (t *told) SetReach(id ring.NodeID, r quorum.Reach) { t.reach[id] = r }
 func (t *told) SetStarting(bool)                        {}
+func (*told) SetUnfilled(ring.NodeID, bool)             {}
 func (t *told) SetBehind(yes bool)                      { t.behind = yes }
 func (t *told) HasGaps() bool                           { return t.gaps }
 func (t *told) Heartbeat()                              {}

@@ -15,13 +15,14 @@
 // No node waits if all members have said that they stop, or if a majority says so together and no answering
 // member stays. Silence says nothing. An operator can also end all waits, with AllowStops.
 //
-// Nodes are asked only when a method needs their answer. No reply to a client depends on this package. All
-// methods may be called concurrently.
+// Nodes are asked only when a method needs their answer. No request on a key depends on this package. All
+// methods but IsReviewDue may be called concurrently.
 package spare
 
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -36,7 +37,11 @@ const (
 	askWithin = time.Second
 	// tryEvery is the least time between attempts to stop. The time is random up to three times as much.
 	tryEvery = 500 * time.Millisecond
+	// reviewEvery is how often load balancers usually check a node.
+	reviewEvery = time.Second
 )
+
+var errNotAsked = errors.New("the node lacks data or votes, and has not asked the others yet")
 
 // Options configure a Judge. All fields are required.
 type Options struct {
@@ -59,10 +64,18 @@ type Judge struct {
 	stage  atomic.Int32
 	asking sync.Mutex // probes need no login, so they get one survey at a time
 	words  words
+
+	stepsBack  atomic.Pointer[error] // the result of the last Review
+	reviews    atomic.Int32          // under way
+	reviewedAt time.Time             // see IsReviewDue
 }
 
 // New returns the Judge of a node that stays.
-func New(o Options) *Judge { return &Judge{o: o} }
+func New(o Options) *Judge {
+	j := &Judge{o: o}
+	j.stepsBack.Store(new(errNotAsked))
+	return j
+}
 
 // Serve answers another member with this node's standing, in JSON.
 func (j *Judge) Serve(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
@@ -183,11 +196,31 @@ func (j *Judge) Lacking() int {
 }
 
 // StepsBack returns why clients should go to other nodes while this one catches up, or nil. Whoever stops
-// nodes by their readiness then waits too.
-func (j *Judge) StepsBack(ctx context.Context) error {
-	r := j.o.Ring()
-	if r == nil || j.Lacking() == 0 {
-		return nil
+// nodes by their readiness then waits too. It goes by what the last Review has heard of the others.
+func (j *Judge) StepsBack() error {
+	if why := *j.stepsBack.Load(); why != nil && j.Lacking() > 0 {
+		return why
 	}
-	return j.survey(ctx, r, false).stepsBack()
+	return nil
+}
+
+// Review asks the other members whether they can take this node's clients, if it lacks a reliable copy.
+func (j *Judge) Review(ctx context.Context) {
+	j.reviews.Add(1)
+	defer j.reviews.Add(-1)
+	var why error
+	if j.Lacking() > 0 {
+		why = j.survey(ctx, j.o.Ring(), false).stepsBack()
+	}
+	j.stepsBack.Store(&why)
+}
+
+// IsReviewDue reports whether the caller has to begin a Review. Only one goroutine may call it.
+func (j *Judge) IsReviewDue(now time.Time) bool {
+	isFresh := now.Sub(j.reviewedAt) < reviewEvery && *j.stepsBack.Load() != errNotAsked
+	if isFresh || j.reviews.Load() > 0 {
+		return false
+	}
+	j.reviewedAt = now
+	return true
 }

@@ -148,7 +148,11 @@ func TestTheFirstNodeStepsBackOnlyForAMajority(t *testing.T) {
 		"...": "", "..x": "", "f..": "in 64 partitions", "ff.....": "lacks the data",
 		"f.x": "", "f.w": "", "ff.": "", "fff": "", "f": "", "f.?": "",
 	} {
-		expect(t, picture, newWorld(t, picture, ring.Options{N: 3}).judges[0].StepsBack(t.Context()), want)
+		w := newWorld(t, picture, ring.Options{N: 3})
+		w.judges[0].Review(t.Context())
+		expect(t, picture, w.judges[0].StepsBack(), want)
+		w.states[0].Store('.')
+		expect(t, picture+" after the fill", w.judges[0].StepsBack(), "")
 	}
 }
 

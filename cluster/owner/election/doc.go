@@ -3,7 +3,8 @@
 // The rules are those of Raft with pre-vote, check-quorum and leadership transfer (Ongaro, 2014, sections 3.10, 6.2
 // and 9.6). Package term has the vote itself, and makes any choice safe. This package makes the choice last:
 //
-//  1. The leader is the node to which the highest term is promised. Every message names both.
+//  1. The leader is the node to which the highest term is promised. Every message names both, and a new leader
+//     tells all members.
 //  2. A follower that hears the leader starts no election, and refuses pre-votes. It redirects requests.
 //  3. Only a lost connection or Timeout of silence starts a pre-vote, and only while a request waits. So an idle
 //     partition needs no heartbeats.

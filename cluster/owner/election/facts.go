@@ -43,6 +43,7 @@ type Facts struct {
 	Contact   func(ring.NodeID) Contact
 	// Missing returns a member that is Lost, or 0.
 	Missing func() ring.NodeID
+	Members []ring.Member // of the ring
 
 	Health      Health
 	ClientsWait bool // for their turn at this node

@@ -175,7 +175,16 @@ func TestLeaderStaysUntilItLosesAMajority(t *testing.T) {
 	s.contacts[2], s.contacts[3] = Silent, Lost
 	s.after(time.Hour, "leads")
 	s.contacts[2] = Lost
-	s.after(0, "follows 0")
+	s.Members = []ring.Member{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4}}
+	s.after(0, "follows 0, Status to 2, Status to 3, Status to 4")
+}
+
+func TestNewConnectionTellsWhoLeads(t *testing.T) {
+	newScript(t, 1, 1).on(Event{Cause: Connected, Node: 4}, "leads, Status to 4")
+	s := newScript(t, 4, 2)
+	s.on(Event{Cause: Connected, Node: 3}, "follows 2")
+	s.on(Event{Cause: Connected, Node: 2}, "follows 2, Inquiry to 2")
+	s.on(from(2, Status, 5, 0), "follows 0") // it has restarted
 }
 
 func TestLeaderCampaignsWhenARequestNeedsATerm(t *testing.T) {

@@ -119,9 +119,7 @@ func (s *State) Step(f *Facts, e Event) Actions {
 	case Misrouted:
 		t.redirect(e.Node)
 	case Connected:
-		if s.Role == Leader && f.isReplica(e.Node) {
-			t.send(e.Node, Status, 0)
-		}
+		t.greet(e.Node)
 	case Campaigned:
 		t.endCampaign()
 	case Drained:
@@ -163,7 +161,27 @@ func (t *step) becomeCandidate() { t.Role, t.Leader, t.Campaign = Candidate, t.S
 
 func (t *step) becomeLeader() {
 	t.Role, t.Leader = Leader, t.Self
+	t.announce()
+}
+
+// announce tells all members whether this node leads. Those without a replica name the leader to their clients too.
+func (t *step) announce() {
 	t.broadcast(Status)
+	for i := range t.Members {
+		if id := t.Members[i].ID; !t.isReplica(id) {
+			t.send(id, Status, 0)
+		}
+	}
+}
+
+// greet makes up for the announcements that a lost connection or a restart has cost.
+func (t *step) greet(id ring.NodeID) {
+	switch {
+	case t.Role == Leader:
+		t.send(id, Status, 0)
+	case t.Leader == id:
+		t.send(id, Inquiry, 0)
+	}
 }
 
 // endCampaign lets a candidate that has lost wait by its rank, so that a split vote does not repeat.
@@ -264,6 +282,7 @@ func (t *step) stepLeader() {
 	case t.transfersUnasked():
 	case !t.Facts.Admits, !t.hasQuorum(): // its tenure goes on after the next pre-vote, unless another node has led
 		t.becomeFollower(0)
+		t.announce()
 	case t.IsWanted && !t.HasTenure:
 		t.becomeCandidate()
 	}

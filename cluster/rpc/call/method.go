@@ -110,6 +110,9 @@ const (
 	Journaled Method = 122
 	// Opinions lists the nodes that the caller finds ill. It does not wait for the answer. See package health.
 	Opinions Method = 123
+	// Stranded lists the co-replicas that the caller has lost. It does not wait for the answer. See package stranded.
+	// Since protocol 15.
+	Stranded Method = 124
 	// Lag asks how far the data centres are behind; see package lag.
 	Lag Method = 130
 	// HandoffNearby is Handoff for all replicas in the data centre of the callee.
