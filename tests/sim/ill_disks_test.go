@@ -28,7 +28,7 @@ func TestWritesWaitForAPauseOfAllDisks(t *testing.T) {
 	for seed := *fromSeed; seed < *fromSeed+2**illSeeds; seed++ {
 		for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
 			t.Run(fmt.Sprint(seed, "/", mode), func(t *testing.T) {
-				wardScene(t, seed, mode, 0, func(s *scene, _ *machine) {
+				wardScene(t, seed, ward{wardSize(seed), "dynamo", mode}, 0, func(s *scene, _ *machine) {
 					s.loop.after(warmUp, func() { s.pauseDisks(pause) })
 					if slowest, failures := s.writeEverywhere(countingCommands, warmUp+pause+time.Second); slowest > pause || len(failures) > 0 {
 						t.Errorf("the slowest write took %v; errors: %v", slowest, failures)
@@ -41,7 +41,7 @@ func TestWritesWaitForAPauseOfAllDisks(t *testing.T) {
 
 // The wait is bounded: clients hear of disks that stand still, and that nothing was written.
 func TestWritesAreRefusedWhileAllDisksHang(t *testing.T) {
-	wardScene(t, *fromSeed, op.Sloppy, 0, func(s *scene, m *machine) {
+	wardScene(t, *fromSeed, ward{wardSize(*fromSeed), "dynamo", op.Sloppy}, 0, func(s *scene, m *machine) {
 		l := s.listen(m.index)
 		l.do("set k before")
 		s.pauseDisks(illFor)
@@ -62,7 +62,7 @@ func TestWritesAreRefusedWhileAllDisksHang(t *testing.T) {
 // leads wait until they can have them. None fails.
 func TestWritesBesideAClockThatStops(t *testing.T) {
 	for limit, commands := range map[time.Duration][]string{100 * time.Millisecond: {"set k# v"}, 3 * time.Second: countingCommands} {
-		wardScene(t, *fromSeed, op.Sloppy, 0, func(s *scene, m *machine) {
+		wardScene(t, *fromSeed, ward{wardSize(*fromSeed), "dynamo", op.Sloppy}, 0, func(s *scene, m *machine) {
 			s.loop.after(warmUp, func() { slowSyncs(time.Hour)(s, m) })
 			if slowest, failures := s.writeEverywhere(commands, warmUp+3*hlc.DefaultWindow); slowest > limit || len(failures) > 0 {
 				t.Errorf("%s: the slowest write took %v; errors: %v", commands[0], slowest, failures)

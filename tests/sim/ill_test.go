@@ -88,30 +88,50 @@ func (s *scene) alternate(bad, good time.Duration, begin, end func()) {
 func TestIllNodeHarmsNoMoreThanADeadOne(t *testing.T) {
 	need.Release(t)
 	for seed := *fromSeed; seed < *fromSeed+*illSeeds; seed++ {
-		for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
+		for _, w := range wardsOf(wardSize(seed)) {
 			var withDead time.Duration
 			for _, ill := range illnesses {
-				t.Run(fmt.Sprint(seed, "/", mode, "/", ill.name), func(t *testing.T) {
+				t.Run(fmt.Sprint(seed, "/", w, "/", ill.name), func(t *testing.T) {
 					repeatWith(t, fmt.Sprint("-illnesses=1 -seed=", seed))
 					if withDead == 0 {
-						wardScene(t, seed, mode, 0, func(s *scene, m *machine) {
+						wardScene(t, seed, w, 0, func(s *scene, m *machine) {
 							s.loop.after(warmUp, m.kill)
-							withDead, _ = s.serveBeside(m)
+							withDead, _ = s.serveBeside(m, s.machines, mixedWork)
 						})
 					}
-					wardScene(t, seed, mode, ill.fsync, func(s *scene, m *machine) { s.nurse(m, ill, withDead) })
+					wardScene(t, seed, w, ill.fsync, func(s *scene, m *machine) { s.nurse(m, ill, withDead) })
 				})
 			}
 		}
 	}
 }
 
+// ward is a kind of cluster.
+type ward struct {
+	nodes   int
+	profile string
+	mode    op.Mode
+}
+
+func (w ward) String() string { return fmt.Sprint(w.nodes, " ", w.profile, " ", w.mode) }
+
+// wardSize gives odd seeds three nodes, and even ones five.
+func wardSize(seed uint64) int { return 5 - 2*int(seed%2) }
+
+func wardsOf(nodes int) []ward {
+	return []ward{{nodes, "dynamo", op.Sloppy}, {nodes, "dynamo", op.Strict}, {nodes, "redis", op.Strict}}
+}
+
 // wardScene runs act on a cluster with default timeouts, and gives it one of the machines.
-func wardScene(t *testing.T, seed uint64, mode op.Mode, fsync storage.SyncPolicy, act func(*scene, *machine)) {
+func wardScene(t *testing.T, seed uint64, w ward, fsync storage.SyncPolicy, act func(*scene, *machine)) {
 	limitGC(t)
 	c := sceneConfig(seed)
-	c.Machines, c.Partitions, c.Timeout, c.HintBytes, c.Unrecorded = 5-2*int(seed%2), 16, 0, 0, true
-	c.Members, c.Mode, c.Period, c.Storage = c.Machines, mode, time.Hour, storage.Options{Fsync: fsync}
+	c.Machines, c.Partitions, c.Timeout, c.HintBytes, c.Unrecorded = w.nodes, 16, 0, 0, true
+	c.Members, c.Mode, c.Period, c.Storage = c.Machines, w.mode, time.Hour, storage.Options{Fsync: fsync}
+	c.Earlier = nil
+	if w.profile == "redis" {
+		c.Redis, c.StrictOnly, c.Delay = true, true, time.Hour
+	}
 	inBubble(t, c, func(t *testing.T, c Config) {
 		s := &scene{newWorld(c), t}
 		defer s.close()
@@ -125,9 +145,13 @@ func wardScene(t *testing.T, seed uint64, mode op.Mode, fsync storage.SyncPolicy
 	})
 }
 
+func (s *scene) machinesBut(m *machine) []*machine {
+	return slices.DeleteFunc(slices.Clone(s.machines), func(other *machine) bool { return other == m })
+}
+
 // nurse makes a machine ill, and checks the others until it is well.
 func (s *scene) nurse(m *machine, ill illness, withDead time.Duration) {
-	healthy := slices.DeleteFunc(slices.Clone(s.machines), func(other *machine) bool { return other == m })
+	healthy := s.machinesBut(m)
 	s.loop.after(warmUp, func() { ill.begin(s, m) })
 	s.loop.after(warmUp+illFor-time.Second, func() {
 		for _, other := range healthy {
@@ -136,7 +160,7 @@ func (s *scene) nurse(m *machine, ill illness, withDead time.Duration) {
 			}
 		}
 	})
-	if p99, failures := s.serveBeside(m); p99 > 2*withDead || len(failures) > 0 {
+	if p99, failures := s.serveBeside(m, s.machines, mixedWork); p99 > 2*withDead || len(failures) > 0 {
 		s.t.Errorf("p99 is %v, and %v with a dead node; errors: %v", p99, withDead, failures)
 	}
 	s.await(time.Minute, "the node to be used again", func() bool {
@@ -147,17 +171,19 @@ func (s *scene) nurse(m *machine, ill illness, withDead time.Duration) {
 // warmUp is how long clients work before an illness.
 const warmUp = time.Second
 
-// serveBeside has clients send commands at a fixed rate, also to the ill machine. It returns the p99 and the errors of
-// those at the others, from noticedWithin on.
-func (s *scene) serveBeside(ill *machine) (p99 time.Duration, failures map[string]int) {
+// mixedWork has commands in which K stands for a random number.
+var mixedWork = []string{"set K v", "get K", "get K", "incr nK", "hset hK f v", `eval "return redis.call('incr', 'sK')" 1 sK`}
+
+// serveBeside has clients send commands at a fixed rate to some machines. It returns the p99 and the errors of those
+// at the healthy ones, from noticedWithin on.
+func (s *scene) serveBeside(ill *machine, used []*machine, commands []string) (p99 time.Duration, failures map[string]int) {
 	const every = 8 * time.Millisecond
-	commands := []string{"set K v", "get K", "get K", "incr nK", "hset hK f v"}
 	random, failures := rand.New(rand.NewPCG(s.c.Seed, 1)), map[string]int{}
 	idle, waiting := map[*process][]*listener{}, 0
 	var times []time.Duration
 	for at := time.Duration(0); at < warmUp+illFor-time.Second; at += every {
 		s.runFor(every)
-		m := s.machines[random.IntN(len(s.machines))]
+		m := used[random.IntN(len(used))]
 		p, sent := m.process, time.Now()
 		// A node that loses packets is often cut off. Writes of its clients are then concurrent with those of others,
 		// as in a network partition, and delay a few of them.
@@ -171,7 +197,7 @@ func (s *scene) serveBeside(ill *machine) (p99 time.Duration, failures map[strin
 		if idle[p] = idle[p][1:]; counts {
 			waiting++
 		}
-		command := strings.Replace(commands[random.IntN(len(commands))], "K", fmt.Sprint(random.IntN(200)), 1)
+		command := strings.ReplaceAll(commands[random.IntN(len(commands))], "K", fmt.Sprint(random.IntN(200)))
 		l.send(command, func(reply redcon.RESP) {
 			if idle[p] = append(idle[p], l); !counts {
 				return

@@ -97,7 +97,7 @@ const directory = "/data"
 func (m *machine) options(p *process) cluster.Options {
 	w := m.w
 	o := cluster.Options{
-		Dir: directory, Storage: w.c.Storage,
+		Dir: directory, Storage: w.c.Storage, CPUTime: m.cpu.cpuTime,
 		Name: m.name(), ClusterName: "sim", Rack: m.rack(), DC: m.centre(), AwaitCommit: w.c.AwaitCommit && w.formed,
 		Gossip: m.addr("7946"), RPC: m.addr("7000"), Client: m.addr("6379"),
 		Partitions: w.c.Partitions, Ops: w.served, Logger: zerolog.Nop(),

@@ -23,9 +23,10 @@ const (
 
 // processor counts the work of a machine. It is safe for concurrent use.
 type processor struct {
-	mu    sync.Mutex // guards the rest
-	share float64    // 0 without a limit
-	paid  time.Time  // when the work so far is done
+	mu    sync.Mutex    // guards the rest
+	share float64       // 0 without a limit
+	paid  time.Time     // when the work so far is done
+	used  time.Duration // the prices so far
 }
 
 // limit gives the machine a share of one processor. 0 ends the limit.
@@ -41,8 +42,16 @@ func (p *processor) charge(price time.Duration, bytes int) {
 	defer p.mu.Unlock()
 	if p.share > 0 {
 		price += time.Duration(bytes) * bytePrice
+		p.used += price
 		p.paid = time.Now().Add(max(time.Until(p.paid), 0) + time.Duration(float64(price)/p.share))
 	}
+}
+
+// cpuTime implements cluster.Options.CPUTime.
+func (p *processor) cpuTime() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.used
 }
 
 // await waits until the work so far is done.
