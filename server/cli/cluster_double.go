@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"kvstore/cluster/node/doubling"
 	"kvstore/cluster/ring"
 	"kvstore/server/admin"
 )
@@ -17,6 +18,9 @@ func (c *clusterCall) double() error {
 	}
 	if !c.asJSON && now.Partitions < ring.MaxPartitions {
 		fmt.Fprintf(c.stdout, "the cluster has %s, and would have %d; no data moves, and this cannot be undone\n", plural(now.Partitions, "partition"), 2*now.Partitions)
+		if now.Partitions == 1 {
+			fmt.Fprintln(c.stdout, doubling.PowerRisk)
+		}
 	}
 	if err := c.confirm(c.verb); err != nil {
 		return err
@@ -53,6 +57,9 @@ func planGrown(r *ring.Ring, q int, changes []ring.Change) (*ring.Ring, *ring.Pl
 	}
 	plan.Notes = append(plan.Notes, fmt.Sprintf("even shares need more partitions, so they first double from %d to %d; this cannot be undone", r.Q, grown.Q),
 		"a strict transaction on keys of several partitions then takes several round trips instead of one; keys with the same hash tag stay in one partition")
+	if r.Q == 1 {
+		plan.Notes = append(plan.Notes, doubling.PowerRisk)
+	}
 	return next, plan, nil
 }
 
