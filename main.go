@@ -1,4 +1,4 @@
-// Command kvstore is a leaderless, disk-backed, distributed key-value store that speaks the Redis
+// Command kvstore is a disk-backed, distributed key-value store that speaks the Redis
 // protocol.
 package main
 

@@ -1,4 +1,4 @@
 apiVersion: v2
 name: kvstore
-description: A leaderless, disk-backed key-value store that speaks the Redis protocol
+description: A disk-backed, distributed key-value store that speaks the Redis protocol
 version: 0.8.0

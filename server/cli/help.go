@@ -197,7 +197,7 @@ func runHelp(s *shell, args []string) error {
 	if len(args) > 0 {
 		return helpOn(s.stdout, strings.Join(args, " "))
 	}
-	fmt.Fprint(s.stdout, "kvstore: a leaderless key-value store that speaks the Redis protocol\n\nusage: kvstore COMMAND [flags]\n\n")
+	fmt.Fprint(s.stdout, "kvstore: a distributed key-value store that speaks the Redis protocol\n\nusage: kvstore COMMAND [flags]\n\n")
 	table := tabwriter.NewWriter(s.stdout, 0, 0, 2, ' ', 0)
 	for _, c := range commands() {
 		fmt.Fprintf(table, "  %s\t%s\n", c.name, c.summary)

@@ -30,7 +30,7 @@
 // this memory is counted too.
 //
 // Most reads need certain blocks, above all the filters of the upper levels. A reader may pin them:
-// it then holds them for as long as it wants and reads them without a lookup. At most a quarter of
+// it then holds them for as long as it wants and reads them without a lookup. At most half of
 // the cache is pinned.
 //
 // All methods may be called concurrently. A Handle must not be used concurrently.
