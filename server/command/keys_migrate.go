@@ -16,8 +16,6 @@ import (
 	"kvstore/storage/pieces"
 )
 
-const migrateProtocol = 10
-
 // migrateCommand returns MIGRATE. No key is held while another server answers. So a key is deleted only if it
 // is still the one that was sent.
 func migrateCommand() *Command {
