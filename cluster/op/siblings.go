@@ -20,7 +20,13 @@ func (c *Call) Shown() *vclock.Sibling {
 }
 
 // Rivals yields the living strings of the key beside Shown, newest first. A key that does not exist can have some.
-func (c *Call) Rivals() iter.Seq[*vclock.Sibling] { return c.Object.Rivals(c.Shown(), c.Now) }
+func (c *Call) Rivals() iter.Seq[*vclock.Sibling] {
+	shown := c.Shown()
+	if !c.Exists && c.Object.HasCounter() { // the string from which an expired counter counts has ended with it
+		shown, _ = c.Object.Counted()
+	}
+	return c.Object.Rivals(shown, c.Now)
+}
 
 // HasRivals reports whether the key has a value that only VCLOCK GET shows. HyperLogLogs that join are one value.
 func (c *Call) HasRivals() bool { return len(c.Object.Siblings) > 1 && c.findsRival() }

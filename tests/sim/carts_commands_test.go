@@ -201,8 +201,12 @@ func TestSiblingsShareTheFateOfTheirKey(t *testing.T) {
 		s.runFor(15 * time.Second)
 		client.expectValues("a renewal", "k", "pears", "apples")
 		client.do("expire k 1")
+		for _, c := range tellStory("set K 0; incr K; expire K 1", "counter", "") {
+			client.do(c)
+		}
 		s.runFor(3 * time.Second)
 		client.expectValues("a shorter TTL", "k")
+		client.expectValues("its TTL", "counter")
 
 		for _, story := range []string{"rename K L", "renamenx K L", "copy K L", "rename K L; move L 1; select 1", "rename K L; swapdb 0 1; select 0"} {
 			client.do("del l")
