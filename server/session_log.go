@@ -15,12 +15,17 @@ func (s *Server) OnCommitted(fn func(error)) bool {
 	return s.cluster.OnCommitted(func(error) { fn(nil) })
 }
 
-// advanceLogFrom comes before new input. The position stays while the client has yet to get anything of earlier work.
+func (s *Server) logFrom() uint64 {
+	if s.logWatcher == nil {
+		return 0
+	}
+	return s.logWatcher.LogFrom()
+}
+
+// advanceLogFrom comes before new work. The position stays while the client has yet to get anything of earlier work.
 func (s *session) advanceLogFrom() {
-	if log := s.server.logWatcher; log != nil {
-		if from := log.LogFrom(); from != s.logFrom && !s.owesOutput() {
-			s.logFrom = from
-		}
+	if from := s.server.logFrom(); from != s.logFrom && !s.owesOutput() {
+		s.logFrom = from
 	}
 }
 

@@ -35,6 +35,9 @@ func TestStalledTurnAcknowledgesNoFailedWrite(t *testing.T) {
 	}, func(s *scene) {
 		m, writer, reader, isClosed := s.machines[0], s.listen(0), s.listen(0), false
 		reader.do("set logged 1")
+		subscriber, isHeard := s.listen(0), false
+		subscriber.pushed = func(redcon.RESP) { isHeard = true }
+		subscriber.do("psubscribe news")
 		s.runFor(time.Second)
 		m.disk.SetCapacity(m.disk.Used())
 		writer.closed = func() { isClosed = true }
@@ -50,6 +53,10 @@ func TestStalledTurnAcknowledgesNoFailedWrite(t *testing.T) {
 		}
 		if r := reader.do("get logged"); r.String() != "1" {
 			t.Errorf("a later read gets %q", r.Raw)
+		}
+		reader.do("publish news 1")
+		if s.runFor(time.Second); !isHeard {
+			t.Error("an idle subscriber misses a later message")
 		}
 		m.disk.SetCapacity(-1)
 	})
