@@ -10,7 +10,8 @@ import (
 )
 
 // ownCommands are those that this package or a load balancer sends to kvstore, and that a Redis may lack.
-var ownCommands = strings.Fields("health quit quorum|set quorum|reset dump-valkey ximport xexport pexpiretime hpexpiretime")
+var ownCommands = strings.Fields(`health quit quorum|set quorum|reset dump-valkey ximport xexport pexpiretime hpexpiretime
+	vclock|scan vclock|info vclock|get`)
 
 // toRedis is the destination of an export.
 type toRedis struct {
