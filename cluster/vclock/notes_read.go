@@ -155,7 +155,7 @@ func (o *Object) Counted() (base *Sibling, sum int64) {
 // Front returns the kind and the deadline of what the siblings show. Without notes they are those of the newest
 // sibling: replicas have stored counts of keys by that rule.
 func (o *Object) Front() (kind Kind, deadline int64) {
-	last := o.Newest()
+	last := o.newestOfType()
 	switch {
 	case last == nil:
 		return Tombstone, 0

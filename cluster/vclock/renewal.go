@@ -130,3 +130,14 @@ func (o *Object) hasReplaced(origin Dot) bool {
 func (o *Object) isPrematureEnd(s *Sibling) bool {
 	return s.Kind == Tombstone && s.isUpkeep() && slices.ContainsFunc(o.Siblings, func(t Sibling) bool { return t.isRenewal() && t.changed() > s.Since })
 }
+
+// newestOfType returns the sibling that decides between a string and a collection. It is the newest one, unless that
+// only renews a string which an edit has replaced.
+func (o *Object) newestOfType() *Sibling {
+	for i := len(o.Siblings) - 1; i > 0 && o.Siblings[i].Outdated; i-- {
+		if s := &o.Siblings[i-1]; s.Kind == Edit {
+			return s
+		}
+	}
+	return o.Newest()
+}

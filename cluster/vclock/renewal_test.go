@@ -150,3 +150,15 @@ func TestARenewalOutlivesTheExpiryThatItHasPrevented(t *testing.T) {
 		t.Error("the value is gone")
 	}
 }
+
+func TestARenewalUndoesNoConversionToChunks(t *testing.T) {
+	converted, rules := renewedAfter(t, 1, 0), Rules{Renews: true}
+	renewed := converted.Clone()
+	converted.Collection.Used = true
+	_, _ = rules.Edit(converted, Dot{2, hlc.FromMillis(renewedAt + 5)}, []byte{byte(TypeChunks)}, Dot{})
+	_, _ = rules.Renew(renewed, Dot{3, hlc.FromMillis(renewedAt + 9)}, 2*renewedAt, renewedAt)
+	o := union(converted, renewed)
+	if kind, _ := o.Front(); kind != Edit || o.Value(renewedAt, nil).Exists {
+		t.Errorf("the replaced string shows: %+v", o)
+	}
+}

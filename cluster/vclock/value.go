@@ -25,7 +25,7 @@ type Value struct {
 // Data is a sibling's value, or the digits of a counter appended to buf[:0]. A sum beyond 64 bits
 // is clamped to the range; only increments on both sides of a network partition can make one.
 func (o *Object) Value(nowMillis int64, buf []byte) Value {
-	newest := o.Newest()
+	newest := o.newestOfType()
 	if newest == nil || newest.Kind == Edit {
 		return Value{}
 	}
