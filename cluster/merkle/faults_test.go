@@ -275,3 +275,17 @@ func (f *faults) check() {
 		}
 	}
 }
+
+// The node needs the answers of the others to serve its clients from their copies.
+func TestFullDiskAsksButPushesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 3)
+		n := w.nodes[0]
+		n.engine.full.Store(true)
+		for op, want := range map[byte]error{opKnown: nil, opPush: errFull, opElements: errFull} {
+			if _, err := n.keeper.send(t.Context(), w.nodes[1].id, []byte{op}); !errors.Is(err, want) {
+				t.Errorf("request %d: %v, want %v", op, err, want)
+			}
+		}
+	})
+}

@@ -145,7 +145,7 @@ func (n *node) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte, er
 		return nil, errUnreachable
 	}
 	if n.w.meet != nil {
-		n.w.meet(n, to, body[0])
+		n.w.meet(n, to, bytes.TrimPrefix(body, []byte{opUrgent})[0])
 	}
 	if !n.Connected(id) {
 		return nil, errUnreachable

@@ -151,15 +151,9 @@ func marksKey(p ring.Partition) []byte {
 }
 
 // comparedPeers are the other nodes; see merkle.Peers.
-type comparedPeers struct {
-	*call.Calls
-	commit func() error
-}
+type comparedPeers struct{ *call.Calls }
 
 func (p comparedPeers) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
-	if err := p.commit(); err != nil { // the body may have records that were read before the log refused them
-		return nil, engine.Error(err)
-	}
 	answer, err := p.Calls.Ask(ctx, id, call.AntiEntropy, body)
 	if _, refused := call.Refusal(err); refused {
 		err = fmt.Errorf("%w: %w", merkle.ErrRefused, err)
