@@ -39,12 +39,12 @@ func (tc *testCluster) pinBodies(p *pinned.Set, scene string, run func(), as ...
 	var mu sync.Mutex
 	first := map[string][]byte{}
 	for _, n := range tc.nodes {
-		n.node.Options.Protocols = speaking(13) // as beside a node of the last release that is pinned
+		n.node.Options.Protocols = speaking(14) // as beside a node of the last release that is pinned
 		n.onSend = func(m *wire.Message) error {
 			mu.Lock()
 			defer mu.Unlock()
-			if name := fmt.Sprintf("%s, %v %d from %d", scene, m.Kind, m.Method, n.id); first[name] == nil && len(m.Body)+len(m.Args) > 0 {
-				body := m.Body
+			method, body := withoutInstant(m)
+			if name := fmt.Sprintf("%s, %v %d from %d", scene, m.Kind, method, n.id); first[name] == nil && len(body)+len(m.Args) > 0 {
 				if m.Kind == wire.ReplicateMany && m.Origin == wire.Several {
 					_, size := binary.Uvarint(body) // the ID of the rider's call is random
 					body = body[size:]
@@ -61,6 +61,23 @@ func (tc *testCluster) pinBodies(p *pinned.Set, scene string, run func(), as ...
 		}
 		p.Check(name, first[name])
 	}
+}
+
+// withoutInstant takes the time of the run out of the first steps of a branch. Package txn pins its encoding.
+func withoutInstant(m *wire.Message) (method uint8, body []byte) {
+	const runAt, headNumbers, instantNumbers = 20, 3, 2
+	if m.Kind != wire.Branch || m.Method != runAt {
+		return m.Method, m.Body
+	}
+	rest := m.Body
+	for i := range headNumbers + instantNumbers {
+		_, size := binary.Uvarint(rest)
+		if i < headNumbers {
+			body = append(body, rest[:size]...)
+		}
+		rest = rest[size:]
+	}
+	return rest[0], append(body, rest[1:]...)
 }
 
 func TestPinned040Events(t *testing.T) {
