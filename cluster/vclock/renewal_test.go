@@ -45,7 +45,7 @@ func livingValues(o *Object, now int64) (values []string) {
 	return values
 }
 
-// Whatever renewals come between writes and merges, a replica has the values that no write known to it has replaced.
+// A replica has the values that no write known to it has replaced, with any renewals between writes and merges.
 func TestRenewalsChangeNoValue(t *testing.T) {
 	for seed := range uint64(300) {
 		r, rules := rand.New(rand.NewPCG(seed, 0)), Rules{Renews: true, Sums: true, KeepsDeadlines: true, Distant: seed%2 == 0}
