@@ -11,7 +11,7 @@
 //	dynamo   kvstore with cluster.profile = "dynamo"
 //	tls      as profile, and clients use TLS
 //
-// Each server has a quota of processor time (quota.go), which needs root. So the load generator can offer far more
+// Each server has a quota of processor time, which needs root. So the load generator can offer far more
 // than the servers can do, even on a small machine.
 //
 // A round starts new servers, and measures their capacity with clients that wait for their replies. Then users arrive
@@ -84,7 +84,7 @@ func parse(args []string, stderr io.Writer) (*bench, error) {
 	}
 	b.systems = strings.Split(*systems, ",")
 	isDefault := b.scene == defaultScene && slices.Equal(b.systems, allSystems)
-	b.redisCPU = cmp.Or(b.redisCPU, max(redisShare*b.cpu, leastQuota))
+	b.redisCPU = cmp.Or(b.redisCPU, max(redisShare*b.cpu, harness.LeastQuota))
 	switch {
 	case f.NArg() > 0:
 		return nil, fmt.Errorf("unexpected argument %q", f.Arg(0))
@@ -92,8 +92,8 @@ func parse(args []string, stderr io.Writer) (*bench, error) {
 		return nil, fmt.Errorf("-kind = %q: allowed are %s", b.kind, kinds)
 	case slices.ContainsFunc(b.systems, func(name string) bool { return !slices.Contains(allSystems, name) }):
 		return nil, fmt.Errorf("-systems = %q: allowed are %s", *systems, strings.Join(allSystems, ", "))
-	case min(b.cpu, b.redisCPU) < leastQuota:
-		return nil, fmt.Errorf("-cpu and -redis-cpu: allowed are %v and more", leastQuota)
+	case min(b.cpu, b.redisCPU) < harness.LeastQuota:
+		return nil, fmt.Errorf("-cpu and -redis-cpu: allowed are %v and more", harness.LeastQuota)
 	case b.nodes < 1 || b.phase <= 0 || b.rounds < 0:
 		return nil, errors.New("-nodes, -phase and -rounds must be positive")
 	case b.publish && !isDefault:
@@ -111,7 +111,7 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if err := checkQuotas(); err != nil {
+	if err := harness.CheckQuotas(); err != nil {
 		return err
 	}
 	return harness.WithDir(ctx, b.dir, func(dir string) (err error) {

@@ -54,13 +54,13 @@ func (b *bench) round(ctx context.Context, system string) (r result, err error) 
 	if err != nil {
 		return r, err
 	}
-	var limits quotas
+	var limits harness.Quotas
 	defer func() {
 		harness.Kill(servers)
-		err = errors.Join(err, limits.remove())
+		err = errors.Join(err, limits.Remove())
 	}()
 	for _, s := range servers {
-		if err := limits.add(s, b.quotaOf(system)); err != nil {
+		if err := limits.Add(s, b.quotaOf(system)); err != nil {
 			return r, err
 		}
 	}

@@ -1,6 +1,6 @@
 //go:build linux
 
-package main
+package harness
 
 import (
 	"errors"
@@ -14,30 +14,30 @@ import (
 const (
 	// quotaPeriod is the kernel's default period of a quota in microseconds, which Kubernetes uses too.
 	quotaPeriod = 100_000
-	// leastQuota is the kernel's minimum, in cores.
-	leastQuota = 0.01
+	// LeastQuota is the kernel's minimum, in cores.
+	LeastQuota = 0.01
 )
 
-// quotas holds the directories of control groups that limit processor time.
-type quotas []string
+// Quotas holds the directories of control groups that limit processor time.
+type Quotas []string
 
-// checkQuotas returns an error if the program cannot set quotas, so that it fails before a long build.
-func checkQuotas() error {
-	var q quotas
+// CheckQuotas returns an error if the program cannot set quotas, so that it fails before a long build.
+func CheckQuotas() error {
+	var q Quotas
 	_, err := q.create("check", 1)
-	return errors.Join(err, q.remove())
+	return errors.Join(err, q.Remove())
 }
 
 // create makes a group whose processes may use so many cores together.
-func (q *quotas) create(name string, cores float64) (dir string, err error) {
+func (q *Quotas) create(name string, cores float64) (dir string, err error) {
 	root, file := "/sys/fs/cgroup/cpu", "cpu.cfs_quota_us" // version 1
 	if _, err := os.Stat(filepath.Join(root, file)); err != nil {
 		root, file = "/sys/fs/cgroup", "cpu.max"
 	}
-	dir = filepath.Join(root, fmt.Sprintf("kvstore-spike-%d-%s", os.Getpid(), name))
+	dir = filepath.Join(root, fmt.Sprintf("kvstore-quota-%d-%s", os.Getpid(), name))
 	if err = os.Mkdir(dir, 0o755); err == nil {
 		*q = append(*q, dir)
-		err = set(dir, file, int(cores*quotaPeriod))
+		err = setInGroup(dir, file, int(cores*quotaPeriod))
 	}
 	if err != nil {
 		return "", fmt.Errorf("a quota of processor time needs root, and control groups with the controller cpu: %w", err)
@@ -45,25 +45,25 @@ func (q *quotas) create(name string, cores float64) (dir string, err error) {
 	return dir, nil
 }
 
-// add moves a running server into a group of its own.
-func (q *quotas) add(s *lab.Server, cores float64) error {
+// Add moves a running server into a group of its own.
+func (q *Quotas) Add(s *lab.Server, cores float64) error {
 	dir, err := q.create(s.Name, cores)
 	if err != nil {
 		return err
 	}
-	return set(dir, "cgroup.procs", s.Pid())
+	return setInGroup(dir, "cgroup.procs", s.Pid())
 }
 
-// remove removes the groups. Their servers must have ended.
-func (q *quotas) remove() (err error) {
+// Remove removes the groups. Their servers must have ended.
+func (q *Quotas) Remove() (err error) {
 	for _, dir := range *q {
 		err = errors.Join(err, os.Remove(dir))
 	}
 	return err
 }
 
-// set writes a file of a group. It creates none, because an ordinary directory would limit nothing.
-func set(dir, file string, n int) error {
+// setInGroup writes a file of a group. It creates none, because an ordinary directory would limit nothing.
+func setInGroup(dir, file string, n int) error {
 	f, err := os.OpenFile(filepath.Join(dir, file), os.O_WRONLY, 0)
 	if err != nil {
 		return err
