@@ -18,6 +18,8 @@ const (
 	finishWithin = 1500 * time.Millisecond
 	// partWithin bounds how long a leaving node waits until the others have heard it.
 	partWithin = 500 * time.Millisecond
+	// closeWithin is kept for closing the directory, which waits for the disk several times.
+	closeWithin = 2 * time.Second
 )
 
 // Shutdown leaves the cluster and closes the directory. Requests under way end with an error; the
@@ -27,6 +29,16 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	var err error
 	n.shutdown.Do(func() { err = n.stop(ctx) })
 	return err
+}
+
+// forPeers returns the context of all waits for other nodes. It leaves closeWithin for the
+// directory, or half of the time if that is less, however many of the waits run out.
+func forPeers(ctx context.Context) (context.Context, context.CancelFunc) {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return context.WithCancel(ctx)
+	}
+	return context.WithDeadline(ctx, deadline.Add(-share(ctx, closeWithin)))
 }
 
 // share returns how long a step may wait for other nodes that take at most so long: half of the
@@ -69,6 +81,8 @@ func (n *Node) part(ctx context.Context) {
 
 func (n *Node) stop(ctx context.Context) error {
 	var errs []error
+	ctx, cancel := forPeers(ctx)
+	defer cancel()
 	n.stopLeading(ctx)
 	n.notices.AwaitDelayed(share(ctx, finishWithin))
 	n.part(ctx)

@@ -16,8 +16,8 @@ import (
 // clients and other nodes do.
 func TestStopInTime(t *testing.T) {
 	need.Long(t)
-	// Not parallel: it has short timeouts.
-	const drain = 2 * time.Second
+	// The cases overlap only with each other, because they have timeouts.
+	const drain = 10 * time.Second // the default
 	for name, prepare := range map[string]func(t *testing.T, n *process.Node){
 		"clients that do not read": func(t *testing.T, n *process.Node) {
 			// The reply exceeds the kernel's buffers. The value is small, because closing waits until it is on the disk.
@@ -40,6 +40,7 @@ func TestStopInTime(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			n := process.New(t, "n1", "server.drain_timeout="+drain.String()).Start()
 			prepare(t, n)
 			time.Sleep(200 * time.Millisecond) // then the request is in progress; no event outside the node signals this
