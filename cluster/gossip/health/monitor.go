@@ -60,6 +60,7 @@ type peer struct {
 	hasReported bool // on its present connection
 	isParting   bool
 	quickUntil  time.Time
+	usual       usualWait
 	skew        time.Duration // see Options.SetSkew
 	toldSkew    time.Duration
 }
@@ -154,11 +155,27 @@ func (m *Monitor) Waited(id ring.NodeID, took time.Duration) {
 		return
 	}
 	defer m.mu.Unlock()
-	if p, now := m.peers[id], time.Now(); p == nil || now.After(p.quickUntil) {
-		if others, isJudged := m.normFor(id, now); isJudged && took > others.limit() {
-			m.quicken(m.peerOf(id), now)
-		}
+	p, now := m.peers[id], time.Now()
+	if p != nil && (now.Before(p.quickUntil) || p.usual.excuses(took, now)) {
+		return
 	}
+	switch others, isJudged := m.normFor(id, now); {
+	case !isJudged:
+	case took > others.limit():
+		m.quicken(m.peerOf(id), now)
+	default:
+		m.peerOf(id).usual = usualWait{others.limit(), now}
+	}
+}
+
+// usualWait is a recent limit of Waited. Under load most answers take long, and each would be compared with all nodes.
+type usualWait struct {
+	limit time.Duration
+	at    time.Time
+}
+
+func (u usualWait) excuses(took time.Duration, now time.Time) bool {
+	return took <= u.limit && now.Sub(u.at) < leastLate
 }
 
 // quicken starts or prolongs the quick pings of a late node. The caller holds mu.
