@@ -74,11 +74,13 @@ func startNode(t *testing.T, network *gossiptest.Network, i int, change func(*go
 	if change != nil {
 		change(&o)
 	}
-	tr, err := network.NewTransport(o.Bind)
-	if err != nil {
-		t.Fatal(err)
+	if o.Transport == nil {
+		tr, err := network.NewTransport(o.Bind)
+		if err != nil {
+			t.Fatal(err)
+		}
+		o.Transport = tr
 	}
-	o.Transport = tr
 	m, err := gossip.Start(o)
 	if err != nil {
 		t.Fatal(err)

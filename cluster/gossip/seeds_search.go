@@ -119,8 +119,8 @@ func (m *Members) isComplete() bool {
 	return len(alive) > 0 && (m.o.Complete == nil || m.o.Complete(alive))
 }
 
-// askAll asks all addresses of the seeds, except that of this node, whose own answer proves
-// nothing.
+// askAll has an answer for all addresses of the seeds, except that of this node, whose own answer
+// proves nothing. In a large cluster it asks only a sample.
 func (m *Members) askAll(seeds []string) []SeedAnswer {
 	answers, isAsked := []SeedAnswer{}, map[string]bool{m.delegate.local().Gossip: true}
 	for _, seed := range seeds {
@@ -140,8 +140,10 @@ func (m *Members) askAll(seeds []string) []SeedAnswer {
 		if a := &answers[i]; a.err == nil {
 			slots <- struct{}{}
 			wg.Go(func() {
-				a.err = m.ask(a.Addr)
-				a.isNew = a.Refuses() && !m.isNew() && m.isNewAt(a.Addr)
+				if !m.spares(a) {
+					a.err = m.ask(a.Addr)
+					a.isNew = a.Refuses() && !m.isNew() && m.isNewAt(a.Addr)
+				}
 				<-slots
 			})
 		}
