@@ -44,6 +44,7 @@ const (
 	SparseShare                     // the values between the bounds of a sparse table, for each of its own
 	SweepStep                       // the bytes of values that one job of a sweep moves
 	Previewed                       // the mean bytes of reads from which a series previews them
+	ShortRecord                     // the bytes of a record that is sent in place of its digest
 )
 
 var thresholds = [...]struct {
@@ -89,6 +90,7 @@ var thresholds = [...]struct {
 	SparseShare:    {"SparseShare", 8},
 	SweepStep:      {"SweepStep", 1},
 	Previewed:      {"Previewed", 1},
+	ShortRecord:    {"ShortRecord", 1},
 }
 
 // FastPath is a way to run a command that only saves time.
@@ -109,6 +111,8 @@ const (
 	Ride                        // a reply travels with the write to the replica that has the client
 	Defer                       // a pipeline goes on while a command waits for an earlier one on its key
 	PopTogether                 // blocked clients share a transaction
+	Digests                     // a node without a copy asks only one replica for the record
+	Steps                       // a series over several partitions needs no transaction
 )
 
 // FastPaths is their number.
@@ -131,4 +135,6 @@ var fastPaths = [...]string{
 	Ride:        "Ride",
 	Defer:       "Defer",
 	PopTogether: "PopTogether",
+	Digests:     "Digests",
+	Steps:       "Steps",
 }

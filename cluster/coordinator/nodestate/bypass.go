@@ -114,6 +114,6 @@ func (n *Node) prepareBypasses(v *quorum.View) {
 // carriesObjects reports whether the receiver of a message is to store something. That is assumed of
 // every kind with a key, except those that are known to store nothing.
 func carriesObjects(m *wire.Message) bool {
-	storesNothing := m.Kind == wire.Read || m.Kind == wire.Write || m.Kind == wire.Collect
+	storesNothing := m.Kind.Reads() || m.Kind == wire.Write
 	return !storesNothing && m.Kind.HasKey()
 }

@@ -15,7 +15,12 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock"
+	"kvstore/storage/vary"
 )
+
+// shortRecord is the length below which a record is sent although its digest would do. It costs about as little, and
+// spares the readers of a busy counter a round trip.
+const shortRecord = 128
 
 // answerTask reads a key for another node.
 type answerTask struct {
@@ -30,6 +35,8 @@ type answerTask struct {
 	doubts judge.Doubts
 	mem    []byte
 	msg    wire.Message // the answer; here, because it would escape to the heap
+
+	command op.Request // of a wire.Evaluate; else its Op is nil
 
 	timeout  time.Duration
 	deadline time.Time // set once the read waits, zero before
@@ -56,6 +63,7 @@ func (c *Coordinator) AcceptRead(v *quorum.View, from ring.NodeID, m *wire.Messa
 	t.v, t.from, t.id, t.digest, t.flags, t.kept = v, from, m.ID, m.Digest, m.Flags, false
 	t.key = replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}
 	t.timeout, t.deadline, t.doubts = m.Timeout, time.Time{}, doubts
+	t.takeCommand(m)
 	t.read()
 }
 
@@ -66,7 +74,7 @@ func (t *answerTask) Key() replica.Key { return t.key }
 func (t *answerTask) Keep() {
 	if !t.kept {
 		t.kept = true
-		t.mem, t.key.Name, _ = inflight.Keep(t.mem, t.key.Name, nil)
+		t.mem, t.key.Name, t.command.Args = inflight.Keep(t.mem, t.key.Name, t.command.Args)
 		if t.timeout > 0 {
 			t.deadline = time.Now().Add(t.timeout)
 		}
@@ -104,14 +112,15 @@ func (t *answerTask) Loaded(s *replica.Scratch, err error) {
 		m.Digest = vclock.DigestOf(object)
 		if m.Digest == t.digest {
 			m.Status = wire.Same
-		} else if t.flags&wire.DigestOnly == 0 {
-			m.Object = object
+		} else if t.flags&wire.DigestOnly == 0 || len(object) < vary.ShortRecord.Or(shortRecord) {
+			m.Object, m.Body = object, t.reply(s)
 		}
 	}
 	m.Flags = flagsOf(t.doubts)
 	_ = c.node.Send(t.from, t.v, m)
 	t.msg = wire.Message{}
 	t.v = nil
+	t.forgetCommand()
 	c.answers.Put(t)
 }
 

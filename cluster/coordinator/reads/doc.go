@@ -11,7 +11,8 @@
 // The coordinator reads the local copy if it has one, asks as many more replicas as R needs, and merges
 // the answers. A replica that holds what the coordinator holds answers Same, and sends no object. When
 // R+W>N, replicas that are behind are repaired before the client gets its answer, so that a later quorum
-// read never returns an older value.
+// read never returns an older value. A coordinator without a copy gets one record, and digests of the
+// others (read_digest.go).
 //
 //	state           it waits for                                     next
 //	collecting      answers of replicas, the local copy              collecting awaiting-ring awaiting-reach repairing done

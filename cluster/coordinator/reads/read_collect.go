@@ -21,6 +21,9 @@ func (o *readOp) ask() readState {
 	if !o.register() {
 		return o.end(op.ErrOverloaded)
 	}
+	if o.takesDigests {
+		o.askNearFirst()
+	}
 	for {
 		more, from := o.missing()
 		if more == 0 && (o.awaited() != 0 || !o.tally.Met()) {
@@ -87,6 +90,9 @@ func (o *readOp) send(pos int) {
 		m.Flags |= wire.Fallback
 		o.c.node.Metrics.FallbackReads.Add(1)
 	}
+	if o.takesDigests {
+		o.narrow(m)
+	}
 	if err := o.c.node.Send(o.v.NodeAt(o.partition, pos, &o.assigned).ID, o.v, m); err != nil {
 		o.tally.Bad |= bit
 		if o.c.node.SendError(err) != op.ErrOverloaded {
@@ -101,9 +107,10 @@ func (o *readOp) send(pos int) {
 func (o *readOp) Receive(id uint64, from ring.NodeID, m *wire.Message) {
 	c, took := o.c, time.Duration(-1)
 	o.step(id, func() readState {
+		began := o.began
 		next, answers := o.received(from, m)
 		if answers {
-			took = o.clock().Sub(o.began)
+			took = o.clock().Sub(began)
 		}
 		return next
 	})
@@ -125,6 +132,8 @@ func (o *readOp) received(from ring.NodeID, m *wire.Message) (next readState, an
 	bit := uint64(1) << uint(pos)
 	serves := o.v.NodeAt(o.partition, pos, &o.assigned).ID == from
 	switch {
+	case !serves && isBare(m): // it cannot be merged with the answer of its fallback
+		return o.askForRecords(), false
 	case !serves && o.late&bit != 0:
 		return o.catchUp(pos, m), true
 	case o.tally.OK&bit != 0 || !serves && message.ErrorOf(m) != nil:
@@ -158,6 +167,7 @@ func (o *readOp) answer(pos int, m *wire.Message) readState {
 		}
 		a.object = pieces.Append(a.object[:0], m.Object)
 		o.c.node.Waiters.Grow(o.id, len(m.Object))
+		o.noteDigest(pos, m)
 	case wire.WrongEpoch:
 		o.wrongRing(pos)
 		return o.ask()
@@ -282,6 +292,9 @@ func (o *readOp) join(pos int, m *wire.Message) {
 
 // conclude merges the answers, and brings the replicas that are behind up to date. The caller holds mu.
 func (o *readOp) conclude() readState {
+	if !o.fillBare() {
+		return o.askForRecords()
+	}
 	if o.outlined > 0 {
 		return o.concludeOutline()
 	}

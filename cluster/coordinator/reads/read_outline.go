@@ -15,7 +15,7 @@ import (
 // begins again with whole records.
 type readOutline struct {
 	outlined int  // the length of the local record if its answer is an outline, else 0
-	isWhole  bool // outlines have not sufficed
+	isWhole  bool // outlines or digests have not sufficed
 }
 
 // tryOutline follows a TryRead that was not ready, and reports whether s now has an outline. A read that the

@@ -134,7 +134,9 @@ func (r *run) read(steps []op.Step) (err error) {
 		r.inOneBatch = r.inOneBatch && r.sharesBatch(r.keys[0].Token, k.Token)
 		reader.inOneBatch = r.inOneBatch
 		pos := reader.position(k.Token)
-		if pos < 0 {
+		if pos < 0 && !r.mayBlock {
+			return errWouldWait
+		} else if pos < 0 {
 			away = append(away, awayStep{Step: s, key: at})
 			continue
 		}
@@ -146,11 +148,8 @@ func (r *run) read(steps []op.Step) (err error) {
 			return errNeedsClaims
 		}
 	}
-	switch r.keptLocks = r.calls == 1 && reader.keepsLocks; {
-	case len(away) == 0:
-	case !r.mayBlock:
-		return errWouldWait
-	default:
+	r.keptLocks = r.calls == 1 && reader.keepsLocks
+	if len(away) > 0 {
 		hasAllKeys := r.calls == 1 && len(away) == len(steps)
 		if err = r.askAndWait(away); hasAllKeys && r.inOneBatch {
 			r.atOneMoment = len(r.keys)

@@ -54,7 +54,7 @@ func layout(k Kind) field {
 		return fMethod | fEpoch | fBody
 	case HelloAck:
 		return fStatus | fEpoch | fBody
-	case Write:
+	case Write, Evaluate:
 		return fEpoch | fTimeout | fKey | fLevels | fCommand
 	case WriteReply:
 		return fStatus | fEpoch | fBody

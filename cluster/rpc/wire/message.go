@@ -30,7 +30,7 @@ const (
 	// Read asks a replica for its object. Digest is that of the sender's own object, 0 for none:
 	// epoch ‖ timeout ‖ token ‖ db ‖ key ‖ digest.
 	Read Kind = 7
-	// ReadReply answers a Read: status ‖ epoch ‖ digest ‖ object ‖ body (error text).
+	// ReadReply answers a Read: status ‖ epoch ‖ digest ‖ object ‖ body (error text, or the client's reply).
 	ReadReply Kind = 8
 	// Control calls one of the less frequent services (ring, join, scan, ...): method ‖ epoch ‖
 	// timeout ‖ body.
@@ -57,7 +57,14 @@ const (
 	// Collect is the Read of a partition's leader, whose term the replica promises first:
 	// epoch ‖ timeout ‖ token ‖ db ‖ key ‖ digest ‖ origin (the term).
 	Collect Kind = 18
+	// Evaluate is a Read that has the client's command, since protocol 15. If the object is only the head of a
+	// collection, the ReadReply may have the reply too:
+	// epoch ‖ timeout ‖ token ‖ db ‖ key ‖ r ‖ w ‖ mode ‖ proto ‖ op ‖ args.
+	Evaluate Kind = 19
 )
+
+// Reads reports whether a ReadReply answers the kind.
+func (k Kind) Reads() bool { return k == Read || k == Collect || k == Evaluate }
 
 // Replicates reports whether the kind is Replicate or ReplicateMany.
 func (k Kind) Replicates() bool { return k == Replicate || k == ReplicateMany }
@@ -101,6 +108,8 @@ func (k Kind) String() string {
 		return "sync reply"
 	case Collect:
 		return "collect"
+	case Evaluate:
+		return "evaluate"
 	}
 	return "unknown"
 }

@@ -18,7 +18,7 @@ import (
 func kinds() []wire.Kind {
 	return []wire.Kind{wire.Hello, wire.HelloAck, wire.Write, wire.WriteReply, wire.Replicate, wire.ReplicateAck,
 		wire.Read, wire.ReadReply, wire.Control, wire.ControlReply, wire.Ping, wire.Pong, wire.ReplicateMany, wire.Branch, wire.Notice,
-		wire.Sync, wire.SyncReply, wire.Collect}
+		wire.Sync, wire.SyncReply, wire.Collect, wire.Evaluate}
 }
 
 // randomMessage sets every field, regardless of the kind.
@@ -69,7 +69,7 @@ func carried(m wire.Message) wire.Message {
 		}
 	case wire.HelloAck, wire.WriteReply, wire.SyncReply:
 		out.Status, out.Body = m.Status, m.Body
-	case wire.Write:
+	case wire.Write, wire.Evaluate:
 		place()
 		out.R, out.W, out.Mode, out.Proto, out.Op, out.Args = m.R, m.W, m.Mode, m.Proto, m.Op, m.Args
 	case wire.Branch:
@@ -131,7 +131,7 @@ func TestEveryKindRoundTrips(t *testing.T) {
 
 func TestHasKey(t *testing.T) {
 	for kind := range wire.Kind(64) {
-		want := kind == wire.Write || kind == wire.Replicate || kind == wire.ReplicateMany || kind == wire.Read || kind == wire.Collect
+		want := kind == wire.Write || kind.Replicates() || kind.Reads()
 		if kind.HasKey() != want {
 			t.Errorf("%v has a key: %v", kind, !want)
 		}
