@@ -58,7 +58,8 @@ type Config struct {
 		TLSCert     string
 		TLSKey      string
 
-		OrderedPipelines bool
+		OrderedPipelines     bool
+		PipelineTransactions bool
 
 		TLSCA, TLSAuthClients, TLSMinVersion string
 

@@ -51,7 +51,8 @@
 // meanwhile.
 //
 // With SetOrderedPipelines, all commands of a strict connection take effect in their order. Each
-// waits for the earlier ones, or joins them in a series (dispatch_order.go, series.go).
+// waits for the earlier ones, or joins them in a series (dispatch_order.go, series.go). A series
+// runs as one transaction, or step by step (series_steps.go).
 //
 // # Limits
 //

@@ -17,7 +17,9 @@ type runtimeLimits struct {
 	idle        atomic.Int64 // nanoseconds, 0 for none
 	retryCodes  atomic.Bool
 	ordered     atomic.Bool
-	idleChanged chan struct{} // a token after idle has changed; sent by SetIdleTimeout, never closed
+
+	pipelineTransactions atomic.Bool
+	idleChanged          chan struct{} // a token after idle has changed; sent by SetIdleTimeout, never closed
 }
 
 func (t *runtimeLimits) init(o *Options) {

@@ -13,6 +13,7 @@ type Node interface {
 	distanceReporter
 	flusher
 	hubOwner
+	locator
 	logWatcher
 	pauseCounter
 	previewer

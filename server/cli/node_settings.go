@@ -41,6 +41,7 @@ func (n *node) configure(live *config.Live, env *command.Env) {
 	live.Subscribe("storage.keep_flushed", func(c *config.Config) { n.cluster.SetKeepFlushed(c.Storage.KeepFlushed) })
 	live.Subscribe("server.maxclients", func(c *config.Config) { n.server.SetMaxClients(c.Server.Maxclients) })
 	live.Subscribe("server.retry_codes", func(c *config.Config) { n.server.SetRetryCodes(c.Server.RetryCodes) })
+	live.Subscribe("server.pipeline_transactions", func(c *config.Config) { n.server.SetPipelineTransactions(c.Server.PipelineTransactions) })
 	live.Subscribe("server.ordered_pipelines", func(c *config.Config) { n.server.SetOrderedPipelines(c.Server.OrderedPipelines) })
 	live.Subscribe("server.acl_log", func(c *config.Config) { env.Users.Log.SetLimit(c.Server.ACLLog) })
 	live.Subscribe("server.timeout", func(c *config.Config) { n.server.SetIdleTimeout(c.Server.Timeout) })

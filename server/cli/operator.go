@@ -120,8 +120,15 @@ func (o operator) Plan(ctx context.Context, c admin.Change) (admin.Plan, error) 
 	if next.N < r.N {
 		out.Notes = append(out.Notes, fewReplicaNotes(next.N)...)
 	}
+	if slices.ContainsFunc(out.Nodes, func(n admin.PlanShare) bool { return n.Before == 0 && n.After > 0 }) && len(out.Nodes) > next.N {
+		out.Notes = append(out.Notes, capacityNote)
+	}
 	return out, nil
 }
+
+// capacityNote is for a plan that gives a new node a share of the keys.
+const capacityNote = "a further node adds capacity for commands on one key, also in short pipelines, and for transactions with one hash tag; " +
+	"it adds none for other transactions and scripts, for MGET of many keys, or for writes of one hot key"
 
 // warnings returns notes about changes that do not fit the state of a node.
 func (o operator) warnings(r *ring.Ring, c admin.Change) (notes []string) {

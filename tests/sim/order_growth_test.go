@@ -12,9 +12,13 @@ import (
 	"kvstore/tests/need"
 )
 
-// inGrownScene runs a test on machines with the profile redis, whose partitions have leaders and journals.
+// inGrownScene runs a test on machines with the profile redis, whose partitions have leaders and journals. Their
+// pipelines are transactions.
 func inGrownScene(t *testing.T, machines int, act func(s manyKeys)) {
 	inSeriesScene(t, func(c *Config) { c.Machines, c.Members, c.Redis, c.StrictOnly = machines, machines, true, true }, func(s manyKeys) {
+		for _, m := range s.machines {
+			m.process.frontend.server.SetPipelineTransactions(true)
+		}
 		s.expect(times(100, 0, "set warm# 1 -> OK")...)
 		s.runFor(10 * time.Second)
 		act(s)

@@ -38,8 +38,11 @@ const (
 )
 
 // orderConfig is strictConfig with more partitions. Every third run has five machines.
-func orderConfig(seed uint64) Config {
-	c := strictConfigOn(seed, seed/9%3 == 2)
+func orderConfig(seed uint64) Config { return orderConfigOn(seed, []int{0, 0, 5}[seed/9%3]) }
+
+// orderConfigOn is orderConfig with at least so many machines.
+func orderConfigOn(seed uint64, machines int) Config {
+	c := strictConfigOn(seed, machines)
 	c.Partitions, c.Pipeliners, c.Longest, c.Unrecorded, c.Ordered = []int{1, 1, 4, 16}[seed%4], orderClients, 8, true, true
 	c.Delay = max(c.Delay, time.Second) // the least that operators can set
 	c.mayPrefer()

@@ -57,15 +57,13 @@ func strictProfiles() []profile {
 
 // strictConfig returns a run of a few seconds in which one fault follows the other. Few partitions
 // hold all keys, so that most faults strike a leader.
-func strictConfig(seed uint64) Config { return strictConfigOn(seed, false) }
+func strictConfig(seed uint64) Config { return strictConfigOn(seed, 0) }
 
-// strictConfigOn is strictConfig, which begins with five machines if hasFive is set.
-func strictConfigOn(seed uint64, hasFive bool) Config {
+// strictConfigOn is strictConfig, which begins with at least so many machines.
+func strictConfigOn(seed uint64, machines int) Config {
 	all, r := strictProfiles(), rand.New(rand.NewPCG(seed, 0))
 	p, size := all[seed%uint64(len(all))], [][2]int{{4, 3}, {5, 3}, {4, 4}, {5, 5}, {3, 3}}[min(r.IntN(16), 4)]
-	if hasFive {
-		size[0] = 5
-	}
+	size[0] = max(size[0], machines)
 	c := Config{
 		Seed: seed, Profile: p.name, Machines: size[0], N: size[1], Partitions: 1 + r.IntN(2), MaxDown: 1 + r.IntN(2),
 		Faults: networkFaults, FaultEvery: 100 * time.Millisecond, Timeout: 250 * time.Millisecond << (r.IntN(4) / 3 * 2),

@@ -1,0 +1,122 @@
+package server
+
+import (
+	"slices"
+	"time"
+
+	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
+	"kvstore/storage/vary"
+)
+
+// A program over several partitions commits in two phases, and holds all its keys meanwhile. Such programs wait for each
+// other, so further nodes add no capacity for them. A spread series therefore runs in steps if that is about as quick:
+// each member runs alone, after the one before. Single commands are linearizable and are retried, so the order and a
+// failover need nothing more. Neighbouring reads of local copies share a step (series_reads.go).
+
+// locator is a part of Node.
+type locator interface {
+	distanceReporter
+	HasCopy(ring.Token) bool
+}
+
+const (
+	// maxStepped bounds the members of a series that runs in steps. A longer one fills its messages by itself.
+	maxStepped = 32
+	// phaseTrips is the least number of round trips of a program over several partitions.
+	phaseTrips = 2
+	// rivalTrips is how many round trips steps may add for each rival. That one's program would take about four, and
+	// the other nodes have rivals too.
+	rivalTrips = 6
+	// farApart is the round trip from which many series are under way because of the distance, not because of load.
+	farApart = 10 * time.Millisecond
+)
+
+// SetPipelineTransactions says whether an ordered pipeline is a transaction even where it could run step by step.
+func (s *Server) SetPipelineTransactions(on bool) { s.limits.pipelineTransactions.Store(on) }
+
+// planSteps decides whether the series runs in steps.
+func (g *series) planSteps() {
+	s, r := g.session.server, g.session.server.env.Cluster.Ring()
+	g.span, g.isStepwise = len(g.members), false
+	if !s.allowsSteps(r) || !g.fitsSteps() || !g.locate(r) {
+		return
+	}
+	rivals := g.session.beginRival()
+	if g.onlyReads() || s.locator.Distance() >= farApart { // readers hold no keys, and wait for no rival
+		rivals = 0
+	}
+	g.isStepwise = g.stepTrips() <= g.programTrips(r)+rivals*rivalTrips && !vary.Steps.IsSkipped()
+}
+
+func (s *Server) allowsSteps(r *ring.Ring) bool {
+	hasPartitions := r != nil && r.Q > 1 && len(r.Members) > 1
+	return hasPartitions && s.locator != nil && !s.limits.pipelineTransactions.Load()
+}
+
+// fitsSteps reports whether the series is short, and no member needs two phases by itself.
+func (g *series) fitsSteps() bool {
+	return g.ordered && len(g.members) <= maxStepped && !slices.ContainsFunc(g.members, func(m member) bool { return m.hasSlots })
+}
+
+// locate notes which keys this node has, and reports whether they lie in several partitions.
+func (g *series) locate(r *ring.Ring) (isSpread bool) {
+	first := -1
+	for i := range g.members {
+		db, key := g.keyOf(i)
+		if key == nil {
+			continue
+		}
+		token := ring.TokenOf(db, key)
+		g.members[i].isAway = !g.session.server.locator.HasCopy(token)
+		if p := int(r.PartitionOf(token)); first < 0 {
+			first = p
+		} else if p != first {
+			isSpread = true
+		}
+	}
+	return isSpread
+}
+
+// programTrips returns the least round trips of the series as a program.
+func (g *series) programTrips(r *ring.Ring) int {
+	if g.onlyReads() || len(r.Members) <= r.N {
+		return phaseTrips
+	}
+	return phaseTrips + 1
+}
+
+// stepTrips returns the round trips of all steps. A write takes two if this node has no copy.
+func (g *series) stepTrips() (trips int) {
+	for i := 0; i < len(g.members); i += stepOf(g.members[i:]) {
+		if trips++; g.members[i].isAway && g.members[i].mayWrite() {
+			trips++
+		}
+	}
+	return trips
+}
+
+// stepOf returns how many of some members the first step takes. Only a replica can tell that a value was current, so
+// the read of another key is the last of its step.
+func stepOf(members []member) (n int) {
+	for n < len(members) && members[n].isPlainRead() {
+		if n++; members[n-1].isAway {
+			break
+		}
+	}
+	return max(n, 1)
+}
+
+// nextStep returns the span of the next attempt.
+func (g *series) nextStep() int {
+	if n := stepOf(g.members[g.next:]); n > 1 && g.triesSideBySide() {
+		return n
+	}
+	return 1
+}
+
+// mayKeepReply reports whether the reply of a step may wait for the later ones, so that one system call sends all.
+func (s *session) mayKeepReply(at uint64) bool {
+	slot := s.pipeline.at(at)
+	return slot.failure() == nil && !slot.isPaged() && s.pipeline.heldBytes+slot.replySize() <= op.Large
+}

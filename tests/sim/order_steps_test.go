@@ -1,0 +1,145 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"kvstore/cluster/op"
+	"kvstore/tests/need"
+)
+
+var stepSeeds = flag.Uint64("steps", 2, "how many seeds TestOrderOfSteps runs, from -seed on")
+
+// TestOrderOfSteps is TestOrder on four and five machines with several partitions. Its clients mostly use one of
+// them, so that their pipelines have rivals, and run step by step.
+func TestOrderOfSteps(t *testing.T) {
+	need.Long(t)
+	need.MoreSeeds(t)
+	limitGC(t)
+	for i := range *stepSeeds {
+		seed := *fromSeed + i**stride
+		r := rand.New(rand.NewPCG(seed, 1))
+		c := orderConfigOn(seed, 4+r.IntN(2))
+		c.Partitions, c.Roam = 4<<r.IntN(2), false
+		t.Run(fmt.Sprint(c.Seed, " ", c.Profile), func(t *testing.T) {
+			repeatWith(t, fmt.Sprint("-steps=1 -seed=", c.Seed))
+			runOrder(t, c, func(o *orderRun, p *pipeliner) [][]string {
+				p.home = o.machines[max(p.id-2, 0)] // for its next connection
+				return o.draw(p)
+			}).report(t)
+		})
+	}
+}
+
+// inStepsScene runs a test on five near machines, whose partitions have their leaders.
+func inStepsScene(t *testing.T, act func(s manyKeys)) {
+	inSeriesScene(t, onMachines(5), func(s manyKeys) {
+		s.net.Steady(time.Millisecond)
+		s.load("set warm%d 1", 100)
+		act(s)
+	})
+}
+
+// beginCounting lets clients of the first machine send a pipeline each, which increments some counters.
+func (s manyKeys) beginCounting(clients, counters int) (all []*listener) {
+	for range clients {
+		l := s.listen(0)
+		for range counters {
+			l.waiting = append(l.waiting, func(r redcon.RESP) {
+				if r.Type != redcon.Integer {
+					s.t.Errorf("INCR: %s", r.Raw)
+				}
+			})
+		}
+		l.socket.receive([]byte(strings.Join(times(counters, 0, "incr n#\r\n"), "")))
+		all = append(all, l)
+	}
+	return all
+}
+
+// transactionsOf returns how many of the pipelines of beginCounting run as transactions.
+func (s manyKeys) transactionsOf(clients, counters int) int {
+	count := func() (n uint64) {
+		for _, m := range s.machines {
+			n += m.up().Requests().Transactions.Load()
+		}
+		return n
+	}
+	before := count()
+	for _, l := range s.beginCounting(clients, counters) {
+		s.await(time.Minute, "the replies of a pipeline", func() bool { return len(l.waiting) == 0 })
+	}
+	return int(count() - before)
+}
+
+func TestOnlyBusyNodesRunLongerPipelinesInSteps(t *testing.T) {
+	inStepsScene(t, func(s manyKeys) {
+		expect := func(when string, clients, counters, want int) {
+			if got := s.transactionsOf(clients, counters); got != want {
+				s.t.Errorf("%s: %d of %d pipelines are transactions, want %d", when, got, clients, want)
+			}
+		}
+		expect("alone", 1, 8, 1)
+		s.transactionsOf(8, 8)
+		expect("at a busy node", 8, 8, 0)
+		expect("while its other clients wait elsewhere", 1, 8, 0)
+		s.machines[0].process.frontend.server.SetPipelineTransactions(true)
+		expect("with the setting", 8, 8, 8)
+		s.machines[0].process.frontend.server.SetPipelineTransactions(false)
+		s.runFor(3 * time.Second)
+		expect("alone again", 1, 8, 1)
+	})
+}
+
+func TestStepsRunWholeOrNotAtAllWhenTheirClientGivesUp(t *testing.T) {
+	inStepsScene(t, func(s manyKeys) {
+		s.transactionsOf(8, 8)
+		for _, l := range s.beginCounting(16, 8) {
+			s.runFor(time.Millisecond)
+			clear(l.waiting)
+			l.socket.giveUp(time.Second)
+		}
+		s.runFor(5 * time.Second)
+		first := s.l.do("get n0").Int()
+		if s.expect(times(8, int(first), "get n# -> <N>")...); first <= 8 {
+			s.t.Errorf("no pipeline had begun: the counter is %d", first)
+		}
+	})
+}
+
+func TestStepsGoOnThroughAKill(t *testing.T) {
+	inStepsScene(t, func(s manyKeys) {
+		s.transactionsOf(8, 8)
+		s.beginCounting(8, 8)
+		s.runFor(5 * time.Millisecond)
+		for _, key := range times(8, 0, "n#")[2:] {
+			if leader := s.preferenceList(key)[0]; leader != 0 {
+				s.machines[leader].kill()
+				break
+			}
+		}
+		s.runFor(5 * time.Second)
+		s.expect(times(8, 16, "get n# -> <N>")...)
+	})
+}
+
+func TestLargeCollectionIsReadInOneRoundTripWithoutACopy(t *testing.T) {
+	for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
+		inSeriesScene(t, func(c *Config) { onMachines(4)(c); c.Mode = mode }, func(s manyKeys) {
+			s.l = s.listen(s.nonReplicas("list")[0])
+			s.l.do("rpush list first" + strings.Repeat(" element", 500))
+			s.l.do("expire list 5")
+			s.runFor(time.Second)
+			s.atMost("LINDEX", s.expect("lindex list 0 -> first"), 1)
+			s.expect("hget list f -> WRONGTYPE")
+			s.runFor(5 * time.Second)
+			s.expect("lindex list 0 -> nil")
+		})
+	}
+}
