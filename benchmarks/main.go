@@ -36,11 +36,11 @@ import (
 )
 
 // allParts are the values of -only.
-const allParts = "headline, types, one, three, copies, application, tail, strict, programs, jobs, bullmq, json, loops, tls, client, fsync, hot, pipeline, suite, steady, large, memory, overload, scale, ways, pgo"
+const allParts = "headline, types, one, three, copies, application, tail, strict, programs, jobs, bullmq, json, loops, tls, client, fsync, hot, pipeline, suite, steady, large, memory, overload, scale, capacity, ways, pgo"
 
 // roundsOf returns the number of rounds for a value of -only.
 func roundsOf(part string) int {
-	if part == "application" {
+	if part == "application" || part == "capacity" {
 		return 3
 	}
 	return 5
@@ -83,7 +83,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	o := options{keys: 1_000_000, routedKeys: 20, runTime: 1800 * time.Millisecond, match: regexp.MustCompile("")}
 	f := flag.NewFlagSet("benchmarks", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	f.IntVar(&o.rounds, "rounds", 0, "runs per `target` and workload (default 5, 3 with -only application, or 2 with -short)")
+	f.IntVar(&o.rounds, "rounds", 0, "runs per `target` and workload (default 5, 3 with -only application or capacity, or 2 with -short)")
 	f.BoolVar(&o.short, "short", false, "shorter runs on fewer keys, for a quick look; the figures are too noisy to quote")
 	f.StringVar(&o.only, "only", "", "measure one `part`: "+allParts)
 	f.Func("match", "measure only the workloads that match `regexp`, such as 'POP.* -P 16'", func(text string) (err error) {
@@ -94,7 +94,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	f.BoolVar(&o.memory, "memory", false, "also load 10 million keys, and show resident memory and the start after kill -9")
 	f.StringVar(&o.program, "program", "", "measure the executable `file` instead of building the working tree")
 	f.StringVar(&o.against, "against", "", "compare with another build of kvstore, the executable `file`, instead of Redis")
-	f.BoolVar(&o.publish, "publish", false, "write the results into the pages; the parts are "+strings.Join(publishedParts, ", ")+", or with -only one of them or ways")
+	f.BoolVar(&o.publish, "publish", false, "write the results into the pages; the parts are "+strings.Join(publishedParts, ", ")+", or with -only one of them, capacity or ways")
 	f.StringVar(&o.csv, "csv", "", "write every run to `file`")
 	f.StringVar(&o.profiles, "profile", "", "write profiles of the kvstore nodes, one run of each workload, to `directory`")
 	f.StringVar(&o.dir, "dir", "", "put the data into a temporary directory under `directory`")
@@ -128,7 +128,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	case o.only == "pgo" && o.profiles == "":
 		return o, errors.New("-only pgo needs -profile")
 	case o.publish && !o.isPublishable():
-		return o, fmt.Errorf("-publish goes with -only %s or ways, but not with other parts, -against, -delay, -match or -short", strings.Join(publishedParts, ", "))
+		return o, fmt.Errorf("-publish goes with -only %s, capacity or ways, but not with other parts, -against, -delay, -match or -short", strings.Join(publishedParts, ", "))
 	case o.against != "" && (o.memory || o.only != "" && o.only != "one" && o.only != "three"):
 		return o, errors.New("-against compares the parts one and three only")
 	case o.publish:
@@ -139,7 +139,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 
 // isPublishable reports whether the options measure what the pages describe.
 func (o options) isPublishable() bool {
-	whole := slices.Contains(append([]string{"", "ways"}, publishedParts...), o.only) && o.match.String() == ""
+	whole := slices.Contains(append([]string{"", "capacity", "ways"}, publishedParts...), o.only) && o.match.String() == ""
 	usual := o.against == "" && o.delay == 0
 	return whole && usual && !o.short
 }
@@ -211,6 +211,8 @@ func (b *bench) all(ctx context.Context) (err error) {
 			err = b.partOf(ctx, "three copies", b.startCopies, copyStages())
 		case part == "application":
 			err = b.application(ctx)
+		case part == "capacity":
+			err = b.capacity(ctx)
 		case part == "ways":
 			err = b.ways(ctx)
 		case part == "pgo":

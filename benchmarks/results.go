@@ -28,7 +28,8 @@ var (
 	jobsBlock        = publish.Block{Page: "docs/use/queues.md", Name: "jobs"}
 	bullMQBlock      = publish.Block{Page: publish.Readme, Name: "bullmq"}
 	waysBlock        = publish.Block{Page: resultsPage, Name: "ways"}
-	allBlocks        = []publish.Block{stringsBlock, typesBlock, clusterBlock, copiesBlock, applicationBlock, tailBlock, jobsBlock, bullMQBlock, waysBlock}
+	capacityBlock    = publish.Block{Page: resultsPage, Name: "capacity"}
+	allBlocks        = []publish.Block{stringsBlock, typesBlock, clusterBlock, copiesBlock, applicationBlock, tailBlock, jobsBlock, bullMQBlock, waysBlock, capacityBlock}
 )
 
 // publishedParts are the parts that -publish measures without -only.
@@ -63,7 +64,7 @@ func (b *bench) published(part string) publish.Run {
 }
 
 // writePages replaces the blocks of a part, which has made comparisons. The parts
-// ways, tail and bullmq write their own.
+// capacity, ways, tail and bullmq write their own.
 func (b *bench) writePages(part string, comparisons []*comparison) error {
 	run := b.published(part)
 	switch part {

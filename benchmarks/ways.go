@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"kvstore/benchmarks/harness"
@@ -38,6 +39,7 @@ func trials() []trial {
 	get, set := one("GET", key), one("SET", key, payload)
 	mget := one("MGET", key, harness.Key(1), harness.Key(2), harness.Key(3))
 	setAndGet := program{replies: 2, request: set.request + get.request}
+	longSetAndGets := program{replies: 5, request: request("SET", key, noise(4<<10)) + strings.Repeat(get.request, 4)}
 	return []trial{
 		{vary.ReadHere, workload{"GET", 64}, get, 1, "dynamo", clients, false},
 		{vary.ReadBySync, workload{"GET", 16}, get, 3, "dynamo", clients, false},
@@ -51,6 +53,8 @@ func trials() []trial {
 		{vary.Defer, workload{"SET and GET of a key", 16}, setAndGet, 3, "dynamo", 1, true},
 		{vary.Series, workload{"SET", 16}, set, 3, "redis", 1, true},
 		{vary.SideBySide, workload{"GET", 16}, get, 3, "redis", clients, false},
+		{vary.Digests, workload{"SET and GET of 4 KiB", 16}, longSetAndGets, 6, "dynamo", clients, false},
+		{vary.Steps, workload{"SET", 8}, set, 4, "redis", clients, false},
 		{vary.PopTogether, workload{"queue", 1}, programs["queue"], 3, "redis", clients, true},
 	}
 }

@@ -47,7 +47,7 @@ func (q *Quotas) create(name string, cores float64) (dir string, err error) {
 
 // Add moves a running server into a group of its own.
 func (q *Quotas) Add(s *lab.Server, cores float64) error {
-	dir, err := q.create(s.Name, cores)
+	dir, err := q.create(fmt.Sprint(s.Pid()), cores)
 	if err != nil {
 		return err
 	}
