@@ -60,7 +60,7 @@ cluster/types/collection
 cluster/rpc/call
 cluster/rpc
 cluster/rpc/ping cluster/rpc/wire
-cluster/vclock
+cluster/vclock cluster/vclock/skew
 cluster/vclock/hlc cluster/vclock/hll
 cluster/ring/consensus cluster/ring/forming cluster/ring/transfer
 cluster/ring

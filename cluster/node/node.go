@@ -41,6 +41,7 @@ import (
 	"kvstore/cluster/ring/transfer"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/cluster/vclock/skew"
 	"kvstore/storage"
 )
 
@@ -58,6 +59,7 @@ type Node struct {
 	// Requests on keys.
 	db      *storage.DB
 	clock   *hlc.Clock
+	clocks  *skew.Gauge
 	commits *committer
 	replica *replica.Replica
 	coord   *coordinator.Coordinator

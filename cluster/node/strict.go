@@ -40,7 +40,7 @@ func (s *strictKeys) open(n *Node, found opened) {
 	s.table = term.NewTable(term.TableOptions{
 		Self: n.id.Node, Store: termStore{n.db}, Without: n.o.Without, Incarnation: func() uint64 { return n.id.Incarnation },
 		Synced: n.o.Storage.Fsync == storage.SyncAlways, Original: found.How == datadir.Stayed && !found.Filled,
-		Unused: found.fresh || complete && n.id.Format < datadir.FormatCollections,
+		Unused: found.fresh || complete && n.id.Format < datadir.FormatCollections, Clocks: n.clocks,
 	})
 }
 

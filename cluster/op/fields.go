@@ -31,6 +31,3 @@ func (c *Call) notifyExpiredFields() {
 		c.Events = slices.Insert(c.Events, 0, "hexpired")
 	}
 }
-
-// endsWithFields reports whether the key is a hash whose last field expires before the key's own deadline.
-func (c *Call) endsWithFields() bool { return c.shown == Hash && c.Object.ElementsEnd() != c.Deadline }

@@ -50,6 +50,8 @@ type Op struct {
 	// Outline says that a read needs few bytes of a string, and none of a document. Value may then lack Object.Omitted of them;
 	// see Call.Slice. A write with Outline needs none of them, although it depends on the key.
 	Outline bool
+	// Prepares says that the operation only makes its key ready for others, and does not look at the value.
+	Prepares bool
 }
 
 // MayReplace reports whether a write can run on the bare outline of a string; see Run.Do.

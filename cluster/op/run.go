@@ -2,7 +2,6 @@ package op
 
 import (
 	"fmt"
-	"math"
 
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
@@ -47,16 +46,6 @@ func (c *Run) Load(o *vclock.Object, now int64, buf []byte) {
 	}
 	c.Object, c.Now = o, now
 	c.Exists, c.Value, c.Deadline, c.Counter = v.Exists, v.Data, v.Deadline, v.Counter
-}
-
-// LoadUntil is Load for a value that lives up to and including the time end, or for ever if that is 0.
-func (c *Run) LoadUntil(o *vclock.Object, now, end int64, buf []byte) {
-	if end != 0 && now > end {
-		c.Load(o, math.MaxInt64, buf)
-	} else if c.Load(o, 0, buf); c.Exists && !c.endsWithFields() {
-		c.Deadline = end
-	}
-	c.Now = now
 }
 
 // OpenWith says where the elements of a collection come from. rest takes what Emit leaves of a long

@@ -166,7 +166,7 @@ func (t *trial) stay(in condition, length time.Duration, next func() ([]story, f
 func (t *trial) shrink(d *difference) *difference {
 	fmt.Printf("a difference: %v\n\nshrinking it\n", d)
 	if t.countWithin = 0; errors.Is(d.cause, errMiscount) {
-		t.countWithin, t.startsEmpty = 2*ripensIn, true
+		t.countWithin, t.startsEmpty = countedIn, true
 	}
 	t.end = time.Now().Add(shrinkWithin)
 	shrunk := shrink(d, shrinkWithin, shrinkPatience, func(stories []story) error { return t.tryAll(stories, nil) })

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/owner/term"
 	"kvstore/tests/linear"
 )
 
@@ -21,8 +20,12 @@ const (
 	lanes, batch = 4, 24
 	// firstDB is the first of those databases.
 	firstDB = 16
-	// ripensIn is the time after which an expired key is gone under any leader, and DBSIZE knows it.
-	ripensIn = term.ExpiryMargin + time.Second
+	// ripensIn is the time after which a TTL of 1 ms is over.
+	ripensIn = 2 * time.Millisecond
+	// countedIn is the time after which DBSIZE knows of an expired key.
+	countedIn = 4 * time.Second
+	// othersFor is how long further stories run after each batch.
+	othersFor = 2 * time.Second
 	// flushEndsIn is the time after which a flush with an unknown outcome no longer begins.
 	flushEndsIn = 5 * time.Second
 	// flushShowsFor is how long after a flush flushOfOthers can hold.
@@ -70,19 +73,18 @@ func (t *trial) tryBatch(stories []story, meanwhile func() story) error {
 	if err != nil {
 		return err
 	}
-	until := time.Now().Add(ripensIn / 2) // even if the condition took long to enter
+	time.Sleep(time.Until(ripe))
+	if err := t.finishAll(plays); err != nil {
+		return cmp.Or(t.checkAlive(), err)
+	}
+	until := time.Now().Add(othersFor)
 	err = t.inLanes(func(lane int) func() error {
-		if now := time.Now(); meanwhile == nil || now.After(ripe) && now.After(until) {
+		if meanwhile == nil || time.Now().After(until) {
 			return nil
 		}
 		s := meanwhile()
 		return func() error { return t.tryOne(s, strconv.Itoa(firstDB+lane)) }
 	})
-	if err != nil {
-		return err
-	}
-	time.Sleep(time.Until(ripe))
-	err = t.finishAll(plays)
 	for err == nil && len(t.failed) > 0 {
 		err = t.tolerate(<-t.failed)
 	}

@@ -141,9 +141,6 @@ func (r *Result) CheckExpired(key string) error {
 	deadlines, slack := make(map[string]int64), 2*r.Config.Skew
 	for _, w := range r.Dots {
 		if w.Key == key && w.Kind == vclock.String {
-			if w.Strict {
-				slack = 2*r.Config.Skew + time.Second // after a change of the leader
-			}
 			before, known := deadlines[w.Payload]
 			if w.Deadline == 0 {
 				deadlines[w.Payload] = 0

@@ -235,18 +235,3 @@ func TestLateWritesYieldToThoseOfANewLeader(t *testing.T) {
 		s.expect("mget kept gone -> old nil", "llen list -> 501", "scard one -> 1", "scard two -> 1")
 	})
 }
-
-// The clock of the former leader may have been behind, so a lock lasts longer under the next one.
-func TestRecordThatStaysInItsTermKeepsItsMargin(t *testing.T) {
-	inSeriesScene(t, func(*Config) {}, func(s manyKeys) {
-		list := s.preferenceList("lock")
-		s.l = s.listen(list[1])
-		s.expect("set lock mine px 2000 -> OK")
-		s.machines[list[0]].kill()
-		s.runFor(2 * time.Second)
-		s.expect("get lock -> mine")
-		s.expect("get lock -> mine", "set lock yours nx -> nil", "incr n -> 1")
-		s.runFor(time.Second)
-		s.expect("get lock -> nil", "incr n -> 2")
-	})
-}

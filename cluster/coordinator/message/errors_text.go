@@ -21,6 +21,7 @@ var namedErrors = [...]struct {
 	{err: op.ErrTooManySiblings},
 	{err: op.ErrLevel},
 	{err: op.ErrCorrupt},
+	{err: ErrExpiring},
 	{err: op.ErrContended},
 	{err: op.ErrTxnTooLarge},
 	{err: op.ErrTooLarge},

@@ -25,6 +25,11 @@ func TestPinned020Errors(t *testing.T) {
 			t.Errorf("%q is taken for %#v", m.Body, got)
 		}
 	}
+	// Since protocol 15. Older nodes recognize its beginning.
+	expiring := &wire.Message{Status: wire.Failed, Body: []byte(op.ErrContended.Error() + ", or one of them is just expiring")}
+	if all = append(all, ErrExpiring); BranchError(expiring) != ErrExpiring {
+		t.Errorf("%q is taken for %#v", expiring.Body, BranchError(expiring))
+	}
 	if len(namedErrors) != len(all) {
 		t.Errorf("nodes recognize %d errors, and %d are pinned", len(namedErrors), len(all))
 	}

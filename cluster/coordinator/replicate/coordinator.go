@@ -2,7 +2,6 @@ package replicate
 
 import (
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"kvstore/cluster/coordinator/inflight"
@@ -12,11 +11,10 @@ import (
 
 // Coordinator is what the replications of a node share. All methods may be called concurrently.
 type Coordinator struct {
-	node      *nodestate.Node
-	doubted   quorum.PerPartition[atomic.Uint64] // the latest term in which a strict write has failed
-	lingering sync.Map                           // has the message.KeyName of each timer of Runner.reportEnd
-	unacked   unacked
-	unsent    unsentLinks
+	node    *nodestate.Node
+	doubted quorum.PerPartition[atomic.Uint64] // the latest term in which a strict write has failed
+	unacked unacked
+	unsent  unsentLinks
 }
 
 // New returns the coordinator of a node's replications.

@@ -27,6 +27,7 @@
 //     on with a guess of each reply, and check all guesses in one round (detached_guess.go, detached_postpone.go).
 //     A pipeline in a group needs no guess: it gets its replies after the last program (group_defer.go).
 //   - All branches see the time of the run's first step (instant.go).
+//   - A run that meets a key just after a deadline of an earlier leader waits without claims (expiry.go).
 //   - A step that depends on a value needs the lead and a quorum, like any write. A probe gets them (copy_probe.go).
 //   - A claim ends with its lease or its connection. The run goes on, and commits if its keys are unchanged.
 //     After a conflict, a long script gets a longer hold (detached_lease.go).

@@ -9,7 +9,7 @@ import (
 // round trip each, under the claims of the whole group.
 
 // opLook is a step that only makes its key ready.
-var opLook = &op.Op{Name: "look", Run: func(*op.Call) {}}
+var opLook = &op.Op{Name: "look", Prepares: true, Run: func(*op.Call) {}}
 
 // probeTogether probes the keys that some transactions declare at this node, in one round trip.
 func (d *detached) probeTogether(txns []*groupedTxn) error {

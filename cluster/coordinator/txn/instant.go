@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"time"
@@ -43,7 +44,8 @@ func (i instant) ageAt(wall time.Time, transit time.Duration) time.Duration {
 
 // beginTime comes before the first step of a run.
 func (d *detached) beginTime() {
-	d.local.setTime(time.Now())
+	d.local.setTime(cmp.Or(d.expiry.nextTime, time.Now()))
+	d.expiry.nextTime = time.Time{}
 	d.instant = d.c.node.Options.Clock.Physical(d.local.now)
 }
 

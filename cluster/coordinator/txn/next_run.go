@@ -21,6 +21,7 @@ type endedRun struct {
 	refusal      error // of the last disk that has refused a write of any run, or nil
 	newRefusal   bool  // this run has met such a disk
 	hasElections bool  // a leader with such a disk is about to hand over
+	isShared     bool  // it is the run of a group, whose transactions can go on by themselves
 }
 
 // nextRun says what follows a run.
@@ -34,6 +35,7 @@ const (
 	runAfterRing                // nodes need time to agree on a ring or a lead
 	runAfterLull
 	runAfterFlush
+	runAfterExpiry
 	runInRoom
 )
 
@@ -48,6 +50,8 @@ func planNextRun(r endedRun) (nextRun, error) {
 		return runInRoom, nil
 	case r.err == errFlush:
 		return r.unlessLate(runAfterFlush, op.ErrContended)
+	case r.err == message.ErrExpiring && !r.isShared:
+		return r.unlessLate(runAfterExpiry, r.err)
 	case r.err == op.ErrTimeout:
 		return redoRun, nil
 	case isConflict(r.err):

@@ -29,11 +29,12 @@
 // At the soft primary a write is in one of these states:
 //
 //	state           it waits for                                         next
-//	applying        the key's lock, an earlier write, the disk           applying repairing awaiting-reach leading electing reading confirming replicating done
+//	applying        the key's lock, an earlier write, the disk           applying repairing awaiting-reach leading electing expiring reading confirming replicating done
 //	repairing       other replicas, to replace a damaged local record    applying done
 //	awaiting-reach  news about which nodes are up                        applying done
 //	leading         the partition's lead, or the node that has it        applying leading done
 //	electing        a term, or the journal, for a strict key             applying done
+//	expiring        the clocks of earlier leaders, to pass a deadline    applying done
 //	reading         a quorum, before the operation runs                  applying done
 //	confirming      a quorum that holds the value which the reply tells  applying done
 //	replicating     acknowledgements of the stored object                applying done
@@ -124,7 +125,8 @@
 //   - A run without effect replicates too: it carries a record of an earlier term into its own, or
 //     repeats the record. Only a key that is not strict is confirmed by a read. Job.Unconfirmed has its errors.
 //   - A read need not carry a record that a majority vouches for (writeOp.mayKeep).
-//   - The leader decides by its own clock that a key has expired, and writes a tombstone.
+//   - The leader decides by its own clock that a key has expired, and writes a tombstone. After a deadline of an
+//     earlier term it first waits for the clock skew (write_expiry.go).
 //   - A replica that has missed a part of a collection pulls it from the leader (gaps).
 //
 // A read needs no leader if a majority vouches for one version that has not expired, and their journals

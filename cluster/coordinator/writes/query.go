@@ -142,7 +142,7 @@ func (c *Coordinator) query(ctx context.Context, r *op.Request, q *wire.Message)
 		pos := c.node.FirstToAsk(v, partition, usable, prompt)
 		usable &^= 1 << uint(pos)
 		switch last := c.queryAt(ctx, v.IDAt(partition, pos), r, q); {
-		case last == nil, errors.Is(last, op.ErrTimeout):
+		case last == nil, last == message.ErrExpiring, errors.Is(last, op.ErrTimeout):
 			return last
 		case !errors.Is(err, op.ErrChanging), !errors.Is(last, op.ErrNoQuorum):
 			err = last

@@ -1,6 +1,7 @@
 package writes
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -48,8 +49,8 @@ type reply struct {
 	copy   *collection.Copy
 	rest   op.Emission
 	expiry *time.Timer
-	// now is the time of a strict leader that has confirmed the view, else 0. The value lives until end.
-	now, end int64
+	// now is the time of a strict leader that has confirmed the view, else 0.
+	now int64
 }
 
 func (r *reply) close() {
@@ -181,11 +182,7 @@ func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message) (a
 	if call.OpenWith(r.view, nil); q.Flags&queryPaged != 0 {
 		call.OpenWith(r.view, &r.rest)
 	}
-	if r.now != 0 {
-		call.LoadUntil(r.object, r.now, r.end, nil)
-	} else {
-		call.Load(r.object, now, nil)
-	}
+	call.Load(r.object, cmp.Or(r.now, now), nil)
 	if call.Exists {
 		a.Flags = queryFound
 	}

@@ -89,9 +89,7 @@ func (c *Coordinator) confirmViews(replies []*reply, key replica.Key, l op.Level
 			r.close()
 			r.view, r.object = c.node.Options.Replica.NewView(key), call.Object.Clone()
 			if call.Strict() {
-				if r.now, r.end = call.Now, call.Deadline; !call.Exists {
-					r.end = r.now - 1
-				}
+				r.now = call.Now
 			}
 		}
 	}}

@@ -72,6 +72,8 @@ type keyQueue struct {
 	holder     *Claim    // that holds the key, if a claim does
 	claimEnded time.Time // when the last one has released it
 	watched    bool      // see watchLocked
+
+	expiringUntil time.Time // see turnClaimsAway
 }
 
 // Queued waits in the queue of a key: a job, or the claim of a transaction.

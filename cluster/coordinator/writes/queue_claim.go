@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/deadline"
+	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
@@ -32,10 +33,11 @@ type Claim struct {
 	locks   *replica.Group
 	lease   time.Duration
 	travel  time.Duration // is added to every lease
-	granted chan struct{} // gets a token when the last missing key is granted, or from evict
+	granted chan struct{} // gets a token when the last missing key is granted, from evict, or from turnAway
 	writes  atomic.Bool   // see NoteEffect
 
-	isOfScript atomic.Bool // see NoteScript
+	isOfScript   atomic.Bool // see NoteScript
+	isTurnedAway atomic.Bool // see turnAway
 
 	mu      sync.Mutex
 	held    map[ring.Token]struct{} // guarded by mu; nil once the claim has ended
@@ -104,6 +106,9 @@ func (l *Claim) Await(tokens []ring.Token, timeout time.Duration) error {
 			return err
 		}
 	}
+	if l.isTurnedAway.Load() {
+		return message.ErrExpiring
+	}
 	if l.lease == CommitLease {
 		l.lease += time.Duration(len(tokens)) * deadline.TimePerKey
 	}
@@ -153,7 +158,7 @@ func (l *Claim) Add(t ring.Token) bool {
 	l.c.node.Options.EndTurn()
 	select {
 	case <-l.granted:
-		return true
+		return !l.isTurnedAway.Load()
 	case <-time.After(addWait + l.travel):
 		return false
 	}
@@ -187,6 +192,8 @@ func (l *Claim) join(t ring.Token, waits func(*keyQueue) bool) (free bool) {
 	switch {
 	case k == nil && l.grant(t):
 		q.openLocked(st, t).holder = l
+	case k != nil && k.isExpiring():
+		l.turnAway()
 	case k != nil && waits(k):
 		k.waiting = append(k.waiting, Queued{claim: l})
 	}
@@ -202,9 +209,17 @@ func (l *Claim) grant(t ring.Token) bool {
 	}
 	l.held[t] = struct{}{}
 	if l.missing--; l.missing == 0 {
-		l.granted <- struct{}{}
+		l.wakeLocked()
 	}
 	return true
+}
+
+// wakeLocked ends the wait for keys. The caller holds mu.
+func (l *Claim) wakeLocked() {
+	select {
+	case l.granted <- struct{}{}:
+	default:
+	}
 }
 
 // Extend lets the claim last for d from now. It returns false if the claim has ended.
@@ -282,7 +297,7 @@ func (l *Claim) evict() map[ring.Token]struct{} {
 		l.mu.Unlock()
 		return nil
 	}
-	l.granted <- struct{}{}
+	l.wakeLocked()
 	return l.endLocked()
 }
 

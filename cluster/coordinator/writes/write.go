@@ -25,6 +25,7 @@ const (
 	writeAwaitingReach                   // waits for news about which nodes are up
 	writeLeading                         // waits for the partition's lead, or for the node that has it
 	writeElecting                        // waits for a term of the partition, or for its journal
+	writeExpiring                        // waits until its key has expired for earlier leaders too
 	writeReading                         // reads a quorum before the operation runs
 	writeConfirming                      // reads a quorum because its reply tells of a value
 	writeReplicating                     // is stored here and counts the acknowledgements of other replicas
@@ -35,11 +36,12 @@ const (
 // writeNext has the states that can follow each state, as a set.
 var writeNext = [writeStates]uint16{
 	writeIdle:          1<<writeApplying | 1<<writeDone,
-	writeApplying:      1<<writeApplying | 1<<writeRepairing | 1<<writeAwaitingReach | 1<<writeLeading | 1<<writeElecting | 1<<writeReading | 1<<writeConfirming | 1<<writeReplicating | 1<<writeDone,
+	writeApplying:      1<<writeApplying | 1<<writeRepairing | 1<<writeAwaitingReach | 1<<writeLeading | 1<<writeElecting | 1<<writeExpiring | 1<<writeReading | 1<<writeConfirming | 1<<writeReplicating | 1<<writeDone,
 	writeRepairing:     1<<writeApplying | 1<<writeDone,
 	writeAwaitingReach: 1<<writeApplying | 1<<writeDone,
 	writeLeading:       1<<writeApplying | 1<<writeLeading | 1<<writeDone,
 	writeElecting:      1<<writeApplying | 1<<writeDone,
+	writeExpiring:      1<<writeApplying | 1<<writeDone,
 	writeReading:       1<<writeApplying | 1<<writeDone,
 	writeConfirming:    1<<writeApplying | 1<<writeDone,
 	writeReplicating:   1<<writeApplying | 1<<writeDone,
@@ -47,7 +49,7 @@ var writeNext = [writeStates]uint16{
 }
 
 func (s writeState) String() string {
-	return [...]string{"idle", "applying", "repairing", "awaiting-reach", "leading", "electing", "reading", "confirming", "replicating", "done"}[s]
+	return [...]string{"idle", "applying", "repairing", "awaiting-reach", "leading", "electing", "expiring", "reading", "confirming", "replicating", "done"}[s]
 }
 
 // writeOp is a write at the key's soft primary. It gets admitted, runs its operation under the key's lock,
@@ -187,6 +189,8 @@ func (w *writeOp) enter(next writeState) {
 		w.awaitLead()
 	case writeElecting:
 		w.awaitTerm()
+	case writeExpiring:
+		w.awaitExpiry()
 	case writeReading, writeConfirming:
 		w.readQuorum()
 	case writeReplicating:
@@ -231,6 +235,8 @@ func (w *writeOp) applied(err error) writeState {
 		return writeLeading
 	case errNeedsTerm:
 		return writeElecting
+	case message.ErrExpiring:
+		return writeExpiring
 	case message.ErrMoved:
 		return w.moved()
 	default:

@@ -78,7 +78,9 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 	w.beginLink(o)
 	w.beginLongRun(s)
 	inherited, err := w.runner.RunStrict(s, o, replaces)
-	if err != nil {
+	if err == message.ErrExpiring {
+		return nil, w.holdFor(err, s)
+	} else if err != nil {
 		return nil, err
 	}
 	w.endLongRun(s)

@@ -269,8 +269,8 @@ func TestSkew(t *testing.T) {
 }
 
 func TestBytes(t *testing.T) {
-	r := Report{Clock: 300, Disk: time.Microsecond, Late: 2 * time.Microsecond, Work: 3 * time.Microsecond, Busy: 4 * time.Microsecond}
-	if b := r.Append(nil); string(b) != "\xac\x02\x01\x02\x03\x04" {
+	r := Report{Clock: 300, Disk: time.Microsecond, Late: 2 * time.Microsecond, Work: 3 * time.Microsecond, Busy: 4 * time.Microsecond, Wall: 5, Slowest: 6}
+	if b := r.Append(nil); string(b) != "\xac\x02\x01\x02\x03\x04\x05\x06" {
 		t.Errorf("report %x", b)
 	} else if got, ok := decodeReport(append(b, 9)); !ok || got != r {
 		t.Errorf("with a later field it reads as %v, %v", got, ok)

@@ -26,12 +26,14 @@ const (
 	tellEvery, heardFor = 2 * time.Second, 10 * time.Second
 )
 
-// Options configure a Monitor. All fields are required but Starved, Crowded and Stopped. No function may block.
+// Options configure a Monitor. All fields are required but Heard, Starved, Crowded and Stopped. No function may block.
 type Options struct {
 	Self ring.NodeID
 	Ring func() *ring.Ring
 	// Own returns the report of this node.
 	Own func() Report
+	// Heard gets each report of another node, and the moment of its ping.
+	Heard func(id ring.NodeID, r Report, sent time.Time)
 	// Ping has a node pinged. Unanswered returns for how long a ping has waited, or 0.
 	Ping       func(ring.NodeID)
 	Unanswered func(ring.NodeID) time.Duration
@@ -121,6 +123,9 @@ func (m *Monitor) normFor(id ring.NodeID, now time.Time) (n norm, ok bool) {
 func (m *Monitor) Reported(id ring.NodeID, rtt time.Duration, body []byte) {
 	now, own := time.Now(), m.o.Own()
 	report, ok := decodeReport(body)
+	if ok && m.o.Heard != nil {
+		m.o.Heard(id, report, now.Add(-rtt))
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	others, isJudged := m.normFor(id, now)

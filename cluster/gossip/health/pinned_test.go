@@ -11,7 +11,7 @@ import (
 func TestPinned040Messages(t *testing.T) {
 	p := pinned.Open(t)
 	report := Report{Clock: 0x018bcfe568000007, Disk: time.Second, Late: time.Millisecond, Work: time.Minute}.Append(nil)
-	released := report[:len(report)-1] // without Busy
+	released := report[:len(report)-3] // without the fields of protocol 15
 	p.Check("report", released)
 	if r, ok := decodeReport(released); !ok || r.excuse(Report{}) != busyLate {
 		t.Errorf("a released report is %+v, %v; its work must excuse it", r, ok)

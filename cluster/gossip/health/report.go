@@ -8,8 +8,8 @@ import (
 	"kvstore/cluster/vclock/hlc"
 )
 
-// Report is what a node says of itself in its answer to a ping. Its bytes are five varints, in the order of the
-// fields and with times in microseconds. Later releases may add more.
+// Report is what a node says of itself in its answer to a ping. Its bytes are seven varints, in the order of the
+// fields and with durations in microseconds. Later releases may add more.
 type Report struct {
 	Clock hlc.Timestamp // see hlc.Clock.Present
 	Disk  time.Duration // how long an answer waits for the log
@@ -18,6 +18,8 @@ type Report struct {
 	Work time.Duration
 	// Busy is for how long the node's own work may have kept the ping waiting. Since protocol 15.
 	Busy time.Duration
+	// Wall is the clock of its machine, and Slowest that of skew.Gauge, in Unix nanoseconds. Both are 0 before protocol 15.
+	Wall, Slowest int64
 }
 
 // Append appends the bytes of the report.
@@ -26,7 +28,7 @@ func (r Report) Append(b []byte) []byte {
 	for _, d := range []time.Duration{r.Disk, r.Late, r.Work, r.Busy} {
 		b = binary.AppendUvarint(b, uint64(d.Microseconds()))
 	}
-	return b
+	return binary.AppendUvarint(binary.AppendUvarint(b, uint64(r.Wall)), uint64(r.Slowest))
 }
 
 func decodeReport(b []byte) (r Report, ok bool) {
@@ -40,6 +42,7 @@ func decodeReport(b []byte) (r Report, ok bool) {
 	if r.Busy = next(); in.Failed() {
 		r.Busy = busyLate // an older node does not measure it
 	}
+	r.Wall, r.Slowest = int64(in.Uvarint()), int64(in.Uvarint())
 	return r, ok
 }
 

@@ -203,6 +203,7 @@ func (k *Keeper) elect(r *ring.Ring, ps []ring.Partition, known map[ring.Partiti
 	k.ask(r, candidates, (*poll).carried)
 	for _, p := range candidates {
 		if p.carried() {
+			k.table.o.Clocks.NoteTenure(wall, now)
 			k.table.At(p.Partition).install(p.tenure, p.own.Edition, leads[p.Partition])
 			k.noteBegun(p)
 		}

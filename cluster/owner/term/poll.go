@@ -61,7 +61,11 @@ func (k *Keeper) Serve(_ context.Context, from ring.NodeID, body []byte) ([]byte
 	if slices.ContainsFunc(questions, func(q question) bool { return int(q.Partition) >= r.Q }) {
 		return nil, errMalformed // or of a doubled ring, which this node fetches now
 	}
-	return encode(encode(nil, k.header(r)), k.answer(from, h.Epoch, questions)), nil
+	own := k.header(r)
+	if slices.ContainsFunc(questions, func(q question) bool { return q.Candidate }) {
+		k.table.o.Clocks.NoteCandidate(from, h.Wall, own.Wall)
+	}
+	return encode(encode(nil, own), k.answer(from, h.Epoch, questions)), nil
 }
 
 func (k *Keeper) header(r *ring.Ring) header {
@@ -196,6 +200,7 @@ func questionsOf(polls []*poll) (questions []question) {
 func (k *Keeper) askNode(r *ring.Ring, id ring.NodeID, questions []question) (answers []answer, wall int64) {
 	ctx, cancel := context.WithTimeout(k.work.Context(), pollWithin)
 	defer cancel()
+	sent := time.Now()
 	body, err := k.host.Ask(ctx, id, encode(encode(nil, k.header(r)), questions))
 	if err != nil {
 		return nil, 0
@@ -204,6 +209,7 @@ func (k *Keeper) askNode(r *ring.Ring, id ring.NodeID, questions []question) (an
 	if err != nil || len(answers) != len(questions) || k.hear(r, id, h) != nil {
 		return nil, 0
 	}
+	k.table.o.Clocks.Measure(id, h.Wall, sent)
 	for i, q := range questions {
 		answers[i].Valid = answers[i].Valid && !k.changed(q.Partition, h.Epoch)
 	}

@@ -25,7 +25,7 @@ const (
 	Unknown                  // a write that was sent to a replica is never reported as refused
 	Deadline                 // an operation does not begin after its client's timeout
 	Expiry                   // a key expires by a write of the leader, not by each node's clock
-	Margin                   // a deadline of an earlier term is extended by the greatest clock skew
+	Margin                   // a command on an expired key waits until the clocks of earlier leaders are past its deadline
 	Later                    // a version has a later time than the one that it replaces
 
 	// The rules of package journal:

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/skew"
 	"kvstore/storage/invariant"
 )
 
@@ -35,6 +36,8 @@ type TableOptions struct {
 	// without a record has no promise.
 	Unused  bool
 	Without Rule
+	// Clocks measures the clocks of other nodes; nil for a gauge that gets no pings.
+	Clocks *skew.Gauge
 }
 
 // record is a stored State. Its fields are big endian, 30 bytes in all. The role holds for the
@@ -69,6 +72,9 @@ type layout struct {
 
 // NewTable returns a table without partitions.
 func NewTable(o TableOptions) *Table {
+	if o.Clocks == nil {
+		o.Clocks = skew.New(o.Self, func(ring.NodeID) {})
+	}
 	t := &Table{o: o, opened: time.Now(), due: [...]chan struct{}{make(chan struct{}, 1), make(chan struct{}, 1)}}
 	t.now.Store(new(layout))
 	return t

@@ -4,14 +4,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/cluster/vclock/skew"
 )
 
 const (
-	// ExpiryMargin is how far the clocks of two leaders can differ. Each agreed with a majority to
-	// within the clock skew that nodes accept.
-	ExpiryMargin = 2 * hlc.DefaultMaxAhead
+	// ExpiryMargin is the longest time for which a leader doubts that a key has expired; see Table.Doubt.
+	ExpiryMargin = skew.MaxMargin
 	// maxStep is the step of the machine's clock that ends a tenure. The next one takes the new time, if
 	// a majority agrees with it.
 	maxStep = 100 * time.Millisecond
@@ -43,6 +44,18 @@ func (t *Tenure) SameTerm(other *Tenure) bool {
 
 // Millis returns the Unix time in milliseconds by a clock that never steps. now is from time.Now.
 func (t *Tenure) Millis(now time.Time) int64 { return (t.wall + int64(now.Sub(t.began))) / 1e6 }
+
+// Doubt returns for how much longer the holder of a lock may rely on a key that has expired by the clock of a tenure,
+// or 0. That is the millisecond of the deadline, which was rounded down. A deadline of an earlier term adds the time
+// by which the clock of its leader may be behind.
+func (t *Table) Doubt(own *Tenure, token ring.Token, deadline int64, isInherited bool) time.Duration {
+	passed := time.Unix(0, own.wall).Add(time.Since(own.began)).Sub(time.UnixMilli(deadline + 1))
+	if !isInherited || passed >= ExpiryMargin || !t.Keeps(Margin) {
+		return max(-passed, 0)
+	}
+	r := t.now.Load().ring
+	return max(t.o.Clocks.Margin(own.wall, own.began, listOf(r, r.PartitionOf(token)).replicas)-passed, 0)
+}
 
 // agrees reports whether the clock of the tenure is close to that of another node, which showed wall at
 // an unknown moment between two times. The hybrid clock cannot tell: it does not go back with the

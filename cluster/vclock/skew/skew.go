@@ -1,0 +1,202 @@
+// Package skew measures how the clocks of other machines differ from that of this one.
+//
+// A Gauge keeps each clock as its origin: the time that it shows, less this process's monotonic time. An origin
+// changes only when its own clock steps or drifts. An answer that took a round trip puts an origin into a range of
+// that length, and further answers narrow the range.
+//
+// # The margin of a leader
+//
+// A lock has to last until its deadline by the clock of the leader that has set it. So a later leader needs to know
+// the slowest clock that has ever led. Each leader has shown its clock to a majority, when it asked for its term. Those
+// nodes remember the slowest such clock, and tell it in their answers to pings. Any later majority has one of them.
+//
+// A restart forgets that. So the present clocks of all peers count too.
+//
+// All methods may be called concurrently.
+package skew
+
+import (
+	"math"
+	"sync"
+	"time"
+
+	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
+)
+
+const (
+	// MaxMargin is how far the clocks of two leaders can differ. Each agreed with a majority to within the clock skew
+	// that nodes accept.
+	MaxMargin = 2 * hlc.DefaultMaxAhead
+	// jumped is the difference between two leaders from which a majority of the clocks must have jumped. No margin
+	// helps then. It leaves room for the error of a measurement.
+	jumped = 2 * MaxMargin
+	// none is the origin of no clock.
+	none = time.Duration(math.MaxInt64)
+)
+
+// Gauge is what a node knows about clocks. Its methods take readings of clocks in Unix nanoseconds, and moments from
+// time.Now.
+type Gauge struct {
+	self   ring.NodeID
+	ping   func(ring.NodeID)
+	opened time.Time
+
+	mu      sync.Mutex
+	peers   map[ring.NodeID]*peer // guarded by mu
+	slowest time.Duration         // guarded by mu: the origin of the slowest leader that this node has seen
+}
+
+// peer has origins, or none.
+type peer struct {
+	least, most time.Duration // of its clock
+	// candidate is that of its requests for terms until askedAt. It is too low by their delay, which the next
+	// measurement takes out.
+	candidate time.Duration
+	askedAt   time.Time
+	slowest   time.Duration // as it has told at toldAt, or later
+	toldAt    time.Time
+}
+
+// New returns a gauge that knows no clock. ping has a node pinged, and must not block.
+func New(self ring.NodeID, ping func(ring.NodeID)) *Gauge {
+	return &Gauge{self: self, ping: ping, opened: time.Now(), peers: make(map[ring.NodeID]*peer), slowest: none}
+}
+
+func (g *Gauge) origin(wall int64, at time.Time) time.Duration {
+	return time.Duration(wall) - at.Sub(g.opened)
+}
+
+// peerOf creates the peer if necessary. The caller holds mu.
+func (g *Gauge) peerOf(id ring.NodeID) *peer {
+	if g.peers[id] == nil {
+		g.peers[id] = &peer{least: none, most: none, candidate: none, slowest: none}
+	}
+	return g.peers[id]
+}
+
+// Measure takes what the clock of a node has shown between a moment and now.
+func (g *Gauge) Measure(id ring.NodeID, wall int64, sent time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.measure(g.peerOf(id), wall, sent)
+}
+
+// measure is Measure for a caller that holds mu.
+func (g *Gauge) measure(p *peer, wall int64, sent time.Time) {
+	least, most, before := g.origin(wall, time.Now()), g.origin(wall, sent), p.least
+	if hasMoved := least > p.most || most < p.least; !hasMoved {
+		least, most = max(least, p.least), min(most, p.most)
+		before = least
+	}
+	p.least, p.most = least, most
+	if p.candidate != none && !sent.Before(p.askedAt) {
+		g.noteLeader(max(p.candidate, min(before, least)))
+		p.candidate = none
+	}
+}
+
+// Pong is Measure for the answer to a ping, which also has the Slowest of its node. Both readings are 0 before
+// protocol 15.
+func (g *Gauge) Pong(id ring.NodeID, wall, slowest int64, sent time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	p := g.peerOf(id)
+	if p.toldAt = sent; wall != 0 {
+		g.measure(p, wall, sent)
+	}
+	if wall != 0 && slowest != 0 {
+		p.slowest = p.least - time.Duration(wall-slowest)
+	}
+}
+
+// NoteCandidate takes the clock of a node that asks for a term now. own is the clock of this node.
+func (g *Gauge) NoteCandidate(id ring.NodeID, wall, own int64) {
+	if time.Duration(wall-own).Abs() > hlc.DefaultMaxAhead {
+		return // it will not count the promise of this node
+	}
+	g.mu.Lock()
+	p := g.peerOf(id)
+	p.askedAt = time.Now()
+	p.candidate = min(p.candidate, g.origin(wall, p.askedAt))
+	g.mu.Unlock()
+	g.ping(id)
+}
+
+// NoteTenure takes the clock by which this node leads from a moment on.
+func (g *Gauge) NoteTenure(wall int64, began time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.noteLeader(g.origin(wall, began))
+}
+
+// noteLeader keeps the slowest leader since the last jump. The caller holds mu.
+func (g *Gauge) noteLeader(origin time.Duration) {
+	if origin < g.slowest || origin-g.slowest > jumped {
+		g.slowest = origin
+	}
+}
+
+// Slowest returns what the clock of the slowest leader that this node has seen shows at a moment, or 0.
+func (g *Gauge) Slowest(now time.Time) int64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	origin := g.slowest
+	for _, p := range g.peers {
+		if g.slowest == none || g.slowest-p.candidate <= jumped {
+			origin = min(origin, p.candidate)
+		}
+	}
+	if origin == none {
+		return 0
+	}
+	return int64(origin + now.Sub(g.opened))
+}
+
+// Margin returns how far the clock of a tenure may be ahead of those of earlier leaders. It is MaxMargin until all
+// replicas are measured, and a majority has answered a ping of the tenure. Margin has them pinged meanwhile.
+func (g *Gauge) Margin(wall int64, began time.Time, replicas []ring.NodeID) time.Duration {
+	silent, areMeasured := g.silentSince(began, replicas)
+	if areMeasured && 2*len(silent) < len(replicas) {
+		return min(g.leadOverAll(g.origin(wall, began)), MaxMargin)
+	}
+	for _, id := range silent {
+		g.ping(id)
+	}
+	return MaxMargin
+}
+
+// silentSince returns those of some nodes that have answered no ping since a moment.
+func (g *Gauge) silentSince(since time.Time, ids []ring.NodeID) (silent []ring.NodeID, areMeasured bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	areMeasured = true
+	for _, id := range ids {
+		if id == g.self {
+			continue
+		}
+		p := g.peerOf(id)
+		if areMeasured = areMeasured && p.least != none; p.toldAt.Before(since) {
+			silent = append(silent, id)
+		}
+	}
+	return silent, areMeasured
+}
+
+// leadOverAll returns how far an origin is ahead of the lowest one that may have led.
+func (g *Gauge) leadOverAll(own time.Duration) (lead time.Duration) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	count := func(origins ...time.Duration) {
+		for _, origin := range origins {
+			if own-origin <= jumped {
+				lead = max(lead, own-origin)
+			}
+		}
+	}
+	count(g.slowest)
+	for _, p := range g.peers {
+		count(p.least, p.candidate, p.slowest)
+	}
+	return lead
+}
