@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
@@ -214,7 +215,7 @@ func (f *flush) apply(ctx context.Context, latest hlc.Timestamp) error {
 	o := &f.k.o
 	at, err := o.Replica.AwaitTimestamp(o.Clock, latest)
 	if err != nil {
-		return err
+		return message.StoreError(err)
 	}
 	for {
 		epochs, err := f.askAll(ctx, f.present, call.Flush, flushRequest(f.dbs[0], f.dbs[1], at))

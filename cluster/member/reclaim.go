@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"time"
 
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/replica/datadir"
@@ -57,7 +58,7 @@ func (c *reclaimer) allows(old *ring.Member) error {
 
 // serve agrees that a node takes its old place. The body is the node's gossip.Meta. The answer
 // says when the last incarnation there began that this member knows of: 8 bytes, big endian, 0 for
-// none.
+// none. While the member's timestamps are too far ahead for the node, the Unix nanosecond of its machine follows.
 func (c *reclaimer) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
 	var meta gossip.Meta
 	if err := meta.Decode(body); err != nil {
@@ -74,7 +75,11 @@ func (c *reclaimer) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte
 	if err := c.allows(old); err != nil {
 		return nil, err
 	}
-	return binary.BigEndian.AppendUint64(nil, c.fence.promise(old.ID)), nil
+	answer := binary.BigEndian.AppendUint64(nil, c.fence.promise(old.ID))
+	if c.o.Clock.Lead() > hlc.DefaultMaxAhead {
+		answer = binary.BigEndian.AppendUint64(answer, uint64(c.o.Now().UnixNano()))
+	}
+	return answer, nil
 }
 
 // askAll asks every member that gossip knows to live whether this node may have an old place. Any
@@ -100,6 +105,10 @@ func (c *reclaimer) askAll(ctx context.Context, peers *gossip.Members, r *ring.R
 			return 0, err
 		case reply.Status != wire.OK:
 			return 0, &call.Error{Node: m.Name, Status: reply.Status, Text: string(reply.Body)}
+		case len(reply.Body) == 16:
+			if wall := time.Unix(0, int64(binary.BigEndian.Uint64(reply.Body[8:]))); c.o.Now().Sub(wall).Abs() <= hlc.DefaultMaxAhead {
+				c.o.Clock.Follow(hlc.Timestamp(reply.Now))
+			}
 		case len(reply.Body) != 8:
 			return 0, call.ErrMalformed
 		}

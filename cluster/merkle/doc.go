@@ -52,6 +52,8 @@
 //     (replica.Dead) counts as absent at each of them. It is removed in the background, and is not
 //     stored again if it arrives once more.
 //
+// No horizon passes the clock of any replica's machine (clock.go).
+//
 // No replica removes anything before all have agreed. So a replica whose agreed horizon is below
 // the collected horizon of another has lost data: its disk was replaced by an old copy, or its data
 // was deleted. It may have values whose tombstones are gone.

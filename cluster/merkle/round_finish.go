@@ -16,7 +16,7 @@ func (k *Keeper) finishRound(ctx context.Context, r *ring.Ring, tries []*attempt
 	horizons := make(map[*attempt]hlc.Timestamp, len(tries)) // one for each partition, so that all replicas get the same
 	var complete, partial []*attempt
 	for _, t := range tries {
-		l, horizon := leavesOf(r, t.p), t.onSide(r, min(before(t.begun, age), t.most))
+		l, horizon := leavesOf(r, t.p), t.onSide(r, min(before(k.notAhead(t.begun), age), t.most))
 		if t.steady && horizon >= t.least && k.o.Store.Sum(l.lo, l.hi) != 0 { // otherwise there is nothing to remove
 			horizons[t] = horizon
 		}

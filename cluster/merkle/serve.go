@@ -329,6 +329,9 @@ func (k *Keeper) agree(ps []ring.Partition, editions, disturbances []uint32, hor
 		if horizons[i] != 0 && k.o.Requests.Moving(p) {
 			return errMoving
 		}
+		if k.isAhead(horizons[i]) {
+			return errEarly
+		}
 		if err := k.checkEdition(p, editions[i]); err != nil {
 			return err
 		}

@@ -2,7 +2,6 @@ package node
 
 import (
 	"fmt"
-	"path/filepath"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -25,25 +24,23 @@ type clockKeeper struct {
 
 // newClock returns a clock that continues where the directory's bound says. physical is nil for the
 // machine's clock.
-func newClock(dir datadir.Dir, reserved hlc.Timestamp, physical func() time.Time) *hlc.Clock {
+func newClock(dir datadir.Dir, reserved hlc.Timestamp, physical func() time.Time, isDisputed func(physical, now time.Time) bool) *hlc.Clock {
 	return hlc.New(hlc.Options{
-		Now: physical, Reserved: reserved, Kept: true,
+		Now: physical, Reserved: reserved, Kept: true, Disputed: isDisputed,
 		Reserve: func(bound hlc.Timestamp) error { return engine.ClockError(dir.SaveClock(bound)) },
 	})
 }
 
 // maxSettle is the longest time that a start waits for the clock: several times what is reserved
-// ahead. A clock that is further ahead was wrong.
+// ahead. A bound that is further ahead shows that the machine's clock was set back.
 const maxSettle = 5 * hlc.DefaultWindow
 
 // settle waits until the clock, which continues at the bound of the run before, is no further ahead
 // than other nodes accept.
 func (c *clockKeeper) settle() error {
 	lead := c.clock.Lead() - hlc.DefaultMaxAhead/2
-	if lead > maxSettle {
-		return fmt.Errorf("the node may have issued timestamps until %v, says %s, which is %v ahead of this machine's clock: set the machine's clock right (NTP) and start again; "+
-			"if it is right, it was ahead before: start the node when that time has come, or delete the file, then writes to keys that were written ahead of time are refused until then",
-			c.clock.Last().Time().UTC().Format(time.RFC3339), filepath.Join(c.dir.Path, datadir.ClockName), lead.Round(time.Second))
+	if lead > maxSettle { // the other nodes may go by their slow clocks
+		lead = hlc.Slowdown * (hlc.DefaultWindow - hlc.DefaultMaxAhead/2)
 	}
 	if lead > 0 {
 		c.log.Info().Dur("wait_ms", lead).Msg("the clock waits for what was reserved before the restart")

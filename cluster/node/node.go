@@ -79,6 +79,7 @@ type Node struct {
 	reach  *reach.Monitor
 	health *health.Monitor
 	skew   clockSkew
+	steps  clockSteps
 
 	greeter *greeting.Greeter
 

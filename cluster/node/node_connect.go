@@ -15,6 +15,7 @@ func (n *Node) connect() error {
 			n.member.TellTrace()
 		}
 	}}
+	n.steps.begin()
 	if err := clock.settle(); err != nil {
 		return err
 	}

@@ -25,6 +25,7 @@ func (n *Node) watch() {
 			n.load.MeasureDisk()
 			refuses = n.handoff.WatchDisk(refuses)
 			n.state.TickHot(now)
+			n.steps.tick(&n.log)
 			n.strict.table.CheckClock(n.clock)
 			n.reach.Tick(now)
 			n.votes.Tick(now)

@@ -79,6 +79,7 @@ func clusterSampler(n *cluster.Node) admin.Sampler {
 		hotGauges(n, gauge)
 		centreMetrics(n, emit)
 		gauge("requests_waiting", "Requests waiting for other nodes.", float64(n.Waiting()))
+		gauge("clock_lead_seconds", "How far timestamps are ahead of the clock, because it was set back. Tombstones stay so much longer.", n.ClockLead().Seconds())
 		strained := 0.0
 		if n.Strained() {
 			strained = 1

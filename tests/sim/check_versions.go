@@ -157,7 +157,7 @@ func (r *Result) CheckExpired(key string) error {
 			continue
 		}
 		began := r.Began.Add(read.At - slack)
-		if vclock.Expired(deadlines[read.Reply.Text], began.UnixMilli()) {
+		if vclock.Expired(deadlines[read.Reply.Text], began.UnixMilli()) && !r.mayHaveSlowClocks(began) {
 			return fmt.Errorf("operation %d read %q %v after its deadline", read.ID, brief(read.Reply.Text),
 				began.Sub(time.UnixMilli(deadlines[read.Reply.Text])))
 		}

@@ -65,7 +65,7 @@
 //     older image or by an empty one, and the replaced disk may return.
 //   - Most copies are damaged at once after tombstones were collected, while the undamaged machines
 //     are separated. The damaged copies can only be filled from each other (Ruin, faults_ruin.go).
-//   - Clocks are wrong by minutes.
+//   - Clocks are wrong by minutes. All of them step by up to a year and back, together or one by one.
 //   - Single connections stand still for a moment, and disks take long to store a ring
 //     (Pipelines.Stall, Pipelines.RingSync). Nodes then serve by different rings.
 //

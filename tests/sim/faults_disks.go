@@ -112,7 +112,8 @@ func (m *machine) handleRefusal(p *process, err error) {
 
 // clocksWrong reports whether a clock is wrong. Nodes with wrong clocks are not admitted.
 func (w *World) clocksWrong() bool {
-	return time.Now().Before(w.clocksAheadUntil) || slices.ContainsFunc(w.machines, func(m *machine) bool { return m.skew() != m.normalSkew })
+	isWrong := func(m *machine) bool { return m.skew() != m.normalSkew || m.stepped.Load() != 0 }
+	return time.Since(w.lastStep) < clocksAgreeWithin || slices.ContainsFunc(w.machines, isWrong)
 }
 
 // skewExplains reports whether a node was refused for its clock, and the normal skews allow that. A node

@@ -133,7 +133,8 @@ func brief(s string) string {
 // Result is the input of the checks.
 type Result struct {
 	Evictions []Eviction
-	Abandoned int // members that a cache went on without
+	Abandoned int       // members that a cache went on without
+	LastStep  time.Time // of any clock
 	Config    Config
 	History   []*Op
 	// Commands are the commands of pipeliners, in the order in which they were sent.

@@ -61,7 +61,7 @@ func (w *World) inspect() bool {
 		if err != nil {
 			disk, whole = &contents{}, false
 			w.difference = err.Error()
-			if !m.lostData && !m.mayFail(err) {
+			if !m.lostData && !m.mayFail() {
 				w.fail("available", "%v", err)
 			}
 		}
@@ -81,6 +81,7 @@ func (w *World) inspect() bool {
 		now.objects = append(now.objects, objects)
 	}
 	w.checkPromises()
+	w.checkHorizons()
 	if w.inspected != nil {
 		w.checkCollected(w.inspected, now)
 		w.checkDelivered(w.inspected, now)

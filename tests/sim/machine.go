@@ -34,6 +34,7 @@ type machine struct {
 	offset     atomic.Int64             // see skew
 	slowSyncs  atomic.Pointer[slowness] // nil while the disk has never been ill
 	slowWork   atomic.Int64             // the time that long work on a collection takes between two yields
+	stepped    atomic.Int64             // is added to the skew; see ClockStep
 	normalSkew time.Duration            // the skew while no fault affects the clock
 	rand       *rand.Rand               // draws the unsynced writes that a power loss destroys
 
@@ -123,7 +124,7 @@ func (m *machine) options(p *process) cluster.Options {
 		BootID:          fmt.Sprintf("boot-%d", m.boots),
 		NewID:           m.nextID,
 		PageCache:       &m.cache,
-		Now:             func() time.Time { return time.Now().Add(m.skew()) },
+		Now:             m.now,
 		Yield:           func() { time.Sleep(time.Duration(m.slowWork.Load())) },
 		Cache:           w.c.Cache,
 		OnEvicted:       w.recordEviction,
@@ -230,7 +231,7 @@ func (m *machine) opened(p *process, node *cluster.Node, err error) {
 		m.leaving = true
 		m.retire(time.Now().Add(ringKnownWithin), err)
 		return
-	case m.mayFail(err):
+	case m.mayFail():
 		m.w.note("%s does not start: %v", m.name(), err)
 		m.terminate(time.Millisecond)
 		m.w.loop.after(5*time.Second, func() {
@@ -341,7 +342,7 @@ func (m *machine) stop(done func()) {
 		m.w.loop.after(0, func() {
 			if m.process == p {
 				m.process = nil
-				if err != nil && !m.mayFail(err) {
+				if err != nil && !m.mayFail() {
 					m.w.fail("available", "machine %s does not stop in order: %v", m.name(), err)
 				}
 			}

@@ -89,30 +89,29 @@ func (p *process) syncRing() {
 	}
 }
 
-// mayFail reports whether a machine may fail to start or to stop in order: its disk is full, or its
-// clock was ahead or is behind.
-func (m *machine) mayFail(err error) bool {
-	if free, _ := m.disk.Free("/"); free < 1<<40 {
-		return true
-	}
-	return (time.Now().Before(m.w.clocksAheadUntil) || m.skew() < m.normalSkew) && strings.Contains(err.Error(), "set the machine's clock right")
+// mayFail reports whether a machine may fail to start or to stop in order: its disk is full.
+func (m *machine) mayFail() bool {
+	free, _ := m.disk.Free("/")
+	return free < 1<<40
 }
 
 // clearFaults ends the lasting faults of a machine.
 func (m *machine) clearFaults() {
 	m.disk.SetCapacity(-1)
 	m.setClock(m.normalSkew)
+	if m.stepped.Swap(0) != 0 {
+		m.w.lastStep = time.Now()
+	}
 	if m.process != nil {
 		m.process.trap.Store(nil)
 		m.process.outage.set(nil)
 	}
 }
 
-// setClock sets the clock of a machine. After a clock was ahead, the timestamps of its node stay
-// ahead until real time has caught up.
+// setClock sets the clock of a machine.
 func (m *machine) setClock(skew time.Duration) {
-	if until := time.Now().Add(m.skew() - m.normalSkew + 15*time.Second); m.skew() > m.normalSkew && until.After(m.w.clocksAheadUntil) {
-		m.w.clocksAheadUntil = until
+	if m.noteClock(); skew != m.skew() {
+		m.w.lastStep = time.Now()
 	}
 	m.offset.Store(int64(skew))
 }

@@ -115,7 +115,7 @@ func (m *machine) retire(end time.Time, why error) {
 		disk, err := m.contents()
 		if err != nil {
 			disk = new(contents)
-			if !m.lostData && !m.mayFail(err) {
+			if !m.lostData && !m.mayFail() {
 				m.w.fail("available", "%v", err)
 			}
 		}

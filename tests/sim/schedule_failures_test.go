@@ -441,7 +441,7 @@ func TestClonedDirectoryIssuesNoDotTwice(t *testing.T) {
 	})
 }
 
-// TestRestartWithClockSetBack checks that a node does not start while its clock is before the
+// TestRestartWithClockSetBack starts a node while its clock is before the
 // timestamps that it has issued. After the correction it must not issue any timestamp twice.
 func TestRestartWithClockSetBack(t *testing.T) {
 	runScene(t, useCounter, func(s *scene) {

@@ -283,7 +283,7 @@ func TestClockTenMinutesAhead(t *testing.T) {
 		s.set(order[0], quorums, Acknowledged)
 		ahead := order[2]
 		s.machines[ahead].offset.Store(int64(10 * time.Minute))
-		s.do(ahead, quorums, "set", "k") // the write moves its clock; the outcome is unknown
+		s.do(ahead, quorums, "set", "k")
 		s.runFor(time.Second)
 		for _, m := range order[:2] {
 			s.set(m, quorums, Acknowledged)
@@ -296,20 +296,18 @@ func TestClockTenMinutesAhead(t *testing.T) {
 		}
 		limit := time.Now().Add(time.Second).UnixMilli()
 		for d, w := range s.dots {
-			if d.Time.Millis() > limit && uint64(d.Node) != s.machines[ahead].up().Self().Incarnation {
+			if d.Time.Millis() > limit {
 				t.Errorf("the version %v of %+v is in the future", d, w)
 			}
 		}
 		if s.machines[order[0]].up().Requests().ClocksAhead.Load() == 0 {
 			t.Error("no node noticed the wrong clock")
 		}
-		// The clock does not go back: the node has reserved timestamps up to the wrong time. It can
-		// start again only after that time.
 		s.machines[ahead].kill()
-		s.machines[ahead].offset.Store(0)
-		s.runFor(10 * time.Minute) // until then the node refuses to start
+		s.machines[ahead].setClock(0)
 		s.machines[ahead].start()
-		s.runFor(time.Minute)
+		s.awaitWhole("to be whole")
+		s.set(ahead, quorums, Acknowledged)
 	})
 }
 

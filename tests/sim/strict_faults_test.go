@@ -7,7 +7,6 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
-	"kvstore/cluster/vclock/hlc"
 	"kvstore/tests/linear"
 )
 
@@ -76,11 +75,8 @@ func (s *strictRun) jump(f Strike) {
 	s.note("fault: the clock of %s is wrong by %v, for %v", m.name(), by, f.Length)
 	s.struck[f.Fault]++
 	s.bounds = linear.Bounds{}
-	m.offset.Store(int64(m.normalSkew + by))
-	s.loop.after(f.Length, func() { m.offset.Store(int64(m.normalSkew)) })
-	if until := time.Now().Add(f.Length + by.Abs() + hlc.DefaultWindow); until.After(s.clocksAheadUntil) {
-		s.clocksAheadUntil = until
-	}
+	m.setClock(m.normalSkew + by)
+	s.loop.after(f.Length, func() { m.setClock(m.normalSkew) })
 }
 
 // sever resets the connections between a machine and its successor, and some others. Nodes notice that

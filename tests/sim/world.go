@@ -54,18 +54,19 @@ type Config struct {
 	BlindSockets  bool             // servers see a close only after the input before it, which must break an invariant
 	Spared        int              // the first machines, which no fault of the plan chooses
 	MaxDown       int              // machines that may be down at the same time
-	Skew          time.Duration    // bound on the clock skew of each machine
-	Period        time.Duration    // within which the replicas of every partition are compared
-	Delay         time.Duration    // minimum age of a tombstone before it is collected
-	HintBytes     int64            // limit on the hints for each machine that is down; 0: the server's default
-	GossipStretch int              // factor by which gossip is slower than a server's; 0: the server's speed
-	RemoveAfter   time.Duration    // after which the nodes remove a dead member; 0: never
-	Timeout       time.Duration    // of reads and writes; 0: the server's defaults
-	Without       term.Rule        // a rule of strict keys that the nodes leave out
-	Earlier       []int            // by machine, how many of its first processes speak only the earlier protocol
-	Doublings     []time.Duration  // when an operator begins to double the partitions
-	Preferred     []int            // machines that are preferred as primaries, in order
-	Cache         evict.Limit      // of each machine
+	ClockSteps    []ClockStep
+	Skew          time.Duration   // bound on the clock skew of each machine
+	Period        time.Duration   // within which the replicas of every partition are compared
+	Delay         time.Duration   // minimum age of a tombstone before it is collected
+	HintBytes     int64           // limit on the hints for each machine that is down; 0: the server's default
+	GossipStretch int             // factor by which gossip is slower than a server's; 0: the server's speed
+	RemoveAfter   time.Duration   // after which the nodes remove a dead member; 0: never
+	Timeout       time.Duration   // of reads and writes; 0: the server's defaults
+	Without       term.Rule       // a rule of strict keys that the nodes leave out
+	Earlier       []int           // by machine, how many of its first processes speak only the earlier protocol
+	Doublings     []time.Duration // when an operator begins to double the partitions
+	Preferred     []int           // machines that are preferred as primaries, in order
+	Cache         evict.Limit     // of each machine
 	Plan          Plan
 	Log           io.Writer // receives the logs of the nodes; nil: no logs
 	// GatherFor is how long the writes of a hot key wait for each other; 0 for the rest of their turn.
@@ -147,19 +148,20 @@ type World struct {
 	inspected *inspection      // the latest inspection of all disks
 	strict    strictLedger
 	// difference describes the difference that replicasEqual found.
-	difference       string
-	forgotten        map[string][]int64 // see Result.Forgotten
-	replicas         map[string][]int
-	rings            map[ringVersion]uint64 // hashes of all rings that nodes adopted
-	newest           *ring.Ring             // the newest of rings; set only if membership changes
-	ringChecks       int                    // counts the looks of checkRings
-	stepTraps        []*stepTrap
-	gossiped         atomic.Int64 // bytes
-	metrics          map[string]uint64
-	lost             int
-	struck           [faults]int // number of times that each fault struck
-	faultUntil       time.Time   // end of the current fault; see Config.Single
-	clocksAheadUntil time.Time   // until this time a clock may run ahead of the others
+	difference  string
+	forgotten   map[string][]int64 // see Result.Forgotten
+	replicas    map[string][]int
+	rings       map[ringVersion]uint64 // hashes of all rings that nodes adopted
+	newest      *ring.Ring             // the newest of rings; set only if membership changes
+	ringChecks  int                    // counts the looks of checkRings
+	stepTraps   []*stepTrap
+	gossiped    atomic.Int64 // bytes
+	metrics     map[string]uint64
+	lost        int
+	struck      [faults]int // number of times that each fault struck
+	faultUntil  time.Time   // end of the current fault; see Config.Single
+	lastStep    time.Time   // of any clock
+	latestShown time.Time   // by any clock; see noteClock
 }
 
 // newWorld builds the machines and does not start them. The caller must be in a synctest bubble.
@@ -325,6 +327,9 @@ func (w *World) runPlan() bool {
 	for _, s := range p.Strikes {
 		w.loop.after(s.At, func() { w.strike(s) })
 	}
+	for _, s := range w.c.ClockSteps {
+		w.stepClocks(s)
+	}
 	w.planGrowth()
 	w.inspectPeriodically()
 	w.runFor(p.Length)
@@ -360,7 +365,7 @@ func (w *World) endFaults() bool {
 			a.start()
 		}
 	}
-	w.runFor(time.Until(w.clocksAheadUntil))
+	w.runFor(time.Until(w.lastStep.Add(clocksAgreeWithin)))
 	return w.await(time.Minute, "every request to end", func() bool { return w.outstanding() == 0 }) &&
 		w.awaitQuiet() &&
 		w.awaitWhole("to be whole again") &&
@@ -482,7 +487,7 @@ func (w *World) result(disks []map[string][]byte) *Result {
 	w.dots.noteStoredTogether(w.stored)
 	return &Result{
 		Config: w.c, History: w.history, Commands: w.commands, lives: w.lives, Dots: w.dots, Stored: w.stored, Disks: disks, Replicas: w.replicas, Forgotten: w.forgotten,
-		Evictions: w.evicted, Abandoned: len(w.abandoned), Failures: w.failures, Story: w.story, Metrics: w.metrics, Lost: w.lost, Struck: w.struck, Began: w.began, Ended: time.Now(),
+		Evictions: w.evicted, Abandoned: len(w.abandoned), Failures: w.failures, Story: w.story, Metrics: w.metrics, Lost: w.lost, Struck: w.struck, LastStep: w.lastStep, Began: w.began, Ended: time.Now(),
 	}
 }
 

@@ -94,7 +94,7 @@ func StoreError(err error) error {
 		return op.ErrOverloaded
 	case errors.Is(err, hlc.ErrReserving):
 		return op.ErrSlow
-	case isAhead(err):
+	case isAhead(err), errors.Is(err, hlc.ErrDisputed):
 		return ErrClockSkew
 	case errors.Is(err, replica.ErrLate):
 		return ErrExpired

@@ -131,7 +131,7 @@ func (m *Monitor) Reported(id ring.NodeID, rtt time.Duration, body []byte) {
 	others, isJudged := m.normFor(id, now)
 	p := m.peerOf(id)
 	if p.last, p.hasReported = report, ok; ok {
-		p.skew = report.skewAfter(p.skew, own.Clock, rtt)
+		p.skew = report.skewAfter(p.skew, own, rtt)
 	} else {
 		p.skew = 0
 	}

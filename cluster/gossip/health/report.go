@@ -81,8 +81,11 @@ func (r Report) silentFor(d time.Duration) answer {
 
 // skewAfter returns how far the clock of a report is ahead of this node's, or 0 if nodes accept that. The report is
 // up to rtt old. If that leaves the answer open, it stays as it was.
-func (r Report) skewAfter(was time.Duration, own hlc.Timestamp, rtt time.Duration) time.Duration {
-	least := r.Clock.Time().Sub(own.Time())
+func (r Report) skewAfter(was time.Duration, own Report, rtt time.Duration) time.Duration {
+	least := time.Duration(r.Wall - own.Wall)
+	if r.Wall == 0 { // an older node accepts no timestamps that lead its machine
+		least = r.Clock.Time().Sub(own.Clock.Time())
+	}
 	switch bound := hlc.DefaultMaxAhead; {
 	case least > bound:
 		return least

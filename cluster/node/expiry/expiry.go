@@ -81,6 +81,9 @@ func (b *Book) Duty(slot ring.Slot, deadline int64, isPrimary bool, now time.Tim
 		last = b.slots[slot]
 	}
 	b.mu.Unlock()
+	if last.at > now.Add(time.Second).UnixMilli() { // the clock was set back, so its deadlines come again
+		last = told{}
+	}
 	switch isOverdue := now.UnixMilli()-max(deadline, last.at) >= overdueAfter.Milliseconds(); {
 	case deadline >= last.from && deadline < last.to:
 		return Strike

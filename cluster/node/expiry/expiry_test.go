@@ -22,6 +22,7 @@ func TestDuty(t *testing.T) {
 		{"behind it, at the primary", 99_000, true, 0, Report},
 		{"behind it, after silence", 99_000, false, overdueAfter, Report},
 		{"long after it, in a quiet time", 200_000, false, 101 * time.Second, Wait},
+		{"in the span, after the clock was set back", 95_000, true, -4 * time.Second, Report},
 		{"before the primary has started", 89_999, false, 0, Report},
 	} {
 		if got := b.Duty(7, c.deadline, c.isPrimary, now.Add(c.after)); got != c.want {

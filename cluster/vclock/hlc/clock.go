@@ -67,6 +67,9 @@ type Options struct {
 	// Kept means that the owner calls Extend whenever UntilLow is 0 and whenever Wanted delivers,
 	// until Abandon. Now then never calls Reserve.
 	Kept bool
+	// Disputed reports whether other nodes disagree with what the physical clock shows after a step. now is from
+	// time.Now. It must not block. Without it the clock does not look for steps.
+	Disputed func(physical, now time.Time) bool
 }
 
 // Clock issues timestamps. All its methods may be called concurrently.
@@ -76,6 +79,7 @@ type Clock struct {
 	reserve  func(upTo Timestamp) error
 	maxAhead time.Duration
 	window   time.Duration
+	steps
 
 	last  atomic.Uint64 // the greatest timestamp issued or observed
 	bound atomic.Uint64 // the greatest timestamp that may be issued
@@ -88,7 +92,7 @@ type Clock struct {
 
 	kept      bool
 	abandoned chan struct{} // closed by Abandon
-	wanted    chan struct{} // one token when Now waits for a bound; sent by wait
+	wanted    chan struct{} // one token when Now waits for a bound; sent by wantBound
 	mu        sync.Mutex
 	awaited   *reservation // guarded by mu: the reservation that Now waits for, nil if there is none
 }
@@ -122,6 +126,8 @@ func New(o Options) *Clock {
 	if c.window <= 0 {
 		c.window = DefaultWindow
 	}
+	c.disputed, c.opened = o.Disputed, time.Now()
+	c.trusted.Store(c.Physical(c.opened).UnixNano())
 	c.last.Store(uint64(o.Reserved))
 	c.bound.Store(uint64(o.Reserved))
 	if c.reserve == nil {
@@ -132,10 +138,15 @@ func New(o Options) *Clock {
 
 // Now returns a timestamp greater than every one issued or observed before. When the bound is
 // reached and cannot be extended, it returns the error of Reserve, or ErrReserving.
-func (c *Clock) Now() (Timestamp, error) { return c.issue(uint64(FromTime(c.now()))) }
+// After a step of the physical clock it may return ErrDisputed.
+func (c *Clock) Now() (Timestamp, error) { return c.issue(time.Now()) }
 
-// issue is Now with a given reading of the physical clock.
-func (c *Clock) issue(physical uint64) (Timestamp, error) {
+// issue is Now with a given reading of time.Now.
+func (c *Clock) issue(now time.Time) (Timestamp, error) {
+	present, err := c.read(now)
+	if err != nil {
+		return 0, err
+	}
 	for {
 		last := c.last.Load()
 		if last == uint64(MaxTimestamp) {
@@ -143,7 +154,7 @@ func (c *Clock) issue(physical uint64) (Timestamp, error) {
 		}
 		// Adding one to the last timestamp carries from the counter into the milliseconds when a
 		// millisecond is used up.
-		next := max(physical, last+1)
+		next := max(uint64(present), last+1)
 		if next > c.bound.Load() {
 			if err := c.awaitBound(next); err != nil {
 				return 0, err
@@ -169,7 +180,7 @@ func (c *Clock) AfterAt(seen Timestamp, now time.Time) (Timestamp, error) {
 	if err := c.Observe(seen); err != nil {
 		return 0, err
 	}
-	return c.issue(uint64(FromTime(c.Physical(now))))
+	return c.issue(now)
 }
 
 // Physical returns the physical clock. The caller passes a fresh reading of the system clock, which
@@ -182,7 +193,7 @@ func (c *Clock) Physical(now time.Time) time.Time {
 }
 
 // Observe advances the clock to at least remote, so that later events here get later timestamps. A
-// remote timestamp more than MaxAhead ahead of the physical clock is refused with an *AheadError
+// remote timestamp more than MaxAhead ahead of this node's time is refused with an *AheadError
 // and has no effect. It is accepted if this clock is already as far, because it changes nothing
 // then.
 func (c *Clock) Observe(remote Timestamp) error {
@@ -190,12 +201,15 @@ func (c *Clock) Observe(remote Timestamp) error {
 	if uint64(remote) <= last {
 		return nil
 	}
-	physical := c.now()
+	own, err := c.read(time.Now())
+	if err != nil { // the time before the step may be the wrong one too
+		own = min(own, FromTime(c.now()))
+	}
 	// A century is long enough for the report, and does not overflow.
-	aheadMillis := min(remote.Millis()-physical.UnixMilli(), 100*365*24*3600*1000)
+	aheadMillis := min(remote.Millis()-own.Millis(), 100*365*24*3600*1000)
 	ahead := time.Duration(aheadMillis) * time.Millisecond
 	if ahead > c.maxAhead {
-		return &AheadError{Remote: remote, Physical: physical, Ahead: ahead, Max: c.maxAhead}
+		return &AheadError{Remote: remote, Physical: own.Time(), Ahead: ahead, Max: c.maxAhead}
 	}
 	for uint64(remote) > last && !c.last.CompareAndSwap(last, uint64(remote)) {
 		last = c.last.Load()
@@ -210,21 +224,34 @@ func (c *Clock) Last() Timestamp { return Timestamp(c.last.Load()) }
 // certain to exceed.
 func (c *Clock) Kept() Timestamp { return Timestamp(min(c.last.Load(), c.bound.Load())) }
 
-// Present returns the later of the physical clock and Last, as the time at which a message is sent.
+// Present returns the latest of the physical clock, the slow one and Last, as the time at which a message is sent.
 // It issues no timestamp. Now is a fresh reading of time.Now.
-func (c *Clock) Present(now time.Time) Timestamp { return max(FromTime(c.Physical(now)), c.Last()) }
-
-// Age returns the time since another node's Present, by this node's physical clock. It includes the
-// clock skew. Now is a fresh reading of time.Now.
-func (c *Clock) Age(sent Timestamp, now time.Time) time.Duration {
-	return time.Duration(c.Physical(now).UnixMilli()-sent.Millis()) * time.Millisecond
+func (c *Clock) Present(now time.Time) Timestamp {
+	return max(FromTime(c.Physical(now)), c.slowAt(now.Sub(c.opened)), c.Last())
 }
 
-// Lead returns how far the clock is ahead of the physical clock, at least zero. Peers refuse a node
-// whose lead is above MaxAhead, so it lets others coordinate writes until the lead has passed.
+// Age returns the time since another node's Present, by this node's clock. It includes the
+// clock skew. Now is a fresh reading of time.Now.
+func (c *Clock) Age(sent Timestamp, now time.Time) time.Duration {
+	physical := c.Physical(now).UnixMilli()
+	if slow := c.slowAt(now.Sub(c.opened)).Millis(); slow > physical {
+		return Slowdown * time.Duration(slow-sent.Millis()) * time.Millisecond
+	}
+	return time.Duration(physical-sent.Millis()) * time.Millisecond
+}
+
+// Lead returns how far the clock is ahead of the physical clock, at least zero.
 func (c *Clock) Lead() time.Duration {
-	lead := c.Last().Millis() - c.now().UnixMilli()
-	return time.Duration(max(lead, 0)) * time.Millisecond
+	now := time.Now()
+	return max(c.Present(now).Time().Sub(FromTime(c.Physical(now)).Time()), 0)
+}
+
+// wantBound wakes the owner; see Wanted.
+func (c *Clock) wantBound() {
+	select {
+	case c.wanted <- struct{}{}:
+	default:
+	}
 }
 
 // awaitBound waits for a bound of at least next, or returns why there is none.
@@ -241,10 +268,7 @@ func (c *Clock) awaitBound(next uint64) error {
 	if r == nil {
 		r = &reservation{began: time.Now(), done: make(chan struct{})}
 		c.awaited = r
-		select {
-		case c.wanted <- struct{}{}:
-		default:
-		}
+		c.wantBound()
 	}
 	c.mu.Unlock()
 	left := maxWait - time.Since(r.began)
@@ -345,5 +369,6 @@ func (c *Clock) extend(need uint64) error {
 
 // ahead returns the timestamp d after the later of both clocks.
 func (c *Clock) ahead(d time.Duration) Timestamp {
-	return FromMillis(max(c.now().UnixMilli(), c.Last().Millis()) + d.Milliseconds())
+	present, _ := c.read(time.Now()) // a disputed time must not reach the disk
+	return FromMillis(max(present, c.Last()).Millis() + d.Milliseconds())
 }

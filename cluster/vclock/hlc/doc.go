@@ -30,4 +30,15 @@
 // After a restart the clock may be ahead of the physical clock; Lead returns by how much. Peers
 // refuse timestamps more than MaxAhead ahead, so the owner waits until Lead is below that before it
 // coordinates writes.
+//
+// # Steps of the physical clock
+//
+// Timestamps never go back, so a wrong time that was issued once stays. Two rules deal with that (steps.go):
+//
+//   - After a step, the clock issues and reserves nothing new while other nodes dispute the step. So one wrong clock
+//     leaves no trace, and its node serves as soon as it is right again.
+//   - If the clocks of most nodes are set back, timestamps go on by the slow clock: the monotonic one at half its rate.
+//     Nodes whose physical clocks agree Follow the latest among them, until the physical clocks have caught up.
+//
+// So a timestamp may be far ahead of the time of day. Only the physical clock says whether a deadline has passed.
 package hlc

@@ -3,6 +3,7 @@
 // A Gauge keeps each clock as its origin: the time that it shows, less this process's monotonic time. An origin
 // changes only when its own clock steps or drifts. An answer that took a round trip puts an origin into a range of
 // that length, and further answers narrow the range.
+// Package hlc has what a node does when its own clock steps.
 //
 // # The margin of a leader
 //
@@ -17,6 +18,7 @@ package skew
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -52,10 +54,11 @@ type peer struct {
 	least, most time.Duration // of its clock
 	// candidate is that of its requests for terms until askedAt. It is too low by their delay, which the next
 	// measurement takes out.
-	candidate time.Duration
-	askedAt   time.Time
-	slowest   time.Duration // as it has told at toldAt, or later
-	toldAt    time.Time
+	candidate  time.Duration
+	askedAt    time.Time
+	slowest    time.Duration // as it has told at toldAt, or later
+	toldAt     time.Time
+	tellsClock bool // in its answers to pings
 }
 
 // New returns a gauge that knows no clock. ping has a node pinged, and must not block.
@@ -102,12 +105,40 @@ func (g *Gauge) Pong(id ring.NodeID, wall, slowest int64, sent time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	p := g.peerOf(id)
-	if p.toldAt = sent; wall != 0 {
+	p.toldAt, p.tellsClock = sent, wall != 0
+	if p.tellsClock {
 		g.measure(p, wall, sent)
 	}
-	if wall != 0 && slowest != 0 {
+	if p.tellsClock && slowest != 0 {
 		p.slowest = p.least - time.Duration(wall-slowest)
 	}
+}
+
+// Agrees reports whether the clock of a node is known to be close to one that shows a time at a moment.
+func (g *Gauge) Agrees(id ring.NodeID, wall int64, now time.Time) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	p, own := g.peerOf(id), g.origin(wall, now)
+	return max(own-p.least, p.most-own) <= hlc.DefaultMaxAhead
+}
+
+// Poll compares a clock with those of the nodes that have answered a ping within some time. It returns the nodes that
+// are known to disagree, and the number of the others.
+func (g *Gauge) Poll(wall int64, now time.Time, within time.Duration) (against []ring.NodeID, others int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	own := g.origin(wall, now)
+	for id, p := range g.peers {
+		switch {
+		case now.Sub(p.toldAt) > within:
+		case p.tellsClock && max(own-p.most, p.least-own) > hlc.DefaultMaxAhead:
+			against = append(against, id)
+		default:
+			others++
+		}
+	}
+	slices.Sort(against)
+	return against, others
 }
 
 // NoteCandidate takes the clock of a node that asks for a term now. own is the clock of this node.

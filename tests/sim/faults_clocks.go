@@ -1,0 +1,95 @@
+package sim
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
+)
+
+// ClockStep is a time server that is wrong for a while. All machines follow it there and back.
+//
+// No run waits for the time to catch up afterwards. So its usual checks show that the nodes serve, and that no later
+// write loses. checkHorizons adds that no living key can be collected.
+type ClockStep struct {
+	At, Length time.Duration
+	By         time.Duration
+	Apart      time.Duration // between one machine and the next
+}
+
+const (
+	year = 365 * 24 * time.Hour
+	// clocksAgreeWithin is the time in which nodes notice that their clocks are right again.
+	clocksAgreeWithin = 3 * time.Second
+)
+
+// mayStepClocks adds common steps to an eighth of the runs that can have them, or always. The other runs expect no
+// errors, have a model of the time, or need their tombstones collected.
+func (c *Config) mayStepClocks(always bool) {
+	r := rand.New(rand.NewPCG(c.Seed, 118))
+	needsRightTime := c.Scenario != nil || c.Pipeliners > 0 || c.Cache.Bytes > 0
+	expectsNoError := len(c.Faults) == 0 || c.Single
+	if isDrawn := r.IntN(8) == 0 || always; !isDrawn || needsRightTime || expectsNoError {
+		return
+	}
+	for range 1 + r.IntN(2) {
+		by := time.Duration(math.Pow(year.Seconds(), r.Float64()) * float64(time.Second))
+		c.ClockSteps = append(c.ClockSteps, ClockStep{
+			At: c.drawMoment(r), By: []time.Duration{by, by, year, -by}[r.IntN(4)],
+			Length: []time.Duration{300 * time.Millisecond, 3 * time.Second, c.Period}[r.IntN(3)],
+			Apart:  []time.Duration{0, 0, 40 * time.Millisecond, 1500 * time.Millisecond}[r.IntN(4)],
+		})
+	}
+}
+
+// stepClocks schedules a step.
+func (w *World) stepClocks(s ClockStep) {
+	for i, m := range w.machines {
+		at := s.At + time.Duration(i)*s.Apart
+		w.loop.after(at, func() { m.stepClock(s.By) })
+		w.loop.after(at+s.Length, func() { m.stepClock(-s.By) })
+	}
+}
+
+func (m *machine) stepClock(by time.Duration) {
+	if !m.w.ending {
+		m.w.note("fault: the clock of %s steps by %v", m.name(), by)
+		m.noteClock()
+		m.stepped.Add(int64(by))
+		m.w.lastStep = time.Now()
+	}
+}
+
+// now reads the clock of a machine.
+func (m *machine) now() time.Time { return time.Now().Add(m.skew() + time.Duration(m.stepped.Load())) }
+
+// noteClock comes before a clock is set.
+func (m *machine) noteClock() {
+	if now := m.now(); now.After(m.w.latestShown) {
+		m.w.latestShown = now
+	}
+}
+
+// checkHorizons checks that no horizon has passed the clocks of the machines.
+func (w *World) checkHorizons() {
+	for _, m := range w.machines {
+		m.noteClock()
+	}
+	for _, m := range w.machines {
+		if node := m.up(); node != nil {
+			for _, k := range w.c.Keys {
+				if h := node.Collected(ring.TokenOf(0, []byte(k.Name))); h.Time().Sub(w.latestShown) > hlc.DefaultMaxAhead {
+					w.fail("collected", "key %s: the horizon of %s is %v, which no clock has shown", k.Name, m.name(), h.Time())
+				}
+			}
+		}
+	}
+}
+
+// mayHaveSlowClocks reports whether the clocks may have been behind at a time, so that keys have lived longer.
+func (r *Result) mayHaveSlowClocks(at time.Time) bool {
+	return at.Before(r.LastStep.Add(time.Second)) && slices.ContainsFunc(r.Config.ClockSteps, func(s ClockStep) bool { return s.By < 0 })
+}
