@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"math"
@@ -120,7 +121,7 @@ func (t *tables) deadlines(c *counts, slot ring.Slot) *expiring {
 	}
 	e := new([groupSlots]expiring)
 	for i := range e {
-		e[i].passed = c.began
+		e[i].passed = min(c.began, cmp.Or(c.expired.Load(), c.began)) // the clock may have been set back
 	}
 	t.expiring[slot/groupSlots].CompareAndSwap(nil, e)
 	return t.existing(slot)

@@ -213,6 +213,7 @@ func (r *Replica) ReportExpired(to Reporter) (err error) {
 	if d == nil {
 		return nil
 	}
+	d.rewind(now)
 	d.looked.Store(int64(now))
 	var slots []ring.Slot
 	for slot := range ring.Slot(ring.Slots) {

@@ -30,8 +30,10 @@ type deaths struct {
 
 // Dead reports whether an object is dead at a horizon: each sibling is a tombstone, or a value past
 // its deadline, from at or before the horizon. A collection must be empty or past its deadline.
-func Dead(o *vclock.Object, horizon hlc.Timestamp) bool {
-	now := horizon.Millis()
+func Dead(o *vclock.Object, horizon hlc.Timestamp) bool { return deadAt(o, horizon, horizon.Millis()) }
+
+// deadAt is Dead with a Unix millisecond for the deadlines.
+func deadAt(o *vclock.Object, horizon hlc.Timestamp, now int64) bool {
 	if o.Term != 0 {
 		if o.Carried > horizon {
 			return false

@@ -109,10 +109,10 @@ func (r *Replica) ScanHeads(lower, upper ring.Token, fn func(*Head) bool) error 
 	})
 }
 
-// Expired reports whether an object holds a value, and is dead at a time.
+// Expired reports whether an object holds a value, and is dead at a time of day. Its timestamps may lead that.
 func Expired(o *vclock.Object, at hlc.Timestamp) bool {
 	shown, _ := o.Shown()
-	return shown != vclock.TypeNone && Dead(o, at)
+	return shown != vclock.TypeNone && deadAt(o, hlc.MaxTimestamp, at.Millis())
 }
 
 // MayHaveExpired reports whether EachExpired may find a key in any slot.

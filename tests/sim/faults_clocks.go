@@ -26,6 +26,12 @@ const (
 	clocksAgreeWithin = 3 * time.Second
 )
 
+// clockHistory is what has happened to the clocks of all machines.
+type clockHistory struct {
+	lastStep    time.Time
+	latestShown time.Time // see noteClock
+}
+
 // mayStepClocks adds common steps to an eighth of the runs that can have them, or always. The other runs expect no
 // errors, have a model of the time, or need their tombstones collected.
 func (c *Config) mayStepClocks(always bool) {
@@ -45,12 +51,14 @@ func (c *Config) mayStepClocks(always bool) {
 	}
 }
 
-// stepClocks schedules a step.
-func (w *World) stepClocks(s ClockStep) {
-	for i, m := range w.machines {
-		at := s.At + time.Duration(i)*s.Apart
-		w.loop.after(at, func() { m.stepClock(s.By) })
-		w.loop.after(at+s.Length, func() { m.stepClock(-s.By) })
+// stepClocks schedules steps.
+func (w *World) stepClocks(steps ...ClockStep) {
+	for _, s := range steps {
+		for i, m := range w.machines {
+			at := s.At + time.Duration(i)*s.Apart
+			w.loop.after(at, func() { m.stepClock(s.By) })
+			w.loop.after(at+s.Length, func() { m.stepClock(-s.By) })
+		}
 	}
 }
 

@@ -46,13 +46,14 @@ func TestCorrectedClocks(t *testing.T) {
 		inClockScenes(t, fmt.Sprint(c.members, " by ", c.by), c.members, func(s manyKeys) {
 			s.stepClocks(ClockStep{By: c.by, Apart: c.apart, Length: 12 * time.Second})
 			s.runFor(3*c.apart + clocksAgreeWithin)
-			s.expect("flushall -> OK", "set kept 1 -> OK", "set gone 1 -> OK")
+			s.expect("flushall -> OK", "set kept 1 -> OK", "set gone 1 -> OK", "set lives 0 ex 1 -> OK")
 			s.expectServed(c.members)
 			s.runFor(12 * time.Second)
 			s.expectServed(c.members)
 			s.expect("del gone -> 1", "set lives 1 ex 600 -> OK", "rpush list a -> 1", "expire list 600 -> 1", "rpush list b -> 2")
 			s.expect("set ends 1 ex 2 -> OK", "rpush short a -> 1", "expire short 2 -> 1", "rpush short b -> 2")
 			s.runFor(15 * time.Second)
+			s.expect("dbsize -> 5")
 			for _, m := range s.machines[:c.members] {
 				m.kill()
 				m.start()

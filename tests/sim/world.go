@@ -148,20 +148,19 @@ type World struct {
 	inspected *inspection      // the latest inspection of all disks
 	strict    strictLedger
 	// difference describes the difference that replicasEqual found.
-	difference  string
-	forgotten   map[string][]int64 // see Result.Forgotten
-	replicas    map[string][]int
-	rings       map[ringVersion]uint64 // hashes of all rings that nodes adopted
-	newest      *ring.Ring             // the newest of rings; set only if membership changes
-	ringChecks  int                    // counts the looks of checkRings
-	stepTraps   []*stepTrap
-	gossiped    atomic.Int64 // bytes
-	metrics     map[string]uint64
-	lost        int
-	struck      [faults]int // number of times that each fault struck
-	faultUntil  time.Time   // end of the current fault; see Config.Single
-	lastStep    time.Time   // of any clock
-	latestShown time.Time   // by any clock; see noteClock
+	difference string
+	forgotten  map[string][]int64 // see Result.Forgotten
+	replicas   map[string][]int
+	rings      map[ringVersion]uint64 // hashes of all rings that nodes adopted
+	newest     *ring.Ring             // the newest of rings; set only if membership changes
+	ringChecks int                    // counts the looks of checkRings
+	stepTraps  []*stepTrap
+	gossiped   atomic.Int64 // bytes
+	metrics    map[string]uint64
+	lost       int
+	struck     [faults]int // number of times that each fault struck
+	faultUntil time.Time   // end of the current fault; see Config.Single
+	clockHistory
 }
 
 // newWorld builds the machines and does not start them. The caller must be in a synctest bubble.
@@ -327,9 +326,7 @@ func (w *World) runPlan() bool {
 	for _, s := range p.Strikes {
 		w.loop.after(s.At, func() { w.strike(s) })
 	}
-	for _, s := range w.c.ClockSteps {
-		w.stepClocks(s)
-	}
+	w.stepClocks(w.c.ClockSteps...)
 	w.planGrowth()
 	w.inspectPeriodically()
 	w.runFor(p.Length)
