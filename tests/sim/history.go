@@ -233,3 +233,14 @@ func (r *Result) keys() (keys []string) {
 	slices.Sort(keys)
 	return keys
 }
+
+// result returns the input of the checks.
+func (w *World) result(disks []map[string][]byte) *Result {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.dots.noteStoredTogether(w.stored)
+	return &Result{
+		Config: w.c, History: w.history, Commands: w.commands, lives: w.lives, Dots: w.dots, Stored: w.stored, Disks: disks, Replicas: w.replicas, Forgotten: w.forgotten,
+		Evictions: w.evicted, Abandoned: len(w.abandoned), Failures: w.failures, Story: w.story, Metrics: w.metrics, Lost: w.lost, Struck: w.struck, LastStep: w.lastStep, Began: w.began, Ended: time.Now(),
+	}
+}

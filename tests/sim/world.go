@@ -477,17 +477,6 @@ func (w *World) close() {
 	gossiptest.Settle()
 }
 
-// result returns the input of the checks.
-func (w *World) result(disks []map[string][]byte) *Result {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.dots.noteStoredTogether(w.stored)
-	return &Result{
-		Config: w.c, History: w.history, Commands: w.commands, lives: w.lives, Dots: w.dots, Stored: w.stored, Disks: disks, Replicas: w.replicas, Forgotten: w.forgotten,
-		Evictions: w.evicted, Abandoned: len(w.abandoned), Failures: w.failures, Story: w.story, Metrics: w.metrics, Lost: w.lost, Struck: w.struck, LastStep: w.lastStep, Began: w.began, Ended: time.Now(),
-	}
-}
-
 // Run runs a configuration and returns its result for the checks. The caller must be in a synctest
 // bubble.
 func Run(c Config) *Result {
