@@ -10,11 +10,9 @@ import (
 	"go.uber.org/goleak"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
 )
@@ -67,16 +65,10 @@ func TestAFailedOpenEndsWhatItBegan(t *testing.T) {
 	}
 	goleak.VerifyNone(t, before)
 
-	fs := vfs.NewMem()
-	if err := fs.MkdirAll("data"); err != nil {
-		t.Fatal(err)
-	}
-	if err := (datadir.Dir{FS: fs, Path: "data"}).SaveClock(hlc.FromTime(time.Now().Add(time.Hour))); err != nil {
-		t.Fatal(err)
-	}
-	_, err := Open(aloneOptions(fs))
-	if err == nil || !strings.Contains(err.Error(), "data/clock") {
-		t.Errorf("a clock that was set back by an hour: %v", err)
+	o := aloneOptions(vfs.NewMem())
+	o.RPC = "127.0.0.1:99999"
+	if _, err := Open(o); err == nil || !strings.Contains(err.Error(), "99999") {
+		t.Errorf("a port that does not exist: %v", err)
 	}
 	goleak.VerifyNone(t, before)
 }

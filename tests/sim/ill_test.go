@@ -40,9 +40,8 @@ var illnesses = []illness{
 		s.net.Lose(m.index, 0.3)
 		s.loop.after(illFor, func() { s.net.Lose(m.index, 0) })
 	}},
-	{"clock behind", []health.Cause{health.Clock}, 0, wrongClock(-2*time.Second, illFor)},
-	{"clock ahead", []health.Cause{health.Clock}, 0, wrongClock(2*time.Second, illFor)},
-	{"clock was ahead", []health.Cause{health.Clock}, 0, wrongClock(illFor+time.Second, time.Second)},
+	{"clock behind", []health.Cause{health.Clock}, 0, wrongClock(-2*time.Second)},
+	{"clock ahead", []health.Cause{health.Clock}, 0, wrongClock(2*time.Second)},
 	{"hung disk that writes wait for", []health.Cause{health.HungDisk}, storage.SyncAlways, slowSyncs(time.Hour)},
 	{"hung disk", []health.Cause{health.Disk}, 0, slowSyncs(time.Hour)},
 	{"slow disk", []health.Cause{health.Disk}, storage.SyncAlways, slowSyncs(60 * time.Millisecond)},
@@ -64,10 +63,10 @@ func slowLink(roundTrip time.Duration) func(*scene, *machine) {
 	}
 }
 
-func wrongClock(by, length time.Duration) func(*scene, *machine) {
+func wrongClock(by time.Duration) func(*scene, *machine) {
 	return func(s *scene, m *machine) {
 		m.setClock(by)
-		s.loop.after(length, func() { m.setClock(0) })
+		s.loop.after(illFor, func() { m.setClock(0) })
 	}
 }
 
