@@ -45,6 +45,7 @@ const (
 	SweepStep                       // the bytes of values that one job of a sweep moves
 	Previewed                       // the mean bytes of reads from which a series previews them
 	ShortRecord                     // the bytes of a record that is sent in place of its digest
+	RepeatedReply                   // the bytes of a reply that a leader sends a second time
 )
 
 var thresholds = [...]struct {
@@ -91,6 +92,7 @@ var thresholds = [...]struct {
 	SweepStep:      {"SweepStep", 1},
 	Previewed:      {"Previewed", 1},
 	ShortRecord:    {"ShortRecord", 1},
+	RepeatedReply:  {"RepeatedReply", 1},
 }
 
 // FastPath is a way to run a command that only saves time.

@@ -34,7 +34,7 @@ type Coordinator struct {
 // Writes is all that this package needs of package writes.
 type Writes interface {
 	// CompleteForwarded takes replies that have come with an object.
-	CompleteForwarded(id uint64, body []byte, epoch ring.Epoch)
+	CompleteForwarded(id uint64, body, links []byte, epoch ring.Epoch)
 	// StartQuery completes a read that the answers of the replicas cannot.
 	StartQuery(r *op.Request, q Query)
 }

@@ -6,6 +6,7 @@ import (
 
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -50,6 +51,8 @@ func (r *Replication) sendAll() {
 		}
 		if r.attachReplies(m, i); !r.send(m, i) {
 			r.replace(i)
+		} else if m.Origin == wire.Several && !nodestate.MayBeOvertaken(m) {
+			r.noteAhead(i)
 		}
 	}
 	r.c.node.PutMessage(m)
@@ -86,6 +89,7 @@ type ReplyList struct {
 	Body []byte
 
 	sent      bool // with the object
+	IsAhead   bool // no later message overtakes that one
 	Delivered bool // the node has acknowledged that message, and answered its clients
 }
 
@@ -112,6 +116,15 @@ func (r *Replication) AddReply(lists []ReplyList, node ring.NodeID, request uint
 	return lists
 }
 
+// AddReplyAt is AddReply for a reply in Payload.Links.
+func (r *Replication) AddReplyAt(lists []ReplyList, node ring.NodeID, request uint64, reply message.Span) []ReplyList {
+	lists, l := r.listOf(lists, node)
+	if l != nil {
+		l.Body = message.AppendReplyAt(l.Body, request, reply)
+	}
+	return lists
+}
+
 // listOf finds or adds the list of a node. It is nil if the copy of that node does not complete the quorum.
 func (r *Replication) listOf(lists []ReplyList, node ring.NodeID) ([]ReplyList, *ReplyList) {
 	pos := r.to.View.ReplicaPosition(r.to.Partition, node)
@@ -133,6 +146,15 @@ func (r *Replication) attachReplies(m *wire.Message, pos int) {
 	for i := range r.payload.Replies {
 		if l := &r.payload.Replies[i]; l.Pos == pos && r.assigned.Fallback[pos] == 0 {
 			m.Origin, m.Body, l.sent = wire.Several, l.Body, true
+		}
+	}
+}
+
+// noteAhead follows a message with the replies for a position. The caller holds mu.
+func (r *Replication) noteAhead(pos int) {
+	for i := range r.payload.Replies {
+		if l := &r.payload.Replies[i]; l.Pos == pos {
+			l.IsAhead = true
 		}
 	}
 }

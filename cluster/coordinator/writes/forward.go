@@ -9,7 +9,6 @@ import (
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
-	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
@@ -17,6 +16,7 @@ import (
 	"kvstore/cluster/rpc/wire"
 	"kvstore/storage/pieces"
 	"kvstore/storage/prefetch"
+	"kvstore/storage/recycle"
 )
 
 // forwardState says what a forwardOp waits for.
@@ -46,6 +46,7 @@ type forwardOp struct {
 	key         []byte    // nil if the write cannot be routed again; else kept, like args
 	args        [][]byte
 	mem         []byte // has the bytes of key and args
+	ridden      []byte // see KeepRiders
 	room        commandRoom
 	name        [lineage.NameSize]byte // memory for the message
 }
@@ -183,6 +184,7 @@ func (f *forwardOp) abandon() {
 // putForward returns a write for its next use. It must not be registered any more.
 func (c *Coordinator) putForward(f *forwardOp) {
 	f.req, f.peer, f.way, f.key, f.state = nil, nil, route{}, nil, forwardSent
+	f.ridden = recycle.Release(f.ridden)
 	clear(f.args)
 	if cap(f.mem) <= inflight.MaxKept {
 		c.forwards.Put(f)
@@ -204,6 +206,10 @@ func (f *forwardOp) Receive(id uint64, _ ring.NodeID, m *wire.Message) {
 	}
 	if m.Status == wire.Expired {
 		f.takeBack()
+		return
+	}
+	if m.Status == wire.Ridden {
+		f.completeRidden(m)
 		return
 	}
 	err := message.ErrorOf(m)
@@ -432,8 +438,8 @@ func (f *forwardOp) noteSign(id uint64) {
 }
 
 // CompleteForwarded answers the clients of writes that this node has forwarded, and passes riders to their calls.
-// id may be wire.Several.
-func (c *Coordinator) CompleteForwarded(id uint64, body []byte, epoch ring.Epoch) {
+// id may be wire.Several. links are those of the message.
+func (c *Coordinator) CompleteForwarded(id uint64, body, links []byte, epoch ring.Epoch) {
 	complete := func(id uint64, reply []byte) {
 		switch w := c.node.Waiters.Find(id).(type) {
 		case *forwardOp:
@@ -449,10 +455,8 @@ func (c *Coordinator) CompleteForwarded(id uint64, body []byte, epoch ring.Epoch
 		complete(id, body)
 		return
 	}
-	for list := codec.NewReader(body); list.More(); {
-		if id, reply := list.Uvarint(), list.Bytes(); !list.Failed() {
-			complete(id, reply)
-		}
+	for id, reply := range message.RepliesIn(body, links) {
+		complete(id, reply)
 	}
 }
 

@@ -57,7 +57,7 @@ func (j *Job) ForGroup() *Job {
 func (j *Job) Reply() []byte { return j.call.Out }
 
 // SetReply sets the reply that Finish sends. The job keeps its memory.
-func (j *Job) SetReply(reply []byte) { j.call.Out = reply }
+func (j *Job) SetReply(reply []byte) { j.call.Out, j.hasRidden = reply, false }
 
 // NoteReplySent says that the client's node has got the reply with the effects.
 func (j *Job) NoteReplySent() { j.replySent = true }

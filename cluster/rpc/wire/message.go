@@ -155,6 +155,8 @@ const (
 	Superseded Status = 15
 	// Lost: the client's node has to inquire about the write; see package retry.
 	Lost Status = 16
+	// Ridden: the write succeeded, and its reply has come with its effects; the body is a hash of that.
+	Ridden Status = 17
 )
 
 // String returns the status's name for logs and errors.
@@ -194,6 +196,8 @@ func (s Status) String() string {
 		return "superseded"
 	case Lost:
 		return "lost"
+	case Ridden:
+		return "ridden"
 	}
 	return "unknown"
 }
