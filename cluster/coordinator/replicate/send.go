@@ -74,6 +74,9 @@ func (r *Replication) send(m *wire.Message, pos int) bool {
 		m.Flags |= wire.Fallback
 		m.Target, m.Origin, m.Body = r.to.View.IDAt(r.to.Partition, pos), 0, nil
 	}
+	if m.Flags &^= wire.InOrder; r.payload.IsShared && wire.Bound(m) <= wire.MaxInOrder {
+		m.Flags |= wire.InOrder
+	}
 	reached := to.Reach() >= quorum.Slow || to.ID == r.to.View.Self
 	if !reached || r.assigned.Fallback[pos] != 0 {
 		r.c.node.NoteBypass(r.to.View, r.to.Partition)

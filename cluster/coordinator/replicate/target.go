@@ -85,6 +85,7 @@ type Payload struct {
 	Links    []byte      // of the versions in Object; see package lineage
 	Reply    []byte      // see Target.OriginPos
 	Replies  []ReplyList // of a batch, or riders; nil if they must not travel with the object
+	IsShared bool        // Object has the run of a group, whose message is no large one up to wire.MaxInOrder
 	Early    int         // so many bytes at the end of Object are early effects of a journal
 	IsList   bool        // Object is a list of entries
 	Fenced   bool        // all keys are strict, so a term refuses a replica that was passed over

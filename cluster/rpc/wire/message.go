@@ -252,6 +252,9 @@ const (
 	// acknowledge. On a WriteReply with WrongEpoch: the sender is about to stop. With Failed: it
 	// does not get the lead for a branch.
 	Refuses Flags = 1 << 6
+	// InOrder on a ReplicateMany: no later message may overtake it, even if it exceeds PacketTarget. It has at most
+	// MaxInOrder bytes. Since protocol 15.
+	InOrder Flags = 1 << 6
 	// Relay on a Replicate: the receiver forwards it to the nodes named in relay, with the flag and
 	// the original sender as target. A replica that gets a target this way acknowledges to that
 	// node.
@@ -325,6 +328,9 @@ type Message struct {
 
 // LogStart is the LogFrom of a node whose log has refused nothing.
 const LogStart = 1
+
+// IsInOrder reports whether the message has the flag InOrder.
+func (m *Message) IsInOrder() bool { return m.Kind == ReplicateMany && m.Flags&InOrder != 0 }
 
 // isTimed reports whether the message has the field Sent.
 func (m *Message) isTimed() bool { return m.Flags&Timed != 0 && (m.Kind == Write || m.Kind == Branch) }

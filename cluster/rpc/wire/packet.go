@@ -17,6 +17,8 @@ const (
 	// checksum cost little, and small enough that the receiver processes one packet while the next
 	// is in transit.
 	PacketTarget = 256 << 10
+	// MaxInOrder bounds a message with the flag InOrder. Connections keep buffers of that size.
+	MaxInOrder = 768 << 10
 	// MaxMessage bounds one message: the largest value of Redis, 512 MiB, and room for a key and
 	// contexts.
 	MaxMessage = 513 << 20
@@ -34,6 +36,15 @@ var (
 // castagnoli is the table of a polynomial for which processors have an instruction. It is never
 // modified.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// IsLarge reports whether the messages of a packet are a single one that later ones may overtake.
+func IsLarge(messages []byte) bool {
+	if len(messages) <= PacketTarget {
+		return false
+	}
+	head := Message{Kind: Kind(messages[0] &^ withLineage), Flags: Flags(messages[1])}
+	return !head.IsInOrder()
+}
 
 // Builder collects messages into packets. The zero Builder is ready for use.
 type Builder struct {
