@@ -57,6 +57,9 @@ func (c *Coordinator) Rest(t op.Ticket) op.Pages { return c.writes.Rest(t) }
 // Preview is reads.Coordinator.Preview. The node must have a ring.
 func (c *Coordinator) Preview(r *op.Request) { c.reads.Preview(c.node.View(), r) }
 
+// HasGroups reports whether transactions share runs at this node.
+func (c *Coordinator) HasGroups() bool { return c.txns.HasGroups() }
+
 // ServeQuery serves a query of another node.
 func (c *Coordinator) ServeQuery(ctx context.Context, from ring.NodeID, request []byte) ([]byte, error) {
 	return c.writes.ServeQuery(ctx, from, request)

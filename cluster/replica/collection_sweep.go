@@ -40,7 +40,7 @@ func (r *Replica) deleteRecord(t ring.Token, s *Scratch) (err error) {
 		c.Beside = []Record{r.obsolete(t, tree)}
 	}
 	if err = r.store.Apply(&c); err == nil {
-		r.stripeOf(t).changes.Add(1)
+		r.change(t)
 		r.space.replace(t.Slot(), &s.before, &s.after)
 	}
 	return err

@@ -1,6 +1,9 @@
 package replica
 
-import "kvstore/cluster/vclock/hlc"
+import (
+	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
+)
 
 // Mark tells without the store that a key has not changed. Take it before the key is loaded.
 type Mark struct {
@@ -20,8 +23,15 @@ func (g *Group) IsUnchanged(k Key, since Mark) bool {
 	return *word&bit != 0 && g.r.MarkOf(k) == since
 }
 
+// change follows each change of one record. The caller holds its lock.
+func (r *Replica) change(t ring.Token) {
+	r.stripeOf(t).changes.Add(1)
+	r.versions.forget(t)
+}
+
 // changeAll follows a change of many records. The caller holds their locks.
 func (r *Replica) changeAll() {
+	defer r.versions.era.Add(1)
 	for i := range r.stripes {
 		r.stripes[i].changes.Add(1)
 	}

@@ -7,7 +7,7 @@ import (
 	"kvstore/storage/key"
 )
 
-func TestEachChangeEndsAMark(t *testing.T) {
+func TestEachChangeEndsAMarkAndAVersion(t *testing.T) {
 	k, later := named("k", 1), hlc.FromMillis(1000)
 	for name, change := range map[string]func(*Replica) error{
 		"a write": func(r *Replica) error { return apply(t, r, k, 2, "b") },
@@ -36,8 +36,15 @@ func TestEachChangeEndsAMark(t *testing.T) {
 		if !holds() || g.IsUnchanged(k, mark) {
 			t.Fatal("a fresh mark has to hold exactly under the lock")
 		}
+		version := noteAsStrict(r, k, mark, 0)
+		if !r.HasVersion(k, version, 1, 0) {
+			t.Fatal("a fresh version is unknown")
+		}
 		if err := change(r); err != nil || holds() {
 			t.Errorf("the mark outlasts %s: %v", name, err)
+		}
+		if r.HasVersion(k, version, 1, 0) {
+			t.Errorf("the version outlasts %s", name)
 		}
 	}
 }

@@ -182,7 +182,7 @@ func (r *Replica) CleanUp(k []byte) error {
 	s := Scratch{key: k, raw: value}
 	delta, changes := s.replace(seen)
 	if err = r.set(k, seen, delta, changes); err == nil {
-		st.changes.Add(1)
+		r.change(ring.Token(token))
 		r.space.replace(ring.Token(token).Slot(), &s.before, &s.after)
 	}
 	return err

@@ -126,7 +126,3 @@ func TestPinned060Outputs(t *testing.T) {
 	index, isMisfit := Misfit([]byte{1, 2})
 	p.Check("misfit", fmt.Append(nil, index, isMisfit))
 }
-
-func TestPinned070Previews(t *testing.T) {
-	pinned.Open(t).Check("previews", Previews(nil).Add([]byte("+OK\r\n")).Add(nil).Add([]byte(strings.Repeat("long", 1<<18))))
-}

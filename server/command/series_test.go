@@ -17,10 +17,14 @@ type seriesTx struct {
 	isTooLarge bool
 	isAborted  bool
 	previews   Previews
+	versions   []uint64 // of the previews of its steps
 }
 
 func (x *seriesTx) Do(steps []op.Step) error {
 	x.rounds += min(len(steps), 1)
+	for i := range steps {
+		x.versions = append(x.versions, steps[i].Preview.Version)
+	}
 	return x.fakeTx.Do(steps)
 }
 
@@ -52,12 +56,21 @@ func TestPlainCommandsOfASeriesShareARound(t *testing.T) {
 	}
 }
 
-func TestSeriesLeavesOutOnlyWhatWasPreviewed(t *testing.T) {
-	one, x := []byte("$1\r\n1\r\n"), new(seriesTx)
-	x.previews = Previews{}.Add(nil).Add(nil).Add(one).Add(nil).Add(nil).Add(one)
-	got := runAsSeries(newFamily(t, 1), x, "set a 1", "publish c m", "get a", "get a", "incr a", "get a", "get a")
-	if want := []string{"+OK\r\n", ":0\r\n", "", string(one), ":2\r\n", "$1\r\n2\r\n", "$1\r\n2\r\n"}; !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
+func TestEachReadOfASeriesGetsItsOwnPreview(t *testing.T) {
+	x := new(seriesTx)
+	for version := range uint64(5) {
+		x.previews = x.previews.Add(op.Preview{Version: 1 + version})
+	}
+	runAsSeries(newFamily(t, 1), x, "set a 1", "publish c m", "get a", "mget a b", "get b", "get a")
+	if want := []uint64{0, 3, 0, 0, 5, 0}; !slices.Equal(x.versions, want) {
+		t.Errorf("the steps have the versions %v, want %v", x.versions, want)
+	}
+}
+
+func TestHashesOfProtocol14AreNoPreviews(t *testing.T) {
+	program, hashes := make([][]byte, seriesArgs), bytes.Repeat([]byte{1}, 16)
+	if previewsIn(append(program, hashes)) != nil || len(Previews(hashes).AppendTo(program)[seriesArgs]) > 0 {
+		t.Error("a release takes the previews of the other for its own")
 	}
 }
 

@@ -31,6 +31,7 @@ func TestOrderOfSteps(t *testing.T) {
 			repeatWith(t, fmt.Sprint("-steps=1 -seed=", c.Seed))
 			runOrder(t, c, func(o *orderRun, p *pipeliner) [][]string {
 				p.home = o.machines[max(p.id-2, 0)] // for its next connection
+				o.digits = int(seed % 2 * longValue)
 				return o.draw(p)
 			}).report(t)
 		})

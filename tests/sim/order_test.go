@@ -21,6 +21,7 @@ import (
 type orderRun struct {
 	*strictRun
 	requests []*access
+	digits   int // of a written number, at least
 }
 
 // access is a command, a transaction or a script.
@@ -93,7 +94,7 @@ func (o *orderRun) draw(c *pipeliner) (commands [][]string) {
 	for range 1 + r.IntN(o.c.Longest) {
 		own, some, other := orderKey(r, c.id), orderKey(r, r.IntN(orderClients)), orderKey(r, r.IntN(orderClients))
 		a := &access{last: len(o.commands) + len(commands)}
-		number := func() string { return strconv.Itoa(a.last) }
+		number := func() string { return fmt.Sprintf("%0*d", o.digits, a.last) }
 		switch r.IntN(kinds) {
 		case 0, 1, 2, 3:
 			a.reads, commands = []string{some}, append(commands, []string{"get", some})

@@ -43,6 +43,8 @@ type Writes interface {
 type Transactions interface {
 	// IsInJournal reports whether an entry of a journal holds a key at this node.
 	IsInJournal(v *quorum.View, p ring.Partition, t ring.Token) bool
+	// HasGroups reports whether transactions share runs at this node.
+	HasGroups() bool
 	// MayLackMajority reports whether a strict record that this node has stored in a term may still be undecided.
 	MayLackMajority(v *quorum.View, p ring.Partition, t ring.Token, of vclock.Term) bool
 }

@@ -26,6 +26,7 @@
 //   - Steps travel to the branch of their key (branch_remote.go, branch_serve.go). Scripts, groups and strict pops go
 //     on with a guess of each reply, and check all guesses in one round (detached_guess.go, detached_postpone.go).
 //     A pipeline in a group needs no guess: it gets its replies after the last program (group_defer.go).
+//   - A read needs no record if the client's node has previewed the present version (copy_preview.go).
 //   - All branches see the time of the run's first step (instant.go).
 //   - A run that meets a key just after a deadline of an earlier leader waits without claims (expiry.go).
 //   - A step that depends on a value needs the lead and a quorum, like any write. A probe gets them (copy_probe.go).

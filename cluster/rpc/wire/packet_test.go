@@ -216,3 +216,19 @@ type cutReader struct {
 }
 
 func (r *cutReader) Read(b []byte) (int, error) { return r.src.Read(b[:min(len(b), r.n)]) }
+
+func TestOnlyTheFlagKeepsALongMessageInOrder(t *testing.T) {
+	long := make([]byte, wire.PacketTarget)
+	for _, row := range []struct {
+		m       wire.Message
+		isLarge bool
+	}{
+		{wire.Message{Kind: wire.ReplicateMany, Object: long}, true},
+		{wire.Message{Kind: wire.ReplicateMany, Flags: wire.InOrder, Lineage: long}, false},
+		{wire.Message{Kind: wire.WriteReply, Flags: wire.Refuses, Body: long}, true},
+	} {
+		if got := wire.IsLarge(wire.Append(nil, &row.m)); got != row.isLarge {
+			t.Errorf("%v with the flags %b is large: %v", row.m.Kind, row.m.Flags, got)
+		}
+	}
+}
