@@ -122,9 +122,9 @@ func TestColdKeysAreReadAtTheSameTime(t *testing.T) {
 	})
 }
 
-// Each follower gets an entry and an effect. It gets the entry again only if a small transaction would have to wait.
+// Each follower gets an entry with its effect. It gets the entry again only if a small transaction would have to wait.
 func TestJournalRepeatsALargeEntryOnlyForASmallOne(t *testing.T) {
-	for size, want := range map[int]int{1: 6, 8 << 10: 4} {
+	for size, want := range map[int]int{1: 4, 8 << 10: 2} {
 		inProfileScene(t, func(s *txnScene) {
 			s.create("third", "fourth")
 			value, copies := strings.Repeat("v", 8<<10), 0

@@ -22,7 +22,7 @@ type Coordinator struct {
 	txns    Transactions
 
 	beats    atomic.Int64                      // calls of Beat
-	declined quorum.PerPartition[atomic.Int64] // 1 + beats when a peer last declined to validate reads
+	declined quorum.PerPartition[atomic.Int64] // the beats from which a peer is asked again to validate reads
 
 	readOps, merges, groupMerges, answers sync.Pool
 
