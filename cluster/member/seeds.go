@@ -67,7 +67,8 @@ func (m *Member) isAloneWithSeeds() bool {
 // checkSeeds returns ErrAlone if a seed has refused for one time, or has been foreign for another.
 func (m *Member) checkSeeds(refused, foreign time.Duration) error {
 	for _, a := range m.seedAnswers() {
-		if a.MayBeForeign() && a.Lasted >= refused || a.IsForeign() && a.Lasted >= foreign {
+		hasRefusedForLong := a.MayBeForeign() && a.Lasted >= refused
+		if hasRefusedForLong || a.IsForeign() && a.Lasted >= foreign {
 			return fmt.Errorf("%w, and the seed %s %s", ErrAlone, a.Addr, a.Text)
 		}
 	}

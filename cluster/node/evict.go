@@ -71,7 +71,8 @@ func (n *Node) fillsCache() bool { return n.evictor.IsActive() && n.keeper.Metri
 
 // isOutdated reports whether this node misses keys, so that others have to run writes, and to choose what is evicted.
 func (n *Node) isOutdated() bool {
-	return n.hasLostCopies() || n.fillsCache() || n.evictor.IsActive() && n.refusesWrites()
+	missesEvictions := n.evictor.IsActive() && n.refusesWrites()
+	return n.hasLostCopies() || n.fillsCache() || missesEvictions
 }
 
 // hasLostCopies reports whether this node fills a copy that the ring takes for whole. The copies that replace those of

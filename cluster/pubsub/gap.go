@@ -195,7 +195,8 @@ func (h *Hub) closeDoubted(p *peer, d doubt, messagesLost, eventsLost time.Time)
 	lacksMessages, lacksEvents := !messagesLost.Before(d.since), !eventsLost.Before(d.since)
 	h.closeIf(p.out.to, func(t *topic) bool {
 		isDoubted := t.serial > d.known && t.serial <= d.upTo
-		return isDoubted && (lacksMessages || lacksEvents && t.mayGetEvents())
+		mayLackSome := lacksMessages || lacksEvents && t.mayGetEvents()
+		return isDoubted && mayLackSome
 	})
 }
 

@@ -24,7 +24,8 @@ func (n *Node) AllowHandover(d *deadline.Deadline, timeout time.Duration) {
 // ExcusePause gives a client's write the time of a handover if this node or a peer has stood still since it began. The
 // stalls of several nodes add up to more than a timeout, although no node fails.
 func (n *Node) ExcusePause(d *deadline.Deadline, r *op.Request) {
-	if isPatient := r.Levels.Timeout == 0 && !n.IsHurried(r); isPatient && (n.HasPausedSince(r.Submitted) || n.HasPeerPausedSince(r.Submitted)) {
+	isPatient := r.Levels.Timeout == 0 && !n.IsHurried(r)
+	if isPatient && (n.HasPausedSince(r.Submitted) || n.HasPeerPausedSince(r.Submitted)) {
 		n.AllowHandover(d, n.WriteTimeout())
 	}
 }

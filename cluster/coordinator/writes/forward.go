@@ -391,7 +391,8 @@ func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
 		f.c.node.AllowHandover(&f.way.deadline, f.way.levels.Timeout)
 	}
 	f.c.node.ExcusePause(&f.way.deadline, f.req)
-	if needsOrder := f.mayRetry() && f.req.HasNeighbours(); needsOrder || !f.hasTimeToResend() || f.req.Track.Leave() {
+	needsOrder := f.mayRetry() && f.req.HasNeighbours()
+	if needsOrder || !f.hasTimeToResend() || f.req.Track.Leave() {
 		return false
 	}
 	f.state, f.way.refused, f.way.unsure = forwardDelayed, 0, true
