@@ -40,8 +40,8 @@ var illnesses = []illness{
 		s.net.Lose(m.index, 0.3)
 		s.loop.after(illFor, func() { s.net.Lose(m.index, 0) })
 	}},
-	{"clock behind", []health.Cause{health.Clock}, 0, wrongClock(-2*time.Second)},
-	{"clock ahead", []health.Cause{health.Clock}, 0, wrongClock(2*time.Second)},
+	{"clock behind", []health.Cause{health.Clock}, 0, wrongClock(-2 * time.Second)},
+	{"clock ahead", []health.Cause{health.Clock}, 0, wrongClock(2 * time.Second)},
 	{"hung disk that writes wait for", []health.Cause{health.HungDisk}, storage.SyncAlways, slowSyncs(time.Hour)},
 	{"hung disk", []health.Cause{health.Disk}, 0, slowSyncs(time.Hour)},
 	{"slow disk", []health.Cause{health.Disk}, storage.SyncAlways, slowSyncs(60 * time.Millisecond)},
