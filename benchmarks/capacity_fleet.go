@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// clientsPerMachine keeps each machine saturated.
-	clientsPerMachine = 32
+	// clientsPerMachine keeps each machine saturated. With more, servers that share a processor seem to hang.
+	clientsPerMachine = 16
 	// restFor is the time over which the work of idle servers is measured, and lastWork that for which replicas may still
 	// work after the last reply.
 	restFor, lastWork = time.Second, 50 * time.Millisecond
