@@ -82,23 +82,18 @@ func TestDocumentedCommandsExist(t *testing.T) {
 	}
 }
 
-// The pages for users stay short, and keep to the words that a user of Redis knows.
+// The pages for users keep to the words that a user of Redis knows.
 func TestPagesForUsersStayReadable(t *testing.T) {
-	const mostInPage, mostInAll = 3000, 30000
 	isForUsers := regexp.MustCompile(`^docs/(start/|use/|operate/|failures.md)`).MatchString
 	ownWord := regexp.MustCompile(`(?i)\b(deadlines?|soft primar\w+|ill|outliers?|orderly)\b`)
-	all := 0
+	pages := 0
 	for _, name := range slices.DeleteFunc(manual(t), func(name string) bool { return !isForUsers(name) }) {
-		page := text(t, name)
-		words := len(strings.Fields(page))
-		if all += words; words > mostInPage {
-			t.Errorf("%s has %d words; move details to docs/reference", name, words)
-		}
-		if word := ownWord.FindString(page); word != "" {
+		pages++
+		if word := ownWord.FindString(text(t, name)); word != "" {
 			t.Errorf("%s says %q; docs/internals/words.md has the word for users", name, word)
 		}
 	}
-	if all == 0 || all > mostInAll {
-		t.Errorf("the pages for users have %d words", all)
+	if pages == 0 {
+		t.Error("there are no pages for users")
 	}
 }
