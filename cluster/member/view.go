@@ -29,6 +29,9 @@ func NewView() *View {
 	return &View{changing: make(chan struct{}, 1), joined: make(chan struct{})}
 }
 
+// IsNew follows Open, and reports whether the directory has never had a ring.
+func (s *View) IsNew(known *ring.Ring) bool { return known == nil && !s.lost }
+
 // Open reads the ring that a node had. It returns nil if the node had none or has lost it. The caller
 // stores the ring in the view once its data goes by it.
 func (s *View) Open(dir datadir.Dir, self ring.NodeID, cluster string, log *zerolog.Logger) (*ring.Ring, error) {

@@ -87,7 +87,7 @@ func (r *Result) CheckConverged(key string) error {
 	for _, machine := range r.Replicas[key] {
 		if o, err := r.object(machine, key); err != nil {
 			return err
-		} else if !isDeleted(o, r.Ended) {
+		} else if !isDeleted(o, laterOf(r.Ended, r.Expired)) {
 			want = r.Disks[machine][key]
 		}
 	}
@@ -97,7 +97,7 @@ func (r *Result) CheckConverged(key string) error {
 		if !slices.Contains(r.Replicas[key], machine) {
 			should = nil
 		}
-		if err != nil || !bytes.Equal(vclock.Visible(holds), vclock.Visible(should)) && (should != nil || !isDeleted(o, r.Ended)) {
+		if err != nil || !bytes.Equal(vclock.Visible(holds), vclock.Visible(should)) && (should != nil || !isDeleted(o, laterOf(r.Ended, r.Expired))) {
 			return fmt.Errorf("key %s: machine %d holds %s, want %s", key, machine, describe(holds), describe(should))
 		}
 	}

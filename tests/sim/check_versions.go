@@ -44,7 +44,7 @@ func (r *Result) CheckAcknowledged(key string) error {
 		if o.Outcome != Acknowledged || !o.writes() {
 			continue
 		}
-		kept := func(d vclock.Dot) bool { return r.Dots.kept(d, final, by, r.Ended.UnixMilli()) }
+		kept := func(d vclock.Dot) bool { return r.Dots.kept(d, final, by, laterOf(r.Ended, r.Expired).UnixMilli()) }
 		if !slices.ContainsFunc(made[o.ID], kept) {
 			return fmt.Errorf("key %s: operation %d, %v %q, is lost; its versions are %v, and %s is held", key, o.ID, o.Command, brief(o.Value),
 				made[o.ID], describe(r.Disks[r.Replicas[key][0]][key]))

@@ -101,3 +101,17 @@ func (w *World) checkHorizons() {
 func (r *Result) mayHaveSlowClocks(at time.Time) bool {
 	return at.Before(r.LastStep.Add(time.Second)) && slices.ContainsFunc(r.Config.ClockSteps, func(s ClockStep) bool { return s.By < 0 })
 }
+
+// expiredUpTo returns the latest deadline that may have passed at a time. Keys expire by a wrong time too, if all
+// machines have it.
+func (w *World) expiredUpTo(now time.Time) time.Time {
+	if len(w.c.ClockSteps) == 0 {
+		return now
+	}
+	for _, m := range w.machines {
+		now = laterOf(now, m.now())
+	}
+	return laterOf(now, w.latestShown)
+}
+
+func laterOf(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }

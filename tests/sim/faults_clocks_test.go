@@ -104,6 +104,11 @@ func TestOneWrongClockLeavesNoTrace(t *testing.T) {
 			s.runFor(2 * clocksAgreeWithin)
 			s.expectServed(3)
 			s.expect("get lives -> 1")
+			s.machines[3].setClock(year) // it is refused, and starts again
+			s.machines[3].join()
+			s.runFor(4 * time.Second)
+			s.machines[3].setClock(0)
+			s.awaitWhole("to grow")
 			for _, m := range s.machines[:3] {
 				if lead := m.up().ClockLead(); lead > hlc.DefaultMaxAhead {
 					s.t.Errorf("the timestamps of %s are %v ahead", m.name(), lead)

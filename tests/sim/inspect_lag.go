@@ -86,7 +86,7 @@ func (w *World) holderOutside(dc string, o *Op, disks []*contents, successors ma
 		}
 		isKept := func(d vclock.Dot) bool {
 			isOverruled := held.Term != 0 && held.NewestDot().Time > d.Time
-			return isOverruled || held.Context.Covers(d) || w.dots.kept(d, held, successors[o.Key], time.Now().UnixMilli())
+			return isOverruled || held.Context.Covers(d) || w.dots.kept(d, held, successors[o.Key], w.expiredUpTo(time.Now()).UnixMilli())
 		}
 		if isThere && slices.ContainsFunc(w.runs[o.ID], isKept) {
 			return nil

@@ -263,6 +263,7 @@ func (c *Calls) AskAt(ctx context.Context, name, addr string, method Method, bod
 func (c *Calls) CallAt(ctx context.Context, addr string, method Method, body []byte, now hlc.Timestamp) (*wire.Message, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
+	now = min(now, hlc.FromTime(c.o.Clock.Physical(time.Now()))) // without pings the callee follows no lead
 	return c.transport.Call(ctx, addr, &wire.Message{Kind: wire.Control, Method: uint8(method), Body: body, Now: int64(now)})
 }
 
