@@ -220,7 +220,8 @@ func (w *World) recordVersion(operation *op.Op, c *op.Call) {
 		// The second run of an operation replaces the version that the first run made at the same
 		// node. Other nodes refused the operation and stored nothing.
 		for _, d := range w.runs[what.Op] {
-			if d.Node == s.Dot.Node {
+			isRetryBeside := operation.HasContext && c.Object.Has(d) // see op.Op.HasContext
+			if d.Node == s.Dot.Node && !isRetryBeside {
 				what.Over = append(what.Over, d)
 			}
 		}
