@@ -153,9 +153,10 @@ func (g *Ingest) publish(p Publisher, v *version, leaves sum.Range, last *change
 			tallies.Apply(changes)
 		}
 	}
+	last.edit.Sums, last.edit.Dates = sums, tallies.Dates.Append(nil)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	last.edit.Sums = sums
+	d.sums.isDated = d.sums.isDated || tallies.Dates != nil
 	if d.sums.flushed.Add(sums); d.Upgraded() {
 		last.edit.Tallies = tallies
 		d.sums.tallies.Add(tallies)

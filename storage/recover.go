@@ -102,10 +102,11 @@ func (d *DB) openTables() error {
 		return err
 	}
 	v := newVersion(byLevel, d.tree.state.Flushed)
-	v.lost = newLostSet(d.tree.state.Edit().Marks)
+	whole := d.tree.state.Edit()
+	v.lost = newLostSet(whole.Marks)
 	d.sums.load(d.tree.state)
 	d.active = d.newMemoryTable(d.sums.newLayer())
-	d.publish(d.active, nil, v, newRangeSet(d.tree.state.Edit().Ranges))
+	d.publish(d.active, nil, v, newRangeSet(whole.Ranges))
 	d.releaseVersion(v)
 	for _, damage := range damaged {
 		d.noticeDamage(damage)
@@ -196,6 +197,7 @@ func (d *DB) finishRecovery(r *replay) error {
 		c.edit = manifest.Edit{Log: r.held[n-1].log}
 	} else {
 		replayed.addTo(&c.edit)
+		c.edit.Dates = replayed.tallies.Dates.Append(nil)
 	}
 	number := d.nextFile.Add(1) - 1
 	c.edit.Next = d.nextFile.Load()

@@ -28,6 +28,8 @@ type sums struct {
 	flushed sum.Leaves
 	// tallies is the same for the tallies.
 	tallies tally.Table
+	// isDated says that the manifest has a calendar. Only the tree holds its rows.
+	isDated bool
 	// layers holds the changes that are not in flushed, one layer for each memtable, the active one
 	// last. A page of a layer may move to flushed at any time; the total stays the same.
 	layers []*sumLayer

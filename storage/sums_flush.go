@@ -15,7 +15,7 @@ func (s *sums) load(state *manifest.State) {
 	}
 	s.flushed.Add(state.Sums)
 	s.tallies.Add(&state.Tallies)
-	s.exact = state.Exact
+	s.exact, s.isDated = state.Exact, !state.Calendar.Empty()
 }
 
 // inexactBy returns the leaves that a mark makes inexact. Lost values are many and far apart, so each takes
@@ -61,6 +61,7 @@ func (d *DB) foldSums(m *sumLayer) {
 	}
 	d.mu.Lock()
 	d.sums.tallies.Add(&m.tallies)
+	d.sums.isDated = d.sums.hasDates()
 	d.sums.layers = slices.DeleteFunc(d.sums.layers, func(o *sumLayer) bool { return o == m })
 	d.mu.Unlock()
 }

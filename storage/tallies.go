@@ -3,7 +3,10 @@ package storage
 import (
 	"cmp"
 	"errors"
+	"slices"
+	"time"
 
+	"kvstore/storage/calendar"
 	"kvstore/storage/entry"
 	"kvstore/storage/sum"
 	"kvstore/storage/tally"
@@ -59,6 +62,34 @@ func (d *DB) Tally(slot int) (row tally.Row, exact bool) {
 	return row, check == 0 && d.sums.exact.Has(r)
 }
 
+// Calendar returns a copy of the calendar that the changes of the tallies have made. It holds up writers and flushes, so
+// it is meant for a start.
+//
+// A slot lacks the rows of an Ingest while a memtable has a change that clears it. The caller can tell by a counter.
+func (d *DB) Calendar() *calendar.Calendar {
+	d.tree.mu.lock()
+	defer d.tree.mu.unlock()
+	changes := d.tree.state.Calendar.Append(nil)
+	if s := d.acquire(); s != nil {
+		defer s.release()
+		d.mu.Lock()
+		for _, m := range slices.Backward(append([]*memoryTable{s.active}, s.immutable...)) {
+			m.sums.applyRecent()
+			changes = m.sums.tallies.Dates.Append(changes)
+		}
+		d.mu.Unlock()
+	}
+	c := new(calendar.Calendar)
+	c.Apply(changes, uint32(time.Now().Unix()))
+	return c
+}
+
+// hasDates reports whether the caller keeps a calendar. The engine does not begin one, because release 0.7.0 cannot
+// read it.
+func (s *sums) hasDates() bool {
+	return s.isDated || slices.ContainsFunc(s.layers, func(m *sumLayer) bool { return m.tallies.Dates != nil })
+}
+
 func leavesOfSlot(slot int) sum.Range {
 	return sum.Range{Lo: uint32(slot) * tally.SlotLeaves, Hi: uint32(slot+1) * tally.SlotLeaves}
 }
@@ -82,7 +113,9 @@ func (s *sums) deleteTallies(m *sumLayer, whole, touched sum.Range, seq uint64) 
 		}
 		row, change := s.tallyOf(slot), tally.Row{}
 		change.Subtract(&row)
-		buf = change.Append(buf[:0], slot)
+		if buf = change.Append(buf[:0], slot); len(buf) > 0 && s.hasDates() {
+			buf = calendar.AppendClear(buf, slot)
+		}
 		m.tallies.Apply(buf)
 	}
 }

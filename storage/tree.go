@@ -44,6 +44,7 @@ func (d *DB) apply(c change) error {
 		d.mu.Lock()
 		c.flushed.sums.addTo(&c.edit)
 		d.mu.Unlock()
+		c.edit.Dates = c.flushed.sums.tallies.Dates.Append(nil) // too slow for mu; the layer changes no more
 	}
 	return d.applyHeld(&c)
 }

@@ -159,6 +159,7 @@ func (d *DB) publishStaged(s *staged) uint64 {
 	for _, c := range s.changes {
 		d.active.sums.add(c.leaf, c.delta)
 	}
+	d.active.sums.applyRecent() // the calendar takes its changes in order
 	d.active.sums.tallies.Apply(s.tallies)
 	d.pending.record = s.record
 	d.publishWrites(seq)

@@ -78,7 +78,7 @@ storage/cache storage/values
 storage/budget
 storage/recycle
 storage/corrupt storage/entry storage/jobs storage/key storage/pieces storage/prefetch storage/sum storage/tally storage/tick storage/vary storage/vfs
-storage/invariant
+storage/calendar storage/invariant
 `
 
 func TestOrderOfPackages(t *testing.T) {

@@ -27,6 +27,7 @@
 //	12 add      as 4, then the bytes of the values to which the table refers
 //	13 add      a value table: as 4 with level 7, then first and last origin, bytes, live bytes, 1 if holed
 //	14 release  number of a value table, bytes that are no longer live
+//	15 dates    the change of the calendar: length, list of package calendar
 //	16 mark     id, sequence number, lower bound, upper bound of keys that lost records
 //	17 unmark   id
 //	18 repaired 1: repaired, writes may be lost; 2: acknowledged by the user
@@ -40,6 +41,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kvstore/storage/calendar"
 	"kvstore/storage/sum"
 	"kvstore/storage/tally"
 	"kvstore/storage/values"
@@ -88,6 +90,8 @@ type Edit struct {
 	Sums *sum.Leaves
 	// Tallies is the change of the slots' counters, or nil.
 	Tallies *tally.Table
+	// Dates is a list of changes of the calendar.
+	Dates []byte
 	// Exact and Inexact are the leaves whose sums become exact or inexact with this edit.
 	Exact, Inexact sum.Set
 }
@@ -104,6 +108,8 @@ const (
 	tagExact
 	tagInexact
 	tagTallies
+
+	tagDates byte = 15
 )
 
 // Append appends the edit's encoding to dst.
@@ -136,6 +142,9 @@ func (e *Edit) Append(dst []byte) []byte {
 	}
 	if e.Tallies != nil {
 		dst = appendBytes(append(dst, tagTallies), e.Tallies.Append(nil))
+	}
+	if len(e.Dates) > 0 {
+		dst = appendBytes(append(dst, tagDates), e.Dates)
 	}
 	dst = appendLeaves(appendLeaves(dst, tagExact, e.Exact), tagInexact, e.Inexact)
 	return e.appendDamage(dst)
@@ -194,6 +203,10 @@ func Decode(payload []byte) (Edit, error) {
 			e.Sums = d.sums()
 		case tagTallies:
 			if e.Tallies = new(tally.Table); !e.Tallies.Apply(d.bytes()) {
+				d.failed = true
+			}
+		case tagDates:
+			if e.Dates = d.bytes(); !calendar.Valid(e.Dates) {
 				d.failed = true
 			}
 		case tagExact:

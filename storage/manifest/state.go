@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
+	"kvstore/storage/calendar"
 	"kvstore/storage/sum"
 	"kvstore/storage/tally"
 )
@@ -32,6 +34,8 @@ type State struct {
 	Exact sum.Set
 	// Tallies are the counters of the records in the tables.
 	Tallies tally.Table
+	// Calendar counts them by a second.
+	Calendar calendar.Calendar
 }
 
 // NewState returns the state of an empty tree. Exact is empty; a caller that knows that the sums
@@ -81,6 +85,7 @@ func (s *State) Apply(e *Edit) error {
 	if e.Tallies != nil {
 		s.Tallies.Add(e.Tallies)
 	}
+	s.Calendar.Apply(e.Dates, uint32(time.Now().Unix()))
 	if e.Sums != nil {
 		s.Sums.Add(e.Sums)
 	}
@@ -96,8 +101,8 @@ func (s *State) Apply(e *Edit) error {
 // Edit returns one edit that produces the state from an empty one.
 func (s *State) Edit() *Edit {
 	e := &Edit{
-		Exact: s.Exact,
-		Next:  s.Next, Log: s.Log, Flushed: s.Flushed,
+		Exact: s.Exact, Dates: s.Calendar.Append(nil),
+		Next: s.Next, Log: s.Log, Flushed: s.Flushed,
 		Added:  slices.SortedFunc(maps.Values(s.Tables), func(a, b Table) int { return cmp.Compare(a.Number, b.Number) }),
 		Ranges: slices.SortedFunc(maps.Values(s.Ranges), func(a, b Range) int { return cmp.Compare(a.Seq, b.Seq) }),
 		Marks:  slices.SortedFunc(maps.Values(s.Marks), func(a, b Mark) int { return cmp.Compare(a.ID, b.ID) }),

@@ -139,6 +139,9 @@ func describeEdit(e *manifest.Edit) string {
 	if e.Tallies != nil {
 		add("changes tallies")
 	}
+	if len(e.Dates) > 0 {
+		add("changes the calendar")
+	}
 	if e.Sums != nil {
 		add("changes sums")
 	}

@@ -12,16 +12,20 @@
 // 1 of slot 5 rises by 3 and counter 2 falls by 1:
 //
 //	05 06 06 01
+//
+// From release 0.8.0 on, a change with an empty set is one of package calendar.
 package tally
 
 import (
 	"encoding/binary"
 	"math/bits"
+
+	"kvstore/storage/calendar"
 )
 
 const (
 	// Slots is the number of rows, and SlotLeaves the number of leaves of package sum in each.
-	Slots, SlotLeaves = 1 << 14, 16
+	Slots, SlotLeaves = calendar.Slots, 16
 	// Columns is the number of counters in a row.
 	Columns = 24
 	// Check is the column that is combined by XOR.
@@ -81,10 +85,12 @@ type page [pageSlots][pageColumns]int64
 // Table holds all rows. The zero value has only zeros.
 type Table struct {
 	pages [Slots / pageSlots][Columns / pageColumns]*page
+	// Dates has the changes of the calendar that Apply has met, or is nil. The other methods leave it out.
+	Dates *calendar.Changes
 }
 
 // Empty reports whether no counter was ever changed.
-func (t *Table) Empty() bool { return *t == Table{} }
+func (t *Table) Empty() bool { return t.pages == Table{}.pages }
 
 // Change changes one counter.
 func (t *Table) Change(slot, column int, change int64) {
@@ -149,6 +155,15 @@ func (t *Table) Apply(changes []byte) bool {
 		if m <= 0 || set >= 1<<Columns {
 			return false
 		}
+		if set == 0 {
+			size := calendar.Size(changes)
+			if size == 0 {
+				return false
+			}
+			t.addDate(int(slot), changes[:size])
+			changes = changes[size:]
+			continue
+		}
 		for changes = changes[n+m:]; set != 0; set &= set - 1 {
 			c, change, size := bits.TrailingZeros64(set), int64(0), 0
 			if c != Check {
@@ -165,4 +180,14 @@ func (t *Table) Apply(changes []byte) bool {
 		}
 	}
 	return true
+}
+
+func (t *Table) addDate(slot int, change []byte) {
+	if t == nil {
+		return
+	}
+	if t.Dates == nil {
+		t.Dates = new(calendar.Changes)
+	}
+	t.Dates.Add(slot, change)
 }
