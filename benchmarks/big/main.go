@@ -2,7 +2,8 @@
 
 // Command big measures nodes that hold ten times as much data as they have memory, the page cache included.
 // It compares one node with Kvrocks, and takes a cluster through the events of its life. With -publish it
-// writes its results into README.md and docs/internals/scale.md. terabyte.go has the case -terabyte.
+// writes its results into README.md and docs/internals/scale.md. terabyte.go has the case -terabyte, and
+// sessions.go the case -sessions.
 package main
 
 import (
@@ -58,6 +59,7 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	ratio := flags.Float64("ratio", usualRatio, "data over memory, without -terabyte")
 	cache := flags.Float64("cache", usualCache, "page cache over the levels of kvstore, with -terabyte")
 	flags.BoolVar(&b.isTerabyte, "terabyte", false, "take the proportions of a large node: memory for little more than the keys, a cloud disk, and garbage to collect")
+	keys := flags.Int("sessions", 0, "instead, take a node with so many short keys through its life; the run goes on from what -dir holds, and takes 150 bytes for a key")
 	against := flags.String("against", "", "another build of kvstore, which runs each of its parts too")
 	spare := flags.Float64("spare", 8, "stop when the disk has less free space, in GB")
 	only := flags.String("only", "", "run one part: kvstore, kvrocks, blobs for Kvrocks with blob files, single for these three, or cluster")
@@ -69,6 +71,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	flags.StringVar(&b.group, "cgroup", ownGroup(), "a control group with the memory controller, in which the run may create groups")
 	if err := flags.Parse(args); err != nil {
 		return err
+	}
+	if *keys != 0 {
+		return b.sessions(ctx, *keys, *parent, int64(*spare*gigabyte))
 	}
 	if *size < 0.01 || min(*ratio, *cache) <= 0 || !slices.Contains([]string{"", "kvstore", "kvrocks", "blobs", "single", "cluster"}, *only) {
 		return errors.New("-gb must be at least 0.01, -ratio and -cache above 0, and -only one of kvstore, kvrocks, blobs, single and cluster")
@@ -136,7 +141,7 @@ func (b *bench) runWith(ctx context.Context, program string, p part) error {
 func watchDisk(ctx context.Context, dir string, spare int64) error {
 	for harness.Sleep(ctx, 200*time.Millisecond) == nil {
 		if free, err := (vfs.OS{}).Free(dir); err == nil && free < spare {
-			return fmt.Errorf("the disk has only %.1f GB left; use a smaller -gb", float64(free)/gigabyte)
+			return fmt.Errorf("the disk has only %.1f GB left; use less data", float64(free)/gigabyte)
 		}
 	}
 	return nil
