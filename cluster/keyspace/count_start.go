@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"slices"
 	"time"
 
 	"kvstore/cluster/replica"
@@ -35,6 +36,26 @@ func (k *Keyspace) countAgain() {
 		k.finishCount(k.o.Replica.StartCount())
 	case <-k.o.Work.Done():
 	}
+}
+
+// Recount counts slots again in the background, after their lost records were repaired or given up.
+func (k *Keyspace) Recount(slots []ring.SlotRange) {
+	isNews := false
+	for _, s := range slots {
+		for slot := s.First; slot <= s.Last; slot++ {
+			isNews = !k.isDamaged[slot].Swap(true) || isNews
+		}
+	}
+	if !isNews {
+		return
+	}
+	k.o.Work.TryGo(func() {
+		select {
+		case k.counting <- struct{}{}:
+			k.finishCount(k.o.Replica.StartRecount(func(slot ring.Slot) bool { return k.isDamaged[slot].Swap(false) }))
+		case <-k.o.Work.Done():
+		}
+	})
 }
 
 func (k *Keyspace) finishCount(pending []ring.Slot, end func()) {
@@ -75,4 +96,25 @@ func (k *Keyspace) countSlots(slots []ring.Slot) error {
 		}
 	}
 	return nil
+}
+
+// Estimate is CountAll without a wait and without other nodes. It assumes that all slots are like those of this node.
+func (k *Keyspace) Estimate(q Query) []replica.Keys {
+	r := k.o.Ring()
+	if r == nil {
+		return nil
+	}
+	held := slices.DeleteFunc(piecesOf(r, q.Slots), func(s ring.SlotRange) bool { return !r.Holds(r.OfSlot(s.First), k.o.Self) })
+	keys, all, own := k.o.Replica.Estimate(held), slotsIn(q.Slots), max(slotsIn(held), 1)
+	for db, n := range keys {
+		keys[db] = replica.Keys{Living: n.Living * all / own, Expiring: n.Expiring * all / own, Left: n.Left * float64(all) / float64(own)}
+	}
+	return keys
+}
+
+func slotsIn(ranges []ring.SlotRange) (n int64) {
+	for _, s := range ranges {
+		n += int64(s.Last-s.First) + 1
+	}
+	return n
 }

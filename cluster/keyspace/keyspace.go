@@ -113,7 +113,9 @@ type Keyspace struct {
 	miscounted atomic.Bool   // a flush has cleared the counts of keys that it has not deleted
 	unstored   atomic.Bool   // a horizon may be missing on the disk
 	counting   chan struct{} // holds a token while the stored keys are counted
-	expired    atomic.Int64  // see Expired
+
+	isDamaged [ring.Slots]atomic.Bool // the slot waits for Recount
+	expired   atomic.Int64            // see Expired
 }
 
 // New returns a Keyspace and registers its handlers.

@@ -53,6 +53,7 @@
 //     stored again if it arrives once more.
 //
 // No horizon passes the clock of any replica's machine (clock.go).
+// A large partition with few dead records keeps its horizon for up to a day (round_defer.go).
 //
 // No replica removes anything before all have agreed. So a replica whose agreed horizon is below
 // the collected horizon of another has lost data: its disk was replaced by an old copy, or its data

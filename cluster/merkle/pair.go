@@ -54,6 +54,7 @@ type pair struct {
 	differing map[uint32]bool // leaves with different records
 	sentFrom  hlc.Timestamp   // the earliest time of the strict records that the other copy has lacked, or 0
 	skipped   bool            // records were skipped
+	onlySums  bool            // some sums differ although the visible records do not
 }
 
 const (
@@ -150,6 +151,7 @@ func (c *pair) rebuildSums(ctx context.Context, leaves []uint32) error {
 	if err != nil {
 		return err
 	}
+	c.onlySums = len(leaves) > 0
 	for _, r := range runs(leaves) {
 		c.k.markInexact(r)
 		if _, err := c.ask(ctx, appendLeaves([]byte{opRebuild}, r)); err != nil {

@@ -69,11 +69,12 @@ type attempt struct {
 
 	editions map[ring.NodeID]uint32 // of the copies, at their last comparison
 
-	mu       sync.Mutex
-	tally    Tally                 // guarded by mu
-	err      error                 // guarded by mu: the first error
-	unfit    bool                  // guarded by mu: this node's copy cannot take part
-	excluded map[ring.NodeID]error // guarded by mu: the replicas that could not be compared
+	mu          sync.Mutex
+	tally       Tally                 // guarded by mu
+	err         error                 // guarded by mu: the first error
+	collectsAll bool                  // guarded by mu: the horizon rises even for a few dead records
+	unfit       bool                  // guarded by mu: this node's copy cannot take part
+	excluded    map[ring.NodeID]error // guarded by mu: the replicas that could not be compared
 }
 
 // stop ends the round of a partition, because this node's copy cannot take part.
@@ -116,23 +117,28 @@ func (t *attempt) failed() bool {
 // of them had at the start; in the second each of them gets the result. Without differences, a pass
 // takes one message to each replica.
 func (k *Keeper) Round(ctx context.Context, ps []ring.Partition) []Tally {
+	return k.roundsOf(ctx, ps, true)
+}
+
+// roundsOf is Round. Without collectsAll it may leave a few dead records to a later round; see defersHorizon.
+func (k *Keeper) roundsOf(ctx context.Context, ps []ring.Partition, collectsAll bool) []Tally {
 	out := make([]Tally, 0, len(ps))
 	for len(ps) > 0 {
 		n := min(len(ps), maxRoundPartitions)
-		out = append(out, k.round(ctx, ps[:n])...)
+		out = append(out, k.round(ctx, ps[:n], collectsAll)...)
 		ps = ps[n:]
 	}
 	return out
 }
 
-func (k *Keeper) round(ctx context.Context, ps []ring.Partition) []Tally {
+func (k *Keeper) round(ctx context.Context, ps []ring.Partition, collectsAll bool) []Tally {
 	k.rounds.Add(1)
 	defer k.rounds.Add(-1)
 	r := k.ringFor(ctx)
 	ctx = byRing(ctx, r)
 	tries := make([]*attempt, len(ps))
 	for i, p := range ps {
-		tries[i] = &attempt{p: p, at: time.Now(), most: math.MaxUint64, disturbances: make(map[ring.NodeID]uint32), editions: make(map[ring.NodeID]uint32)}
+		tries[i] = &attempt{p: p, collectsAll: collectsAll, at: time.Now(), most: math.MaxUint64, disturbances: make(map[ring.NodeID]uint32), editions: make(map[ring.NodeID]uint32)}
 		if r == nil || int(p) >= r.Q || !r.Holds(p, k.o.Self) {
 			tries[i].stop(errNotReplica)
 		}
@@ -310,6 +316,7 @@ func (k *Keeper) compare(ctx context.Context, r *ring.Ring, id ring.NodeID, trie
 			err := c.repair(ctx, leavesOf(r, t.p))
 			t.mu.Lock()
 			t.tally.add(&did)
+			t.collectsAll = t.collectsAll || c.skipped || c.onlySums // a replica may not have finished its last collection
 			t.mu.Unlock()
 			if err != nil {
 				t.exclude(id, k.o.Peers.Name(id), err)

@@ -40,10 +40,12 @@ func (k *Keeper) Hurry(p ring.Partition) {
 	k.Mark(p)
 }
 
+func (k *Keeper) isHurried() bool { return time.Now().UnixNano() < k.hurryUntil.Load() }
+
 // tombstoneAge returns the age from which a round removes tombstones.
 func (k *Keeper) tombstoneAge() time.Duration {
 	age := time.Duration(k.delay.Load())
-	if time.Now().UnixNano() < k.hurryUntil.Load() {
+	if k.isHurried() {
 		return min(age, hurriedDelay)
 	}
 	return age
@@ -97,7 +99,7 @@ func (k *Keeper) runRounds() {
 			k.passOn(p, to)
 		}
 		if due = k.afterHints(due); len(due) > 0 {
-			k.Round(k.ctx, due)
+			k.roundsOf(k.ctx, due, k.isHurried())
 		}
 		k.o.Jobs.Note("comparing replicas", k.repeatedFailure())
 	}

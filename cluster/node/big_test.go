@@ -181,7 +181,8 @@ func TestWorkFollowsChanges(t *testing.T) {
 			b.store(0, 7, vclock.Sibling{Kind: vclock.Tombstone})
 			b.costs("the collection of a tombstone", 0.04, b.collectOne)
 			b.store(0, 7, bigString(time.Now().Add(time.Hour).UnixMilli()))
-			b.costs("a start with deadlines, and an expiry", 0.04, b.expireOne)
+			b.costs("a start with deadlines", 0.01, func() { b.hasKeys(b.Node, 0, keys) })
+			b.costs("an expiry", 0.04, b.expireOne)
 			b.joinAndRepair()
 		})
 	}
@@ -249,6 +250,9 @@ func (b *bigNode) join() (*Node, ring.Partition) {
 	b.must(m.db.Flush())
 	b.within("written by a joining node", disk.written.Load(), 1.5*float64(b.keys*bigValue))
 	b.hasKeys(m, 0, b.keys)
+	if got, want := m.db.Calendar().Append(nil), b.db.Calendar().Append(nil); string(got) != string(want) {
+		b.t.Errorf("the copy has the calendar %x, want %x", got, want)
+	}
 	return m, p
 }
 

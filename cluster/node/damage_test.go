@@ -162,7 +162,7 @@ func TestAValueThatDamageRevivesIsRemoved(t *testing.T) {
 	}
 	fs.rot(t, n, before...)
 	soon(t, "the damage to be set aside", func() bool { return len(n.db.Lost()) > 0 })
-	s := comparedStore{n.replica, engine.Store{DB: n.db}, n.commits.Commit}
+	s := comparedStore{n.replica, engine.Store{DB: n.db}, n.commits.Commit, n.keyspace}
 	left := 0
 	if err := s.ScanLeft(at, append(at, 0), func(_, value []byte) bool { left += len(value); return true }); err != nil || left == 0 {
 		t.Fatalf("%d bytes are left, %v", left, err)
@@ -243,7 +243,7 @@ func TestLostCopiesAreKnownAfterDamage(t *testing.T) {
 			if want := []ring.Partition{3, 5}; err != nil || !slices.Equal(anew, want) {
 				t.Errorf("it makes no events of %v, %v; want %v", anew, err, want)
 			}
-			if b, err := (comparedStore{n.replica, engine.Store{DB: n.db}, n.commits.Commit}).Marks(5); err != nil || b == nil {
+			if b, err := (comparedStore{n.replica, engine.Store{DB: n.db}, n.commits.Commit, n.keyspace}).Marks(5); err != nil || b == nil {
 				t.Errorf("how a copy stands is forgotten: %v", err)
 			}
 		})

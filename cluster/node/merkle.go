@@ -41,7 +41,8 @@ type Repair struct {
 type comparedStore struct {
 	*replica.Replica
 	engine.Store
-	commit func() error
+	commit   func() error
+	keyspace *keyspace.Keyspace
 }
 
 func (s comparedStore) AppendSums(dst []uint64, lo, hi uint32) []uint64 {
@@ -85,12 +86,32 @@ func (s comparedStore) Lost(lower, upper []byte) (ranges [][2][]byte) {
 }
 
 func (s comparedStore) ClearLost(bounds [][2][]byte) error {
-	return engine.Error(s.DB.ClearLostRanges(rangesOf(bounds)))
+	return s.cleared(slotsOfBounds(bounds), s.DB.ClearLostRanges(rangesOf(bounds)))
+}
+
+// cleared follows the attempt to end the losses in some slots.
+func (s comparedStore) cleared(slots []ring.SlotRange, err error) error {
+	if err == nil {
+		s.keyspace.Recount(slots)
+	}
+	return engine.Error(err)
+}
+
+// slotsOfBounds returns the slots of ranges whose bounds are tokens.
+func slotsOfBounds(bounds [][2][]byte) (slots []ring.SlotRange) {
+	for _, b := range bounds {
+		if lo, hi := ring.Token(binary.BigEndian.Uint64(b[0])), ring.Token(binary.BigEndian.Uint64(b[1])); lo < hi {
+			slots = append(slots, ring.SlotRange{First: lo.Slot(), Last: (hi - 1).Slot()})
+		}
+	}
+	return slots
 }
 
 func (s comparedStore) ClearerOfLost(lower, upper []byte) func([][2][]byte) error {
 	present := s.DB.LossesIn(lower, upper)
-	return func(bounds [][2][]byte) error { return engine.Error(present.Clear(rangesOf(bounds))) }
+	return func(bounds [][2][]byte) error {
+		return s.cleared(slotsOfBounds(bounds), present.Clear(rangesOf(bounds)))
+	}
 }
 
 func rangesOf(bounds [][2][]byte) []storage.Range {
@@ -112,14 +133,15 @@ func (s comparedStore) ClearRestored(lower, upper []byte, before func()) (some b
 
 func (s comparedStore) LostValues(lower, upper []byte) (unreadable, replaced []ring.Token, forget func() error) {
 	lost := s.DB.LostValues(lower, upper)
+	var slots []ring.SlotRange
 	for _, v := range lost {
 		if t := ring.Token(binary.BigEndian.Uint64(v.Key)); v.Replaced {
-			replaced = append(replaced, t)
+			replaced, slots = append(replaced, t), append(slots, ring.SlotRange{First: t.Slot(), Last: t.Slot()})
 		} else {
 			unreadable = append(unreadable, t)
 		}
 	}
-	return slices.Compact(unreadable), slices.Compact(replaced), func() error { return engine.Error(s.DB.ClearReplaced(lost)) }
+	return slices.Compact(unreadable), slices.Compact(replaced), func() error { return s.cleared(slots, s.DB.ClearReplaced(lost)) }
 }
 
 func (s comparedStore) Marks(p ring.Partition) ([]byte, error) {

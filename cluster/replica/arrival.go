@@ -9,7 +9,6 @@ import (
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage"
 	"kvstore/storage/key"
-	"kvstore/storage/tally"
 )
 
 // Ingester is a Store that can take sorted records as tables.
@@ -206,13 +205,11 @@ func (g *Group) tryLockSlots(first, last ring.Slot) bool {
 func (p publisher) Added(stored, head []byte) (hash uint64, changes []byte) {
 	var h Head
 	h.decode(stored, head)
-	r, slot, row := p.r, h.Key.Token.Slot(), tally.Row{tally.Check: int64(h.Sum)}
-	h.addTo(&row, h.Key.DB, 1)
-	r.space.bytes[slot].Add(row[tallyBytes])
-	r.space.deleted[slot].Add(row[tallyDeleted])
+	r, slot := p.r, h.Key.Token.Slot()
+	r.space.replace(slot, &Head{}, &h)
 	r.counts.change(h.Key.DB, slot, notKey, h.expiry())
-	r.noteEnd(slot, &h)
+	r.noteEnd(h.Key.Token, &h)
 	r.observe(&p.scratch, h.Key, h.expiry())
-	p.buf = row.Append(p.buf[:0], int(slot))
+	p.buf = r.appendTally(p.buf[:0], stored, &Head{}, &h)
 	return h.Sum, p.buf
 }

@@ -66,7 +66,7 @@ func BenchmarkDo(b *testing.B) {
 		scratch := Scratch{key: append(make([]byte, 10), name...), raw: s.record}
 		var sum uint64
 		for b.Loop() {
-			delta, _ := scratch.replace(t.buf)
+			delta, _ := r.replace(&scratch, t.buf)
 			sum ^= delta
 		}
 		s.sum ^= sum

@@ -35,7 +35,7 @@ func (r *Replica) retireTree(s *Scratch, k Key, write []byte) {
 // deleteRecord deletes a loaded record, and makes its tree obsolete. The caller holds the key's lock.
 func (r *Replica) deleteRecord(t ring.Token, s *Scratch) (err error) {
 	c := Change{Key: s.key, Remove: true}
-	c.Delta, c.Tally = s.replace(nil)
+	c.Delta, c.Tally = r.replace(s, nil)
 	if tree := collection.TreeOf(s.raw); tree != 0 {
 		c.Beside = []Record{r.obsolete(t, tree)}
 	}

@@ -32,6 +32,9 @@ type counts struct {
 	complete atomic.Pointer[chan struct{}]
 	began    uint32        // second of New: keys that had expired by then are not counted
 	expired  atomic.Uint32 // second of the last call of Expire
+
+	pending   atomic.Int32            // the slots that StartCount has left to CountSlot
+	isPending [ring.Slots]atomic.Bool // those of them that are not done
 }
 
 // tables contains the counts of one database.
@@ -187,14 +190,22 @@ func (r *Replica) Count(ctx context.Context, db uint8, first, last ring.Slot) (k
 	}
 	now := time.Now().UnixMilli()
 	for i := int(first); i <= int(last); i++ {
-		k.Living += t.living[i].Load()
-		if e := t.existing(ring.Slot(i)); e != nil {
-			keys, left := e.count(now)
-			k.Expiring += keys
-			k.Left += left
-		}
+		t.addTo(&k, ring.Slot(i), now)
 	}
 	return k, nil
+}
+
+// addTo adds the keys of a slot to k. A nil t has none.
+func (t *tables) addTo(k *Keys, slot ring.Slot, nowMillis int64) {
+	if t == nil {
+		return
+	}
+	k.Living += t.living[slot].Load()
+	if e := t.existing(slot); e != nil {
+		keys, left := e.count(nowMillis)
+		k.Expiring += keys
+		k.Left += left
+	}
 }
 
 // FirstLiving returns the first token from t on whose slot may have a living key of a database, or ring.TokenEnd.

@@ -3,6 +3,7 @@ package replica
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -30,6 +31,8 @@ const (
 	minDue    = 32
 	maxDue    = 16384
 	scanAhead = 10 * time.Second
+	// scanTurn is how many bytes scans read before the listed keys have their turn again, some tens of milliseconds.
+	scanTurn = 4 << 20
 )
 
 // moment is the place of a key in the order of expiry.
@@ -49,11 +52,13 @@ type dueKey struct {
 	name string
 }
 
-// dueList has all keys of a slot that expire after reported and before bound.
+// dueList has all keys of a slot that expire after reported and before bound. As far as it has room, it also
+// has later keys that were written since the last scan. So those do not wait for the next one.
 type dueList struct {
 	mu              sync.Mutex // taken after the lock of a key; guards the rest
 	keys            []dueKey   // sorted
 	reported, bound moment
+	ahead           map[moment]bool // the later keys that are reported already
 }
 
 func (l *dueList) find(m moment) (int, bool) {
@@ -66,7 +71,18 @@ func ends(e expiry) bool { return e != notKey && e != forever }
 // owes reports whether a moment has passed, and is not reported yet.
 func (l *dueList) owes(m moment, now int64) bool {
 	_, listed := l.find(m)
-	return ends(m.at) && vclock.Expired(int64(m.at), now) && (listed || m.compare(l.reported) > 0)
+	return ends(m.at) && vclock.Expired(int64(m.at), now) && (listed || !l.isReported(m))
+}
+
+func (l *dueList) isReported(m moment) bool { return m.compare(l.reported) <= 0 || l.ahead[m] }
+
+// add lists a key that was written, unless the list is full of earlier ones.
+func (l *dueList) add(m moment, k Key) {
+	i, _ := l.find(m)
+	if room := max(len(l.keys), minDue); i < room || m.compare(l.bound) < 0 {
+		l.keys = slices.Insert(l.keys, i, dueKey{m, k.DB, string(k.Name)})
+		l.cut(room)
+	}
 }
 
 // cut keeps the first n keys.
@@ -96,7 +112,7 @@ func (d *deadlines) edit(slot ring.Slot, fn func(l *dueList)) {
 	fn(l)
 	next := l.bound.at
 	if len(l.keys) > 0 {
-		next = l.keys[0].at
+		next = min(next, l.keys[0].at)
 	} else {
 		l.keys = nil
 	}
@@ -118,10 +134,8 @@ func (d *deadlines) replace(k Key, before, after expiry) (expired bool) {
 		}
 		// Another replica has reported a value that arrives long after its deadline.
 		recent := int64(after) > now-time.Second.Milliseconds()
-		if m := (moment{after, k.Token}); ends(after) && recent && m.compare(l.bound) < 0 {
-			i, _ := l.find(m)
-			l.keys = slices.Insert(l.keys, i, dueKey{m, k.DB, string(k.Name)})
-			l.cut(max(len(l.keys)-1, minDue))
+		if ends(after) && recent {
+			l.add(moment{after, k.Token}, k)
 		}
 	})
 	return expired
@@ -177,7 +191,7 @@ func (c *counts) firstDeadline(slot ring.Slot) expiry {
 			e := t.existing(slot)
 			e.mu.Lock()
 			if len(e.rows) > 0 {
-				first = min(first, expiry(e.rows[0].first-1)*1000)
+				first = min(first, expiry(e.rows[0].First-1)*1000)
 			}
 			e.mu.Unlock()
 		}
@@ -213,39 +227,55 @@ func (r *Replica) ReportExpired(to Reporter) (err error) {
 	if d == nil {
 		return nil
 	}
-	d.rewind(now)
-	d.looked.Store(int64(now))
-	var slots []ring.Slot
-	for slot := range ring.Slot(ring.Slots) {
-		if next := d.next[slot].Load(); next < int64(now) && !to.Waits(slot, next) {
-			slots = append(slots, slot)
+	slots, goesOn := r.reportListed(d, to, now)
+	var due []Due
+	read := 0
+	for i := 0; goesOn && i < len(slots); i++ {
+		if d.needsScan(slots[i], now) { // one scan at most, so that a slot with many keys does not hold up the others
+			bytes, failure := r.scanDue(d, slots[i], now)
+			due, read, err = d.appendDue(due, slots[i], now), read+bytes, cmp.Or(failure, err)
+		}
+		if read >= scanTurn {
+			due, read = due[:0], 0 // they are still listed
+			_, goesOn = r.reportListed(d, to, expiry(time.Now().UnixMilli()))
+		} else if len(due) >= dueBatch {
+			due, goesOn = due[:0], r.report(d, to, due)
 		}
 	}
+	if goesOn && r.report(d, to, due) && len(slots) > 0 { // a scan that finds nothing advances the span too
+		to.Pace()
+	}
+	return err
+}
+
+// reportListed reports the listed keys that have expired. It returns the slots that had work, and the last result of Pace.
+func (r *Replica) reportListed(d *deadlines, to Reporter, now expiry) (slots []ring.Slot, goesOn bool) {
+	d.rewind(now)
+	d.looked.Store(int64(now))
 	var due []Due
-	for _, scans := range [...]bool{false, true} { // one scan at most, so that a slot with many keys does not hold up the others
-		for i, slot := range slots {
-			if scans && d.needsScan(slot, now) {
-				err = cmp.Or(r.scanDue(d, slot, now), err)
-				due = d.appendDue(due, slot, now)
-			} else if !scans {
-				due = d.appendDue(due, slot, now)
-			}
-			if len(due) < dueBatch && i < len(slots)-1 {
-				continue
-			}
-			for batch := range slices.Chunk(due, dueBatch) {
-				to.Confirm(batch)
-				if r.reportDue(d, batch); !to.Pace() {
-					return err
-				}
+	for slot := range ring.Slot(ring.Slots) {
+		if next := d.next[slot].Load(); next >= int64(now) || to.Waits(slot, next) {
+			continue
+		}
+		if slots, due = append(slots, slot), d.appendDue(due, slot, now); len(due) >= dueBatch {
+			if !r.report(d, to, due) {
+				return slots, false
 			}
 			due = due[:0]
 		}
 	}
-	if len(slots) > 0 { // a scan that finds nothing advances the span too
-		to.Pace()
+	return slots, r.report(d, to, due)
+}
+
+// report confirms keys and reports them, until Pace returns false.
+func (r *Replica) report(d *deadlines, to Reporter, due []Due) (goesOn bool) {
+	for batch := range slices.Chunk(due, dueBatch) {
+		to.Confirm(batch)
+		if r.reportDue(d, batch); !to.Pace() {
+			return false
+		}
 	}
-	return err
+	return true
 }
 
 // needsScan reports whether a slot may have expired keys that are not listed, and has room for them.
@@ -305,21 +335,35 @@ func (l *dueList) take(m moment) bool {
 	if listed {
 		copy(l.keys[1:], l.keys[:i]) // it is near the front
 		l.keys[0], l.keys = dueKey{}, l.keys[1:]
-		if m.compare(l.reported) > 0 {
-			l.reported = m
-		}
+		l.noteReported(m)
 	}
 	return listed
 }
 
-// scanDue lists the keys of a slot that expire next.
-func (r *Replica) scanDue(d *deadlines, slot ring.Slot, now expiry) error {
+func (l *dueList) noteReported(m moment) {
+	switch {
+	case l.isReported(m):
+	case m.compare(l.bound) < 0:
+		l.reported = m
+	case l.ahead == nil:
+		l.ahead = map[moment]bool{m: true}
+	default:
+		l.ahead[m] = true
+	}
+}
+
+// scanDue lists the keys of a slot that expire next. It returns the bytes that it has read.
+func (r *Replica) scanDue(d *deadlines, slot ring.Slot, now expiry) (read int, err error) {
 	found := dueList{bound: moment{at: forever}}
 	// Writes during the scan add their keys themselves.
-	d.edit(slot, func(l *dueList) { found.reported, l.bound = l.reported, found.bound })
-	err := r.Heads(scanOf(slot, tagDeadline), func(_ []byte, h *Head) bool {
+	d.edit(slot, func(l *dueList) {
+		maps.DeleteFunc(l.ahead, func(m moment, _ bool) bool { return m.compare(l.reported) <= 0 })
+		found.reported, found.ahead, l.bound = l.reported, maps.Clone(l.ahead), found.bound
+	})
+	q := scanOf(slot, tagDeadline)
+	err = r.Heads(q, func(_ []byte, h *Head) bool {
 		m := moment{h.expiry(), h.Key.Token}
-		if m.compare(found.reported) > 0 && m.compare(found.bound) < 0 {
+		if !found.isReported(m) && m.compare(found.bound) < 0 {
 			if found.keys = append(found.keys, dueKey{m, h.Key.DB, string(h.Key.Name)}); len(found.keys) == 2*maxDue {
 				found.trim(now)
 			}
@@ -335,7 +379,7 @@ func (r *Replica) scanDue(d *deadlines, slot ring.Slot, now expiry) error {
 		l.trim(now)
 	})
 	if err != nil {
-		return fmt.Errorf("scan for expired keys: %w", err)
+		err = fmt.Errorf("scan for expired keys: %w", err)
 	}
-	return nil
+	return q.Read, err
 }

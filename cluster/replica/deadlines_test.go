@@ -115,3 +115,45 @@ func TestReporterHearsOfAScanWithoutKeys(t *testing.T) {
 		}
 	})
 }
+
+// slowScans is a store whose scans take a second, and read much.
+type slowScans struct {
+	Store
+	before func()
+}
+
+func (s slowScans) ScanEncodedHeads(q *HeadScan, fn func(key, head []byte) bool) error {
+	s.before()
+	time.Sleep(time.Second)
+	q.Read += scanTurn
+	return s.Scan(q.Lower, q.Upper, func(k, record []byte) bool { return fn(k, Describer{}.AppendHead(nil, k, record)) })
+}
+
+// Each slot has an old key that only a scan finds, and a new one that expires after it, during the first scan.
+func TestNewKeysDoNotWaitForScans(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const slots = 10
+		got, want, scans := expiries{}, expiries{}, 0
+		r := New(slowScans{newDisk(), func() {
+			if scans++; scans == 2 && len(got) != slots+1 {
+				t.Errorf("after one scan: %v", got)
+			}
+		}}, Options{})
+		defer r.Close()
+		r.SetObserver(got)
+		for _, life := range []time.Duration{time.Second, 2 * time.Second} {
+			for i := range slots {
+				name := fmt.Appendf(nil, "{%d}%v", i, life)
+				r.Do(&setUntil{change{key: Key{Token: ring.TokenOf(0, name), Name: name}, done: func(error) {}}, time.Now().Add(life).UnixMilli()})
+				want[string(name)] = 1
+			}
+			r.ObserveDeadlines(true)
+		}
+		for range 2 {
+			time.Sleep(1500 * time.Millisecond)
+			if err := r.ReportExpired(&spanReporter{r: r}); err != nil || !maps.Equal(got, want) {
+				t.Errorf("%v, %v", got, err)
+			}
+		}
+	})
+}

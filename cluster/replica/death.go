@@ -20,9 +20,6 @@ import (
 // differ.
 type deaths struct {
 	horizon [ring.Slots]atomic.Uint64 // hlc.Timestamp
-	// soonest is, by slot, a Unix millisecond before which no record there becomes dead; 0 if none
-	// ever can. So Collect skips slots without dead records.
-	soonest [ring.Slots]atomic.Int64
 	// taken is, by slot, the horizon of the replicas from which this local copy is or was filled:
 	// see SetTakenHorizon.
 	taken [ring.Slots]atomic.Uint64 // hlc.Timestamp
@@ -122,25 +119,22 @@ func (r *Replica) DropOutdated(k Key, o, held *vclock.Object) (some bool) {
 	return some
 }
 
-// note records the time at which a written record, or one of its elements, may become dead.
-func (d *deaths) note(slot ring.Slot, h *Head) {
+// noteDeath records the time at which a written record, or one of its elements, may become dead.
+func (r *Replica) noteDeath(t ring.Token, h *Head) {
 	if h.Deleted {
-		d.noteAt(slot, h.Newest.Time.Millis())
+		r.dying.note(t.Slot(), h.Newest.Time.Millis(), weightOf(t, h.Bytes))
 	} else if h.Deadline != 0 {
-		d.noteAt(slot, max(h.Newest.Time.Millis(), h.Deadline))
+		r.dying.note(t.Slot(), max(h.Newest.Time.Millis(), h.Deadline), weightOf(t, h.Bytes))
 	}
 	if h.Removed != 0 {
-		d.noteAt(slot, int64(h.Removed)*1000)
+		r.dying.note(t.Slot(), int64(h.Removed)*1000, urgent) // no head has the size of removed elements
 	}
 }
-
-// noteAt makes Collect read a slot when its horizon reaches a Unix millisecond.
-func (d *deaths) noteAt(slot ring.Slot, at int64) { lowerTo(&d.soonest[slot], max(at, 1)) }
 
 // MayHaveDeadlines reports whether the slots from first to last may have a key with a deadline.
 func (r *Replica) MayHaveDeadlines(first, last ring.Slot) bool {
 	for s := int(first); s <= int(last); s++ {
-		if r.deaths.soonest[s].Load() != 0 {
+		if r.dying.first[s].Load() != 0 {
 			return true
 		}
 	}
@@ -152,9 +146,27 @@ func (r *Replica) MayHaveDeadlines(first, last ring.Slot) bool {
 func (r *Replica) SumAnew(k, head []byte) uint64 {
 	var h Head
 	if h.decode(k, head) {
-		r.deaths.note(h.Key.Token.Slot(), &h)
+		r.noteDeath(h.Key.Token, &h)
 	}
 	return h.Sum
+}
+
+// IsWorthCollecting reports whether at least half of what Collect would read in some slots pays, if h were their horizon.
+func (r *Replica) IsWorthCollecting(first, last ring.Slot, h hlc.Timestamp) bool {
+	var all, paid int64
+	for slot := first; slot <= last; slot++ {
+		if !r.dying.isDue(slot, h.Millis()) {
+			continue
+		}
+		if r.dying.weighs(slot, h.Millis(), urgent) {
+			return true
+		}
+		cost := r.scanCost(slot, slot)
+		if all += cost; r.dying.pays(slot, h.Millis(), cost) {
+			paid += cost
+		}
+	}
+	return 2*paid >= all || r.isSmall()
 }
 
 // Collect removes the dead records of the slots from first to last, each at its slot's horizon, and
@@ -163,20 +175,15 @@ func (r *Replica) SumAnew(k, head []byte) uint64 {
 func (r *Replica) Collect(first, last ring.Slot, pace func(bytes int) bool) (removed int, err error) {
 	for s := int(first); s <= int(last); s++ {
 		slot := ring.Slot(s)
-		soonest := r.deaths.soonest[slot].Load()
-		if soonest == 0 {
-			continue
-		}
 		h := hlc.Timestamp(r.deaths.horizon[slot].Load())
-		if h == 0 || soonest > h.Millis() {
+		if h == 0 || !r.dying.isDue(slot, h.Millis()) {
 			continue
 		}
-		// Later writes note themselves; collectSlot notes the records that stay.
-		r.deaths.soonest[slot].CompareAndSwap(soonest, 0)
+		r.dying.clear(slot)
 		n, bytes, err := r.collectSlot(slot, h, pace)
 		removed += n
 		if err != nil {
-			r.deaths.noteAt(slot, soonest)
+			r.dying.note(slot, h.Millis(), urgent)
 			return removed, err
 		}
 		if !pace(bytes) {
@@ -195,7 +202,7 @@ func (r *Replica) collectSlot(slot ring.Slot, h hlc.Timestamp, pace func(bytes i
 		var batch [][]byte
 		err := r.Heads(q, func(k []byte, head *Head) bool {
 			if head.Newest.Time > h || !head.Deleted && !vclock.Expired(head.Deadline, h.Millis()) {
-				if r.deaths.note(slot, head); head.Removed == 0 || head.Removed > vclock.Second(h) {
+				if r.noteDeath(head.Key.Token, head); head.Removed == 0 || head.Removed > vclock.Second(h) {
 					return true
 				}
 			}
@@ -209,7 +216,7 @@ func (r *Replica) collectSlot(slot ring.Slot, h hlc.Timestamp, pace func(bytes i
 			gone, err := r.removeIf(k, false, func(o *vclock.Object) bool {
 				dead := Dead(o, h)
 				if !dead && o.Term != 0 { // it dies later than its newest sibling says
-					r.deaths.noteAt(slot, h.Millis())
+					r.dying.note(slot, h.Millis()+1, 0)
 				}
 				return dead
 			})

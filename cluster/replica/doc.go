@@ -41,7 +41,8 @@
 // # Work on many keys
 //
 // Expiry, collection, purges and scans read heads instead of records (head.go). A start takes its counts from
-// the engine (tally.go), and a new copy arrives as tables (arrival.go).
+// the engine (count_start.go), which knows the deadlines too (dates.go). A large replica reads a slot for a removal
+// only when enough of it is due (agenda.go). A new copy arrives as tables (arrival.go).
 //
 // # Invariants
 //

@@ -70,10 +70,10 @@ func (r *Replica) Abandon(first, last ring.Slot, drop func() error) error {
 		return err
 	}
 	for s := int(first); s <= int(last); s++ {
-		r.deaths.soonest[s].Store(0)
+		r.dying.clear(ring.Slot(s))
 		r.space.bytes[s].Store(0)
 		r.space.deleted[s].Store(0)
-		r.space.expires[s].Store(0)
+		r.expiring.clear(ring.Slot(s))
 		r.counts.clearSlot(ring.Slot(s))
 	}
 	return nil

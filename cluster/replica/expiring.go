@@ -5,20 +5,23 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"kvstore/storage/calendar"
 )
 
 // expiring contains the deadlines of the keys of one slot. So a replica knows the number of living
 // keys at any moment, without reading them again.
 //
 // A row covers a range of seconds, and counts the keys whose deadlines are in it. Rows cover one
-// second until there are more than maxRows. Then two neighbours are merged, those with the smallest
-// range relative to the time left. The keys of a row count as living until its last second is over.
-// So the memory of a slot does not grow with its keys. In exchange, with many different deadlines a
+// second until there are too many; see calendar.Join. The keys of a row count as living until its last
+// second is over. Its count is negative while replaced keys are not counted yet: see CountSlot.
+//
+// The memory of a slot does not grow with its keys. In exchange, with many different deadlines a
 // key may count too long, by some hundredths of its time to live.
 type expiring struct {
 	mu     sync.Mutex
-	rows   []row  // guarded by mu; sorted by time
-	passed uint32 // guarded by mu; the last second whose keys were removed
+	rows   []calendar.Row // guarded by mu; sorted by time
+	passed uint32         // guarded by mu; the last second whose keys were removed
 	// next is the last second of the first row, or 0 if there is none. It changes under mu.
 	next atomic.Uint32
 }
@@ -27,22 +30,12 @@ type expiring struct {
 func (e *expiring) noteNext() {
 	next := uint32(0)
 	if len(e.rows) > 0 {
-		next = e.rows[0].last
+		next = e.rows[0].Last
 	}
 	if next != e.next.Load() {
 		e.next.Store(next)
 	}
 }
-
-// row counts the keys that expire in the seconds from first to last. The count is negative while
-// replaced keys are not counted yet: see CountSlot.
-type row struct {
-	first, last uint32
-	keys        int32
-}
-
-// maxRows suffices for a million different deadlines, if they are spread over all slots.
-const maxRows = 64
 
 // second returns the first Unix second at which a deadline in Unix milliseconds has passed.
 func second(deadline int64) uint32 {
@@ -51,8 +44,8 @@ func second(deadline int64) uint32 {
 
 // find returns the index of the first row that ends at or after a second.
 func (e *expiring) find(at uint32) int {
-	i, _ := slices.BinarySearchFunc(e.rows, at, func(r row, at uint32) int {
-		if r.last < at {
+	i, _ := slices.BinarySearchFunc(e.rows, at, func(r calendar.Row, at uint32) int {
+		if r.Last < at {
 			return -1
 		}
 		return 1
@@ -68,7 +61,7 @@ func (e *expiring) change(deadline int64, n int32, expired uint32) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if len(e.rows) > 0 {
-		expired = min(expired, e.rows[0].first-1)
+		expired = min(expired, e.rows[0].First-1)
 	}
 	e.passed = max(e.passed, expired)
 	if at <= e.passed {
@@ -76,32 +69,27 @@ func (e *expiring) change(deadline int64, n int32, expired uint32) bool {
 	}
 	defer e.noteNext()
 	i := e.find(at)
-	if i == len(e.rows) || e.rows[i].first > at {
-		e.rows = slices.Insert(e.rows, i, row{at, at, n})
-		if len(e.rows) > maxRows {
-			e.join()
-		}
+	if i == len(e.rows) || e.rows[i].First > at {
+		e.rows = calendar.Join(slices.Insert(e.rows, i, calendar.Row{First: at, Last: at, Count: n}), e.passed)
 		return true
 	}
-	if e.rows[i].keys += n; e.rows[i].keys == 0 {
+	if e.rows[i].Count += n; e.rows[i].Count == 0 {
 		e.rows = slices.Delete(e.rows, i, i+1)
 	}
 	return true
 }
 
-// join merges the two neighbouring rows whose combined range is the smallest part of the time until
-// its end.
-func (e *expiring) join() {
-	best, span, left := 0, uint64(math.MaxUint32), uint64(1)
-	for i := range len(e.rows) - 1 {
-		s, l := uint64(e.rows[i+1].last-e.rows[i].first), uint64(e.rows[i+1].last-e.passed)
-		if s*left < span*l {
-			best, span, left = i, s, l
-		}
+// load replaces all rows by stored ones, and returns how many of their keys have not expired at a second.
+func (e *expiring) load(rows []calendar.Row, now uint32) (keys int64) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	defer e.noteNext()
+	e.rows, e.passed = rows, now
+	e.rows = rows[e.find(now+1):]
+	for _, r := range e.rows {
+		keys, e.passed = keys+int64(r.Count), min(e.passed, r.First-1)
 	}
-	e.rows[best].last = e.rows[best+1].last
-	e.rows[best].keys += e.rows[best+1].keys
-	e.rows = slices.Delete(e.rows, best+1, best+2)
+	return keys
 }
 
 // expire removes the keys that have expired at a second, and returns their number.
@@ -113,12 +101,12 @@ func (e *expiring) expire(now uint32) (keys int64) {
 	defer e.mu.Unlock()
 	defer e.noteNext()
 	i := 0
-	for ; i < len(e.rows) && e.rows[i].last <= now; i++ {
-		keys += int64(e.rows[i].keys)
+	for ; i < len(e.rows) && e.rows[i].Last <= now; i++ {
+		keys += int64(e.rows[i].Count)
 	}
 	e.rows = slices.Delete(e.rows, 0, i)
 	if len(e.rows) > 0 {
-		now = min(now, e.rows[0].first-1)
+		now = min(now, e.rows[0].First-1)
 	}
 	e.passed = max(e.passed, now)
 	return keys
@@ -130,9 +118,9 @@ func (e *expiring) count(nowMillis int64) (keys int64, left float64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, r := range e.rows {
-		middle := (int64(r.first) + int64(r.last) - 1) * 1000 / 2
-		keys += int64(r.keys)
-		left += float64(r.keys) * float64(max(middle-nowMillis, 0))
+		middle := (int64(r.First) + int64(r.Last) - 1) * 1000 / 2
+		keys += int64(r.Count)
+		left += float64(r.Count) * float64(max(middle-nowMillis, 0))
 	}
 	return keys, left
 }

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/storage/calendar"
 )
 
 // Compared with a list of all deadlines, the rows count exactly while there are few deadlines. They
 // never count too few keys, and none after the last deadline.
 func TestExpiringAgainstModel(t *testing.T) {
 	const began = 1_800_000_000
-	for _, reach := range []int{maxRows - 2, 100_000} { // seconds until the last deadline
+	for _, reach := range []int{calendar.MaxRows - 2, 100_000} { // seconds until the last deadline
 		seed := uint64(time.Now().UnixNano())
 		r := rand.New(rand.NewPCG(seed, uint64(reach)))
 		e := expiring{passed: began}
@@ -38,7 +39,7 @@ func TestExpiringAgainstModel(t *testing.T) {
 				living -= e.expire(expired)
 				passed := max(e.passed, expired)
 				if len(e.rows) > 0 {
-					passed = max(e.passed, min(expired, e.rows[0].first-1))
+					passed = max(e.passed, min(expired, e.rows[0].First-1))
 				}
 				list = slices.DeleteFunc(list, func(d int64) bool { return second(d) <= passed })
 			}
@@ -49,7 +50,7 @@ func TestExpiringAgainstModel(t *testing.T) {
 				}
 			}
 			late := living - want
-			if exact := reach < maxRows; late < 0 || exact && late != 0 || len(e.rows) > maxRows {
+			if exact := reach < calendar.MaxRows; late < 0 || exact && late != 0 || len(e.rows) > calendar.MaxRows {
 				t.Fatalf("seed %d, reach %d: %d keys are counted in %d rows, %d live", seed, reach, living, len(e.rows), want)
 			}
 		}

@@ -40,5 +40,5 @@ func tallyOfNew(stored, record []byte, sum uint64) []byte {
 	var h Head
 	h.peek(stored, record)
 	h.Sum = sum
-	return appendTally(nil, stored, new(Head), &h)
+	return new(Replica).appendTally(nil, stored, new(Head), &h)
 }

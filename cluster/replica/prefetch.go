@@ -49,5 +49,25 @@ func (r *Replica) Prefetch(tokens []uint64) {
 func (c *counts) prefetch(k Key) {
 	if t := c.dbs[k.DB%Databases].Load(); t != nil {
 		prefetch.Line(unsafe.Pointer(&t.living[k.Token.Slot()]))
+		if e := t.existing(k.Token.Slot()); e != nil {
+			prefetch.Line(unsafe.Pointer(e))
+		}
 	}
+}
+
+// prefetchDeadlines announces a write that changes a deadline. Its notes follow once the store has it.
+func (r *Replica) prefetchDeadlines(db uint8, slot ring.Slot) {
+	prefetch.Line(unsafe.Pointer(&r.dying.first[slot]))
+	prefetch.Line(unsafe.Pointer(&r.expiring.first[slot]))
+	t := r.counts.dbs[db%Databases].Load()
+	if t == nil || t.existing(slot) == nil {
+		return
+	}
+	const rowsInLine = 5
+	e := t.existing(slot)
+	e.mu.Lock()
+	for i := len(e.rows) - 1; i >= 0; i -= rowsInLine {
+		prefetch.Line(unsafe.Pointer(&e.rows[i]))
+	}
+	e.mu.Unlock()
 }

@@ -180,7 +180,7 @@ func (r *Replica) CleanUp(k []byte) error {
 		return nil
 	}
 	s := Scratch{key: k, raw: value}
-	delta, changes := s.replace(seen)
+	delta, changes := r.replace(&s, seen)
 	if err = r.set(k, seen, delta, changes); err == nil {
 		r.change(ring.Token(token))
 		r.space.replace(ring.Token(token).Slot(), &s.before, &s.after)

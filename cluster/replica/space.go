@@ -12,13 +12,11 @@ import (
 	"kvstore/storage/key"
 )
 
-// space knows how many bytes the records take, and where expired values may hold some of them.
+// space knows how many bytes the records take, and from when expired values may hold some of them.
 type space struct {
 	bytes   [ring.Slots]atomic.Int64 // see sizeOfRecord
 	deleted [ring.Slots]atomic.Int64 // the part of bytes that deleted keys take
-	// expires is, by slot, a Unix millisecond before which no value that is worth dropping expires; 0
-	// if none ever does. earliest is the same for all slots.
-	expires   [ring.Slots]atomic.Int64
+	// earliest is a Unix millisecond before which no value that is worth dropping expires; 0 if none ever does.
 	earliest  atomic.Int64
 	hasFields atomic.Bool // a field has had a deadline
 }
@@ -58,19 +56,24 @@ func (h *Head) deletedBytes() int64 {
 }
 
 // noteDeadline notes the end of a record's value, or of its first field.
-func (p *space) noteDeadline(slot ring.Slot, h *Head) {
+func (r *Replica) noteDeadline(t ring.Token, h *Head) {
 	if h.FieldEnd != 0 {
-		p.hasFields.Store(true)
-		p.lower(slot, h.FieldEnd)
+		r.noteField(t.Slot(), h.FieldEnd)
 	}
 	if e := h.expiry(); ends(e) && !h.Short {
-		p.lower(slot, max(int64(e), 1))
+		r.noteExpiry(t.Slot(), int64(e), weightOf(t, h.Bytes))
 	}
 }
 
-func (p *space) lower(slot ring.Slot, at int64) {
-	lowerTo(&p.expires[slot], at)
-	lowerTo(&p.earliest, at)
+// noteField notes the deadline of a field. Its removal is urgent, because that publishes its event.
+func (r *Replica) noteField(slot ring.Slot, at int64) {
+	r.space.hasFields.Store(true)
+	r.noteExpiry(slot, at, urgent)
+}
+
+func (r *Replica) noteExpiry(slot ring.Slot, at, weight int64) {
+	r.expiring.note(slot, at, weight)
+	lowerTo(&r.space.earliest, max(at, 1))
 }
 
 // lowerTo sets a time to at if it is later, or 0.
@@ -129,15 +132,23 @@ func (r *Replica) MayHaveExpiredFields(at hlc.Timestamp) bool {
 // EndExpiredPass brings MayHaveExpired up to date after calls of EachExpired.
 func (r *Replica) EndExpiredPass() {
 	r.space.earliest.Store(0)
-	for i := range r.space.expires {
-		if at := r.space.expires[i].Load(); at != 0 {
+	for i := range r.expiring.first {
+		if at := r.expiring.first[i].Load(); at != 0 {
 			lowerTo(&r.space.earliest, at)
 		}
 	}
 }
 
-// ExpiredScan is the cost and the yield of EachExpired, in bytes.
-type ExpiredScan struct{ Read, Found int64 }
+// ExpiredScan is a pass of EachExpired over some partitions.
+type ExpiredScan struct {
+	Read, Found int64 // its cost and its yield, in bytes
+	isThrifty   bool
+}
+
+// BeginExpiredPass returns a pass. Unless it needs all space, it leaves out the slots whose scan does not pay; see agenda.
+func (r *Replica) BeginExpiredPass(needsAll bool) ExpiredScan {
+	return ExpiredScan{isThrifty: !needsAll && !r.isSmall()}
+}
 
 // EachExpired passes fn batches of the keys of some slots that had expired at a time, and whose tombstones
 // would take less space, and of the hashes with a field that had. It reads only slots in which a value had
@@ -152,10 +163,10 @@ func (r *Replica) EachExpired(first, last ring.Slot, due, at hlc.Timestamp, sum 
 	}
 	for s := int(first); s <= int(last) && err == nil; s++ {
 		slot := ring.Slot(s)
-		if expires := r.space.expires[s].Load(); expires == 0 || expires >= due.Millis() {
+		if end := due.Millis() - 1; !r.expiring.isDue(slot, end) || sum.isThrifty && !r.expiring.pays(slot, end, r.scanCost(slot, slot)) {
 			continue
 		}
-		r.space.expires[s].Store(0) // later writes note themselves; the scan notes the values that stay
+		r.expiring.clear(slot)
 		unfinished = append(unfinished, slot)
 		for next := key.AppendToken(nil, uint64(s)<<slotShift); next != nil && err == nil; {
 			if batch, next, err = r.appendExpired(batch, slot, next, at, sum); err == nil && len(batch) == purgeBatch {
@@ -170,7 +181,7 @@ func (r *Replica) EachExpired(first, last ring.Slot, due, at hlc.Timestamp, sum 
 	}
 	for _, slot := range unfinished {
 		if err != nil {
-			r.space.lower(slot, 1)
+			r.noteExpiry(slot, 1, urgent)
 		}
 	}
 	return err
@@ -188,17 +199,18 @@ func (r *Replica) appendExpired(batch []Key, slot ring.Slot, from []byte, at hlc
 			next = bytes.Clone(stored)
 			return false
 		}
+		token := h.Key.Token
 		if !h.Short && (vclock.Expired(h.Deadline, at.Millis()) || vclock.Expired(h.FieldEnd, at.Millis())) {
 			// The head may be that of a replaced record.
 			if record, _, unread = r.store.Get(record[:0], stored); unread != nil {
 				return false
 			}
-			k := Key{h.Key.Token, h.Key.DB, bytes.Clone(h.Key.Name)}
+			k := Key{token, h.Key.DB, bytes.Clone(h.Key.Name)}
 			h.peek(stored, record)
 			sum.Read += int64(len(record))
 			hasField := vclock.Expired(h.FieldEnd, at.Millis())
 			if hasField {
-				r.space.lower(slot, at.Millis()) // a hash that ends just now gets no write that would note it again
+				r.noteField(slot, at.Millis()) // a hash that ends just now gets no write that would note it again
 			}
 			if hasField || o.Decode(record) == nil && Expired(&o, at) {
 				batch, sum.Found = append(batch, k), sum.Found+h.Bytes
@@ -208,7 +220,7 @@ func (r *Replica) appendExpired(batch []Key, slot ring.Slot, from []byte, at hlc
 		if h.Deadline != 0 {
 			h.Deadline = max(h.Deadline, at.Millis())
 		}
-		r.space.noteDeadline(slot, h)
+		r.noteDeadline(token, h)
 		return true
 	})
 	sum.Read += int64(q.Read)

@@ -6,6 +6,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"kvstore/cluster/ring"
+	"kvstore/storage/calendar"
 	"kvstore/storage/key"
 	"kvstore/storage/tally"
 )
@@ -17,6 +18,8 @@ type Tallier interface {
 	SetTallied(key, value []byte, delta uint64, changes []byte) error
 	// Tally returns the counters of a slot, and whether they describe its records.
 	Tally(slot ring.Slot) (row tally.Row, exact bool)
+	// Calendar returns a copy of the calendar; see dates.go.
+	Calendar() *calendar.Calendar
 }
 
 // These are the counters of a slot. They are stored, so their numbers stay. They depend on the records alone,
@@ -54,9 +57,15 @@ func (h *Head) addTo(row *tally.Row, db uint8, n int64) {
 	}
 }
 
-// appendTally appends how the replacement of a record changes the counters. A head without bytes is no record.
-func appendTally(dst, stored []byte, before, after *Head) []byte {
+// appendTally appends how the replacement of a record changes the counters and the calendar. A head without bytes is
+// no record.
+func (r *Replica) appendTally(dst, stored []byte, before, after *Head) []byte {
 	slot, check := int(binary.BigEndian.Uint64(stored)>>slotShift), int64(before.Sum^after.Sum)
+	if before.Deadline|after.Deadline|before.FieldEnd|after.FieldEnd != 0 && r.keepsCalendar() {
+		db, _ := key.Database(stored)
+		r.prefetchDeadlines(db, ring.Slot(slot))
+		dst = appendDates(dst, slot, db, before, after)
+	}
 	if before.isPlainKey() && after.isPlainKey() && (before.Deadline == 0) == (after.Deadline == 0) {
 		return tally.AppendColumns(dst, slot, check, after.Bytes-before.Bytes) // most writes
 	}
@@ -89,13 +98,13 @@ func (h *Head) peekSum(stored, record []byte, keyHash uint64) {
 
 // replace describes the loaded record and the write that replaces it, each once for all counts. An empty write is a
 // removal. It returns the changes of the leaf's sum and of the counters.
-func (s *Scratch) replace(write []byte) (delta uint64, changes []byte) {
+func (r *Replica) replace(s *Scratch, write []byte) (delta uint64, changes []byte) {
 	keyHash := xxhash.Sum64(s.key)
 	if !s.isOutline {
 		s.before.peekSum(s.key, s.raw, keyHash)
 	}
 	s.after.peekSum(s.key, write, keyHash)
-	s.tallied = appendTally(s.tallied[:0], s.key, &s.before, &s.after)
+	s.tallied = r.appendTally(s.tallied[:0], s.key, &s.before, &s.after)
 	return s.before.Sum ^ s.after.Sum, s.tallied
 }
 
@@ -112,80 +121,4 @@ func (r *Replica) storedTally(slot ring.Slot) (row tally.Row, exact bool) {
 		return row, false
 	}
 	return r.tallier.Tally(slot)
-}
-
-// StartCount takes the counts of the stored keys from the store's counters, and reads no record. It returns the
-// slots for which these do not suffice: those with deadlines, flushed keys or keys of further databases, and those
-// without exact counters. The caller passes them to CountSlot, and then calls end.
-func (r *Replica) StartCount() (pending []ring.Slot, end func()) {
-	done := make(chan struct{})
-	r.counts.complete.Store(&done)
-	r.lockAll()
-	defer r.unlockAll()
-	for db := range uint8(Databases) {
-		r.counts.clear(db)
-	}
-	unpurged := r.Unpurged()
-	for slot := range ring.Slot(ring.Slots) {
-		if row, exact := r.storedTally(slot); !exact || !r.takeTally(slot, &row, unpurged) {
-			pending = append(pending, slot)
-		}
-	}
-	return pending, func() { close(done) }
-}
-
-// takeTally sets the counts of a slot, and reports whether they are complete.
-func (r *Replica) takeTally(slot ring.Slot, row *tally.Row, unpurged Tags) (complete bool) {
-	r.space.bytes[slot].Store(row[tallyBytes])
-	r.space.deleted[slot].Store(row[tallyDeleted])
-	if row[tallyFields] > 0 {
-		r.space.lower(slot, 1) // the first pass finds out when
-	}
-	if row[tallyRemovals] > 0 {
-		r.deaths.noteAt(slot, 0) // the first collection finds out when
-	}
-	for db := range uint8(key.FirstDatabases) {
-		if keys := row[tallyKeys+db]; keys != 0 {
-			if unpurged&TagOf(db) != 0 {
-				return false
-			}
-			r.counts.of(db).living[slot].Store(keys)
-		}
-	}
-	return row[tallyDeadlines] == 0 && row[tallyFurther] == 0
-}
-
-// CountSlot counts the keys of a slot from their heads, while writes go on. It corrects the store's counters.
-// It returns the bytes that it has read, and the databases with flushed records. It may be repeated.
-func (r *Replica) CountSlot(slot ring.Slot) (read int, flushed Tags, err error) {
-	q, st := scanOf(slot, 0), &r.stripes[slot%stripes]
-	q.Left, q.Opened = true, st.mu.Unlock
-	st.mu.Lock()
-	r.counts.clearSlot(slot) // later writes count themselves
-	stored, _ := r.storedTally(slot)
-	all, deleted := r.Bytes(slot, slot)
-	var row tally.Row
-	err = r.Heads(q, func(_ []byte, h *Head) bool {
-		row[tally.Check] ^= int64(h.Sum)
-		h.addTo(&row, h.Key.DB, 1)
-		st.mu.Lock() // a flush resets the counts while it holds all locks
-		defer st.mu.Unlock()
-		if h.Newest.Time > r.flushed.of(h.Key.DB) {
-			r.counts.change(h.Key.DB, slot, notKey, h.expiry())
-			r.noteEnd(slot, h)
-		} else if !h.Unreadable {
-			flushed |= TagOf(h.Key.DB)
-		}
-		return true
-	})
-	if err != nil {
-		return q.Read, flushed, err
-	}
-	r.space.bytes[slot].Add(row[tallyBytes] - all)
-	r.space.deleted[slot].Add(row[tallyDeleted] - deleted)
-	// After a failure, or beside flushed records, the next start counts again.
-	if row.Subtract(&stored); r.tallier != nil && flushed == 0 && row != (tally.Row{}) {
-		_ = r.store.Apply(&Change{Tally: row.Append(nil, int(slot))})
-	}
-	return q.Read, flushed, nil
 }

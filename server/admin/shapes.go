@@ -25,6 +25,7 @@ type NodeList struct {
 	Open          []string             `json:"open,omitempty"`            // what other machines may do unauthenticated
 	Filling       int                  `json:"filling,omitempty"`         // number of partitions that other nodes are filling
 	Refill        *FillProgress        `json:"refill,omitempty"`          // progress of filling; absent if there is none
+	Counting      *Counting            `json:"counting,omitempty"`        // absent once the node has counted its keys
 	Moves         *Moves               `json:"moves,omitempty"`           // progress of the node's transfers; absent if there are none
 	Unsettled     int                  `json:"unsettled"`                 // partitions that others may have written without this node
 	MissingVotes  string               `json:"missing_votes,omitempty"`   // why strict keys fail although enough replicas are up
@@ -50,6 +51,12 @@ type Seed struct {
 type Profile struct {
 	Name     string            `json:"name"`
 	Settings map[string]string `json:"settings"` // the values in effect of those whose defaults depend on the profile
+}
+
+// Counting is the progress of a node that has to read slots to count its keys.
+type Counting struct {
+	Done  int `json:"done"`
+	Slots int `json:"slots"`
 }
 
 // FillProgress is the progress of filling the node's partitions from other replicas.

@@ -28,6 +28,8 @@ type source struct {
 	// filling returns the progress of filling the node's partitions, or nil if none are being
 	// filled.
 	filling func() *admin.FillProgress
+	// counting is cluster.Node.Counting.
+	counting func() (done, all int)
 	// unsettled returns the number of partitions that other nodes may have written without this
 	// node.
 	unsettled func() int
@@ -61,6 +63,11 @@ func (s *source) Nodes() admin.NodeList {
 	list := admin.NodeList{Cluster: s.clusterName, Self: s.node.Self().ID.String(), Process: os.Getpid(), Version: Version, Clock: s.clock(), Refill: s.filling(), Nodes: []admin.Node{}}
 	if s.moves != nil {
 		list.Moves = s.moves()
+	}
+	if s.counting != nil {
+		if done, all := s.counting(); done < all {
+			list.Counting = &admin.Counting{Done: done, Slots: all}
+		}
 	}
 	if s.openings != nil {
 		list.Open = s.openings()

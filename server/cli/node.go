@@ -191,7 +191,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 	n.admin, err = admin.New(admin.Options{
 		Listen: c.Admin.Listen, TLS: protect.creds.Admin(), Users: adminUsers{env, live}, CommandLine: config.MaskArgs(os.Args), Logger: n.log.Logger,
 		Source: &source{node: n.cluster, clusterName: c.Cluster.Name, join: n.cluster.MergeNodes, clock: n.cluster.ClockSkew, openings: n.openings, healthy: n.cluster.Healthy,
-			filling: func() *admin.FillProgress { return fillProgressOf(n.cluster) }, unsettled: n.cluster.Unsettled, upgrade: n.cluster.Upgrade,
+			filling: func() *admin.FillProgress { return fillProgressOf(n.cluster) }, counting: n.cluster.Counting, unsettled: n.cluster.Unsettled, upgrade: n.cluster.Upgrade,
 			moves: func() *admin.Moves { return movesOf(n.cluster) }, routable: n.routable, abstaining: n.cluster.Abstaining, missingVotes: n.cluster.MissingVotes, backups: backer{n.cluster}.describe,
 			seeds: n.cluster.Seeds, config: live.Config, overrides: n.cluster.Settings().Overrides, centres: func(list *admin.NodeList) { describeCentres(n.cluster, list) }},
 		Guard:       protect.guard(c, n.cluster.Protected),

@@ -198,6 +198,9 @@ func writeStatus(out io.Writer, list admin.NodeList, now time.Time) error {
 	if m := list.Moves; m != nil && m.Waiting+m.Moving > 0 {
 		fmt.Fprintf(out, "%s moves partitions: %d to go%s\n", self, m.Waiting+m.Moving, paceText(m.BytesASecond, m.SecondsLeft))
 	}
+	if c := list.Counting; c != nil {
+		fmt.Fprintf(out, "%s counts its keys: %d of %s\n", self, c.Done, plural(c.Slots, "slot"))
+	}
 	if list.Refill != nil {
 		fmt.Fprintf(out, "%s is being filled by the others: %s\n", self, fillProgressText(list.Refill))
 	}

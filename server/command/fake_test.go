@@ -71,6 +71,8 @@ func (f *fakeCluster) CountAll(ctx context.Context, q ScanQuery) (all []Keys, er
 	return all, nil
 }
 
+func (f *fakeCluster) EstimateKeys(ScanQuery) []Keys { return []Keys{2: {Living: 7}} }
+
 func (f *fakeCluster) KeyInfo(_ context.Context, _ uint8, key []byte) (KeyInfo, error) {
 	slot := ring.SlotOf(key)
 	p := f.ring.OfSlot(slot)

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// keyspaceTimeout limits the time that INFO spends on counting keys. It omits the databases that
-	// are not counted by then. DBSIZE waits longer.
+	// keyspaceTimeout limits the time that INFO spends on counting keys. After that it shows an estimate.
+	// DBSIZE waits longer.
 	keyspaceTimeout = 200 * time.Millisecond
 	// keepCountsFor is how old the counts of a large cluster may be. A count asks every node, and many
 	// clients send INFO whenever they connect.
@@ -28,20 +28,25 @@ type keptCounts struct {
 }
 
 func infoKeyspace(ctx context.Context, c *Ctx, w *infoWriter) {
-	for db, n := range c.countForInfo(ctx) {
+	counts, err := c.countForInfo(ctx)
+	if err != nil && c.Env.Cluster.Ring() != nil { // no lines would say that all keys are gone
+		counts = c.Env.Cluster.EstimateKeys(ScanQuery{Slots: c.slots()})
+		defer w.flag("keys_estimated", true)
+	}
+	for db, n := range counts {
 		if n.Living > 0 {
 			w.line("db"+strconv.Itoa(key.DatabaseNumber(uint8(db))), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=%.0f", n.Living, n.Expiring, n.Left/float64(max(n.Expiring, 1))))
 		}
 	}
 }
 
-// countForInfo returns the counts of all databases, or none after an error. A client that names the section gets new ones.
-func (c *Ctx) countForInfo(ctx context.Context) []Keys {
+// countForInfo returns the counts of all databases. A client that names the section gets new ones.
+func (c *Ctx) countForInfo(ctx context.Context) ([]Keys, error) {
 	r, kept := c.Env.Cluster.Ring(), &c.Env.Stats.keptCounts
 	isKept := r != nil && len(r.Members) > ring.FewMembers && !c.redirects()
 	isNamed := slices.ContainsFunc(c.Args, func(arg []byte) bool { return bytes.EqualFold(arg, []byte("keyspace")) })
 	if last := kept.Load(); isKept && !isNamed && last.isRecent() {
-		return last.counts
+		return last.counts, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, keyspaceTimeout)
 	defer cancel()
@@ -50,7 +55,7 @@ func (c *Ctx) countForInfo(ctx context.Context) []Keys {
 	if err == nil && isKept {
 		kept.Store(&keptCounts{began, counts})
 	}
-	return counts
+	return counts, err
 }
 
 func (k *keptCounts) isRecent() bool { return k != nil && time.Since(k.at) < keepCountsFor }

@@ -265,6 +265,9 @@ func TestInfoSections(t *testing.T) {
 	if got := full.info("persistence")["persistence"]["loading"]; got != "0" {
 		t.Errorf("a node with a full disk says loading:%s", got)
 	}
+	if got := full.info("keyspace")["keyspace"]; got["db2"] != "keys=7,expires=0,avg_ttl=0" || got["keys_estimated"] != "1" {
+		t.Errorf("a node without a count has the keyspace %v", got)
+	}
 	loading := newFamily(t, 0)
 	if all := loading.info(); all["persistence"]["loading"] != "1" || all["ring"]["ring_state"] != "forming" || len(all["keyspace"]) != 0 {
 		t.Errorf("before there is a ring: %v", all)

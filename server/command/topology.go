@@ -18,6 +18,8 @@ type Topology interface {
 	Count(ctx context.Context, q ScanQuery) (Keys, error)
 	// CountAll is Count for each database.
 	CountAll(ctx context.Context, q ScanQuery) ([]Keys, error)
+	// EstimateKeys is CountAll from what this node knows at once.
+	EstimateKeys(q ScanQuery) []Keys
 	// Expired returns the number of keys that have expired on this node since it started.
 	Expired() int64
 	// FlushDB deletes all keys of a database, or of all databases if db is negative.

@@ -72,6 +72,27 @@ func TestUpgradeFromACrashOfThePreviousRelease(t *testing.T) {
 	}
 }
 
+// The counts stay right on the way back, and through the starts that write the calendar and that first use it.
+func TestCountsOfThePreviousRelease(t *testing.T) {
+	need.Machine(t, "the git history")
+	t.Parallel()
+	n, old := content{settings: patient}.newNode(t), buildReleased(t, previous)
+	for i, program := range []string{old, "", old, "", "", ""} {
+		n.Program = program
+		c := process.Dial(t, n.Start().Client)
+		c.Expect("DBSIZE", fmt.Sprint(2*i))
+		if i == 3 {
+			mustRun(t, "cluster", "finalize", "--admin.listen="+n.Admin)
+		}
+		c.Expect(fmt.Sprintf("SET {a}lasting%d v", i), "OK")
+		for k := range i + 1 {
+			c.Expect(fmt.Sprintf("SET {a}%d v EX %d", k, 10000*(i+1)), "OK")
+		}
+		c.ExpectPrefix("INFO keyspace", fmt.Sprintf("# Keyspace\r\ndb0:keys=%d,expires=%d,", 2*i+2, i+1))
+		n.Kill()
+	}
+}
+
 func TestUpgradeFromEachOlderRelease(t *testing.T) {
 	need.Release(t)
 	t.Parallel()

@@ -150,6 +150,7 @@
 //   - context: a write with a context replaces only versions that its client had seen
 //   - siblings: no sibling had replaced another one
 //   - collected: after a tombstone is collected, no replica holds a version that it deleted
+//   - counted: the calendar on each disk has the deadlines of its keys, and in the end each node counts what it holds
 //   - hints: a hint disappears only after its target holds the data, or after the hint was dropped
 //     and counted; once all machines are up, all hints are delivered
 //   - refused: a refused write is stored nowhere

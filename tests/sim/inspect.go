@@ -18,6 +18,7 @@ type inspection struct {
 	at      time.Time
 	objects []map[string]*vclock.Object // by machine; nil if the disk cannot be read
 	encoded []map[string][]byte
+	slots   []map[ring.Slot]slotKeys
 	hints   [][]hintKey
 	// dropped counts the hints that each machine's process has dropped. starts identifies that
 	// process.
@@ -66,6 +67,8 @@ func (w *World) inspect() bool {
 			}
 		}
 		now.encoded, now.hints = append(now.encoded, disk.objects), append(now.hints, disk.hints)
+		now.slots = append(now.slots, disk.slots)
+		w.checkCalendar(m, disk)
 		now.dropped, now.starts = append(now.dropped, m.droppedHints()), append(now.starts, m.starts)
 		objects := make(map[string]*vclock.Object)
 		for name, b := range disk.objects {

@@ -136,6 +136,7 @@ func (m *machine) deleteData() {
 type contents struct {
 	objects map[string][]byte // encoded, by key
 	pages   map[string][]byte // of large collections, by engine key
+	slots   map[ring.Slot]slotKeys
 	hints   []hintKey
 	entries int // in journals
 }
@@ -154,7 +155,7 @@ func (m *machine) contents() (*contents, error) {
 	if err != nil {
 		return nil, fmt.Errorf("disk of %s: %w", m.name(), err)
 	}
-	c := &contents{objects: make(map[string][]byte), pages: make(map[string][]byte)}
+	c := &contents{objects: make(map[string][]byte), pages: make(map[string][]byte), slots: make(map[ring.Slot]slotKeys)}
 	it, err := db.NewIter(storage.IterOptions{})
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
@@ -162,6 +163,7 @@ func (m *machine) contents() (*contents, error) {
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		err = c.add(it.Key(), it.Value())
 	}
+	c.addCalendar(db)
 	return c, errors.Join(err, it.Err(), it.Close(), db.Close())
 }
 
@@ -174,9 +176,12 @@ func (c *contents) add(k, value []byte) error {
 	case key.IsPage(k):
 		c.pages[string(k)] = slices.Clone(value)
 	case k[0] < firstSystemKey:
-		_, db, name, err := key.ParseUser(k)
+		token, db, name, err := key.ParseUser(k)
 		if db == replica.Journals {
 			return c.addJournal(value)
+		}
+		if db == 0 {
+			c.addKey(ring.Token(token).Slot(), value)
 		}
 		c.objects[string(name)] = slices.Clone(value)
 		return err

@@ -83,6 +83,7 @@ func (e *Evictor) sweepFields() bool {
 
 // pass drops the expired values of all partitions that this node holds.
 func (e *Evictor) pass(r *ring.Ring, now time.Time, short bool) (sum replica.ExpiredScan) {
+	sum = e.o.Replica.BeginExpiredPass(short || e.isCrowded())
 	defer e.o.Replica.EndExpiredPass()
 	ago := func(d time.Duration) hlc.Timestamp { return hlc.FromTime(now.Add(-d)) }
 	leftFor := expiredFor

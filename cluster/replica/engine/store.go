@@ -22,6 +22,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 	"kvstore/storage"
+	"kvstore/storage/calendar"
 	"kvstore/storage/key"
 	"kvstore/storage/tally"
 )
@@ -88,6 +89,9 @@ func (s Store) gated(changes []byte) []byte {
 
 // Tally implements replica.Tallier.
 func (s Store) Tally(slot ring.Slot) (tally.Row, bool) { return s.DB.Tally(int(slot)) }
+
+// Calendar implements replica.Tallier.
+func (s Store) Calendar() *calendar.Calendar { return s.DB.Calendar() }
 
 // Delete removes an object. delta is how that changes the sum of its leaf.
 func (s Store) Delete(key []byte, delta uint64) error {

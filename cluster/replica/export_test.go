@@ -1,0 +1,4 @@
+package replica
+
+// ActLarge makes a replica with few keys behave like one with many.
+func (r *Replica) ActLarge() { r.smallUpTo = -1 }
