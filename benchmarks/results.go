@@ -12,9 +12,9 @@ import (
 	"kvstore/benchmarks/publish"
 )
 
-// The files that -publish writes beside the README, from the root of the repository.
+// The files that -publish writes, from the root of the repository.
 const (
-	resultsPage = "benchmarks/README.md"
+	resultsPage = publish.ResultsPage
 	chartFile   = "benchmarks/ratios.svg"
 )
 
@@ -23,10 +23,10 @@ var (
 	typesBlock       = publish.Block{Page: resultsPage, Name: "types"}
 	clusterBlock     = publish.Block{Page: resultsPage, Name: "three"}
 	copiesBlock      = publish.Block{Page: resultsPage, Name: "copies"}
-	applicationBlock = publish.Block{Page: publish.Readme, Name: "application"}
+	applicationBlock = publish.Block{Page: resultsPage, Name: "application"}
 	tailBlock        = publish.Block{Page: resultsPage, Name: "tail"}
 	jobsBlock        = publish.Block{Page: "docs/use/queues.md", Name: "jobs"}
-	bullMQBlock      = publish.Block{Page: publish.Readme, Name: "bullmq"}
+	bullMQBlock      = publish.Block{Page: resultsPage, Name: "bullmq"}
 	waysBlock        = publish.Block{Page: resultsPage, Name: "ways"}
 	capacityBlock    = publish.Block{Page: resultsPage, Name: "capacity"}
 	allBlocks        = []publish.Block{stringsBlock, typesBlock, clusterBlock, copiesBlock, applicationBlock, tailBlock, jobsBlock, bullMQBlock, waysBlock, capacityBlock}

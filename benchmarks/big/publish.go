@@ -11,9 +11,9 @@ import (
 	"kvstore/benchmarks/publish"
 )
 
-// The README has the rates of one server. The page on scale has what they cost the disk.
+// The page of results has the rates of one server. The page on scale has what they cost the disk.
 var (
-	ratesBlock = publish.Block{Page: publish.Readme, Name: "beyond memory"}
+	ratesBlock = publish.Block{Page: publish.ResultsPage, Name: "beyond memory"}
 	diskBlock  = publish.Block{Page: publish.ScalePage, Name: "disk"}
 )
 

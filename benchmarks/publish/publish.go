@@ -21,8 +21,9 @@ type Block struct{ Page, Name string }
 
 // The pages that have blocks of several benchmarks.
 const (
-	Readme    = "README.md"
-	ScalePage = "docs/internals/scale.md"
+	Readme      = "README.md"
+	ResultsPage = "benchmarks/README.md"
+	ScalePage   = "docs/internals/scale.md"
 )
 
 // Rounds is the least number of runs behind a published figure. A page has their median and their range.
