@@ -46,7 +46,8 @@ func (g *series) planSteps() {
 	if g.onlyReads() || s.locator.Distance() >= farApart { // readers hold no keys, and wait for no rival
 		rivals = 0
 	}
-	g.isStepwise = g.stepTrips() <= g.programTrips(r)+rivals*rivalTrips && !vary.Steps.IsSkipped()
+	g.maxTrips = g.programTrips(r) + rivals*rivalTrips
+	g.isStepwise = g.stepTrips() <= g.maxTrips && !vary.Steps.IsSkipped()
 }
 
 func (s *Server) allowsSteps(r *ring.Ring) bool {
@@ -107,13 +108,20 @@ func stepOf(members []member) (n int) {
 	return max(n, 1)
 }
 
-// nextStep returns the span of the next attempt.
-func (g *series) nextStep() int {
-	if n := stepOf(g.members[g.next:]); n > 1 && g.triesSideBySide() {
-		return n
+// nextStep returns the span of the next attempt, if that is a step.
+func (g *series) nextStep() (span int, ok bool) {
+	if !g.isStepwise {
+		return 0, false
 	}
-	return 1
+	if n := stepOf(g.members[g.next:]); n == 1 || g.triesSideBySide() {
+		return n, true
+	}
+	g.replanFrom(g.next)
+	return 1, g.isStepwise
 }
+
+// replanFrom follows reads that cannot share their step. The members from an index on become a program if they are many.
+func (g *series) replanFrom(index int) { g.isStepwise = len(g.members)-index <= g.maxTrips }
 
 // mayKeepReply reports whether the reply of a step may wait for the later ones, so that one system call sends all.
 func (s *session) mayKeepReply(at uint64) bool {
