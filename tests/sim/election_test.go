@@ -124,15 +124,18 @@ func (e *electorate) checkCounts() {
 // sumOfTerms grows by one with each election of any partition.
 func (e *electorate) sumOfTerms() (sum int) {
 	for p := range ring.Partition(e.newest.Q) {
-		highest := 0
-		for _, m := range e.machines {
-			if node := m.up(); node != nil && e.newest.Holds(p, m.nodeID) {
-				highest = max(highest, int(node.Terms().At(p).Promised()))
-			}
-		}
-		sum += highest
+		sum += e.termOf(p)
 	}
 	return sum
+}
+
+func (e *electorate) termOf(p ring.Partition) (highest int) {
+	for _, m := range e.machines {
+		if node := m.up(); node != nil && e.newest.Holds(p, m.nodeID) {
+			highest = max(highest, int(node.Terms().At(p).Promised()))
+		}
+	}
+	return highest
 }
 
 // expectElections checks that there were so many since its last call, for each partition whose first replica is m.
@@ -270,11 +273,19 @@ func TestLeaderMovesAroundACutLink(t *testing.T) {
 	need.Long(t)
 	inElectorates(t, func(e *electorate, leader *machine) {
 		e.serveBut(nil)
+		before := make([]int, e.newest.Q)
+		for p := range before {
+			before[p] = e.termOf(ring.Partition(p))
+		}
 		e.net.Block(leader.index, e.preferenceList("a")[1])
 		e.runFor(6 * time.Second)
-		e.terms, e.longest = e.sumOfTerms(), 0
+		e.longest = 0
 		e.runFor(4 * time.Second)
-		e.expectElections(0, leader)
+		for p, term := range before { // a leader moves only when a request needs it, which may be late
+			if elections := e.termOf(ring.Partition(p)) - term; elections > 1 {
+				e.t.Errorf("partition %d had %d elections, want at most one", p, elections)
+			}
+		}
 		e.expectGap(150 * time.Millisecond)
 	})
 }
