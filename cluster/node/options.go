@@ -163,6 +163,8 @@ type Options struct {
 	HotReads float64
 	// GatherFor is coordinator.Options.BatchFor. Simulations set it.
 	GatherFor time.Duration
+	// TrustsPreviews is coordinator.Options.TrustsPreviews.
+	TrustsPreviews bool
 }
 
 // What Options.Loops is made of; see package rpc.

@@ -104,6 +104,7 @@ func inCostsScene(t *testing.T, mode string, act func(*costsScene)) {
 	c := sceneConfig(1)
 	c.Machines, c.Members, c.Partitions, c.Timeout, c.HintBytes, c.Storage = costs.Nodes, 0, 64, 0, 0, storage.Options{}
 	c.Period, c.Delay, c.GossipStretch, c.Mode = 24*time.Hour, 0, 20, op.Sloppy
+	c.TrustsPreviews = true
 	if mode != "sloppy" {
 		c.Mode = op.Strict
 	}

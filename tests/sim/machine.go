@@ -134,6 +134,7 @@ func (m *machine) options(p *process) cluster.Options {
 		LossyTransport:  w.c.MessageFaults.Drop+w.c.MessageFaults.Late > 0,
 		Without:         w.c.Without,
 		GatherFor:       w.c.GatherFor,
+		TrustsPreviews:  w.c.TrustsPreviews,
 		HotReads:        0.02, // most reads of a key that repeat within a minute
 	}
 	if w.c.Redis {

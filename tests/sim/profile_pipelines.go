@@ -33,7 +33,9 @@ type Pipelines struct {
 	Scenario scenario // if set, it replaces the commands and the checks of pipeliners
 	// Unrecorded says that clients send commands such as RENAME, whose steps report no versions.
 	Unrecorded bool
-	Events     string // the setting notify-keyspace-events
+	// TrustsPreviews is the option of nodes with that name.
+	TrustsPreviews bool
+	Events         string // the setting notify-keyspace-events
 
 	draw func(*pipeliner) [][]string // if set, it creates all pipelines
 }

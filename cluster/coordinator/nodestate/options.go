@@ -92,6 +92,8 @@ type Options struct {
 	// BatchFor lets batched writes wait so long, instead of until the end of their turn. Simulations set it,
 	// because few of their turns have several writes.
 	BatchFor time.Duration
+	// TrustsPreviews leaves out the invariants that load a previewed record. Simulations that count loads set it.
+	TrustsPreviews bool
 	// Arriving reports whether a large message from a peer is arriving.
 	Arriving func(id ring.NodeID) bool
 	// LeadsDue is called when the event owner.Timer has to pass Step; see package lead. It must not block.

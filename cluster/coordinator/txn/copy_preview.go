@@ -27,7 +27,7 @@ func (k *workingCopy) stands(s *op.Step, now time.Time) bool {
 	if err != nil || need != owner.Nothing || !p.c.JournalAdmits(&p.to, k.key) {
 		return false
 	}
-	if invariant.Enabled {
+	if p.c.checksPreviews() {
 		k.compareReply(s)
 	}
 	k.read, k.base, k.stoodAt, s.Found = true, version, at, true
@@ -47,6 +47,10 @@ func (k *workingCopy) mayHave(version uint64) bool {
 
 // isLed reports whether an earlier step has run under a tenure, and the records of its term need no probe.
 func (p *partitionWrite) isLed() bool { return p.tenure != nil && !p.b.probesFirst() }
+
+func (c *Coordinator) checksPreviews() bool {
+	return invariant.Enabled && !c.node.Options.TrustsPreviews
+}
 
 // compareReply runs a step whose preview stands.
 func (k *workingCopy) compareReply(s *op.Step) {
@@ -68,7 +72,7 @@ func (k *workingCopy) checkPreviewed() error {
 	if !k.hasPreviewedVersion() {
 		return k.openPreviewed()
 	}
-	if b, r := k.p.b, k.p.c.node.Options.Replica; invariant.Enabled {
+	if b, r := k.p.b, k.p.c.node.Options.Replica; k.p.c.checksPreviews() {
 		mark := r.MarkOf(k.key)
 		isStale := k.load(&b.stored, true) == nil && message.RecordDigest(&b.stored) != k.base
 		invariant.Check(!isStale || !b.group.IsUnchanged(k.key, mark) || !k.hasPreviewedVersion(), "txn: a stale preview stands")
