@@ -46,7 +46,6 @@ func (s *session) beginRival() int {
 	return s.server.rivals.begin(s.clock.now())
 }
 
-// endRival follows the end of any series, and that of the session.
 func (s *session) endRival() {
 	if s.isRival {
 		s.isRival = false

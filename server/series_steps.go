@@ -47,7 +47,9 @@ func (g *series) planSteps() {
 		rivals = 0
 	}
 	g.maxTrips = g.programTrips(r) + rivals*rivalTrips
-	g.isStepwise = g.stepTrips() <= g.maxTrips && !vary.Steps.IsSkipped()
+	if g.isStepwise = g.stepTrips() <= g.maxTrips && !vary.Steps.IsSkipped(); g.isStepwise {
+		g.session.stepping = g
+	}
 }
 
 func (s *Server) allowsSteps(r *ring.Ring) bool {
@@ -68,8 +70,8 @@ func (g *series) locate(r *ring.Ring) (isSpread bool) {
 		if key == nil {
 			continue
 		}
-		token := ring.TokenOf(db, key)
-		g.members[i].isAway = !g.session.server.locator.HasCopy(token)
+		m, token := &g.members[i], ring.TokenOf(db, key)
+		m.isAway, m.writesKey, m.keySlot = !g.session.server.locator.HasCopy(token), m.mayWrite(), token.Slot()
 		if p := int(r.PartitionOf(token)); first < 0 {
 			first = p
 		} else if p != first {

@@ -114,6 +114,26 @@ func TestStepsRunWholeOrNotAtAllWhenTheirClientGivesUp(t *testing.T) {
 	})
 }
 
+func TestLastStepsUndoNothingThatTheirClientWritesNext(t *testing.T) {
+	for _, next := range [][]string{
+		{"set n7 0 -> OK"},
+		{"get other -> nil", "set n7 0 -> OK"},
+		{"multi -> OK", "del n7 -> QUEUED", "incrby n7 0 -> QUEUED", "exec -> 1 0"},
+	} {
+		inStepsScene(t, func(s manyKeys) {
+			s.transactionsOf(8, 8)
+			s.l = s.listen(0)
+			l := s.beginCounting(1, 8)[0]
+			s.runFor(6 * time.Millisecond)
+			clear(l.waiting)
+			l.socket.giveUp(time.Second)
+			s.expect(next...)
+			s.runFor(time.Second)
+			s.expect("get n6 -> 9", "get n7 -> 0")
+		})
+	}
+}
+
 func TestStepsGoOnThroughAKill(t *testing.T) {
 	inStepsScene(t, func(s manyKeys) {
 		s.transactionsOf(8, 8)
