@@ -125,7 +125,8 @@ func (s *sessions) scan(ctx context.Context) (string, error) {
 		var keys []int
 		for _, name := range replies[0].Items[1].Items {
 			n, err := strconv.Atoi(strings.TrimPrefix(name.Text, sessionPrefix))
-			if isKnown := err == nil && n < len(seen); !isKnown || seen[n] || s.deadline(n) < began {
+			isKnown := err == nil && n < len(seen)
+			if !isKnown || seen[n] || s.deadline(n) < began {
 				return fmt.Errorf("SCAN returns %q, which is unknown, repeated or expired", name.Text)
 			}
 			keys, seen[n] = append(keys, n), true

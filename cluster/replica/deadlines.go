@@ -71,7 +71,8 @@ func ends(e expiry) bool { return e != notKey && e != forever }
 // owes reports whether a moment has passed, and is not reported yet.
 func (l *dueList) owes(m moment, now int64) bool {
 	_, listed := l.find(m)
-	return ends(m.at) && vclock.Expired(int64(m.at), now) && (listed || !l.isReported(m))
+	hasPassed := ends(m.at) && vclock.Expired(int64(m.at), now)
+	return hasPassed && (listed || !l.isReported(m))
 }
 
 func (l *dueList) isReported(m moment) bool { return m.compare(l.reported) <= 0 || l.ahead[m] }

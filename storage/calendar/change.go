@@ -37,7 +37,8 @@ func AppendChange(dst []byte, slot int, group uint8, rows ...Row) []byte {
 // cut returns the first change of a list, and its size. That is 0 if the change does not decode.
 func cut(changes []byte) (slot int, body []byte, size int) {
 	s, n := binary.Uvarint(changes)
-	if hasMark := n > 0 && n < len(changes) && changes[n] == 0; !hasMark || s >= Slots {
+	hasMark := n > 0 && n < len(changes) && changes[n] == 0
+	if !hasMark || s >= Slots {
 		return 0, nil, 0
 	}
 	length, m := binary.Uvarint(changes[n+1:])

@@ -97,7 +97,8 @@ func (r *Result) CheckConverged(key string) error {
 		if !slices.Contains(r.Replicas[key], machine) {
 			should = nil
 		}
-		if err != nil || !bytes.Equal(vclock.Visible(holds), vclock.Visible(should)) && (should != nil || !isDeleted(o, laterOf(r.Ended, r.Expired))) {
+		isGone := err == nil && should == nil && isDeleted(o, laterOf(r.Ended, r.Expired))
+		if err != nil || !isGone && !bytes.Equal(vclock.Visible(holds), vclock.Visible(should)) {
 			return fmt.Errorf("key %s: machine %d holds %s, want %s", key, machine, describe(holds), describe(should))
 		}
 	}

@@ -38,7 +38,8 @@ func (c *Config) mayStepClocks(always bool) {
 	r := rand.New(rand.NewPCG(c.Seed, 118))
 	needsRightTime := c.Scenario != nil || c.Pipeliners > 0 || c.Cache.Bytes > 0
 	expectsNoError := len(c.Faults) == 0 || c.Single
-	if isDrawn := r.IntN(8) == 0 || always; !isDrawn || needsRightTime || expectsNoError {
+	isDrawn := r.IntN(8) == 0 || always
+	if !isDrawn || needsRightTime || expectsNoError {
 		return
 	}
 	for range 1 + r.IntN(2) {

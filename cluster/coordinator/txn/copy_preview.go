@@ -103,7 +103,8 @@ func (b *branch) loadPreviewed() error {
 
 // replyOf returns the reply of a step that has just run, unless its client has that already.
 func (k *workingCopy) replyOf(s *op.Step) []byte {
-	if isBase := s.Found && !k.wrote(); !isBase || s.Preview.Version == 0 || s.Preview.Version != k.base {
+	isBase := s.Found && !k.wrote()
+	if !isBase || s.Preview.Version == 0 || s.Preview.Version != k.base {
 		return k.p.call.Out
 	}
 	s.Preview.Check(k.p.call.Out)
