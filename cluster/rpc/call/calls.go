@@ -93,6 +93,7 @@ type Calls struct {
 	transport Transport
 	handlers  [256]served
 	serving   chan struct{} // holds a token for each handler that runs
+	refusing  chan struct{} // holds a token for each refusal that waits for its connection
 
 	mu      sync.Mutex
 	lastID  uint64             // guarded by mu
@@ -114,7 +115,10 @@ type waiting struct {
 
 // New returns Calls without handlers and without a transport.
 func New(o Options) *Calls {
-	return &Calls{o: o, waiting: make(map[uint64]waiting), serving: make(chan struct{}, maxServing)}
+	return &Calls{
+		o: o, waiting: make(map[uint64]waiting),
+		serving: make(chan struct{}, maxServing), refusing: make(chan struct{}, maxServing),
+	}
 }
 
 // SetTransport sets what carries the calls.
@@ -345,14 +349,14 @@ func (c *Calls) Receive(from ring.NodeID, m *wire.Message) {
 	reply := wire.Message{Kind: wire.ControlReply, ID: m.ID, Method: m.Method, LogFrom: c.logFrom()}
 	if err := c.o.Clock.Observe(hlc.Timestamp(m.Now)); err != nil {
 		reply.Status, reply.Body = wire.Refused, []byte(clockRefusal+err.Error())
-		_ = c.answer(from, &reply) // an event loop cannot wait
+		c.refuse(from, &reply)
 		return
 	}
 	select {
 	case c.serving <- struct{}{}:
 	default:
 		reply.Status = wire.Overloaded
-		_ = c.answer(from, &reply) // an event loop cannot wait
+		c.refuse(from, &reply)
 		return
 	}
 	method, body, timeout := Method(m.Method), pieces.Clone(m.Body), m.Timeout
@@ -399,6 +403,23 @@ func (c *Calls) Serve(ctx context.Context, from ring.NodeID, method Method, body
 func (c *Calls) answer(to ring.NodeID, m *wire.Message) error {
 	m.Now, m.Epoch = int64(c.o.Clock.Last()), c.epoch()
 	return c.transport.Send(to, classOf(m), m)
+}
+
+// refuse is answerPatiently for an event loop, which cannot wait. While maxServing refusals wait, the caller of a
+// further one is left to its timeout.
+func (c *Calls) refuse(to ring.NodeID, m *wire.Message) {
+	if c.answer(to, m) == nil {
+		return
+	}
+	select {
+	case c.refusing <- struct{}{}:
+		c.o.Work.TryGo(func() { // a closed group needs no token again
+			defer func() { <-c.refusing }()
+			c.answerPatiently(to, m)
+			c.o.EndTurn()
+		})
+	default:
+	}
 }
 
 // answerPatiently sends an answer, and repeats that while it may still succeed. A caller may learn earlier

@@ -112,6 +112,21 @@ func TestAnAnswerWaitsForItsQueue(t *testing.T) {
 	})
 }
 
+func TestARefusalWaitsForItsConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b, _ := pair(t, time.Hour)
+		if _, err := a.o.Clock.Now(); err != nil {
+			t.Fatal(err)
+		}
+		back := b.transport.(*wired)
+		back.down.Store(true)
+		time.AfterFunc(UpWithin/2, func() { back.down.Store(false) })
+		if _, err := a.Ask(t.Context(), 2, Ring, nil); !IsClockRefusal(err) {
+			t.Errorf("the call ends with %v", err)
+		}
+	})
+}
+
 // A caller learns at once that its callee is lost, before the call and during it.
 func TestACallEndsWithItsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
