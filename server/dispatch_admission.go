@@ -5,6 +5,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/resp"
 	"kvstore/server/admission"
 	"kvstore/server/command"
 )
@@ -187,7 +188,7 @@ type availability interface {
 // gateFor returns the gate at which the current command asks.
 func (s *session) gateFor(in lane, cmd *command.Command, args [][]byte, levels op.Levels) *admission.Gate {
 	l := s.server.gates[in]
-	if s.needsUnavailableKey(cmd, args, levels) {
+	if s.pipeline.isIdle() || s.needsUnavailableKey(cmd, args, levels) {
 		return l.Unavailable()
 	}
 	if common := l.Common(); common != nil {
@@ -211,6 +212,27 @@ func (w *turnWork) Run() {
 		s.turns.take()
 		s.resume()
 		s.turns.pass()
+	}
+}
+
+// idler makes the Sender of a session an op.Idler.
+type idler struct {
+	conn resp.Conn
+	work *idleWork
+}
+
+func (i *idler) postWhenIdle(c resp.Conn, w *idleWork) { i.conn, i.work = c, w }
+
+// NoteIdle implements op.Idler.
+func (i *idler) NoteIdle() { i.conn.Post(i.work) }
+
+// idleWork is the Work that takes the commands of a session out of the windows, because they only wait.
+type idleWork session
+
+func (w *idleWork) Run() {
+	if s := (*session)(w); !s.flow.isClosed() {
+		s.pipeline.noteIdle()
+		s.turns.report()
 	}
 }
 

@@ -75,6 +75,7 @@ type pipeline struct {
 	ring      []slot      // its length is a power of two, or 0
 	head      uint64      // the oldest slot
 	tail      uint64      // the next slot to be taken
+	idleEnd   uint64      // the tail at the last noteIdle
 	pending   int         // number of slots that are not done
 	parked    parkedCalls // the calls of those slots, by key
 	extended  int         // sum over the slots
@@ -188,6 +189,17 @@ func (p *pipeline) replaceReply(at uint64, text []byte) {
 
 // hold gives a pending slot the pass of its command.
 func (p *pipeline) hold(at uint64, held pass) { p.at(at).pass = held }
+
+// noteIdle gives all passes back. One command only waits for time to pass, and the others may wait behind it.
+func (p *pipeline) noteIdle() {
+	for i := max(p.head, p.idleEnd); i != p.tail; i++ {
+		p.turns.end(&p.at(i).pass)
+	}
+	p.idleEnd = p.tail
+}
+
+// isIdle reports whether a new command may wait behind such a command.
+func (p *pipeline) isIdle() bool { return p.head < p.idleEnd }
 
 // markDone marks a slot as done.
 func (p *pipeline) markDone(at uint64) {

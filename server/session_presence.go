@@ -46,6 +46,7 @@ type process interface {
 type presence struct {
 	socket  resp.Prober // nil if the connection cannot be probed
 	process process
+	idler
 
 	cleared atomic.Uint64 // the pauses after which the session was trusted again
 	flooded atomic.Bool   // it is listening behind muchInput

@@ -21,6 +21,19 @@ type Sender interface {
 	HasLeft(pauses uint64) bool
 }
 
+// Idler is a Sender that limits its work under way.
+type Idler interface {
+	// NoteIdle says that a request only waits for time to pass. Any goroutine may call it, under any lock.
+	NoteIdle()
+}
+
+// NoteIdle tells the Sender of a request, if that is an Idler.
+func NoteIdle(r *Request) {
+	if s, ok := r.Sender.(Idler); ok {
+		s.NoteIdle()
+	}
+}
+
 // Request is one operation on one key. The caller may reuse a Request; the coordinator owns it from
 // Submit until Complete. Key and Args must stay valid until Submit returns. The coordinator copies
 // what it needs longer.

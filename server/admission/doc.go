@@ -42,6 +42,8 @@
 //	a hot slot                                 one for that slot
 //	any other key                              the common one
 //
+// A command that turns out to wait only for time to pass Ends early. The commands behind it count as unavailable.
+//
 // A slot becomes hot when clients wait behind late work, and the slot has half of the commands under way.
 //
 // # Fairness

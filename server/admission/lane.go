@@ -84,7 +84,7 @@ func (r *routes) gateOf(slot int) *Gate {
 	return r.common
 }
 
-// Unavailable returns the gate for commands that are known to wait for a failed node.
+// Unavailable returns the gate for commands that are known to wait for a failed node, or for time to pass.
 func (l *Lane) Unavailable() *Gate { return &l.unavailable }
 
 // Narrower returns the one of two gates that fewer keys share. Commands that take one turn together ask there, so that

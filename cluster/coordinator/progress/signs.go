@@ -6,6 +6,7 @@ import (
 
 	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
 )
 
 // Sender is a node that waits for the answer to one request.
@@ -25,6 +26,9 @@ func (t *Ticker) Sign(to Sender, d *deadline.Deadline, now time.Time) {
 func (t *Ticker) Relay(to Sender) {
 	t.send(to.Node, to.ID, 0) // if the connection is gone, the sender knows
 }
+
+// TellIdle tells a sender that its request only waits for time to pass. That is no sign, and moves no deadline.
+func (t *Ticker) TellIdle(to Sender) { t.send(to.Node, to.ID, wire.Idle) }
 
 // Watch calls a function once in deadline.Every, until it returns false. The function calls Sign.
 func (t *Ticker) Watch(beat func(now time.Time) (goesOn bool)) {

@@ -42,6 +42,7 @@ func (d *detached) awaitExpiry(runBegan time.Time) {
 	if time.Since(d.expiry.since) > term.ExpiryMargin {
 		d.expiry.nextTime = d.local.now
 	}
+	d.job.NoteIdle()
 	d.pause(writes.LookAtExpiry)
 	d.excuse(time.Since(runBegan))
 }

@@ -193,6 +193,10 @@ func (c *Coordinator) putForward(f *forwardOp) {
 
 // Receive implements inflight.Waiter: the soft primary has answered.
 func (f *forwardOp) Receive(id uint64, _ ring.NodeID, m *wire.Message) {
+	if m.Status == wire.Running && m.Flags&wire.Idle != 0 {
+		f.noteIdle(id)
+		return
+	}
 	if m.Status == wire.Running {
 		f.noteSign(id)
 		return

@@ -110,6 +110,9 @@ func (c *Coordinator) runQuery(ctx context.Context, r *op.Request, q *wire.Messa
 }
 
 func (c *Coordinator) repeatQuery(r *op.Request, q *wire.Message, read reads.Query, epoch ring.Epoch, err error) bool {
+	if err == message.ErrExpiring {
+		op.NoteIdle(r)
+	}
 	again := func(next *op.Request) { c.startQuery(next, read.In(next), err == op.ErrChanging) }
 	return c.repeats.Take(repeat.Failure{Request: r, Key: q.Key, Args: q.Args, Epoch: epoch, Err: err, NeedsLeader: read.Strict, Again: again})
 }

@@ -73,7 +73,7 @@ type keyQueue struct {
 	claimEnded time.Time // when the last one has released it
 	watched    bool      // see watchLocked
 
-	expiringUntil time.Time // see turnClaimsAway
+	expiringUntil time.Time // see noteExpiring
 }
 
 // Queued waits in the queue of a key: a job, or the claim of a transaction.
@@ -113,6 +113,9 @@ func (q *queues) join(j *Job) error {
 	k := st.keys[j.To.Key.Token]
 	if k == nil {
 		return nil
+	}
+	if j.isStrictQuery() && k.isExpiring() {
+		return errTurnedAway
 	}
 	if !q.count(j) {
 		return op.ErrOverloaded

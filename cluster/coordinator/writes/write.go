@@ -237,6 +237,8 @@ func (w *writeOp) applied(err error) writeState {
 		return writeElecting
 	case message.ErrExpiring:
 		return writeExpiring
+	case errTurnedAway:
+		return w.end(message.ErrExpiring)
 	case message.ErrMoved:
 		return w.moved()
 	default:

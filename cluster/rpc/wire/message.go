@@ -233,6 +233,8 @@ const (
 	Delegated Flags = 1 << 2
 	// Follows on a WriteReply for Everything: the backlog that moves is that of a third node.
 	Follows Flags = 1 << 1
+	// Idle on a WriteReply that is Running: the write only waits for time to pass. Protocol 14 ignores the flag.
+	Idle Flags = 1 << 2
 	// Repair on a Replicate: it repairs a replica that a read found outdated.
 	Repair Flags = 1 << 1
 	// NoAck on a Replicate: the sender wants no acknowledgement.
