@@ -80,6 +80,7 @@ type Node struct {
 	health *health.Monitor
 	skew   clockSkew
 	steps  clockSteps
+	gauge  gaugeKeeper
 
 	greeter *greeting.Greeter
 

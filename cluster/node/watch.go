@@ -26,6 +26,7 @@ func (n *Node) watch() {
 			refuses = n.handoff.WatchDisk(refuses)
 			n.state.TickHot(now)
 			n.steps.tick(&n.log)
+			n.gauge.tick(now)
 			n.strict.table.CheckClock(n.clock)
 			n.reach.Tick(now)
 			n.votes.Tick(now)

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -75,13 +76,16 @@ func TestInheritedKeyHasOneDeadline(t *testing.T) {
 	}
 }
 
-// A leader that has never measured the former one waits for longer than a timeout.
+// A leader that has lost its measurement of the former one waits for longer than a timeout.
 func TestLongestDoubtCausesNoError(t *testing.T) {
 	need.Long(t)
 	afterFailover(t, 0, times(6, 0, "set k# old px 20000 -> OK"), func(s manyKeys, others []int) {
 		end := time.Now().Add(17*time.Second + 10*time.Millisecond)
 		for _, m := range others {
 			s.machines[m].kill()
+			if err := s.machines[m].disk.Remove("/data/skew"); err != nil {
+				s.t.Fatal(err)
+			}
 			s.machines[m].start()
 		}
 		s.runFor(time.Until(end))
@@ -91,6 +95,27 @@ func TestLongestDoubtCausesNoError(t *testing.T) {
 		}
 		s.runFor(2 * time.Second)
 	})
+}
+
+// The former leader stays dead, or returns with a corrected clock. The lock lasts its time, and no second longer.
+func TestRestartsKeepTheMargin(t *testing.T) {
+	need.Long(t)
+	for _, returns := range []bool{false, true} {
+		afterFailover(t, tolerated, []string{"set k old px 20000 -> OK"}, func(s manyKeys, others []int) {
+			end := time.Now().Add(17 * time.Second)
+			for _, m := range others {
+				s.machines[m].kill()
+			}
+			for _, m := range s.machines {
+				if m.setClock(0); returns || slices.Contains(others, m.index) {
+					m.start()
+				}
+			}
+			s.runFor(time.Until(end) - tolerated/2)
+			s.expectBetween(others[0], "set k new nx -> OK", tolerated/2, tolerated/2+50*time.Millisecond)
+			s.runFor(2 * time.Second)
+		})
+	}
 }
 
 func TestKeysThatExpireInTurnStarveNoTransaction(t *testing.T) {

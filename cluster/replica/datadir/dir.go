@@ -244,7 +244,7 @@ func (d Dir) ForgetCluster() error {
 		return err
 	}
 	if err := d.removeInOrder(usersName, revokedName, functionsName, settingsName, prefixesName, keyName, plainName,
-		metName, unrestoredName, sumsName, backedUpName, expectedName, memberName); err != nil {
+		metName, skewName, unrestoredName, sumsName, backedUpName, expectedName, memberName); err != nil {
 		return err
 	}
 	id.AutoRemoved = true

@@ -11,7 +11,8 @@
 // the slowest clock that has ever led. Each leader has shown its clock to a majority, when it asked for its term. Those
 // nodes remember the slowest such clock, and tell it in their answers to pings. Any later majority has one of them.
 //
-// A restart forgets that. So the present clocks of all peers count too.
+// A Memory brings that over a restart, with the last measurement of each peer (memory.go). A node may lose it, so the
+// present clocks of all peers count too.
 //
 // All methods may be called concurrently.
 package skew
@@ -47,6 +48,7 @@ type Gauge struct {
 	mu      sync.Mutex
 	peers   map[ring.NodeID]*peer // guarded by mu
 	slowest time.Duration         // guarded by mu: the origin of the slowest leader that this node has seen
+	past    past                  // guarded by mu
 }
 
 // peer has origins, or none.
@@ -59,11 +61,12 @@ type peer struct {
 	slowest    time.Duration // as it has told at toldAt, or later
 	toldAt     time.Time
 	tellsClock bool // in its answers to pings
+	measuredAt time.Time
 }
 
 // New returns a gauge that knows no clock. ping has a node pinged, and must not block.
 func New(self ring.NodeID, ping func(ring.NodeID)) *Gauge {
-	return &Gauge{self: self, ping: ping, opened: time.Now(), peers: make(map[ring.NodeID]*peer), slowest: none}
+	return &Gauge{self: self, ping: ping, opened: time.Now(), peers: make(map[ring.NodeID]*peer), slowest: none, past: past{leader: none}}
 }
 
 func (g *Gauge) origin(wall int64, at time.Time) time.Duration {
@@ -82,17 +85,19 @@ func (g *Gauge) peerOf(id ring.NodeID) *peer {
 func (g *Gauge) Measure(id ring.NodeID, wall int64, sent time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.measure(g.peerOf(id), wall, sent)
+	g.measure(id, wall, sent)
 }
 
 // measure is Measure for a caller that holds mu.
-func (g *Gauge) measure(p *peer, wall int64, sent time.Time) {
+func (g *Gauge) measure(id ring.NodeID, wall int64, sent time.Time) {
+	p := g.peerOf(id)
 	least, most, before := g.origin(wall, time.Now()), g.origin(wall, sent), p.least
 	if hasMoved := least > p.most || most < p.least; !hasMoved {
 		least, most = max(least, p.least), min(most, p.most)
 		before = least
 	}
-	p.least, p.most = least, most
+	p.least, p.most, p.measuredAt = least, most, sent
+	g.past.replace(id, most)
 	if p.candidate != none && !sent.Before(p.askedAt) {
 		g.noteLeader(max(p.candidate, min(before, least)))
 		p.candidate = none
@@ -107,11 +112,28 @@ func (g *Gauge) Pong(id ring.NodeID, wall, slowest int64, sent time.Time) {
 	p := g.peerOf(id)
 	p.toldAt, p.tellsClock = sent, wall != 0
 	if p.tellsClock {
-		g.measure(p, wall, sent)
+		g.measure(id, wall, sent)
 	}
 	if p.tellsClock && slowest != 0 {
 		p.slowest = p.least - time.Duration(wall-slowest)
+	} else {
+		g.noteFormer(p.slowest)
+		p.slowest = none
 	}
+}
+
+// Unmeasured returns the nodes whose answers to pings have no clock, and that have given one some time after their last
+// Measure.
+func (g *Gauge) Unmeasured(after time.Duration) (ids []ring.NodeID) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for id, p := range g.peers {
+		if p.toldAt.Sub(p.measuredAt) > after {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
 }
 
 // Agrees reports whether the clock of a node is known to be close to one that shows a time at a moment.
@@ -172,9 +194,10 @@ func (g *Gauge) noteLeader(origin time.Duration) {
 func (g *Gauge) Slowest(now time.Time) int64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	origin := g.slowest
+	leader := g.slowestLeader()
+	origin := leader
 	for _, p := range g.peers {
-		if g.slowest == none || g.slowest-p.candidate <= jumped {
+		if leader == none || leader-p.candidate <= jumped {
 			origin = min(origin, p.candidate)
 		}
 	}
@@ -185,7 +208,8 @@ func (g *Gauge) Slowest(now time.Time) int64 {
 }
 
 // Margin returns how far the clock of a tenure may be ahead of those of earlier leaders. It is MaxMargin until all
-// replicas are measured, and a majority has answered a ping of the tenure. Margin has them pinged meanwhile.
+// replicas are measured or recalled, and a majority has answered a ping of the tenure.
+// Margin has them pinged meanwhile.
 func (g *Gauge) Margin(wall int64, began time.Time, replicas []ring.NodeID) time.Duration {
 	silent, areMeasured := g.silentSince(began, replicas)
 	if areMeasured && 2*len(silent) < len(replicas) {
@@ -207,7 +231,7 @@ func (g *Gauge) silentSince(since time.Time, ids []ring.NodeID) (silent []ring.N
 			continue
 		}
 		p := g.peerOf(id)
-		if areMeasured = areMeasured && p.least != none; p.toldAt.Before(since) {
+		if areMeasured = areMeasured && (p.least != none || g.past.knows(id)); p.toldAt.Before(since) {
 			silent = append(silent, id)
 		}
 	}
@@ -225,7 +249,10 @@ func (g *Gauge) leadOverAll(own time.Duration) (lead time.Duration) {
 			}
 		}
 	}
-	count(g.slowest)
+	count(g.slowest, g.past.formerLeader())
+	for _, r := range g.past.peers {
+		count(r.slowest - g.past.step)
+	}
 	for _, p := range g.peers {
 		count(p.least, p.candidate, p.slowest)
 	}
