@@ -41,7 +41,7 @@ func (c *Run) Load(o *vclock.Object, now int64, buf []byte) {
 	}
 	if o.Collection.Used {
 		if t, deadline := o.Shown(); t.IsCollection() && !vclock.Expired(deadline, now) && !o.IsLateConversion(t) {
-			v, c.shown = vclock.Value{Exists: true, Deadline: o.OwnDeadline()}, t
+			v, c.shown = vclock.Value{Exists: true, Deadline: o.OwnDeadline(now)}, t
 		}
 	}
 	c.Object, c.Now = o, now

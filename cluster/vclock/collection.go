@@ -173,6 +173,16 @@ func (o *Object) Outlives() bool {
 	return false
 }
 
+// IsEarlyFor reports whether a deadline is still to come at a Unix millisecond, and the timestamps of the object cannot
+// tell that. They lead the time after clocks were set back.
+func (o *Object) IsEarlyFor(e Expiry, now int64) bool {
+	leads := o.NewestDot().Time.Millis()-now > 2*hlc.DefaultMaxAhead.Milliseconds()
+	return now != 0 && leads && !Expired(e.At, now)
+}
+
+// OutlivesAt is Outlives for a command at a Unix millisecond.
+func (o *Object) OutlivesAt(now int64) bool { return o.Outlives() && !o.IsEarlyFor(o.Expiry(), now) }
+
 // leftElements reports whether a sibling is an edit that is not known to have emptied the collection.
 func (o *Object) leftElements(s *Sibling) bool {
 	e := &o.Collection.Expiry

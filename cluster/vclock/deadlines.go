@@ -75,9 +75,10 @@ func (s *Summary) Len() (n int) {
 	return n
 }
 
-// OwnDeadline returns the deadline that clients have given the key of a collection, or 0.
-func (o *Object) OwnDeadline() int64 {
-	if o.Outlives() {
+// OwnDeadline returns the deadline that clients have given the key of a collection, or 0. now is the Unix millisecond
+// of a command, or 0.
+func (o *Object) OwnDeadline(now int64) int64 {
+	if o.OutlivesAt(now) {
 		return 0
 	}
 	return o.Expiry().At
@@ -87,7 +88,7 @@ func (o *Object) OwnDeadline() int64 {
 // last one of its fields if all have one. The latter is never stored as the key's deadline, which would also
 // end a field that another node has added meanwhile.
 func (o *Object) ElementsEnd() int64 {
-	end := o.OwnDeadline()
+	end := o.OwnDeadline(0)
 	if s := &o.Collection.Summary; s.Deadlines.Count > 0 && s.Deadlines.Count == s.Len() {
 		return Earlier(end, s.Deadlines.Last)
 	}

@@ -25,7 +25,7 @@ func TestAHashEndsWithItsLastField(t *testing.T) {
 		var o Object
 		b := hashUntil(deadlines...).Append(nil)
 		_, _, peeked, err := PeekNewest(b)
-		if err != nil || o.Decode(b) != nil || peeked != end || o.OwnDeadline() != 0 || o.Collection.Summary.Deadlines.First != 20 {
+		if err != nil || o.Decode(b) != nil || peeked != end || o.OwnDeadline(0) != 0 || o.Collection.Summary.Deadlines.First != 20 {
 			t.Errorf("%v: ends at %d, %v; %+v", deadlines, peeked, err, o.Collection.Summary.Deadlines)
 		}
 		// A replica may have collected the hash at its horizon, before it began a new one. Others then drop theirs.

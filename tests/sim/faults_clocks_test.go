@@ -117,3 +117,19 @@ func TestOneWrongClockLeavesNoTrace(t *testing.T) {
 		})
 	}
 }
+
+func TestWriteBesideExpireWhileTimestampsLead(t *testing.T) {
+	need.Long(t)
+	c := sceneConfig(*fromSeed)
+	c.Machines, c.Centres, c.PerCentre, c.N = 4, 2, 2, 4
+	rows := []mergeRow{
+		{key: "a", first: "`HSET k f a`", east: "`EXPIRE k 600`", west: "`HSET k g b`", result: "`HLEN k` `2`, `TTL k` `600`"},
+		{key: "b", first: "`SADD k a`", east: "`EXPIRE k 600`", west: "`SADD k b`", result: "`EXPIRE k 9000` `1`, `SCARD k` `2`"},
+		{key: "c", first: "`SADD k a`", east: "`EXPIRE k 20`", west: "later `SADD k b`", result: "`SMEMBERS k` `b`"},
+	}
+	playMergeScene(t, c, rows, func(s *mergeScene) {
+		s.level, s.sides, s.apart = "local_quorum", [2]int{0, 1}, 0b0101
+		s.stepClocks(ClockStep{By: time.Hour, Length: 3 * time.Second})
+		s.runFor(10 * time.Second)
+	})
+}

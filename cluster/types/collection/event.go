@@ -12,7 +12,7 @@ func (c *Copy) Select(t vclock.Type, exists bool) {
 		return
 	}
 	c.load()
-	if h := &c.object.Collection; c.object.Outlives() {
+	if h := &c.object.Collection; c.object.OutlivesAt(c.now) {
 		h.Cleared.Join(&vclock.Context{Floor: c.object.Expiry().Floor()})
 		c.prune()
 	}
@@ -26,7 +26,7 @@ func (c *Copy) Clear() {
 	seen := &c.other.Context
 	seen.Set(&o.Context)
 	dot := c.nextDot()
-	if e := o.Expiry(); e.At != 0 && e.Floor() < dot.Time {
+	if e := o.Expiry(); e.At != 0 && e.Floor() < dot.Time && !o.IsEarlyFor(e, c.now) {
 		seen.Join(&vclock.Context{Floor: e.Floor()}) // unseen elements have expired too
 	}
 	RulesOf(c.env.Writer).Clear(o, dot, seen)
@@ -45,7 +45,7 @@ func (c *Copy) beginEdit() {
 	switch h := &c.object.Collection; {
 	case c.fresh && h.Summary.Oldest != 0:
 		c.Clear()
-	case c.fresh && c.hasDeadline(), c.object.Outlives():
+	case c.fresh && c.hasDeadline(), c.object.OutlivesAt(c.now):
 		h.Expiry = RulesOf(c.env.Writer).NoDeadline(c.nextDot())
 	}
 	c.load()
