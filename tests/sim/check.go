@@ -87,7 +87,7 @@ func (r *Result) CheckConverged(key string) error {
 	for _, machine := range r.Replicas[key] {
 		if o, err := r.object(machine, key); err != nil {
 			return err
-		} else if !isDeleted(o, laterOf(r.Ended, r.Expired)) {
+		} else if !r.Dots.mayBeDeleted(o, r.Ended) {
 			want = r.Disks[machine][key]
 		}
 	}
@@ -97,7 +97,7 @@ func (r *Result) CheckConverged(key string) error {
 		if !slices.Contains(r.Replicas[key], machine) {
 			should = nil
 		}
-		isGone := err == nil && should == nil && isDeleted(o, laterOf(r.Ended, r.Expired))
+		isGone := err == nil && should == nil && r.Dots.mayBeDeleted(o, r.Ended)
 		if err != nil || !isGone && !bytes.Equal(vclock.Visible(holds), vclock.Visible(should)) {
 			return fmt.Errorf("key %s: machine %d holds %s, want %s", key, machine, describe(holds), describe(should))
 		}

@@ -44,7 +44,7 @@ func (r *Result) CheckAcknowledged(key string) error {
 		if o.Outcome != Acknowledged || !o.writes() {
 			continue
 		}
-		kept := func(d vclock.Dot) bool { return r.Dots.kept(d, final, by, laterOf(r.Ended, r.Expired).UnixMilli()) }
+		kept := func(d vclock.Dot) bool { return r.Dots.kept(d, final, by, r.Ended.UnixMilli()) }
 		if !slices.ContainsFunc(made[o.ID], kept) {
 			return fmt.Errorf("key %s: operation %d, %v %q, is lost; its versions are %v, and %s is held", key, o.ID, o.Command, brief(o.Value),
 				made[o.ID], describe(r.Disks[r.Replicas[key][0]][key]))
@@ -156,8 +156,8 @@ func (r *Result) CheckExpired(key string) error {
 		if read.Command != "get" || read.Outcome != Acknowledged || read.Reply.Nil {
 			continue
 		}
-		began := r.Began.Add(read.At - slack)
-		if vclock.Expired(deadlines[read.Reply.Text], began.UnixMilli()) && !r.mayHaveSlowClocks(began) {
+		began := r.Began.Add(read.At - slack - r.behindDuring(read))
+		if vclock.Expired(deadlines[read.Reply.Text], began.UnixMilli()) {
 			return fmt.Errorf("operation %d read %q %v after its deadline", read.ID, brief(read.Reply.Text),
 				began.Sub(time.UnixMilli(deadlines[read.Reply.Text])))
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 )
 
@@ -30,6 +31,13 @@ const (
 type clockHistory struct {
 	lastStep    time.Time
 	latestShown time.Time // see noteClock
+	slowSpans   []slowSpan
+}
+
+// slowSpan is a time in which a ClockStep has kept the clock of a machine behind.
+type slowSpan struct {
+	from, to time.Time
+	behind   time.Duration
 }
 
 // mayStepClocks adds common steps to an eighth of the runs that can have them, or always. The other runs expect no
@@ -75,18 +83,36 @@ func (m *machine) stepClock(by time.Duration) {
 // now reads the clock of a machine.
 func (m *machine) now() time.Time { return time.Now().Add(m.skew() + time.Duration(m.stepped.Load())) }
 
-// noteClock comes before a clock is set.
+// noteClock comes before a clock is set, and before a check.
 func (m *machine) noteClock() {
-	if now := m.now(); now.After(m.w.latestShown) {
-		m.w.latestShown = now
+	w, shown := m.w, m.now()
+	w.latestShown = laterOf(w.latestShown, shown)
+	if by := time.Duration(m.stepped.Load()); by < 0 {
+		w.slowSpans = append(w.slowSpans, slowSpan{m.clockNoted, time.Now(), -by})
+	} else if by > 0 {
+		w.noteWrongTime(shown)
+	}
+	m.clockNoted = time.Now()
+}
+
+// noteWrongTime lets the versions that exist now expire by the time of a ClockStep.
+func (w *World) noteWrongTime(shown time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for d, version := range w.dots {
+		version.wrongTime = max(version.wrongTime, shown.UnixMilli())
+		w.dots[d] = version
+	}
+}
+
+func (w *World) noteClocks() {
+	for _, m := range w.machines {
+		m.noteClock()
 	}
 }
 
 // checkHorizons checks that no horizon has passed the clocks of the machines.
 func (w *World) checkHorizons() {
-	for _, m := range w.machines {
-		m.noteClock()
-	}
 	for _, m := range w.machines {
 		if node := m.up(); node != nil {
 			for _, k := range w.c.Keys {
@@ -98,21 +124,20 @@ func (w *World) checkHorizons() {
 	}
 }
 
-// mayHaveSlowClocks reports whether the clocks may have been behind at a time, so that keys have lived longer.
-func (r *Result) mayHaveSlowClocks(at time.Time) bool {
-	return at.Before(r.LastStep.Add(time.Second)) && slices.ContainsFunc(r.Config.ClockSteps, func(s ClockStep) bool { return s.By < 0 })
+// behindDuring returns how far a ClockStep has kept any clock behind during an operation. A leader keeps its time for
+// up to a second after a step.
+func (r *Result) behindDuring(o *Op) (most time.Duration) {
+	for _, s := range r.slowSpans {
+		if s.from.Sub(r.Began) <= o.Done && o.At < s.to.Sub(r.Began)+time.Second {
+			most = max(most, s.behind)
+		}
+	}
+	return most
 }
 
-// expiredUpTo returns the latest deadline that may have passed at a time. Keys expire by a wrong time too, if all
-// machines have it.
-func (w *World) expiredUpTo(now time.Time) time.Time {
-	if len(w.c.ClockSteps) == 0 {
-		return now
-	}
-	for _, m := range w.machines {
-		now = laterOf(now, m.now())
-	}
-	return laterOf(now, w.latestShown)
+// mayBeDeleted is isDeleted by the right time, or by a wrong one that the newest version has lived through.
+func (p versions) mayBeDeleted(o *vclock.Object, now time.Time) bool {
+	return isDeleted(o, now) || isDeleted(o, time.UnixMilli(p[o.NewestDot()].wrongTime))
 }
 
 func laterOf(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }

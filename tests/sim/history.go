@@ -133,8 +133,7 @@ func brief(s string) string {
 // Result is the input of the checks.
 type Result struct {
 	Evictions []Eviction
-	Abandoned int       // members that a cache went on without
-	LastStep  time.Time // of any clock
+	Abandoned int // members that a cache went on without
 	Config    Config
 	History   []*Op
 	// Commands are the commands of pipeliners, in the order in which they were sent.
@@ -162,8 +161,7 @@ type Result struct {
 	Struck [faults]int
 	// Began and Ended are simulated times.
 	Began, Ended time.Time
-	// Expired is the time up to which keys may have expired in the end.
-	Expired time.Time
+	slowSpans    []slowSpan
 }
 
 // Violation is an invariant that did not hold.
@@ -243,6 +241,6 @@ func (w *World) result(disks []map[string][]byte) *Result {
 	w.dots.noteStoredTogether(w.stored)
 	return &Result{
 		Config: w.c, History: w.history, Commands: w.commands, lives: w.lives, Dots: w.dots, Stored: w.stored, Disks: disks, Replicas: w.replicas, Forgotten: w.forgotten,
-		Evictions: w.evicted, Abandoned: len(w.abandoned), Failures: w.failures, Story: w.story, Metrics: w.metrics, Lost: w.lost, Struck: w.struck, LastStep: w.lastStep, Began: w.began, Ended: time.Now(), Expired: w.expiredUpTo(time.Now()),
+		Evictions: w.evicted, Abandoned: len(w.abandoned), Failures: w.failures, Story: w.story, Metrics: w.metrics, Lost: w.lost, Struck: w.struck, slowSpans: w.slowSpans, Began: w.began, Ended: time.Now(),
 	}
 }

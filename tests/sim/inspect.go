@@ -46,6 +46,7 @@ func (w *World) inspectPeriodically() {
 // inspect inspects all disks and checks the invariants that must hold at any time. It reports
 // whether it could read all disks.
 func (w *World) inspect() bool {
+	w.noteClocks()
 	now := &inspection{at: time.Now()}
 	if w.dynamicMembership() {
 		now.holders = make(map[string][]int)

@@ -93,7 +93,7 @@ func (w *World) checkDelivered(before, now *inspection) {
 			if has == nil {
 				has = new(vclock.Object)
 			}
-			if !w.containsAll(h.name, has, owes, w.expiredUpTo(now.at)) && !now.collectedEverywhere(h.name, owes) && !w.isTakenOver(now, m, h, owes) {
+			if !w.containsAll(h.name, has, owes, now.at) && !now.collectedEverywhere(h.name, owes) && !w.isTakenOver(now, m, h, owes) {
 				w.fail("hints", "key %s: %s no longer keeps a hint for %s, which holds %s of %s", h.name,
 					w.machines[m].name(), w.machines[target].name(), describe(now.encoded[target][h.name]), describe(before.encoded[m][h.name]))
 			}
@@ -111,7 +111,7 @@ func (w *World) isTakenOver(now *inspection, m int, h hintKey, owes *vclock.Obje
 		if o.centre() != there {
 			return false
 		}
-		return isUnknown || has != nil && w.containsAll(h.name, has, owes, w.expiredUpTo(now.at))
+		return isUnknown || has != nil && w.containsAll(h.name, has, owes, now.at)
 	})
 }
 
@@ -131,14 +131,14 @@ func (s *inspection) collectedEverywhere(name string, o *vclock.Object) bool {
 // containsAll reports whether an object contains the versions of another object, or their
 // replacements.
 func (w *World) containsAll(name string, o, other *vclock.Object, now time.Time) bool {
-	if other.Term != 0 && isDeleted(other, now) && o.Term == 0 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if other.Term != 0 && w.dots.mayBeDeleted(other, now) && o.Term == 0 {
 		return true // collected
 	}
 	if o.Term != 0 {
 		return o.Covers(other)
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	by := w.dots.successors(name)
 	return !slices.ContainsFunc(other.Siblings, func(s vclock.Sibling) bool {
 		return !w.dots.kept(s.Dot, o, by, now.UnixMilli())

@@ -40,6 +40,7 @@ func (w *World) lowestLags() map[string]time.Duration {
 // checkLag checks that no node shows too low a lag: a write that was acknowledged longer ago is in that data centre.
 // That does not hold where disks have lost writes.
 func (w *World) checkLag() {
+	w.noteClocks()
 	lags, now := w.lowestLags(), time.Now()
 	if len(lags) == 0 {
 		return
@@ -86,7 +87,7 @@ func (w *World) holderOutside(dc string, o *Op, disks []*contents, successors ma
 		}
 		isKept := func(d vclock.Dot) bool {
 			isOverruled := held.Term != 0 && held.NewestDot().Time > d.Time
-			return isOverruled || held.Context.Covers(d) || w.dots.kept(d, held, successors[o.Key], w.expiredUpTo(time.Now()).UnixMilli())
+			return isOverruled || held.Context.Covers(d) || w.dots.kept(d, held, successors[o.Key], time.Now().UnixMilli())
 		}
 		if isThere && slices.ContainsFunc(w.runs[o.ID], isKept) {
 			return nil

@@ -35,6 +35,7 @@ type machine struct {
 	slowSyncs  atomic.Pointer[slowness] // nil while the disk has never been ill
 	slowWork   atomic.Int64             // the time that long work on a collection takes between two yields
 	stepped    atomic.Int64             // is added to the skew; see ClockStep
+	clockNoted time.Time                // see noteClock
 	normalSkew time.Duration            // the skew while no fault affects the clock
 	rand       *rand.Rand               // draws the unsynced writes that a power loss destroys
 

@@ -36,7 +36,8 @@ type Written struct {
 	// Such a late replacement may never have been stored.
 	Over, Later []vclock.Dot
 
-	madeIn workingCopy
+	madeIn    workingCopy
+	wrongTime int64 // the latest Unix millisecond of a ClockStep since it was made, or 0
 }
 
 // workingCopy names the steps that are stored together or not at all. A version that another one of them has
@@ -335,7 +336,7 @@ func (p versions) kept(d vclock.Dot, held *vclock.Object, by map[vclock.Dot][]vc
 		}
 		seen[d] = true
 		w := p[d]
-		mayBeGone := w.Kind == vclock.Tombstone || w.Empties || vclock.Expired(w.Deadline, now)
+		mayBeGone := w.Kind == vclock.Tombstone || w.Empties || vclock.Expired(w.Deadline, max(now, w.wrongTime))
 		return held.Has(d) || mayBeGone || slices.ContainsFunc(by[d], search) || slices.ContainsFunc(p.removers(d, held), search)
 	}
 	return search(d) || p.mayBeOverruled(d)
