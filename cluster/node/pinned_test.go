@@ -52,7 +52,10 @@ func pinnedNode(t *testing.T) *Node {
 		t.Fatal(err)
 	}
 	fields := &op.Op{Name: "fields", Run: func(c *op.Call) { c.Out = fmt.Append(c.Out, c.Collection(op.Hash).Len()) }}
-	return openAloneOn(t, disk, func(o *Options) { o.Ops = map[string]*op.Op{fields.Name: fields} })
+	return openAloneOn(t, disk, func(o *Options) {
+		o.Ops = map[string]*op.Op{fields.Name: fields}
+		o.Repair.Delay = 200 * 365 * 24 * time.Hour // the pinned versions are from 1970, and no horizon may pass them
+	})
 }
 
 // bigEndian joins numbers, with the sizes of their types, and bytes.
