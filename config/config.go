@@ -139,6 +139,8 @@ type Config struct {
 		MaxSize     ByteSize
 		Policy      string
 		EvictStrict bool
+		// EvictDatabases is nil for all.
+		EvictDatabases []int
 	}
 	Admin struct {
 		Listen string

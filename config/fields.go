@@ -423,6 +423,9 @@ func Fields() []Field {
 			at: func(c *Config) value {
 				return choice{&c.Cache.Policy, []string{"noeviction", "allkeys-lru", "volatile-lru"}}
 			}},
+		{Key: "cache.evict_databases", Default: "all", Runtime: true, Scoped: true, Shared: true,
+			Doc: "The databases to which cache.policy applies. Keys of the others are never evicted, but count towards cache.max_size. CONFIG SET also knows it as maxmemory-databases.",
+			at:  func(c *Config) value { return databases{&c.Cache.EvictDatabases} }},
 		{Key: "cache.evict_strict", Default: "false", Runtime: true,
 			Doc: "If it is true, cache.policy also applies to strict keys, except those of replication.strict_prefixes. A cache in strict mode needs it on all nodes.",
 			at:  func(c *Config) value { return boolean{&c.Cache.EvictStrict} }},

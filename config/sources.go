@@ -88,13 +88,14 @@ func FromTOML(name, text string) ([]Setting, error) {
 // take converts a TOML value to the format of a flag, and stores it.
 func (s *Setting) take(v any) *Error {
 	f, known := lookup(s.Key)
-	separator := ""
+	separator, takesNumbers := "", false
 	if known {
+		_, takesNumbers = f.at(new(Config)).(databases)
 		if separator = separatorOf(f.at(new(Config))); f.isTable() {
 			v = pairs(v)
 		}
 	}
-	items, ok := itemsOf(v)
+	items, ok := itemsOf(v, takesNumbers)
 	switch {
 	case !ok && !known:
 		return unknownKey(s.Key, s.Origin)
@@ -108,7 +109,7 @@ func (s *Setting) take(v any) *Error {
 }
 
 // itemsOf returns the strings of a TOML list, or a scalar as the only item.
-func itemsOf(v any) (items []string, ok bool) {
+func itemsOf(v any, takesNumbers bool) (items []string, ok bool) {
 	list, isList := v.([]any)
 	if !isList {
 		item, ok := scalar(v)
@@ -116,6 +117,9 @@ func itemsOf(v any) (items []string, ok bool) {
 	}
 	for _, v := range list {
 		item, ok := v.(string)
+		if takesNumbers {
+			item, ok = scalar(v)
+		}
 		if !ok {
 			return nil, false
 		}

@@ -4,14 +4,17 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strconv"
 	"strings"
+
+	"kvstore/storage/key"
 )
 
 // separatorOf returns what stands between the items of a value in a flag, or "" if the value is no list.
 func separatorOf(v value) string {
 	switch v.(type) {
-	case address, addresses, networks, hosts, names, optionalNames, prefixes, perDC:
+	case address, addresses, networks, hosts, names, optionalNames, prefixes, perDC, databases:
 		return ","
 	case userLines:
 		return "\n"
@@ -36,6 +39,38 @@ func (v names) parse(s string) error {
 func (v names) String() string  { return strings.Join(*v.p, ",") }
 func (v names) toml() string    { return tomlList(*v.p) }
 func (v names) allowed() string { return "a list of names without spaces" }
+
+// databases is a sorted list of the numbers of databases, or "all", which is stored as nil.
+type databases struct{ p *[]int }
+
+func (v databases) parse(s string) error {
+	if strings.EqualFold(strings.TrimSpace(s), "all") {
+		*v.p = nil
+		return nil
+	}
+	var list []int
+	for item := range strings.SplitSeq(s, ",") {
+		var number int
+		if err := (integer{p: &number, max: key.MaxDatabases - 1}).parse(item); err != nil {
+			return fmt.Errorf("%q is %w", item, err)
+		}
+		list = append(list, number)
+	}
+	slices.Sort(list)
+	*v.p = slices.Compact(list)
+	return nil
+}
+
+func (v databases) String() string {
+	if *v.p == nil {
+		return "all"
+	}
+	return strings.ReplaceAll(strings.Trim(fmt.Sprint(*v.p), "[]"), " ", ",")
+}
+func (v databases) toml() string { return quoted(v.String()) }
+func (v databases) allowed() string {
+	return fmt.Sprintf("all, or a list of numbers from 0 to %d", key.MaxDatabases-1)
+}
 
 // userLines is a line for each user, with the arguments of ACL SETUSER.
 type userLines struct{ p *string }

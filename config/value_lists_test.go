@@ -24,3 +24,16 @@ func TestOnlyListsTakeSeveralItems(t *testing.T) {
 		}
 	}
 }
+
+func TestListOfDatabases(t *testing.T) {
+	for text, want := range map[string]string{`[2, 0, 2]`: "0,2", `"3, 1"`: "1,3", `252`: "252", `"ALL"`: "all", `[]`: "", `253`: "", `[-1]`: "", `"all,1"`: ""} {
+		settings, err := FromTOML("f", "cache.evict_databases = "+text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		v := databases{new([]int)}
+		if err := v.parse(settings[0].Value); (err != nil) != (want == "") || err == nil && v.String() != want {
+			t.Errorf("%s gives %v, %v", text, v, err)
+		}
+	}
+}

@@ -6,13 +6,26 @@ import (
 	"strconv"
 	"syscall"
 
+	"kvstore/cluster"
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/config"
 	"kvstore/server/admin"
 )
 
 func cacheLimit(c *config.Config) evict.Limit {
-	return evict.Limit{Bytes: int64(c.Cache.MaxSize), Policy: evict.ParsePolicy(c.Cache.Policy), Strict: c.Cache.EvictStrict}
+	l := evict.Limit{Bytes: int64(c.Cache.MaxSize), Policy: evict.ParsePolicy(c.Cache.Policy), Strict: c.Cache.EvictStrict}
+	if c.Cache.EvictDatabases != nil {
+		l.Protected = evict.AllBut(c.Cache.EvictDatabases...)
+	}
+	return l
+}
+
+// warnOfEarlyProtection returns a warning if a configuration protects databases during an upgrade, or "".
+func warnOfEarlyProtection(n *cluster.Node) string {
+	if n.Ring() == nil || n.Cache().Protected().IsEmpty() || n.AllSpeak(evict.ProtectionProtocol) {
+		return ""
+	}
+	return "nodes of the previous release ignore cache.evict_databases, and evict in all databases: upgrade them, and run kvstore cluster finalize"
 }
 
 // checkCacheDisk refuses a cache whose disk has no room for obsolete values and compactions.

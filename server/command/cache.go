@@ -1,13 +1,20 @@
 package command
 
-import "kvstore/cluster/keyspace/evict"
+import (
+	"strings"
+
+	"kvstore/cluster/keyspace/evict"
+)
 
 // textOOM returns the error for a write that adds data to a full cache. It begins with the text of Redis, which
 // clients know.
 func (e *Env) textOOM() string {
-	const text = "OOM command not allowed when used memory > 'maxmemory'."
+	text := "OOM command not allowed when used memory > 'maxmemory'."
+	if e.Cache.SparesDatabases() {
+		text += " Only the databases of cache.evict_databases are evicted."
+	}
 	if e.Cache.SparesStrictKeys() {
-		return text + " Strict keys are evicted only with cache.evict_strict = true."
+		text += " Strict keys are evicted only with cache.evict_strict = true."
 	}
 	return text
 }
@@ -49,4 +56,10 @@ func (e *Env) roomFor(cmd *Command, db uint8, args [][]byte) (room evict.Room) {
 		return evict.Free
 	}
 	return room
+}
+
+// protectsTooEarly reports whether a change protects databases while a member may still evict their keys.
+func (e *Env) protectsTooEarly(ch change) bool {
+	protects := ch.key == "cache.evict_databases" && !strings.EqualFold(ch.value, "all")
+	return protects && !e.Cluster.AllSpeak(evict.ProtectionProtocol)
 }

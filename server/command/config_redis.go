@@ -46,6 +46,7 @@ func redisSettings() []redisOption {
 		{name: "maxmemory", key: "cache.max_size", get: func(c *Ctx) string { return bytesOf(c.ownSetting("cache.max_size")) }, from: fromMemory},
 		{name: "maxmemory-policy", key: "cache.policy", get: func(c *Ctx) string { return c.ownSetting("cache.policy") },
 			from: func(value string) (ours, why string) { return config.EvictionPolicy(value), "" }},
+		{name: "maxmemory-databases", key: "cache.evict_databases", get: func(c *Ctx) string { return c.ownSetting("cache.evict_databases") }},
 		constant("proto-inline-max-size", "65536"),
 		constant("replica-read-only", "no"),
 		constant("tcp-keepalive", "300"),

@@ -170,7 +170,7 @@ func newFamily(t testing.TB, members int) *family {
 	f.config = &fakeConfig{
 		values: map[string]string{"server.listen": "127.0.0.1:7001", "server.maxclients": "10000", "server.timeout": "1m30s",
 			"server.requirepass": "", "server.protected_mode": "auto", "server.max_value": "512MiB", "storage.fsync": "never", "replication.w": "quorum",
-			"cache.max_size": "0B", "cache.policy": "noeviction"},
+			"cache.max_size": "0B", "cache.policy": "noeviction", "cache.evict_databases": "all"},
 		runtime: []string{"cache.max_size", "server.maxclients", "server.timeout", "server.requirepass", "server.protected_mode", "replication.w"},
 	}
 	now := time.Now()

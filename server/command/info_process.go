@@ -29,6 +29,7 @@ func infoMemory(_ context.Context, c *Ctx, w *infoWriter) {
 	}
 	w.size("maxmemory", cache.Limit)
 	w.line("maxmemory_policy", c.ownSetting("cache.policy"))
+	w.line("maxmemory_databases", c.ownSetting("cache.evict_databases"))
 	w.size("cache_size", cache.Bytes)
 	w.line("mem_allocator", "go")
 	w.number("goroutines", int64(runtime.NumGoroutine()))

@@ -76,7 +76,7 @@ func TestConfigGet(t *testing.T) {
 		config get timeout timeout => *2 $7 timeout $2 90
 		config get proto-max-bulk-len => *2 $18 proto-max-bulk-len $9 536870912
 		config get appendfsync => *2 $11 appendfsync $2 no
-		config get max* *.maxclients => *8 $10 maxclients $5 10000 $9 maxmemory $1 0 $16 maxmemory-policy $10 noeviction $17 server.maxclients $5 10000
+		config get max* *.maxclients => *10 $10 maxclients $5 10000 $9 maxmemory $1 0 $19 maxmemory-databases $3 all $16 maxmemory-policy $10 noeviction $17 server.maxclients $5 10000
 		config get replication.w => *2 $13 replication.w $6 quorum
 		config get port bind dir => *6 $4 bind $9 127.0.0.1 $3 dir $5 /data $4 port $4 7001
 		config get nosuch => *0

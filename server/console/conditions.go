@@ -124,7 +124,8 @@ func (f findings) problems() []Problem {
 func nodeFindings(name string, s *Sample, before Counters) (f findings) {
 	f.addIf(s.NotReady != "", notReady, "%s is not ready: %s", name, s.NotReady)
 	f.addIf(s.ClockSkew != "", clockWrong, "%s: %s", name, s.ClockSkew)
-	f.addIf(s.CacheFull, cacheFull, "%s is at cache.max_size, so writes that add data get OOM", name)
+	f.addIf(s.FullOfProtected, cacheFull, "%s is at cache.max_size, and cache.evict_databases protects the keys that are left, so writes that add data get OOM", name)
+	f.addIf(s.CacheFull && !s.FullOfProtected, cacheFull, "%s is at cache.max_size, so writes that add data get OOM", name)
 	f.addIf(s.Lacking > 0, noSpareNode, "%s does not count towards the quorum of %s", name, plural(s.Lacking, "partition"))
 	f.addIf(s.WaitsToStop != "", noSpareNode, "%s waits to stop, because %s", name, s.WaitsToStop)
 	f.addIf(s.MemoryShort, memoryShort, "%s has used up server.memory_budget, so large requests wait or fail", name)

@@ -45,6 +45,7 @@ type Sample struct {
 	NotReady, ClockSkew    string            // the reason, or ""
 	Strained, SlowDisk     bool
 	CacheFull, MemoryShort bool
+	FullOfProtected        bool     // CacheFull is due to keys, and some databases are protected
 	OldBackup              string   // the age of the last backup, if that is beyond backup.max_age
 	NoBackup               string   // likewise, for how long the node has waited for its first one
 	Expiring               string   // names a certificate whose renewal is overdue, or is ""

@@ -209,8 +209,8 @@ func (r *toRedis) checkApplication(ctx context.Context, ignore []string) (string
 	if err := r.checkCommands(ctx, ignore); err != nil {
 		return "", err
 	}
-	ours, ourErr := settingsOf(r.from.node().Do)
-	theirs, theirErr := settingsOf(r.links[0].Do)
+	ours, ourErr := settingsOf(r.from.node().dbs.Selection, r.from.node().Do)
+	theirs, theirErr := settingsOf(r.links[0].dbs.Selection, r.links[0].Do)
 	return ours.gaps(theirs, r.from.String(), r.String()), cmp.Or(ourErr, theirErr)
 }
 

@@ -63,7 +63,7 @@ func (l *lookout) take() (names [][]byte, dbs []int, all bool, err error) {
 	if err != nil {
 		return nil, nil, false, err
 	}
-	l.isCache = cacheLimitOf(memory) != ""
+	l.isCache = l.to.dbs.isEvictedBy(memory)
 	if err := t.awaitNotices(); err != nil {
 		return nil, nil, false, err
 	}

@@ -166,6 +166,7 @@ func (m *mover) check(s *session) error {
 	warnings, err := checkApplication(m.from, s, m.Ignore)
 	warnings += warnOfLibraries(m.from, s)
 	if m.Check {
+		warnings += m.to.forecastEviction(s.ctx, m.from, m.Databases)
 		if err := m.misfits.sample(s.ctx, m.from, m.to); err != nil {
 			warnings += fmt.Sprintf("warning: the options of calls are not checked, because MONITOR fails: %v\n", err)
 		}

@@ -17,11 +17,12 @@ type settings struct {
 	events string // the letters of notify-keyspace-events, with A spelt out
 	// hidesEvents says that CONFIG is refused. hasListeners then says that clients may have subscribed to events.
 	hidesEvents, hasListeners bool
+	isProtected               bool // the server evicts only in other databases
 	saves                     bool // a client has run BGSAVE
 }
 
-// settingsOf asks a server. What it refuses to tell stays unknown.
-func settingsOf(do func(args ...string) (client.Reply, error)) (s settings, err error) {
+// settingsOf asks a server about some of its databases. What it refuses to tell stays unknown.
+func settingsOf(dbs Selection, do func(args ...string) (client.Reply, error)) (s settings, err error) {
 	ask := func(args ...string) client.Reply {
 		r, failed := do(args...)
 		if !isDenial(failed) {
@@ -30,9 +31,10 @@ func settingsOf(do func(args ...string) (client.Reply, error)) (s settings, err 
 		return r
 	}
 	memory := ask("INFO", "memory").Fields()
-	if policy := memory["maxmemory_policy"]; cmp.Or(memory["maxmemory"], "0") != "0" && policy != "noeviction" {
-		s.policy, s.limit = config.EvictionPolicy(policy), memory["maxmemory_human"]
+	if dbs.isEvictedBy(memory) {
+		s.policy, s.limit = config.EvictionPolicy(memory["maxmemory_policy"]), memory["maxmemory_human"]
 	}
+	s.isProtected = s.policy == "" && Selection{}.isEvictedBy(memory)
 	events := ask("CONFIG", "GET", "notify-keyspace-events")
 	s.events, s.hidesEvents = strings.ReplaceAll(string(events.Item(1).Text), "A", eventClasses), events.Kind == '-'
 	if s.hidesEvents {
@@ -74,6 +76,8 @@ func (s settings) gaps(there settings, origin, destination string) (warnings str
 	case s.policy == there.policy:
 	case s.policy == "":
 		warn("%s evicts keys by %s, and %s evicts none; to keep all: CONFIG SET maxmemory-policy noeviction", destination, there.policy, origin)
+	case there.isProtected:
+		warn("%s evicts keys by %s, and %s evicts none of this database; for a cache, add it to maxmemory-databases", origin, s.policy, destination)
 	case there.policy == "":
 		warn("%s evicts keys by %s at %s, and %s evicts none; for a cache: CONFIG SET maxmemory-policy %[2]s, and CONFIG SET maxmemory SIZE. "+
 			"Choose the size anew, because kvstore counts its disk where Redis counts memory", origin, s.policy, s.limit, destination)
@@ -92,7 +96,7 @@ func (s settings) gaps(there settings, origin, destination string) (warnings str
 
 // warnOfSettings compares the settings of a source with those of the target.
 func warnOfSettings(from *source, to *session) (warnings string, err error) {
-	ours, err := settingsOf(to.do)
+	ours, err := settingsOf(to.dbs.Selection, to.do)
 	if err != nil {
 		return "", err
 	}
@@ -102,7 +106,7 @@ func warnOfSettings(from *source, to *session) (warnings string, err error) {
 	}
 	saves := false
 	for _, shard := range shards {
-		theirs, err := settingsOf(func(args ...string) (client.Reply, error) { return from.ask(to.ctx, shard.host, args...) })
+		theirs, err := settingsOf(from.selection, func(args ...string) (client.Reply, error) { return from.ask(to.ctx, shard.host, args...) })
 		if err != nil {
 			return "", fmt.Errorf("ask the source for its settings: %w", err)
 		}
@@ -110,6 +114,9 @@ func warnOfSettings(from *source, to *session) (warnings string, err error) {
 	}
 	if warnings != "" {
 		warnings += "these settings concern all databases, and each node needs them unless server.scope is cluster\n"
+	}
+	if ours.policy != "" && to.dbs.isOne {
+		warnings += "to protect one database from eviction, list the others: CONFIG SET maxmemory-databases NUMBERS\n"
 	}
 	if saves && !from.isKvstore {
 		warnings += "warning: the source has run BGSAVE, which writes no file in kvstore; if a backup depends on it, use kvstore backup\n"

@@ -59,8 +59,8 @@ type target struct {
 	settle time.Duration // after this time no node begins a command whose outcome is unknown
 	// clustered says that the address appears as a Redis Cluster.
 	clustered bool
-	// cacheLimit is the size near which the nodes evict keys, or "" if they never do.
-	cacheLimit string
+	// info has the fields of INFO, as one node has shown them at the start.
+	info map[string]string
 	// finishes says that a request goes on when its context ends, so that no key is cut off from its deadline.
 	finishes bool
 
@@ -98,7 +98,7 @@ func (t *target) learn(ctx context.Context) error {
 	t.id, t.settle = info["ring_cluster_id"], timeout+500*time.Millisecond
 	t.clustered = info["redis_mode"] == "cluster"
 	t.noteMembers(info)
-	t.cacheLimit = cacheLimitOf(info)
+	t.info = info
 	limit, _ := c.Do("CONFIG", "GET", "proto-max-bulk-len") // a user may lack the right
 	t.maxValue, _ = strconv.Atoi(string(limit.Item(1).Text))
 	if room, _ := strconv.Atoi(info["memory_room"]); room > 0 {
@@ -113,22 +113,6 @@ func (t *target) learn(ctx context.Context) error {
 
 func (t *target) abilities() abilities {
 	return abilities{has: func(name string) bool { return t.commands[name] }, limits: t.limits}
-}
-
-// cacheLimitOf reads target.cacheLimit from INFO memory.
-func cacheLimitOf(info map[string]string) string {
-	if info["maxmemory"] == "0" || !strings.HasSuffix(info["maxmemory_policy"], "-lru") {
-		return ""
-	}
-	return info["maxmemory_human"]
-}
-
-// warnOfEviction says that a comparison does not notice a key that is evicted later.
-func (t *target) warnOfEviction(out io.Writer) {
-	if t.cacheLimit != "" {
-		fmt.Fprintf(out, "warning: kvstore is a cache of %s, and evicts keys near that size, also after their comparison; "+
-			"to keep all, use CONFIG SET maxmemory 0 at each node\n", t.cacheLimit)
-	}
 }
 
 // redirects reports whether a connection serves only the keys of its node.

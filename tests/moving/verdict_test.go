@@ -25,6 +25,10 @@ func TestVerdictNamesSettingsThatDiffer(t *testing.T) {
 		}
 		s.source = startRedis(s, s.program, "")
 		s.export().expect(s, 0, policy, events)
+	}, "into a small cache": func(s *scene) {
+		s.source.do("SET", "large", strings.Repeat("v", 2<<20))
+		s.target.do("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", "1mb")
+		s.start("--check").expect(s, 0, "would evict about 1.")
 	}, "without CONFIG": func(s *scene) {
 		s.source = startRedis(s, s.program, "", append(cache, managed...)...)
 		dial(s, s.source.address).do("SUBSCRIBE", "__keyevent@0__:expired")

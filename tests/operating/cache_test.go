@@ -181,3 +181,20 @@ func hitsOfLRU(trace []uint64, room int) (hits int) {
 	}
 	return hits
 }
+
+func TestFullCacheOfProtectedKeysSaysWhy(t *testing.T) {
+	need.Long(t)
+	t.Parallel()
+	n := process.Single(t, "cache.max_size=100k", "cache.policy=allkeys-lru", "cache.evict_databases=1")
+	c := process.Dial(t, n.Client)
+	c.Do("SET", "large", strings.Repeat("v", 100_000))
+	awaitReply(t, c, "SET k 1", "'maxmemory'. Only the databases of cache.evict_databases are evicted")
+	var status string
+	process.Await(t, func() bool {
+		status, _ = kvstore(t, "status", "--admin.listen="+n.Admin)
+		return strings.Contains(status, "cache.evict_databases protects the keys that are left")
+	}, func() string { return status })
+	c.Expect("EXISTS large", "1")
+	c.Expect("CONFIG SET maxmemory-databases 0,1", "OK")
+	awaitReply(t, c, "SET k 1", "OK")
+}

@@ -137,8 +137,10 @@ func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 	restart(nodes[0], program)
 	expectOutput(t, nodes[1], "cluster finalize", "nothing was changed: n1 runs the previous release")
 	restart(nodes[0], "")
+	process.Dial(t, nodes[1].Client).ExpectPrefix("CONFIG SET maxmemory-databases 1", "-ERR CONFIG SET failed")
 	expectOutput(t, nodes[1], "cluster finalize", "finalize: done")
 	expectOutput(t, nodes[2], "cluster finalize", "finalize: nothing to change")
+	process.Dial(t, nodes[1].Client).Expect("CONFIG SET maxmemory-databases 1", "OK")
 	progress()
 	if profile == "redis" { // its pipelines run as series, which need no Sync
 		hot.stop()

@@ -2,14 +2,48 @@ package sim
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"kvstore/cluster/keyspace/evict"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 )
+
+// The keys of a KeySpec with cachedPrefix are in cachedDatabase, and all others in database 0.
+const cachedPrefix, cachedDatabase = "cached", 1
+
+func databaseOf(key string) uint8 {
+	if strings.HasPrefix(key, cachedPrefix) {
+		return cachedDatabase
+	}
+	return 0
+}
+
+func tokenOf(key string) ring.Token { return ring.TokenOf(databaseOf(key), []byte(key)) }
+
+// mayAddCache puts a full cache beside the keys of an eighth of the short runs. Those keys are protected, so all their
+// checks still hold. Pipeliners would get OOM, and the earlier protocol protects nothing.
+func (c *Config) mayAddCache(always bool) {
+	r := rand.New(rand.NewPCG(c.Seed, 41))
+	if isDrawn := r.IntN(8) == 0 && c.short() || always; !isDrawn || c.Pipeliners > 0 || isLarge(c.Seed) {
+		return
+	}
+	c.Cache = evict.Limit{Bytes: 500 << r.IntN(4), Policy: evict.AllKeysLRU, Strict: true, Protected: evict.AllBut(cachedDatabase)}
+	c.Earlier = nil
+	requireMajority(c) // a member may be abandoned
+	for i := range 1 + len(c.Keys)/4 {
+		k := KeySpec{Name: fmt.Sprint(cachedPrefix, i), Commands: []string{"set", "setpx", "get"}, R: []op.Level{op.Quorum}, Mode: Sloppily}
+		if k.W = k.R; c.StrictOnly {
+			k.Mode = Strictly
+		}
+		c.Keys = append(c.Keys, k)
+	}
+}
 
 // Eviction is the acknowledged eviction of a key whose newest version was Dot.
 type Eviction struct {
@@ -20,6 +54,9 @@ type Eviction struct {
 
 func (w *World) recordEviction(k replica.Key, newest vclock.Dot) {
 	w.note("%s is evicted at version %v", k.Name, newest)
+	if w.c.Cache.Protected.Has(k.DB) {
+		w.fail("evicted", "key %s is in a protected database", k.Name)
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.evicted = append(w.evicted, Eviction{string(k.Name), newest, time.Since(w.began)})
@@ -47,7 +84,8 @@ func (r *Result) CheckEvictions() error {
 	}
 	for _, e := range r.Evictions {
 		was, policy := r.Dots[e.Dot], r.Config.Cache.Policy
-		if was.Strict || policy == evict.NoEviction || policy == evict.VolatileLRU && was.Deadline == 0 {
+		isCovered := policy == evict.AllKeysLRU || policy == evict.VolatileLRU && was.Deadline != 0
+		if !isCovered || was.Strict && !r.Config.Cache.Strict {
 			return fmt.Errorf("key %s: the policy does not allow to evict %+v", e.Key, was)
 		}
 		if err := r.checkStaysEvicted(e); err != nil {

@@ -190,7 +190,7 @@ func (k *call) arrive(words []string) {
 		args = append(args, []byte(word))
 	}
 	k.req = op.Request{
-		Op: k.client.w.ops[operation(o.Command)], Proto: 2, Key: []byte(o.Key), Args: args, Levels: o.Levels, Owner: k,
+		Op: k.client.w.ops[operation(o.Command)], Proto: 2, DB: databaseOf(o.Key), Key: []byte(o.Key), Args: args, Levels: o.Levels, Owner: k,
 	}
 	k.logFrom = node.LogFrom()
 	node.Submit(&k.req)

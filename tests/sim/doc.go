@@ -144,8 +144,8 @@
 //     a counter with increments that a deletion has seen
 //   - written: every value that is read was written to that key before
 //   - expired: no read returns a value after its deadline
-//   - evicted: only a bounded cache evicts, and only keys that its policy allows; no evicted version is
-//     read again or held at the end, and no older one appears (cache.go, TestEvictions)
+//   - evicted: only a bounded cache evicts, and only keys that its policy allows, in no protected database; no
+//     evicted version is read again or held at the end, and no older one appears (cache.go, TestEvictions)
 //   - outage: a full cache keeps 0.8 of its keys and a bounded size without one machine (TestCacheOutage)
 //   - context: a write with a context replaces only versions that its client had seen
 //   - siblings: no sibling had replaced another one

@@ -206,7 +206,7 @@ func (w *World) replicasOf(name string) (machines []int) {
 	for _, m := range w.machines {
 		if node := m.up(); node != nil {
 			r := node.Ring()
-			for _, id := range r.Replicas(r.PartitionOf(ring.TokenOf(0, []byte(name)))) {
+			for _, id := range r.Replicas(r.PartitionOf(tokenOf(name))) {
 				machines = append(machines, slices.IndexFunc(w.machines, func(m *machine) bool { return m.nodeID == id }))
 			}
 			if len(r.Members) == len(w.machines) && !slices.Contains(machines, -1) {

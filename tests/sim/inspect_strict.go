@@ -48,7 +48,7 @@ func (w *World) checkStrict(m *machine, name string, o *vclock.Object, encoded [
 	}
 	w.strict.heads[v] = encoded
 	if node := m.up(); node != nil {
-		if s := node.Terms().Of(ring.TokenOf(0, []byte(name))); s.Role() == term.Votes && s.Promised() < o.Term {
+		if s := node.Terms().Of(tokenOf(name)); s.Role() == term.Votes && s.Promised() < o.Term {
 			w.fail("terms", "%s holds version %v, and has promised only term %d", m.name(), v, s.Promised())
 		}
 	}

@@ -202,7 +202,7 @@ func (w *World) currentReplicas(name string) (machines []int) {
 	if w.newest == nil {
 		return nil
 	}
-	for _, id := range w.newest.Replicas(w.newest.PartitionOf(ring.TokenOf(0, []byte(name)))) {
+	for _, id := range w.newest.Replicas(w.newest.PartitionOf(tokenOf(name))) {
 		if m := w.machineOf(id); m != nil {
 			machines = append(machines, m.index)
 		}
@@ -213,7 +213,7 @@ func (w *World) currentReplicas(name string) (machines []int) {
 // isStableReplica reports whether a machine was a replica of a key at the latest inspection, and no
 // replica of the key is being filled.
 func (w *World) isStableReplica(name string, m int) bool {
-	_, unfilled := w.newest.Unfilled(w.newest.PartitionOf(ring.TokenOf(0, []byte(name))))
+	_, unfilled := w.newest.Unfilled(w.newest.PartitionOf(tokenOf(name)))
 	return !unfilled && w.inspected.holds(name, m)
 }
 

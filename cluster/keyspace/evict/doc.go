@@ -19,7 +19,8 @@
 //     primary with their reports (uses.go). Losing them costs only hits.
 //  5. At 100 %, writes that add data wait. If the node gets no emptier, they are refused (Admit).
 //
-// Keys that a user has made strict are evicted only with Limit.Strict, and those of a strict prefix never.
+// Keys that a user has made strict are evicted only with Limit.Strict, and those of a strict prefix never. Neither
+// are the keys of a database that any member protects (protected.go).
 //
 // # The backlog
 //
@@ -32,7 +33,7 @@
 // A pass over the slots that have expired values replaces them by tombstones (expired.go). It needs all
 // members, because a tombstone would hide a write that only an absent node has. The same pass removes the
 // expired fields of hashes. A cache that is about to evict does without absent members, and a pass comes before
-// its evictions.
+// its evictions. Protected keys still wait for all members, unless writes are strict.
 //
 // All methods may be called concurrently.
 package evict

@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage/key"
 )
 
 // group is the evictors of four members, without their goroutines. A report arrives at once.
@@ -19,6 +20,7 @@ type group struct {
 	ring         *ring.Ring
 	nodes        map[ring.NodeID]*Evictor
 	down, behind map[ring.NodeID]bool
+	isEarlier    bool // the links lack ProtectionProtocol
 }
 
 // link is the transport of a member of a group.
@@ -28,7 +30,13 @@ type link struct {
 	from  ring.NodeID
 }
 
-func (link) Speaks(ring.NodeID) uint16       { return rpc.Newest }
+func (l link) Speaks(ring.NodeID) uint16 {
+	if l.group.isEarlier {
+		return ProtectionProtocol - 1
+	}
+	return rpc.Newest
+}
+
 func (l link) Connected(id ring.NodeID) bool { return !l.group.down[id] }
 
 func (l link) Send(to ring.NodeID, _ rpc.Class, m *wire.Message) error {
@@ -167,5 +175,28 @@ func TestMalformedReportIsRefused(t *testing.T) {
 		if _, err := e.serve(t.Context(), 2, make([]byte, size)); err == nil {
 			t.Errorf("a report of %d bytes", size)
 		}
+	}
+}
+
+func TestProtectionOfOneMemberHoldsAtAll(t *testing.T) {
+	g := newGroup(t)
+	g.nodes[2].SetLimit(Limit{Bytes: 1, Policy: AllKeysLRU})
+	r := report{Limit: Limit{Bytes: 1, Policy: AllKeysLRU, Protected: AllBut(1, 20)}}
+	g.nodes[1].tell(2, r, []ring.Token{7})
+	got := g.nodes[2].Protected()
+	if g.nodes[2].reports[1].Limit != r.Limit || g.nodes[2].MayLoseAnyKey() {
+		t.Errorf("the report arrives as %+v", g.nodes[2].reports[1])
+	}
+	for number, want := range map[int]bool{0: true, 1: false, 18: true, 20: false, 252: true} {
+		if got.Has(key.DatabaseByte(number)) != want {
+			t.Errorf("database %d is protected: %v", number, !want)
+		}
+	}
+	if _, err := g.nodes[2].serve(t.Context(), 1, r.append(nil)[:reportSize+8]); err == nil {
+		t.Error("a short report is taken")
+	}
+	g.isEarlier = true
+	if g.nodes[1].tell(3, r, nil); g.nodes[3].reports[1].Limit != (Limit{Bytes: 1}) {
+		t.Errorf("a node of the earlier release is told %+v", g.nodes[3].reports[1])
 	}
 }

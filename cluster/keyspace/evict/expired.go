@@ -118,12 +118,30 @@ func (e *Evictor) pass(r *ring.Ring, now time.Time, short bool) (sum replica.Exp
 // that would soon evict the keys drops them at the level of evictions instead, and so needs no further replicas.
 func (e *Evictor) drop(r *ring.Ring, p ring.Partition, keys []replica.Key) error {
 	if e.isAnyEvicting() || e.isCrowded() && e.mayDropEarly(r) {
-		return e.atEvictionLevel(r, func(l op.Levels) error { return e.submitDrops(keys, l) })
+		var early []replica.Key
+		early, keys = e.splitProtected(r, keys)
+		if err := e.atEvictionLevel(r, func(l op.Levels) error { return e.submitDrops(early, l) }); err != nil || len(keys) == 0 {
+			return err
+		}
 	}
 	if !e.o.Comparisons.OnlyAtReplicas(e.o.Work.Context(), r, p) {
 		return op.ErrNoQuorum
 	}
 	return e.submitDrops(keys, op.Levels{R: op.All, W: op.All})
+}
+
+// splitProtected sets apart the expired keys that must not be lost, and whose TTLs absent nodes may have renewed.
+func (e *Evictor) splitProtected(r *ring.Ring, keys []replica.Key) (others, protected []replica.Key) {
+	dbs, levels := e.Protected(), e.o.Requests.State().Defaults()
+	seesRenewals := levels.Mode == op.Strict && levels.W.IsMajority(r.EffectiveN())
+	for _, k := range keys {
+		if dbs.Has(k.DB) && !seesRenewals {
+			protected = append(protected, k)
+		} else {
+			others = append(others, k)
+		}
+	}
+	return others, protected
 }
 
 // mayDropEarly reports whether a cache that still has room may drop at the level of evictions. It must not if absent

@@ -24,6 +24,11 @@ const (
 	reclaimWithin = 10 * time.Second
 )
 
+// Excess returns how much a cache with a limit begins to evict when it holds so many bytes.
+func Excess(bytes, limit int64) int64 {
+	return new(gauge).measure(Limit{Bytes: limit}, size{keys: bytes}, false, time.Time{}).excess
+}
+
 // gauge turns the size of a node into its reports.
 type gauge struct {
 	last    size

@@ -61,6 +61,8 @@ func (e *Evictor) evict(r *ring.Ring, policies []Policy, want int64) (found bool
 				}
 			}
 		}
+		protected := e.Protected() // it may have grown during the walk
+		chosen = slices.DeleteFunc(chosen, func(c candidate) bool { return protected.Has(c.key.DB) })
 		if len(chosen) == 0 {
 			return found
 		}
@@ -100,7 +102,7 @@ func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate) (s
 	if u == nil {
 		return nil, true // the limit was lifted
 	}
-	start, size, spared := h.next, int64(0), false
+	start, size, spared, protected := h.next, int64(0), false, e.Protected()
 	defer func() { e.spared.Store(spared) }()
 	isComplete := func() bool { return len(sample) == sampleKeys || len(sample) >= minSample && size >= sampleBytes }
 	for step := 0; step <= r.Q && e.o.Work.Err() == nil; step++ {
@@ -123,7 +125,7 @@ func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate) (s
 				h.dead += k.Bytes
 			}
 			switch {
-			case !policies[p].allows(k):
+			case !policies[p].allows(k), protected.Has(k.Key.DB):
 			case e.o.Requests.State().HasStrictPrefix(k.Key.Name): // a key from before its prefix has no strict record
 			case k.Strict && !e.own().Strict:
 				spared = true

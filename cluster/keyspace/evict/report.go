@@ -30,6 +30,8 @@ func ParsePolicy(name string) Policy {
 type Limit struct {
 	Bytes  int64
 	Policy Policy
+	// Protected are the databases to which the policy does not apply.
+	Protected Databases
 	// Strict lets this node choose strict keys too, except those of a strict prefix. Reports do not have it.
 	Strict bool
 	// MinSpare replaces minSpare unless it is 0. Simulations set it, and reports do not have it.
@@ -48,7 +50,9 @@ const (
 
 // report is the state of a node's cache. The call Pressure has it in this form, big endian:
 //
-//	limit 8 | excess 8 | policy 1 | room 1 | tokens of used keys, 8 each
+//	limit 8 | excess 8 | policy 1 | room 1 | protected databases 32 | tokens of used keys, 8 each
+//
+// The databases are there only if the policy has the bit hasProtected.
 type report struct {
 	Limit
 	excess int64 // bytes to evict
@@ -57,7 +61,8 @@ type report struct {
 }
 
 const (
-	reportSize = 8 + 8 + 1 + 1
+	reportSize   = 8 + 8 + 1 + 1
+	hasProtected = 0x80
 	// reportEvery is the longest time between the reports of a node with a limit.
 	reportEvery = time.Second
 	// reportLasts is how long a report counts.
@@ -66,12 +71,24 @@ const (
 	maxTokens = 4000
 )
 
+func (r report) append(b []byte) []byte {
+	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(r.Bytes)), uint64(r.excess))
+	if r.Protected.IsEmpty() {
+		return append(b, byte(r.Policy), byte(r.room))
+	}
+	return append(append(b, byte(r.Policy)|hasProtected, byte(r.room)), r.Protected[:]...)
+}
+
+var errReport = errors.New("malformed report of a cache")
+
 // tell sends a member the report of this node, with the tokens of keys whose soft primary it is.
 func (e *Evictor) tell(id ring.NodeID, own report, used []ring.Token) {
+	if !own.Protected.IsEmpty() && e.o.Calls.Speaks(id) < ProtectionProtocol { // it would evict any key for this node
+		own.Policy, own.Protected = NoEviction, Databases{}
+	}
 	for more := true; more; more = len(used) > 0 {
 		n := min(len(used), maxTokens)
-		body := binary.BigEndian.AppendUint64(make([]byte, 0, reportSize+8*n), uint64(own.Bytes))
-		body = append(binary.BigEndian.AppendUint64(body, uint64(own.excess)), byte(own.Policy), byte(own.room))
+		body := own.append(make([]byte, 0, reportSize+len(own.Protected)+8*n))
 		for _, t := range used[:n] {
 			body = binary.BigEndian.AppendUint64(body, uint64(t))
 		}
@@ -83,18 +100,25 @@ func (e *Evictor) tell(id ring.NodeID, own report, used []ring.Token) {
 // serve handles the call Pressure.
 func (e *Evictor) serve(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 	if len(body) < reportSize || (len(body)-reportSize)%8 != 0 {
-		return nil, errors.New("malformed report of a cache")
+		return nil, errReport
 	}
 	r := report{
-		Limit:  Limit{Bytes: int64(binary.BigEndian.Uint64(body)), Policy: Policy(body[16])},
+		Limit:  Limit{Bytes: int64(binary.BigEndian.Uint64(body)), Policy: Policy(body[16] &^ hasProtected)},
 		excess: int64(binary.BigEndian.Uint64(body[8:])), room: min(Room(body[17]), Full), at: time.Now(),
+	}
+	tokens := body[reportSize:]
+	if body[16]&hasProtected != 0 {
+		if copy(r.Protected[:], tokens) < len(r.Protected) {
+			return nil, errReport
+		}
+		tokens = tokens[len(r.Protected):]
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.reports[from] = r
 	if u := e.uses.Load(); u != nil {
 		now := e.o.Now().UnixMilli()
-		for token := range slices.Chunk(body[reportSize:], 8) {
+		for token := range slices.Chunk(tokens, 8) {
 			u.stamp(ring.Token(binary.BigEndian.Uint64(token)), now)
 		}
 	}
