@@ -54,8 +54,8 @@ type Eviction struct {
 
 func (w *World) recordEviction(k replica.Key, newest vclock.Dot) {
 	w.note("%s is evicted at version %v", k.Name, newest)
-	if w.c.Cache.Protected.Has(k.DB) {
-		w.fail("evicted", "key %s is in a protected database", k.Name)
+	if w.c.Cache.Protected.Has(k.DB) || k.DB == replica.Journals {
+		w.fail("evicted", "%q is a journal, or in a protected database", k.Name)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -145,7 +145,8 @@ func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate) (s
 }
 
 func (p Policy) allows(k *replica.Head) bool {
-	return !k.Deleted && (p == AllKeysLRU || p == VolatileLRU && k.Deadline != 0)
+	isKey := !k.Deleted && k.Key.DB != replica.Journals
+	return isKey && (p == AllKeysLRU || p == VolatileLRU && k.Deadline != 0)
 }
 
 func candidateOf(k *replica.Head, u *uses, now int64) candidate {

@@ -87,3 +87,9 @@ func TestLastUseIsAWriteOrACommand(t *testing.T) {
 		}
 	}
 }
+
+func TestJournalIsNoKeyToEvict(t *testing.T) {
+	if !AllKeysLRU.allows(&replica.Head{}) || AllKeysLRU.allows(&replica.Head{Key: replica.Key{DB: replica.Journals}}) {
+		t.Error("the policy does not tell journals from keys")
+	}
+}
