@@ -141,10 +141,10 @@ chaos: ## break a real cluster, its nodes in network namespaces, under real clie
 # SEED=7 repeats the stories of a run. A failure prints its STORY, which has to come from the environment.
 # ALL=1 goes on after a difference.
 differ: $(if $(PROGRAM),,build) ## look for replies of a cluster that Redis could not give, FOR=1m; PROGRAM=FILE tests another build; needs micromamba
-	redis=$$(tests/conda redis-server=8.8 redis-server); dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; \
+	redis=$$(tests/conda redis-server=8.8 redis-server); kvrocks=$$(tests/conda kvrocks=2.14 kvrocks); dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; \
 	$(if $(PROGRAM),,go build -tags invariants -ldflags=-w -o "$$dir/kvstore" .;) \
 	go run -tags invariants ./tests/differ -kvstore="$(or $(abspath $(PROGRAM)),$$dir/kvstore)" -release="$(abspath $(or $(PROGRAM),kvstore))" \
-		-redis="$$redis" -for=$(or $(FOR),1m) $(if $(SEED),-seed=$(SEED)) $(if $(ALL),-all) -story="$${STORY:-}"
+		-redis="$$redis" -kvrocks="$$kvrocks" -for=$(or $(FOR),1m) $(if $(SEED),-seed=$(SEED)) $(if $(ALL),-all) -story="$${STORY:-}"
 
 # The directory keeps all samples, and two profiles of the heap for `go tool pprof -diff_base`.
 soak: ## keep three nodes under load and restarts for FOR=1h; check the data, and that nothing grows

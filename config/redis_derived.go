@@ -165,7 +165,7 @@ func (t *translator) deriveAnnounce() {
 
 var (
 	// bundledModules come with Redis 8, and packages load them whether or not they are used.
-	bundledModules = []string{"redisbloom", "redisearch", "redistimeseries"}
+	bundledModules = []string{"redisearch", "redistimeseries"}
 	// jsonModules are the names under which Redis and Valkey ship their JSON modules. Their commands are built in.
 	jsonModules = []string{"rejson", "librejson", "redisjson", "json", "libjson", "valkey-json", "libvalkeyjson"}
 )
@@ -177,6 +177,8 @@ func (t *translator) readModule(d Directive) {
 	}
 	switch name, _, _ := strings.Cut(strings.ToLower(file), "."); {
 	case slices.Contains(jsonModules, name):
+	case name == "redisbloom":
+		t.warn(d, "kvstore lacks the commands of "+file+", except those for Bloom filters")
 	case slices.Contains(bundledModules, name):
 		t.warn(d, "kvstore lacks the commands of "+file)
 	default:

@@ -55,7 +55,7 @@ cluster/replica/hold
 cluster/op
 cluster/owner cluster/owner/election cluster/owner/journal
 cluster/owner/term
-cluster/types/document cluster/types/stream
+cluster/types/bloom cluster/types/document cluster/types/stream
 cluster/types/collection
 cluster/rpc/call
 cluster/rpc

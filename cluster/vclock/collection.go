@@ -24,14 +24,18 @@ const (
 	TypeStream
 	TypeChunks // a string in parts, which clients see as TypeString
 	TypeJSON   // its only element is the document
+	TypeBloom  // a Bloom filter
 	types
 )
 
 // JSONProtocol is the first protocol version with TypeJSON.
 const JSONProtocol = 10
 
+// BloomProtocol is the first protocol version with TypeBloom.
+const BloomProtocol = 15
+
 // laterTypes has the first protocol version of each type that ExtendedProtocol lacks.
-var laterTypes = [types]uint16{TypeJSON: JSONProtocol}
+var laterTypes = [types]uint16{TypeJSON: JSONProtocol, TypeBloom: BloomProtocol}
 
 // Seen returns the type that clients see for a stored one.
 func (t Type) Seen() Type {

@@ -83,7 +83,8 @@ func (s *countedRecords) run(operation *op.Op, k fakeKey, c *op.Run) []byte {
 func newSizedClient(t *testing.T, n int) *fakeClient {
 	c := newFamily(t, 1).fakeClient
 	c.node.records = &countedRecords{node: c.node, heads: map[fakeKey][]byte{}, pages: map[[2]uint64][]byte{}}
-	for _, form := range []string{"HSET hash: # #", "SADD set: #", "ZADD zset: # #", "ZADD lex: 0 #", "RPUSH list: #", "GEOADD geo: 1.# 1 #"} {
+	c.do("BF.RESERVE", "filter", "0.01", strconv.Itoa(20*n))
+	for _, form := range []string{"HSET hash: # #", "SADD set: #", "ZADD zset: # #", "ZADD lex: 0 #", "RPUSH list: #", "GEOADD geo: 1.# 1 #", "BF.MADD filter: #"} {
 		head, each, _ := strings.Cut(form, ":")
 		call := strings.Fields(head)
 		for i := range n {

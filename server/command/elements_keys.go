@@ -194,7 +194,7 @@ func packRange(c *op.Call, kind op.Type, from, n int) {
 	c.Out = p.addAll(elements)
 }
 
-// copied yields n elements from an index on. Of a stream it yields all items that follow the
+// copied yields n elements from an index on. Of a stream or filter it yields all items that follow the
 // one with the name after.
 func copied(kind op.Type, col *collection.Copy, from, n int, after []byte) iter.Seq[collection.Element] {
 	if items := typeOf(kind).items; items != nil {

@@ -30,7 +30,7 @@ func exportCommands() []*Command {
 		{
 			Name: "sync", Arity: 1, Flags: Admin | NoScript | NoAsyncLoading | NoMulti, Since: "1.0.0", Group: GroupServer, Complexity: "O(N) in the size of the data",
 			Summary: "Streams all keys and functions as a file for `redis-cli --rdb` and `kvstore export`. It reads them one by one, not from a snapshot.",
-			Wait:    runSync, WaitOps: []*op.Op{opsExport[rdb.Redis], opsExport[rdb.Valkey], opExportFields},
+			Wait:    runSync, WaitOps: []*op.Op{opsExport[rdb.Redis], opsExport[rdb.Valkey], opExportFields, opExportFilter},
 		},
 		{
 			Name: "psync", Arity: -3, Flags: Admin | NoScript | NoAsyncLoading | NoMulti, Since: "2.8.0", Group: GroupServer, Complexity: "O(1)",
@@ -80,7 +80,7 @@ var opsExport = [...]*op.Op{
 }
 
 // runExport returns the record of the key in Args[0], or nothing. That of a collection is incomplete
-// above maxExport, or above exportPage if there is a second argument. A long chunked string then has no value.
+// above maxExport, or above exportPage if there is a second argument. A long chunked string or filter then has no value.
 func runExport(c *op.Call, d rdb.Dialect) {
 	limit := maxExport
 	if len(c.Args) > 1 {
@@ -90,7 +90,7 @@ func runExport(c *op.Call, d rdb.Dialect) {
 		return
 	}
 	c.Out = rdb.AppendKey(c.Out, dumpType(c, d), c.Args[0], c.Deadline)
-	if isPaged := len(c.Args) > 1 && c.Chunked() != nil && textOf(c).size > limit; !isPaged {
+	if isPaged := len(c.Args) > 1 && unpackedSize(c) > limit; !isPaged {
 		c.Out = appendDumpedValue(c.Out, c, d, limit)
 	}
 }

@@ -139,8 +139,8 @@ func (f *exportFile) writeKeys(ctx context.Context, db uint8, keys [][]byte) err
 // isIncomplete reports whether runExport has left out all or a part of the value.
 func isIncomplete(record, key []byte) bool {
 	t, deadline := rdb.PeekKey(record)
-	if t != rdb.String {
-		return len(record) > exportPage && t != rdb.Module // which is written whole
+	if t != rdb.String && t != rdb.Module {
+		return len(record) > exportPage
 	}
 	return len(record) == len(rdb.AppendKey(nil, t, key, deadline))
 }
@@ -170,6 +170,8 @@ func (f *exportFile) writeLarge(ctx context.Context, db uint8, key []byte, dump 
 	read, args := opExportFields, [][]byte{nil, key}
 	if dump == rdb.String {
 		read = f.c.Env.Table.Lookup([]byte("get")).Op
+	} else if dump == rdb.Module { // a document is always whole
+		read = opExportFilter
 	} else if dump != f.dialect.ExpiringHash() {
 		words := bytes.Fields([]byte(t.readAll))
 		read, args = f.c.Env.Table.Lookup(words[0]).Op, slices.Insert(words, 1, key)
@@ -188,6 +190,9 @@ func (f *exportFile) writeLarge(ctx context.Context, db uint8, key []byte, dump 
 	}
 	if dump == rdb.String {
 		return f.writeString(&in, key, deadline)
+	}
+	if read == opExportFilter {
+		return f.writeFilter(&in, key, deadline)
 	}
 	if read == opExportFields {
 		return f.writeFields(&in, key, deadline)

@@ -88,11 +88,12 @@ const (
 	CatTransaction
 	CatScripting
 	CatJSON
+	CatBloom
 )
 
 var categoryNames = [...]string{"keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap",
 	"hyperloglog", "geo", "stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection",
-	"transaction", "scripting", "json"}
+	"transaction", "scripting", "json", "bloom"}
 
 // implied returns the categories that follow from the flags.
 func (f Flags) implied() Categories {

@@ -38,14 +38,11 @@ func documentVersions(col *collection.Copy) [][]byte {
 	return versions
 }
 
-// jsonSince is the version of Redis that has included the module.
-const jsonSince = "8.0.0"
-
 func jsonCommands() []*Command {
 	f := familyOf(typeJSON)
 	f.complexity = costOfValue
 	declare := func(synopsis string, flags Flags, use KeyUse, run func(*jsonCall), summary string) *Command {
-		c := f.op(synopsis, jsonSince, flags, use, nil, summary)
+		c := f.op(synopsis, modulesSince, flags, use, nil, summary)
 		c.Name = "json." + c.Name
 		c.Op = jsonOp(c.Name, c.Writes(), run)
 		return c
@@ -86,11 +83,11 @@ func jsonCommands() []*Command {
 }
 
 func jsonDebugCommand(f elementFamily) *Command {
-	memory := f.op("memory key [path]", jsonSince, ReadOnly, keyRead, nil, "Returns the sizes of values as compact text.")
+	memory := f.op("memory key [path]", modulesSince, ReadOnly, keyRead, nil, "Returns the sizes of values as compact text.")
 	memory.FirstKey, memory.LastKey, memory.Arity, memory.Op = 2, 2, -3, jsonOp("json.debug|memory", false, runJSONMemory)
-	help := helpSubcommand("JSON.DEBUG", jsonSince, "MEMORY <key> [<path>]", "    "+memory.Summary)
+	help := helpSubcommand("JSON.DEBUG", modulesSince, "MEMORY <key> [<path>]", "    "+memory.Summary)
 	help.Categories = f.category
-	return &Command{Name: "json.debug", Arity: -2, Since: jsonSince, Group: f.group, Complexity: "Depends on subcommand.",
+	return &Command{Name: "json.debug", Arity: -2, Since: modulesSince, Group: f.group, Complexity: "Depends on subcommand.",
 		Summary: "A container for the commands that describe a document.", Sub: []*Command{memory, help}}
 }
 

@@ -11,7 +11,7 @@ import (
 // jsonCommandsOnKeys returns the commands on several documents.
 func jsonCommandsOnKeys(f elementFamily) []*Command {
 	part := jsonOp("json.mget", false, getDocumentPart)
-	get := manyKeys(keyRead, 1, f.declare("json.mget key ... path", jsonSince, ReadOnly, "Is `JSON.GET` of one path for several keys."))
+	get := manyKeys(keyRead, 1, f.declare("json.mget key ... path", modulesSince, ReadOnly, "Is `JSON.GET` of one path for several keys."))
 	get.LastKey, get.WaitOps, get.Atomic = -2, []*op.Op{part}, func(c *Ctx) { runJSONMGet(c, part) }
 
 	// A script or transaction goes on after an error, so all keys are tried before any is written.
@@ -19,7 +19,7 @@ func jsonCommandsOnKeys(f elementFamily) []*Command {
 		jsonOp("json.mset-try", true, func(c *jsonCall) { setDocumentParts(c); c.changed = false }),
 		jsonOp("json.mset", true, setDocumentParts),
 	}
-	set := manyKeys(keyUpdated|KeyAccess, 3, f.declare("json.mset (key path value) ...", jsonSince, grows, "Is several `JSON.SET` as a transaction. If one is refused, none takes effect."))
+	set := manyKeys(keyUpdated|KeyAccess, 3, f.declare("json.mset (key path value) ...", modulesSince, grows, "Is several `JSON.SET` as a transaction. If one is refused, none takes effect."))
 	set.WaitOps, set.Atomic = passes, func(c *Ctx) { runJSONMSet(c, passes) }
 	return []*Command{get, set}
 }

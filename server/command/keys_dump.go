@@ -57,14 +57,29 @@ var dumpErrors = map[error]string{
 	rdb.ErrTooLarge: "ERR the value is larger than server.max_value",
 }
 
+const textLongDump = "ERR the value is too large for DUMP"
+
+// unpackedSize returns the size of a value whose zeros are not stored, and 0 for any other.
+func unpackedSize(c *op.Call) int {
+	if size := typeOf(c.Type()).unpacked; size != nil {
+		return size(c.Collection(c.Type()))
+	}
+	if c.Chunked() != nil {
+		return textOf(c).size
+	}
+	return 0
+}
+
 func dumpFor(d rdb.Dialect) func(*op.Call) {
 	return ifExists(func(c *op.Call) {
 		const limit = op.DefaultMaxValue
 		if refusesCopy(c) {
 			return
 		}
-		if b := appendDumpedValue([]byte{byte(dumpType(c, d))}, c, d, limit); len(b) > limit {
-			replyError(c, "ERR the value is too large for DUMP")
+		if unpackedSize(c) > limit {
+			replyError(c, textLongDump)
+		} else if b := appendDumpedValue([]byte{byte(dumpType(c, d))}, c, d, limit); len(b) > limit {
+			replyError(c, textLongDump)
 		} else {
 			c.Out = resp.AppendBulk(c.Out, d.Seal(b))
 		}
@@ -79,7 +94,7 @@ func appendDumpedValue(b []byte, c *op.Call, d rdb.Dialect, limit int) []byte {
 	size := len(c.Value)
 	if c.Type().IsCollection() {
 		col := c.Collection(c.Type())
-		size = col.Bytes() + dumpedFrame*col.Len()
+		size = max(col.Bytes()+dumpedFrame*col.Len(), unpackedSize(c))
 	}
 	if c.ReserveReply(min(size, limit)); hasExpiringFields(c) {
 		return appendDumpedFields(b, c, d, limit)
@@ -196,6 +211,10 @@ func runRestore(c *op.Call) {
 func restoreCollection(c *op.Call, dump rdb.Type, elements []collection.Element) {
 	kind := findType(func(t valueType) bool { return t.dump == dump })
 	t, col := typeOf(kind), c.Replace(kind)
+	if t.restore != nil {
+		t.restore(col, elements)
+		return
+	}
 	if t.load != nil {
 		_ = t.load(col, slices.Values(elements)) // package rdb has checked them
 		return

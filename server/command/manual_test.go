@@ -129,11 +129,11 @@ func (t *Table) writeCompatibility(b *strings.Builder) {
 	}
 	fmt.Fprintf(b, "\n## Compatibility with Redis 8.8\n\nkvstore has %d of the %d commands and subcommands of Redis 8.8. "+
 		"The others return `ERR unknown command` or `ERR unknown subcommand`.\n\n"+
-		"Of its modules kvstore has [JSON](json.md). Search, time series, Bloom filters and the other probabilistic types, and vector sets are missing.\n\n"+
+		"Of its modules kvstore has [JSON](json.md) and [Bloom filters](bloom.md). Search, time series, the other probabilistic types, and vector sets are missing.\n\n"+
 		"| group | missing |\n|---|---|\n%s", known, total, rows.String())
 	var own []string
 	for _, c := range t.all {
-		if !names[c.fullName] && c.isListed() && c.Group != valueTypes[typeJSON].group {
+		if !names[c.fullName] && c.isListed() && !slices.ContainsFunc(moduleTypes(), func(t valueType) bool { return t.group == c.Group }) {
 			own = append(own, "`"+c.title()+"`")
 		}
 	}

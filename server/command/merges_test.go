@@ -31,6 +31,7 @@ var mergedTypes = []mergedType{
 	{"sorted set", []string{"zadd k N mN", "zincrby k 1 N"}, []string{"zremrangebyrank k 0 -1", "zpopmin k", "zrangestore k none 0 -1"}},
 	{"list", []string{"rpush k N"}, []string{"ltrim k 1 0", "lpop k", "lmove k other left left"}},
 	{"stream", []string{"xadd k * f N"}, nil},
+	{"Bloom filter", []string{"bf.add k N"}, nil},
 	{"JSON", []string{"json.set k $ N"}, []string{"json.del k"}},
 }
 

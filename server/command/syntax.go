@@ -112,7 +112,7 @@ func hasOptions(args []Arg) bool {
 }
 
 func isAboutMissingKey(reply []byte) bool {
-	return slices.ContainsFunc([]string{resp.ErrTextNoSuchKey, "requires the key to exist", textNoDocument, textNotAtRoot},
+	return slices.ContainsFunc([]string{resp.ErrTextNoSuchKey, "requires the key to exist", textNoDocument, textNotAtRoot, textNoFilter},
 		func(text string) bool { return bytes.Contains(reply, []byte(text)) })
 }
 

@@ -31,7 +31,7 @@ func TestToolCommands(t *testing.T) {
 		LATENCY LATEST => *0
 		LATENCY HISTORY command => *0
 		LATENCY RESET => :0
-		MODULE LIST => *1 *8 $4 name $6 ReJSON $3 ver :20800 $4 path $0  $4 args *0
+		MODULE LIST => *2 *8 $4 name $6 ReJSON $3 ver :20800 $4 path $0  $4 args *0 *8 $4 name $2 bf $3 ver :20800 $4 path $0  $4 args *0
 		SLOWLOG GET => *0
 		SLOWLOG LEN => :0
 		SLOWLOG GET -2 => -ERR count should be greater than or equal to -1

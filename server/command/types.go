@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/bloom"
 	"kvstore/cluster/types/collection"
 	"kvstore/server/rdb"
 )
@@ -33,6 +34,8 @@ type valueType struct {
 	load     func(col *collection.Copy, items iter.Seq[collection.Element]) error         // adds those, in place of put
 	dumped   func(b []byte, col *collection.Copy, limit int) []byte                       // see appendDumpedValue
 	exported func(f *exportFile, in *pagedReply, n int, key []byte, deadline int64) error // converts the reply of readAll
+	restore  func(col *collection.Copy, dumped []collection.Element)                      // if a dump has other elements than a copy
+	unpacked func(col *collection.Copy) int                                               // the size of a dump that has zeros which are not stored
 	versions func(col *collection.Copy) [][]byte                                          // for VCLOCK GET, newest first
 
 	module module // zero for a type of Redis itself
@@ -43,6 +46,9 @@ type module struct {
 	name    string
 	version int64
 }
+
+// modulesSince is the version of Redis that has included the modules.
+const modulesSince = "8.0.0"
 
 // moduleTypes returns the types that have a module.
 func moduleTypes() []valueType {
@@ -84,12 +90,15 @@ var valueTypes = [...]valueType{
 	typeJSON: {name: "ReJSON-RL", title: "JSON", group: "json", category: CatJSON, events: op.EventModule, dump: rdb.JSON,
 		encoding: func(*op.Call) string { return "raw" }, valued: true, put: putDocument, dumped: appendDumpedDocument,
 		versions: documentVersions, module: module{"ReJSON", 20800}},
+	typeBloom: {name: "MBbloom--", title: "Bloom filters", group: "bf", category: CatBloom, events: op.EventModule, dump: rdb.Filter,
+		encoding: func(*op.Call) string { return "raw" }, named: true, valued: true, put: bloom.PutElement, items: bloom.Elements,
+		dumped: appendDumpedFilter, restore: restoreFilter, unpacked: filterSize, module: module{"bf", 20800}},
 }
 
 // typeCommands returns the families of all types.
 func typeCommands() []*Command {
 	return slices.Concat(stringCommands(), hashCommands(), setFamily(), sortedSetCommands(), listCommands(),
-		bitCommands(), hyperLogLogCommands(), geoCommands(), streamCommands(), jsonCommands())
+		bitCommands(), hyperLogLogCommands(), geoCommands(), streamCommands(), jsonCommands(), bloomCommands())
 }
 
 // putAll adds copies of elements.

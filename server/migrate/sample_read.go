@@ -23,6 +23,7 @@ const (
 var plainCommands = map[string][]string{
 	"string": {"GET"}, "ReJSON-RL": {"JSON.GET"}, "hash": {"HGETALL"}, "set": {"SMEMBERS"},
 	"list": {"LRANGE", "0", "-1"}, "zset": {"ZRANGE", "0", "-1", "WITHSCORES"}, "stream": {"XRANGE", "-", "+"},
+	"MBbloom--": {"BF.SCANDUMP", "1"}, // the bits of its first layer
 }
 
 // reading is a key as an application sees it.
@@ -74,11 +75,16 @@ func readPlainly(c *client.Conn, db int, names [][]byte) ([]reading, error) {
 	}
 	replies, err = c.All(&commands)
 	for i, r := range replies {
-		if asked[i].texts = textsOf(asked[i].kind, r); !isWrongType(r.Err()) { // otherwise a write has come between
+		if asked[i].texts = textsOf(asked[i].kind, r); !isReplaced(r) { // otherwise a write has come between
 			err = cmp.Or(err, r.Err())
 		}
 	}
 	return all, err
+}
+
+// isReplaced reports whether an error says that a key has lost its type.
+func isReplaced(r client.Reply) bool {
+	return isWrongType(r.Err()) || string(r.Text) == "ERR not found"
 }
 
 // textsOf returns the texts in the reply to a plain command. It evens out what servers may do differently: the order in
@@ -100,6 +106,10 @@ func textsOf(kind string, r client.Reply) (texts []string) {
 				texts[i] = strconv.FormatFloat(score+0, 'g', -1, 64) // without the sign of zero
 			}
 		}
+	case "MBbloom--":
+		const shortestPiece = 1024 // servers cut a filter differently
+		bits := r.Item(1).Text
+		return []string{string(bits[:min(len(bits), shortestPiece)])}
 	case "ReJSON-RL":
 		var document any
 		if json.Unmarshal(r.Text, &document) == nil {

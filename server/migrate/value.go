@@ -57,6 +57,8 @@ func (d *digest) add(kind rdb.Type, e rdb.Element) {
 		h = mix(h, uint64(d.elements))
 	case rdb.Hash:
 		h = mix(h, xxhash.Sum64(e.Value)+uint64(min(e.Deadline, lastFieldDeadline)))
+	case rdb.Filter:
+		h = mix(h, sumOfPiece(e))
 	case rdb.SortedSet:
 		h = mix(h, math.Float64bits(e.Score+0)) // compact encodings drop the sign of zero
 	}
@@ -171,11 +173,16 @@ var collections = map[rdb.Type]collection{
 	rdb.Hash:      {"hash", "HSET", "HLEN", "HSCAN", []string{"HGETALL"}, 2},
 	rdb.SortedSet: {"zset", "ZADD", "ZCARD", "ZSCAN", []string{"ZRANGE", "0", "-1", "WITHSCORES"}, 2},
 	rdb.Stream:    {"stream", "XIMPORT", "XLEN", "", []string{"XEXPORT"}, 2},
+	rdb.Filter:    {"bloom", "BF.LOADCHUNK", "BF.CARD", "", []string{"DUMP"}, 2},
 }
 
 func (v *value) appendElements(c *client.Commands, elements []rdb.Element) {
 	if v.expiring {
 		v.appendFields(c, elements)
+		return
+	}
+	if v.kind == rdb.Filter {
+		v.appendPieces(c, elements)
 		return
 	}
 	of := collections[v.kind]
@@ -351,7 +358,7 @@ func (how comparison) differing(c *client.Conn, db int, values []value) (differ 
 			f.same = v.exists() && isWhole(v.kind) && bytes.Equal(r.Text, v.text)
 		default:
 			f.sameType = r.Kind == ':'
-			f.same = f.sameType && r.Int == v.digest.elements
+			f.same = f.sameType && (r.Int == v.digest.elements || v.kind == rdb.Filter) // no command counts its pieces
 		}
 		if second = !second && asksDeadline(&values[at]); !second {
 			at++
@@ -410,21 +417,39 @@ func differingElements(c *client.Conn, values []value) (differ []value, failed e
 			continue
 		}
 		var d digest
-		if err := c.Each(pairUp(v.kind, func(e rdb.Element) { d.add(v.kind, e) }), append([]string{read[0], string(v.name)}, read[1:]...)...); err != nil {
+		if err := v.readLarge(c, func(e rdb.Element) { d.add(v.kind, e) }); err != nil {
 			return nil, err
 		}
 		note(v, d)
 	}
 	err := c.Exchange(&commands, func(i int, r client.Reply) {
 		var d digest
-		add := pairUp(small[i].kind, func(e rdb.Element) { d.add(small[i].kind, e) })
-		for _, item := range r.Items {
-			add(item.Text)
-		}
+		eachIn(small[i].kind, r, func(e rdb.Element) { d.add(small[i].kind, e) })
 		note(small[i], d)
 		failed = cmp.Or(failed, r.Err())
 	})
 	return differ, cmp.Or(err, failed)
+}
+
+// readLarge calls fn for the elements that the target has under the name of a large value.
+func (v *value) readLarge(c *client.Conn, fn func(rdb.Element)) error {
+	if v.kind == rdb.Filter {
+		return scanPieces(c, v.name, fn)
+	}
+	read := collections[v.kind].readAll
+	return c.Each(pairUp(v.kind, fn), append([]string{read[0], string(v.name)}, read[1:]...)...)
+}
+
+// eachIn calls fn for the elements in a reply to collection.readAll.
+func eachIn(kind rdb.Type, r client.Reply, fn func(rdb.Element)) {
+	if kind == rdb.Filter {
+		dumpedPieces(r, fn)
+		return
+	}
+	add := pairUp(kind, fn)
+	for _, item := range r.Items {
+		add(item.Text)
+	}
 }
 
 func (v *value) hasExpired() bool { return isPast(v.deadline) }

@@ -12,23 +12,32 @@ import (
 const (
 	moduleLetters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 	versionBits   = 10
-
-	moduleEnd, moduleText = 0, 5
 )
 
-// moduleEncoding is a version of a module's type whose value is one string.
+// The kinds of items.
+const (
+	moduleEnd = iota
+	moduleSigned
+	moduleUnsigned
+	moduleFloat
+	moduleDouble
+	moduleText
+)
+
+// moduleEncoding is a version of a module's type.
 type moduleEncoding struct {
 	plain   Type // its lower byte is Module
 	name    string
 	version uint64
-	// decode returns the only Element.
-	decode func(stored []byte) Element
+	// decode reads the items up to their end.
+	decode func(*decoder)
 }
 
 // moduleEncodings are those that the package reads. It writes the first one of each type.
 var moduleEncodings = []moduleEncoding{
-	{JSON, "ReJSON-RL", 3, documentFromText}, // Redis up to 8.6, and Valkey
-	{JSON, "ReJSON-RL", 4, documentFromCBOR}, // Redis 8.8
+	{JSON, "ReJSON-RL", 3, oneText(documentFromText)}, // Redis up to 8.6, and Valkey
+	{JSON, "ReJSON-RL", 4, oneText(documentFromCBOR)}, // Redis 8.8
+	{Filter, "MBbloom--", 4, (*decoder).filter},
 }
 
 func (m moduleEncoding) id() (id uint64) {
@@ -69,21 +78,36 @@ func (d *decoder) module() {
 		d.refuse(fmt.Errorf("%w (%s, version %d)", ErrModule, m.name, m.version))
 		return
 	}
-	d.require(d.length() == moduleText)
-	stored := d.text()
-	if !d.require(d.length() == moduleEnd) || d.sizeOnly {
-		return
-	}
-	if e := m.decode(stored); e.Refusal == nil {
-		d.emit(String, e)
-	} else {
-		d.refuse(e.Refusal)
+	m.decode(d)
+}
+
+// item reads the kind of an item, whose value the caller reads next.
+func (d *decoder) item(kind uint64) *decoder {
+	d.require(d.length() == kind)
+	return d
+}
+
+// oneText returns moduleEncoding.decode for a value of one string, which becomes the only Element.
+func oneText(convert func(stored []byte) Element) func(*decoder) {
+	return func(d *decoder) {
+		stored := d.item(moduleText).text()
+		if d.item(moduleEnd).err != nil || d.sizeOnly {
+			return
+		}
+		if e := convert(stored); e.Refusal == nil {
+			d.emit(String, e)
+		} else {
+			d.refuse(e.Refusal)
+		}
 	}
 }
 
-// AppendModule appends a value of a module's type.
-func AppendModule(b []byte, t Type, text []byte) []byte {
+func appendModuleID(b []byte, t Type) []byte {
 	m := moduleEncodings[slices.IndexFunc(moduleEncodings, func(m moduleEncoding) bool { return m.plain == t })]
-	b = binary.BigEndian.AppendUint64(append(b, length64), m.id())
-	return append(AppendString(append(b, moduleText), text), moduleEnd)
+	return binary.BigEndian.AppendUint64(append(b, length64), m.id())
+}
+
+// AppendModule appends a value of a module's type that is one string.
+func AppendModule(b []byte, t Type, text []byte) []byte {
+	return append(AppendString(append(appendModuleID(b, t), moduleText), text), moduleEnd)
 }

@@ -44,16 +44,15 @@ func (d *decoder) refuse(why error) {
 
 // skipModuleItems reads what follows the ID of a module.
 func (d *decoder) skipModuleItems() {
-	const signed, unsigned, float, double = 1, 2, 3, 4
 	for d.err == nil {
 		switch d.length() {
 		case moduleEnd:
 			return
-		case signed, unsigned:
+		case moduleSigned, moduleUnsigned:
 			d.length()
-		case float:
+		case moduleFloat:
 			d.take(4)
-		case double:
+		case moduleDouble:
 			d.take(8)
 		case moduleText:
 			d.text()

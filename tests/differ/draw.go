@@ -326,6 +326,8 @@ func (d *drawer) isDefined(cmd *command.Command, args []string) bool {
 	switch {
 	case cmd.Group == "json":
 		return d.kind == "json"
+	case cmd.Group == "bf":
+		return d.kind == "filter"
 	case cmd.Name == "lcs": // its work is the product of two lengths
 		return d.largest == 0 && d.unwritten == nil
 	case cmd.Group == command.GroupGeo:

@@ -30,6 +30,7 @@ var forms = map[string]string{
 	"xgroup|create id": "0|2|$", "xgroup|setid id": "0|2|$", "xsetid count": "999",
 	"xreadgroup min-idle-time": "99999999", // others are claimed in the order of the milliseconds of their deliveries
 	"json path":                "$|.|$.n|.n|$..n|$.s|.s|$.t|$.a|.a|$..a|$.a[0]|$.o|$.new|$.%", "json value": `1|2.5|"x"|"x"|null|[1]|{"n":3}|{"a":[4]}`,
+	"error-rate": "0.000001|0.00000001", "capacity": "1|2|5|900", "expansion": "1|2|3", "iterator": "0|1|9",
 	"json amount": "2|-1|0.5", "json exponent": "1|2", "json.strappend path": "$.s|.s|$.n", "json.strappend value": `"x"`,
 }
 

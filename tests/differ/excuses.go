@@ -52,7 +52,7 @@ func waitsForSeveral(args []string) bool {
 }
 
 // looselyWatched has the commands for which watchSeesEffects holds.
-var looselyWatched = strings.Fields(`XSETID XGROUP XACK XNACK XACKDEL XDELEX XCLAIM XAUTOCLAIM XREADGROUP LTRIM`)
+var looselyWatched = strings.Fields(`XSETID XGROUP XACK XNACK XACKDEL XDELEX XCLAIM XAUTOCLAIM XREADGROUP LTRIM BF.ADD BF.MADD BF.INSERT`)
 
 // isLooselyWatched also covers a value that is written with a past deadline.
 func isLooselyWatched(args []string) bool {

@@ -29,7 +29,7 @@ func startRedis(program, dir string) (*judge, error) {
 	return j, j.start(socket)
 }
 
-// startLoneNode starts the judge of stories with JSON, which that Redis lacks. It gets each command by itself.
+// startLoneNode starts the judge of stories with JSON or filters, which that Redis lacks. It gets each command by itself.
 func startLoneNode(program, dir string) (*judge, error) {
 	nodes, err := newNodes(program, filepath.Join(dir, "judge"), 1, "replication.write_timeout=30s", "replication.read_timeout=30s")
 	if err != nil {

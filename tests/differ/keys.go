@@ -33,7 +33,7 @@ var states = []string{present, volatile, deleted, expired, lapsed, flushed, onDi
 var kinds = map[string][]string{
 	"string": {"string"}, "counter": {"string"}, "bits": {"string", "bitmap"}, "sketch": {"hyperloglog"},
 	"hash": {"hash"}, "set": {"set"}, "list": {"list"}, "stream": {"stream"},
-	"zset": {"sorted-set"}, "lex": {"sorted-set"}, "geo": {"geo"}, "json": {"json"},
+	"zset": {"sorted-set"}, "lex": {"sorted-set"}, "geo": {"geo"}, "json": {"json"}, "filter": {"bf"},
 }
 
 func (k key) isValid() bool {
@@ -79,6 +79,8 @@ func (k key) fill() (calls []string) {
 		return []string{"SET " + k.name + " " + text, "SETBIT " + k.name + " " + strconv.Itoa(n*largeLen*4) + " 1"}
 	case "json":
 		return []string{fmt.Sprintf(`JSON.SET %s $ {"n":1,"s":"%s","t":true,"a":[%s2],"o":{"n":2.5,"a":[]}}`, k.name, letters(n*bytesPerElement/2), strings.Repeat("1,", n-1))}
+	case "filter":
+		return append([]string{fmt.Sprint("BF.RESERVE ", k.name, " 0.01 ", min(n*n/2, 4000))}, each("BF.MADD", strconv.Itoa)...)
 	case "sketch":
 		return each("PFADD", strconv.Itoa)
 	case "hash":
@@ -138,6 +140,7 @@ func readers(name, keyType string) (calls [][]string) {
 	all := map[string]string{
 		"string": "GET #", "hash": "HGETALL #,HLEN #,HPEXPIRETIME # FIELDS 3 0 1 2", "set": "SMEMBERS #,SCARD #", "list": "LRANGE # 0 -1",
 		"zset": "ZRANGE # 0 -1 WITHSCORES", "stream": "XRANGE # - +,XINFO GROUPS #,XPENDING # g - + 999", "ReJSON-RL": "JSON.GET #",
+		"MBbloom--": "BF.INFO #,BF.SCANDUMP # 1",
 	}[keyType]
 	if all == "" {
 		return nil

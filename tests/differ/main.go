@@ -10,6 +10,8 @@
 // explain the messages of a subscriber too (messages.go). A request with an unknown outcome may or may not be part of
 // it. excuses.go has the differences that the manual states.
 //
+// A lone node judges the types of modules. Kvrocks first judges the Bloom filters of that node (filters.go).
+//
 // Errors of the cluster, hints and recoveries need a fault that explains them (faults.go). Reads must store nothing
 // (weigh.go).
 //
@@ -40,14 +42,15 @@ const (
 
 // search is a run of the command.
 type search struct {
-	programs  map[string]string // by build
-	dir       string
-	seed      uint64
-	end       time.Time
-	goesOn    bool // after a difference
-	redis     *judge
-	documents *judge
-	tally     tally
+	programs map[string]string // by build
+	kvrocks  string            // its program, or ""
+	dir      string
+	seed     uint64
+	end      time.Time
+	goesOn   bool // after a difference
+	redis    *judge
+	modules  *judge
+	tally    tally
 }
 
 func main() {
@@ -55,6 +58,7 @@ func main() {
 	program := flag.String("kvstore", "./kvstore", "the program to test, built with invariants")
 	releaseProgram := flag.String("release", "", "its release build; the default is the same program")
 	redisProgram := flag.String("redis", "redis-server", "the program of Redis 8.8")
+	flag.StringVar(&s.kvrocks, "kvrocks", "", "the program of Kvrocks, which judges Bloom filters")
 	length := flag.Duration("for", time.Minute, "how long to run")
 	only := flag.String("story", "", "repeat this story; without steps, draw stories for its cluster")
 	flag.Uint64Var(&s.seed, "seed", uint64(time.Now().Unix()), "the seed of the clusters and stories")
@@ -83,12 +87,15 @@ func (s *search) run(redisProgram, only string) (err error) {
 		return err
 	}
 	defer s.redis.Kill()
-	if s.documents, err = startLoneNode(s.programs[release], s.dir); err != nil {
+	if s.modules, err = startLoneNode(s.programs[release], s.dir); err != nil {
 		return err
 	}
-	defer s.documents.Kill()
+	defer s.modules.Kill()
 	if only != "" {
 		return s.repeat(only)
+	}
+	if s.kvrocks != "" {
+		err = s.compareFilters()
 	}
 	for i := 0; err == nil && s.hasTime(); i++ {
 		l := lifeOf(s.seed, i)

@@ -150,8 +150,9 @@ func (s story) hasWord(prefix string) bool {
 	})
 }
 
-func (s story) usesJSON() bool {
-	return s.hasWord("JSON.") || slices.ContainsFunc(s.keys, func(k key) bool { return k.kind == "json" })
+func (s story) usesModule() bool {
+	isOfModule := func(k key) bool { return k.kind == "json" || k.kind == "filter" }
+	return s.hasWord("JSON.") || s.hasWord("BF.") || slices.ContainsFunc(s.keys, isOfModule)
 }
 
 // isLarge reports whether a value may need more than one record.

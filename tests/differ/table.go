@@ -13,6 +13,7 @@ var table = command.NewTable()
 // leftOut has the reason for each command on data that no story draws. A name stands for its subcommands too.
 var leftOut = map[string]string{
 	"json.debug":     "it describes how a server stores a value",
+	"bf.loadchunk":   "it needs the replies of BF.SCANDUMP",
 	"vclock":         "Redis does not have it",
 	"quorum|key":     "Redis does not have it",
 	"xexport":        "Redis does not have it",

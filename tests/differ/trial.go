@@ -239,8 +239,8 @@ func (t *trial) playAndJudge(p *play, repeats int) error {
 		}
 	}
 	j := t.redis
-	if p.usesJSON() {
-		j = t.documents
+	if p.usesModule() {
+		j = t.modules
 	}
 	p.markFaults(&t.faults)
 	err = j.verdict(p)

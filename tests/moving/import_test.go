@@ -234,8 +234,8 @@ func TestCheckWithoutATarget(t *testing.T) {
 	log := filepath.Join(t.TempDir(), "appendonly.aof")
 	writeFile(t, log, process.Encode("XADD", "events", "1-0", "f", "v"))
 	kvstore(t, "", "import", log, "--check").expect(t, 0, "1 command to replay")
-	writeFile(t, log, process.Encode("BF.ADD", "filter", "1"))
-	kvstore(t, "", "import", log, "--check").expect(t, 1, `"BF.ADD", which kvstore lacks`)
+	writeFile(t, log, process.Encode("CF.ADD", "filter", "1"))
+	kvstore(t, "", "import", log, "--check").expect(t, 1, `"CF.ADD", which kvstore lacks`)
 }
 
 func TestImportWhileItsNodeDies(t *testing.T) {

@@ -25,6 +25,7 @@ func TestBackupHasEveryType(t *testing.T) {
 	for _, x := range []exchange{
 		{"XACK events g 102", "1"}, {"XDEL events 104", "1"}, {"SETBIT bits 4294967295 1", "0"}, {"PFADD visitors a b c", "1"},
 		{"HSET timed kept 1", "1"}, {"HSETEX timed EXAT 9999999999 FIELDS 1 a 1", "1"}, {"GEOADD places 13.4 52.5 here", "1"},
+		{"BF.INSERT seen CAPACITY 100000 ITEMS a b", "[1 1]"},
 	} {
 		c.Expect(x.command, x.reply)
 	}
@@ -40,6 +41,7 @@ func TestBackupHasEveryType(t *testing.T) {
 			{"XADD events 300-* f v", "300-1"}, {"XTRIM events MAXLEN 1", "199"}, {"XRANGE events - +", "[[300-1 [f v]]]"},
 			{"SETBIT bits 0 1", "0"}, {"BITCOUNT bits", "2"}, {"PFADD visitors c d", "1"}, {"PFCOUNT visitors", "4"},
 			{"HEXPIRETIME timed FIELDS 2 kept a", "[-1 9999999999]"}, {"GEORADIUS places 13.4 52.5 1 km", "[here]"},
+			{"BF.MADD seen a b c", "[0 0 1]"}, {"BF.CARD seen", "3"},
 		} {
 			c.Expect(x.command, x.reply)
 		}

@@ -119,6 +119,7 @@ func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 		expectAll(t, process.Dial(t, n.Client), slices.Concat(format6Reads, format6Writes))
 	}
 	progress()
+	filter := dumpedFilter(t)
 	for i, n := range nodes {
 		restart(n, "")
 		process.Dial(t, n.Client).Expect("INCR counter", fmt.Sprint(6+i))
@@ -128,6 +129,7 @@ func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 			login(t, n, user+" p").Expect("GET before", "x")
 			useSeveralKeys(t, at)
 			writeDocuments(t, at, "OK")
+			writeFilters(t, at, filter, false)
 			publishes(t, at, n)
 			publishes(t, n, at)
 		}
@@ -141,6 +143,7 @@ func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 	expectOutput(t, nodes[1], "cluster finalize", "finalize: done")
 	expectOutput(t, nodes[2], "cluster finalize", "finalize: nothing to change")
 	process.Dial(t, nodes[1].Client).Expect("CONFIG SET maxmemory-databases 1", "OK")
+	writeFilters(t, nodes[1], filter, true)
 	progress()
 	if profile == "redis" { // its pipelines run as series, which need no Sync
 		hot.stop()

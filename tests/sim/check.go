@@ -29,6 +29,8 @@ const (
 	Counted
 	// Cached: as Fresh, but the key may be evicted. No GET returns an evicted value.
 	Cached
+	// Filtered: the key is a Bloom filter, which denies no acknowledged item.
+	Filtered
 )
 
 // Verify runs all checks and returns the violations.
@@ -48,6 +50,8 @@ func (r *Result) Verify() []Violation {
 			note("fresh", CheckFresh(ops, ops))
 		case Cached:
 			note("fresh", CheckCached(ops))
+		case Filtered:
+			note("filters", r.CheckFiltered(k.Name))
 		case FreshNearby:
 			for c := range r.Config.Centres {
 				note("fresh", CheckFresh(ops, r.nearby(ops, c)))

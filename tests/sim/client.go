@@ -107,11 +107,17 @@ func (c *client) readNow(key string, levels op.Levels) bool {
 // setpxTTL is the time to live of values written by SETPX.
 const setpxTTL = 20 * time.Second
 
-// submit starts one operation.
-func (c *client) submit(m *machine, command, key string, levels op.Levels) *Op {
+// begin adds an operation to the history.
+func (c *client) begin(m *machine, command, key string, levels op.Levels) *Op {
 	w := c.w
 	o := &Op{ID: len(w.history), Client: c.id, Machine: m.name(), Command: command, Key: key, Levels: levels, At: time.Since(w.began)}
 	w.history = append(w.history, o)
+	return o
+}
+
+// submit starts one operation.
+func (c *client) submit(m *machine, command, key string, levels op.Levels) *Op {
+	w, o := c.w, c.begin(m, command, key, levels)
 	args := []string{command, key}
 	value := func() string {
 		o.Value = fmt.Sprintf("v%d|%s", o.ID, strings.Repeat("x", c.rand.IntN(cmp.Or(w.c.LongestValue, 300))))
@@ -129,6 +135,8 @@ func (c *client) submit(m *machine, command, key string, levels op.Levels) *Op {
 		args = append(args, opTag(o))
 	case "sadd", "srem", "hdel", "rpush":
 		args = append(args, fmt.Sprint(c.rand.IntN(2)))
+	case addToFilter, askFilter:
+		args = append(args, c.filterArgs(o)...)
 	case "hset":
 		args = append(args, fmt.Sprint(c.rand.IntN(2)), fmt.Sprint(o.ID))
 	case "expire": // beyond the end of the run

@@ -146,6 +146,7 @@
 //   - expired: no read returns a value after its deadline
 //   - evicted: only a bounded cache evicts, and only keys that its policy allows, in no protected database; no
 //     evicted version is read again or held at the end, and no older one appears (cache.go, TestEvictions)
+//   - filters: a Bloom filter denies no acknowledged item (filters.go)
 //   - outage: a full cache keeps 0.8 of its keys and a bounded size without one machine (TestCacheOutage)
 //   - context: a write with a context replaces only versions that its client had seen
 //   - siblings: no sibling had replaced another one

@@ -72,6 +72,9 @@ func parseReply(b []byte) (Reply, error) {
 		parts = append(parts, r)
 		return true
 	})
+	if len(parts) == 1 {
+		return parseReply(parts[0].Raw)
+	}
 	if len(parts) != 2 {
 		return Reply{}, fmt.Errorf("reply %q", b)
 	}

@@ -29,6 +29,7 @@ var (
 	redis    = flag.Bool("redis", false, "use the profile redis in every run that can, instead of an eighth")
 	stepping = flag.Bool("clocks", false, "step all clocks in every run that can, instead of an eighth")
 	caches   = flag.Bool("protect", false, "put a full cache beside the protected keys of every run that can, instead of an eighth of the short ones")
+	filters  = flag.Bool("filters", false, "use Bloom filters in every run that can, instead of a quarter")
 	shrinks  = flag.Int("shrink", 40, "how many runs may be used to shrink a failure")
 
 	// These flags select what a shrunk run keeps of its seed's run.
@@ -44,6 +45,7 @@ func configured(t *testing.T, seed uint64) Config {
 	c := FromSeed(seed)
 	c.mayDouble(*doubles)
 	c.mayUseRedis(*redis)
+	c.mayAddFilters(*filters)
 	c.mayAddCache(*caches)
 	c.mayStepClocks(*stepping)
 	c.GatherFor = [...]time.Duration{0, 2, 6, 10, 20}[seed%5] * time.Millisecond

@@ -482,7 +482,7 @@ func (w *World) close() {
 func Run(c Config) *Result {
 	w := newWorld(c)
 	var disks []map[string][]byte
-	if w.awaitFormed() && w.runPlan() && w.endFaults() && w.converge() && w.checkCounts() && w.readAll() {
+	if w.awaitFormed() && w.runPlan() && w.endFaults() && w.converge() && w.checkCounts() && w.readAll() && w.askFilters() {
 		disks = w.collectDisks()
 	}
 	w.close()

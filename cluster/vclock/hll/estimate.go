@@ -11,13 +11,14 @@ const rankBits = 64 - indexBits
 
 // place returns the register of an element, and the value that the register has at least with it.
 func place(element []byte) (register int, value uint8) {
-	h := murmur64A(element)
+	const seed = 0xadc83b19 // that of Redis
+	h := Murmur64A(element, seed)
 	return int(h % registers), uint8(bits.TrailingZeros64(h>>indexBits|1<<rankBits) + 1)
 }
 
-// murmur64A is Austin Appleby's MurmurHash64A, with the seed of Redis.
-func murmur64A(b []byte) uint64 {
-	const seed, factor, shift = 0xadc83b19, 0xc6a4a7935bd1e995, 47
+// Murmur64A is Austin Appleby's MurmurHash64A.
+func Murmur64A(b []byte, seed uint64) uint64 {
+	const factor, shift = 0xc6a4a7935bd1e995, 47
 	h := seed ^ uint64(len(b))*factor
 	for ; len(b) >= 8; b = b[8:] {
 		k := binary.LittleEndian.Uint64(b) * factor

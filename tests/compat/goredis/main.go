@@ -8,6 +8,7 @@
 //	goredis sentinel PASSWORD ADDRESS...   prints the port of the master for each line of standard input
 //	goredis tls CA ADDRESS [CERT KEY]      prints the reply to PING, or the error
 //	goredis users - ADDRESS                makes all ACL calls
+//	goredis filters - ADDRESS              makes the calls on Bloom filters
 //	goredis count - ADDRESS...             prints the number of keys of all masters
 //	goredis moving PREFIX ADDRESS...       writes until standard input ends, and reads all keys
 package main
@@ -41,6 +42,8 @@ func main() {
 		pingByTLS(ctx, os.Args[2], os.Args[3], os.Args[4:])
 	case "users":
 		users(ctx, os.Args[3])
+	case "filters":
+		filters(ctx, os.Args[3])
 	case "verify":
 		verify(ctx, os.Args[2], connect(true, os.Args[3:]))
 	case "count":
