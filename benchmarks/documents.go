@@ -33,8 +33,8 @@ func documentStages() []stage {
 	return []stage{s}
 }
 
-// startWithJSON is startSizes without Redis, whose packages lack the module.
-func (b *bench) startWithJSON(ctx context.Context, dir string) ([]target, error) {
+// startWithModules is startSizes without Redis, whose packages lack the modules.
+func (b *bench) startWithModules(ctx context.Context, dir string) ([]target, error) {
 	targets, err := b.startSizes(ctx, dir)
 	if err != nil {
 		return targets, err

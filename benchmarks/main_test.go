@@ -23,7 +23,7 @@ func TestParse(t *testing.T) {
 		{"-only memory", 5, "memory", ""},
 		{"-only three -memory", 5, "three", ""},
 		{"-only two", 0, "", `-only = "two": allowed are ` + allParts},
-		{"-publish", 5, "headline types three copies application tail jobs bullmq", ""},
+		{"-publish", 5, "headline types three copies application tail jobs bullmq filters", ""},
 		{"-publish -only headline", 5, "headline", ""},
 		{"-publish -only application", 3, "application", ""},
 		{"-only pgo", 0, "", "needs -profile"},

@@ -81,6 +81,11 @@ var (
 		"PUBLISH to 10":  publisher(10),
 		"PUBLISH to 100": publisher(100),
 
+		"SADD, new members":      onItems("SADD", "members"),
+		"BF.ADD, 1 million":      onItems("BF.ADD", "million"),
+		"BF.ADD, 100 million":    onItems("BF.ADD", "hundred"),
+		"BF.EXISTS, 100 million": onItems("BF.EXISTS", "hundred"),
+
 		"SET, long packets": {replies: 1, packets: 6, request: request("SET", "k:"+keyDigits, "xxx")},
 		"GET, long packets": {replies: 1, packets: 6, request: request("GET", "k:"+keyDigits)},
 		"HSET, 16 hashes":   {replies: 1, packets: 1, keys: 1000, request: request("HSET", "hash:"+clientDigits, keyDigits, "xxx")},

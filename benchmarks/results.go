@@ -29,11 +29,12 @@ var (
 	bullMQBlock      = publish.Block{Page: resultsPage, Name: "bullmq"}
 	waysBlock        = publish.Block{Page: resultsPage, Name: "ways"}
 	capacityBlock    = publish.Block{Page: resultsPage, Name: "capacity"}
-	allBlocks        = []publish.Block{stringsBlock, typesBlock, clusterBlock, copiesBlock, applicationBlock, tailBlock, jobsBlock, bullMQBlock, waysBlock, capacityBlock}
+	filtersBlock     = publish.Block{Page: resultsPage, Name: "filters"}
+	allBlocks        = []publish.Block{stringsBlock, typesBlock, clusterBlock, copiesBlock, applicationBlock, tailBlock, jobsBlock, bullMQBlock, waysBlock, capacityBlock, filtersBlock}
 )
 
 // publishedParts are the parts that -publish measures without -only.
-var publishedParts = []string{"headline", "types", "three", "copies", "application", "tail", "jobs", "bullmq"}
+var publishedParts = []string{"headline", "types", "three", "copies", "application", "tail", "jobs", "bullmq", "filters"}
 
 // typeStages has a write to each kind of collection, a stream and a script.
 func typeStages() (list []stage) {
@@ -46,7 +47,7 @@ func typeStages() (list []stage) {
 // checkPublishable returns an error if the run could not write its blocks.
 func (b *bench) checkPublishable() error {
 	hasKvrocks := func(part string) bool {
-		return slices.Contains([]string{"headline", "types", "copies", "application", "tail"}, part)
+		return slices.Contains([]string{"headline", "types", "copies", "application", "tail", "filters"}, part)
 	}
 	if b.kvrocks == "" && slices.ContainsFunc(b.parts(), hasKvrocks) {
 		return errors.New("-publish needs the program kvrocks in the path")
@@ -80,6 +81,9 @@ func (b *bench) writePages(part string, comparisons []*comparison) error {
 	case "copies":
 		rates, costs := resultTables(comparisons)
 		return run.Write(copiesBlock, rates+"\n"+costs)
+	case "filters":
+		rates, costs := resultTables(comparisons)
+		return run.Write(filtersBlock, rates+"\n"+costs)
 	case "application":
 		run.Machine += fmt.Sprintf("; a round trip between servers took %v", b.roundTrip)
 		return run.Write(applicationBlock, applicationTable(comparisons[0]).Markdown())
@@ -113,6 +117,9 @@ func resultTables(comparisons []*comparison) (ofRates, ofCosts string) {
 
 // thousands formats a rate in thousands, with two digits at least.
 func thousands(rate float64) string {
+	if rate < 95 {
+		return fmt.Sprintf("%.2g", rate/1000)
+	}
 	if rate < 9950 {
 		return harness.Decimals(rate/1000, 1)
 	}
