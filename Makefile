@@ -23,7 +23,7 @@ PROFILE := benchmarks/cpu.pgo
 # With PGO=off, the program and the packages are built without it.
 export PGO ?= $(PROFILE)
 
-.PHONY: build cross package test test-times test-all test-rest test-sim test-release test-engines test-alerts test-packages test-helm test-kubernetes manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos differ soak test-large fuzz lint costs bench bench-results bench-scale bench-big bench-datacenters bench-spike bench-moving bench-once profile cover cover-ways check help
+.PHONY: build cross package test test-times test-all test-rest test-sim test-release test-arm64 test-engines test-alerts test-packages test-helm test-kubernetes manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos differ soak test-large fuzz lint costs bench bench-results bench-scale bench-big bench-datacenters bench-spike bench-moving bench-once profile cover cover-ways check help
 
 build: ## build ./kvstore, optimised by a profile
 	go build -pgo=$(PGO) -o kvstore .
@@ -70,11 +70,15 @@ test-rest: ## run the long tests, real clients, comparisons with Redis, a browse
 test-sim: ## run the simulator's SUITES=long and some seeds with its deterministic runtime; INTERLEAVING=1 gives another order of goroutines
 	@tests/sim/run $(or $(SUITES),long) -yields=0 -interleaving=$(or $(INTERLEAVING),0) $(SOME_SEEDS)
 
-test-release: ## run what CI leaves out for its time: the suite release, more seeds, race, cross, test-engines, the optimised packages
+test-release: ## run what CI leaves out for its time: the suite release, more seeds, race, cross, test-arm64, test-engines, the optimised packages
 	tests/install
 	failed=0; $(SUITE) release $$(go list ./... | grep -vx kvstore/tests/sim) -vet=off -timeout 0 || failed=1; \
 	tests/sim/run quick,release -yields=0 -interleaving=$(or $(INTERLEAVING),0) $(MORE_SEEDS) || failed=1; \
-	$(MAKE) --keep-going -j1 sim FROM=1000000 SEEDS=40 race cross test-engines test-packages || failed=1; exit $$failed
+	$(MAKE) --keep-going -j1 sim FROM=1000000 SEEDS=40 race cross test-arm64 test-engines test-packages || failed=1; exit $$failed
+
+test-arm64: ## run the program for arm64 under qemu: the demo, its directories, and mixed clusters; needs Debian's qemu-user
+	tests/install
+	tests/arm64
 
 test-engines: ## check the module that measures the engine beside others
 	cd benchmarks/engine; go vet ./...; go test -vet=off -run . ./...

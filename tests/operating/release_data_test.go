@@ -67,7 +67,7 @@ func TestUpgradeFromACrashOfThePreviousRelease(t *testing.T) {
 	for profile, partitions := range partitionsOf {
 		c := contents()[previous].and(nil, nil, "cluster.profile="+profile, "cluster.partitions="+partitions)
 		n := c.newNode(t)
-		c.storeAndCrash(t, n, previous)
+		c.storeAndCrash(t, n, buildReleased(t, previous))
 		c.opensWhole(t, n)
 	}
 }
@@ -98,7 +98,7 @@ func TestUpgradeFromEachOlderRelease(t *testing.T) {
 	t.Parallel()
 	eachOlderRelease(t, func(t *testing.T, released string, c content) {
 		n := c.newNode(t)
-		c.storeAndCrash(t, n.Under(strings.Fields(*under)...), released)
+		c.storeAndCrash(t, n.Under(strings.Fields(*under)...), buildReleased(t, released))
 		if *pin {
 			runTar(t, "--create", released, n.Dir, "data", "backup")
 		}
@@ -130,11 +130,11 @@ func (c content) newNode(t *testing.T) *process.Node {
 	return process.New(t, "single", slices.Concat(smallDynamo, c.settings)...)
 }
 
-// storeAndCrash has a release store the content, make a backup beside its directory, write once more, and crash.
-func (c content) storeAndCrash(t *testing.T, n *process.Node, released string) {
+// storeAndCrash has a program store the content, make a backup beside its directory, write once more, and crash.
+func (c content) storeAndCrash(t *testing.T, n *process.Node, program string) {
 	t.Helper()
 	own := n.Settings
-	n.Program, n.Settings = buildReleased(t, released), slices.Concat(own, patient)
+	n.Program, n.Settings = program, slices.Concat(own, patient)
 	conn := process.Dial(t, n.Start().Client)
 	expectAll(t, conn, c.writes)
 	if err := os.Rename(backUpReleased(t, n), filepath.Join(n.Dir, "backup")); err != nil {

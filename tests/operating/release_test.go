@@ -14,9 +14,13 @@ import (
 )
 
 // startReleased starts a cluster of three nodes with the program of a commit.
-func startReleased(t *testing.T, released string, settings ...string) (nodes []*process.Node) {
+func startReleased(t *testing.T, released string, settings ...string) []*process.Node {
 	t.Helper()
-	program := buildReleased(t, released)
+	return startProgram(t, buildReleased(t, released), settings...)
+}
+
+func startProgram(t *testing.T, program string, settings ...string) (nodes []*process.Node) {
+	t.Helper()
 	for _, name := range []string{"n1", "n2", "n3"} {
 		n := process.New(t, name, slices.Concat(smallDynamo, patient, settings)...)
 		n.Program = program
