@@ -144,7 +144,10 @@ func (b *bench) startZones(ctx context.Context, dir string) ([]target, error) {
 	}
 	profile := targets[len(targets)-1]
 	targets = append(targets, profile.variant(atLeader), profile.withoutPipelines())
-	targets, err = b.addLed(ctx, targets, dir, "profile redis, four nodes", 4)
+	if targets, err = b.addLed(ctx, targets, dir, "profile redis, four nodes", 4); err != nil {
+		return targets, err
+	}
+	targets, err = b.addLed(ctx, targets, dir, "the same, fsync always", 4, "storage.fsync=always")
 	for i, t := range targets {
 		targets[i].spread = len(t.nodes) > 0 && t.name != atLeader
 	}

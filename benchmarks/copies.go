@@ -102,9 +102,9 @@ func (b *bench) addProfile(ctx context.Context, targets []target, dir string) ([
 	return b.addLed(ctx, targets, dir, "kvstore, profile redis", 3)
 }
 
-// addLed is addProfile for any number of nodes.
-func (b *bench) addLed(ctx context.Context, targets []target, dir, name string, count int) ([]target, error) {
-	targets, err := b.addNodes(ctx, targets, dir, name, count, "cluster.profile=redis")
+// addLed is addProfile for any number of nodes, and further settings.
+func (b *bench) addLed(ctx context.Context, targets []target, dir, name string, count int, settings ...string) ([]target, error) {
+	targets, err := b.addNodes(ctx, targets, dir, name, count, append(settings, "cluster.profile=redis")...)
 	if err != nil {
 		return targets, err
 	}
