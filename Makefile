@@ -188,7 +188,7 @@ bench-big: ## measure GB=4 of data a node in a tenth as much memory, beside Kvro
 bench-datacenters: ## measure two data centres on a slow, lossy and cut link; FLAGS=-publish writes the table; needs root
 	go run ./benchmarks/datacenters $(FLAGS)
 
-bench-spike: ## measure what is served before, during and after a spike, beside Redis; FLAGS=-publish writes the table; needs root
+bench-spike: ## measure what is served before, during and after a spike; FLAGS=-publish writes the table; needs root
 	go run ./benchmarks/spike $(FLAGS)
 
 bench-moving: ## time an import beside redis-cli --pipe, and the lag and the pause of a live move; FLAGS=-publish writes the table

@@ -4,9 +4,9 @@
 //
 //	go run ./benchmarks/spike [-kind pipeline] [-nodes 3] [-cpu 0.15] [-systems NAMES] [-program FILE] [-publish]
 //
-// Three systems run one after the other:
+// These systems run one after the other:
 //
-//	redis    one Redis
+//	redis    one Redis, only if -systems names it
 //	profile  kvstore with cluster.profile = "redis"
 //	dynamo   kvstore with cluster.profile = "dynamo"
 //	tls      as profile, and clients use TLS
@@ -38,6 +38,9 @@ import (
 var block = publish.Block{Page: "benchmarks/README.md", Name: "spike"}
 
 var allSystems = []string{"redis", "profile", "dynamo", "tls"}
+
+// usualSystems leaves Redis out. Its quota is a fraction of the nodes', so its row would be no fair comparison.
+var usualSystems = allSystems[1:]
 
 // redisShare is the part of a node's quota at which Redis has about the capacity of three nodes.
 const redisShare = 0.2
@@ -74,7 +77,7 @@ func parse(args []string, stderr io.Writer) (*bench, error) {
 	f.Float64Var(&b.cpu, "cpu", b.cpu, "the quota of each node, in `cores`")
 	f.Float64Var(&b.redisCPU, "redis-cpu", 0, "the quota of Redis, in `cores` (default a fifth of -cpu)")
 	f.DurationVar(&b.phase, "phase", b.phase, "the `time` of each step of the spike, and of the recovery after it")
-	systems := f.String("systems", strings.Join(allSystems, ","), "the `systems` to measure")
+	systems := f.String("systems", strings.Join(usualSystems, ","), "the `systems` to measure")
 	f.IntVar(&b.rounds, "rounds", 0, "how often each system is measured (default 1, or 3 with -publish)")
 	f.StringVar(&b.program, "program", "", "measure the executable `file` instead of building the working tree")
 	f.StringVar(&b.dir, "dir", "", "put the data into a temporary directory under `directory`")
@@ -83,7 +86,7 @@ func parse(args []string, stderr io.Writer) (*bench, error) {
 		return nil, err
 	}
 	b.systems = strings.Split(*systems, ",")
-	isDefault := b.scene == defaultScene && slices.Equal(b.systems, allSystems)
+	isDefault := b.scene == defaultScene && slices.Equal(b.systems, usualSystems)
 	b.redisCPU = cmp.Or(b.redisCPU, max(redisShare*b.cpu, harness.LeastQuota))
 	switch {
 	case f.NArg() > 0:
