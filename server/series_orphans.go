@@ -9,9 +9,9 @@ import (
 	"kvstore/server/command"
 )
 
-// A short series runs all its steps even if its client gives up. That client may connect again and write the same keys,
-// and the last steps must not undo that. So the series becomes an orphan, and later writes of this node's clients wait
-// for it if they use one of its slots. A write meets orphans only once, so younger ones cannot prolong its wait.
+// A short series runs all its steps even if its client gives up. That client may connect again to look at the keys or to
+// write them, and the last steps must come first. So the series becomes an orphan, and later commands of this node's clients
+// wait for it if they use one of its slots. A command meets orphans only once, so younger ones cannot prolong its wait.
 
 // orphan is a series that runs without its client.
 type orphan struct {
@@ -83,7 +83,7 @@ func (w *orphanWait) pass() { w.hasMet = false }
 
 // awaitsOrphan reports whether the current command has to wait for an orphan. A series waits as a whole instead.
 func (s *session) awaitsOrphan(cmd *command.Command, args [][]byte) bool {
-	if all := &s.server.orphans; all.count.Load() > 0 && !s.orphanWait.hasMet && s.mayWrite(cmd, args) {
+	if all := &s.server.orphans; all.count.Load() > 0 && !s.orphanWait.hasMet {
 		var multi *command.Multi
 		if s.client.InMulti && cmd.Has(command.Executes) {
 			multi = s.client.Multi

@@ -57,8 +57,12 @@ func (s *Server) allowsSteps(r *ring.Ring) bool {
 	return hasPartitions && s.locator != nil && !s.limits.pipelineTransactions.Load()
 }
 
-// fitsSteps reports whether the series is short, and no member needs two phases by itself.
+// fitsSteps reports whether the series is short, and no member needs two phases by itself. The first step binds a short
+// packet, so the series must be its end: no orphan would cover the rest (series_orphans.go).
 func (g *series) fitsSteps() bool {
+	if g.isShort && g.session.packet.left > 0 {
+		return false
+	}
 	return g.ordered && len(g.members) <= maxStepped && !slices.ContainsFunc(g.members, func(m member) bool { return m.hasSlots })
 }
 

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -66,17 +67,18 @@ func (s manyKeys) beginCounting(clients, counters int) (all []*listener) {
 
 // transactionsOf returns how many of the pipelines of beginCounting run as transactions.
 func (s manyKeys) transactionsOf(clients, counters int) int {
-	count := func() (n uint64) {
-		for _, m := range s.machines {
-			n += m.up().Requests().Transactions.Load()
-		}
-		return n
-	}
-	before := count()
+	before := s.countTransactions()
 	for _, l := range s.beginCounting(clients, counters) {
 		s.await(time.Minute, "the replies of a pipeline", func() bool { return len(l.waiting) == 0 })
 	}
-	return int(count() - before)
+	return int(s.countTransactions() - before)
+}
+
+func (s manyKeys) countTransactions() (n uint64) {
+	for _, m := range s.machines {
+		n += m.up().Requests().Transactions.Load()
+	}
+	return n
 }
 
 func TestOnlyBusyNodesRunLongerPipelinesInSteps(t *testing.T) {
@@ -118,6 +120,7 @@ func TestLastStepsUndoNothingThatTheirClientWritesNext(t *testing.T) {
 	for _, next := range [][]string{
 		{"set n7 0 -> OK"},
 		{"get other -> nil", "set n7 0 -> OK"},
+		{"get n7 -> 9", "select 0 -> OK", "set n7 0 -> OK"},
 		{"multi -> OK", "del n7 -> QUEUED", "incrby n7 0 -> QUEUED", "exec -> 1 0"},
 	} {
 		inStepsScene(t, func(s manyKeys) {
@@ -132,6 +135,18 @@ func TestLastStepsUndoNothingThatTheirClientWritesNext(t *testing.T) {
 			s.expect("get n6 -> 9", "get n7 -> 0")
 		})
 	}
+}
+
+func TestOnlyTheEndOfAShortPacketRunsInSteps(t *testing.T) {
+	inStepsScene(t, func(s manyKeys) {
+		s.transactionsOf(8, 8)
+		s.l = s.listen(0)
+		before := s.countTransactions()
+		s.expect(slices.Concat(times(8, 9, "incr n# -> <N>"), []string{"select 0 -> OK"}, times(8, 10, "incr n# -> <N>"))...)
+		if n := s.countTransactions() - before; n != 1 {
+			s.t.Errorf("%d of the two halves are transactions", n)
+		}
+	})
 }
 
 func TestStepsGoOnThroughAKill(t *testing.T) {
