@@ -181,8 +181,7 @@ func capacityRow(load, store string, costs [][]float64) []string {
 }
 
 // takeTurns keeps this process and its later children on one processor, where none interrupts another. So each finds
-// work waiting, as a saturated machine does. A node gets one thread for its work: with two, each waits for the other's
-// turn, and the node can stand still for half a second.
+// work waiting, as a saturated machine does.
 func takeTurns() error {
 	var allowed, one unix.CPUSet
 	if err := unix.SchedGetaffinity(0, &allowed); err != nil {
@@ -198,5 +197,5 @@ func takeTurns() error {
 		id, _ := strconv.Atoi(thread.Name()) // the kernel writes numbers
 		err = errors.Join(err, unix.SchedSetaffinity(id, &one), unix.SchedSetAttr(id, &unix.SchedAttr{Policy: unix.SCHED_BATCH}, 0))
 	}
-	return errors.Join(err, os.Setenv("GOMAXPROCS", "1"))
+	return errors.Join(err, os.Setenv("GOMAXPROCS", "2"))
 }
