@@ -38,6 +38,7 @@ var writeExamples = []string{
 	`json.set K $ [1,true,[1]]; json.numincrby K $[0] 1; json.nummultby K $[0] 2; json.numpowby K $[0] 2;
 	json.toggle K $[1]; json.arrappend K $ '"s"'; json.strappend K $[3] '"t"';
 	json.arrinsert K $ 0 1; json.arrpop K; json.arrtrim K $ 0 2; json.merge K $[0] 5; json.mset K $[0] 1; json.del K $[0]; json.forget K $[0]; json.clear K`,
+	`bf.reserve K 0.01 100; bf.add K a; bf.madd K b c; bf.insert L items a; bf.loadchunk K 2 x`,
 }
 
 // tellStory returns the commands of a story with names for its keys.

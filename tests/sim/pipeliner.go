@@ -173,7 +173,8 @@ func (c *pipeliner) draw() (pipeline [][]string) {
 // drawTyped creates commands on one of the client's own keys, each of which has a usual type.
 func (c *pipeliner) drawTyped() [][]string {
 	i := c.rand.IntN(ownKeys)
-	key, patterns := c.key(i), typePatterns[(c.id+c.keys+i)%len(typePatterns)]
+	types := c.w.c.typePatterns()
+	key, patterns := c.key(i), types[(c.id+c.keys+i)%len(types)]
 	switch c.rand.IntN(10) {
 	case 0: // begin again, or the key would stay a string after SET
 		return [][]string{{"del", key}, c.command(patterns[:2], key, "")}

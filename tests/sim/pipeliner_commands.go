@@ -79,6 +79,18 @@ var typePatterns = [][]string{
 		"json.get K", "json.resp K", "json.type K $.t", "json.strlen K $.s", "json.objkeys K", "json.objlen K",
 		"json.arrlen K $.a", "json.arrindex K $.a 1",
 	},
+	{
+		"bf.add K E", "bf.insert K capacity 10000 items a b c V", "bf.reserve K 0.01 2", "bf.madd K E V", "bf.loadchunk K 2 x",
+		"bf.exists K E", "bf.mexists K E V", "bf.card K", "bf.info K", "bf.scandump K 0",
+	},
+}
+
+// typePatterns leaves out the filters, which are the last type, if the run upgrades a cluster.
+func (c *Config) typePatterns() [][]string {
+	if len(c.Earlier) == 0 {
+		return typePatterns
+	}
+	return typePatterns[:len(typePatterns)-1]
 }
 
 // anyTypePatterns apply to keys of every type.
