@@ -1,3 +1,5 @@
+//go:build foreign
+
 package operating
 
 import (
@@ -5,23 +7,13 @@ import (
 	"slices"
 	"testing"
 
-	"kvstore/tests/need"
 	"kvstore/tests/process"
 )
 
-var foreign = flag.String("foreign", "", "this program, built for another architecture")
-
-func foreignProgram(t *testing.T) string {
-	t.Helper()
-	if *foreign == "" {
-		t.Skip("make test-arm64 runs this test")
-	}
-	return *foreign
-}
+var foreign = flag.String("foreign", "", "this program, built for another architecture; tests/arm64 passes it")
 
 func TestDataOfTheOtherArchitecture(t *testing.T) {
-	need.Release(t)
-	programs := []string{process.Binary(), foreignProgram(t)}
+	programs := []string{process.Binary(), *foreign}
 	for i, writer := range programs {
 		c := contents()[previous].and(nil, nil, patient...)
 		n := c.newNode(t)
@@ -32,8 +24,7 @@ func TestDataOfTheOtherArchitecture(t *testing.T) {
 }
 
 func TestClusterWithTheOtherArchitecture(t *testing.T) {
-	need.Release(t)
-	program, c := foreignProgram(t), contents()[previous]
+	program, c := *foreign, contents()[previous]
 	for profile, partitions := range partitionsOf {
 		t.Run(profile, func(t *testing.T) {
 			settings := []string{"cluster.profile=" + profile, "cluster.partitions=" + partitions}
