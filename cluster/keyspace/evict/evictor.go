@@ -227,12 +227,28 @@ func (e *Evictor) relieve() {
 			ended, swept = time.Now(), time.Now()
 			continue
 		}
+		hadRoom := e.allHaveRoom()
 		found := e.evict(r, policies, want)
 		if ended = time.Now(); !found {
-			e.pause(min(fruitlessRest*ended.Sub(began), time.Minute))
+			e.rest(min(fruitlessRest*ended.Sub(began), time.Minute), hadRoom)
 		}
 	}
 }
+
+// rest pauses after a walk that has found no key. It ends early when a member runs out of room, because the keys that
+// have filled it may be evictable. hadRoom is allHaveRoom from before the walk.
+func (e *Evictor) rest(d time.Duration, hadRoom bool) {
+	for end := time.Now().Add(d); e.pause(min(lookEvery, time.Until(end))) && time.Now().Before(end); {
+		hasRoom := e.allHaveRoom()
+		if hadRoom && !hasRoom {
+			return
+		}
+		hadRoom = hasRoom
+	}
+}
+
+// allHaveRoom reports whether no member makes writes wait, or refuses them.
+func (e *Evictor) allHaveRoom() bool { return e.rooms.Load() == nil }
 
 // shares returns the policy of each partition in which this node has to evict, and how many bytes. The excess
 // of a member is divided evenly among its partitions.

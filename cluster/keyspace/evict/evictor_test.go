@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
@@ -198,5 +200,42 @@ func TestProtectionOfOneMemberHoldsAtAll(t *testing.T) {
 	g.isEarlier = true
 	if g.nodes[1].tell(3, r, nil); g.nodes[3].reports[1].Limit != (Limit{Bytes: 1}) {
 		t.Errorf("a node of the earlier release is told %+v", g.nodes[3].reports[1])
+	}
+}
+
+func TestRestEndsWhenRoomRunsOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, began := newGroup(t), time.Now()
+		e := g.nodes[2]
+		e.o.Work = work.NewGroup(func() {})
+		time.AfterFunc(time.Second, func() { g.report(1, AllKeysLRU, 1, Soon) })
+		if e.rest(time.Minute, true); time.Since(began).Round(time.Second) != time.Second {
+			t.Errorf("writes wait after a second, and the hand rests for %v", time.Since(began))
+		}
+		began = time.Now()
+		if e.rest(time.Minute, false); time.Since(began) != time.Minute {
+			t.Errorf("a cache that stays full is walked again after %v", time.Since(began))
+		}
+	})
+}
+
+func TestLongWalkEvictsWhatItHas(t *testing.T) {
+	g := newGroup(t)
+	for _, c := range []struct {
+		room            Room
+		walked          time.Duration
+		sampled, chosen int
+		want            bool
+	}{
+		{Soon, maxWalk / 2, minSample, 1, false},
+		{Free, maxWalk, minSample, 0, true},
+		{Free, maxWalk, 1, 1, false},
+		{Soon, maxWalk, 1, 0, true},
+		{Soon, maxWalk, 0, 1, true},
+		{Full, time.Hour, 0, 0, false},
+	} {
+		if g.report(1, AllKeysLRU, 1, c.room); g.nodes[2].isOverdue(c.walked, c.sampled, c.chosen) != c.want {
+			t.Errorf("%+v", c)
+		}
 	}
 }

@@ -74,7 +74,7 @@ func (e *Evictor) sweepFields() bool {
 	}
 	notify(e.wantsPass)
 	for began := time.Now(); e.pause(lookEvery) && len(e.passed) == 0; {
-		if waited := time.Since(began); waited >= shortEvery || waited >= maxWalk && e.rooms.Load() != nil {
+		if waited := time.Since(began); waited >= shortEvery || waited >= maxWalk && !e.allHaveRoom() {
 			break
 		}
 	}

@@ -22,6 +22,8 @@ const (
 	usualOver = 32
 	// maxWalk bounds the work between looks at the reports.
 	maxWalk = reportEvery / 4
+	// headsPerLook is the number of records between two looks at the clock during a sample.
+	headsPerLook = 1024
 	// Tombstones are collected early, at most each hurryEvery, when they are a deadShare-th of the bytes.
 	deadShare, hurryEvery = 10, time.Second
 	// tombstoneSize is about what stays of an evicted key, besides its name.
@@ -52,9 +54,9 @@ func (e *Evictor) evict(r *ring.Ring, policies []Policy, want int64) (found bool
 	defer e.collectTombstones(policies)
 	for began := time.Now(); want > 0 && time.Since(began) < maxWalk; {
 		var chosen []candidate
-		for whole := false; want > 0 && len(chosen) < maxInFlight && !whole; {
+		for isLast := false; want > 0 && len(chosen) < maxInFlight && !isLast; {
 			var sample []candidate
-			sample, whole = e.sample(r, policies, chosen)
+			sample, isLast = e.sample(r, policies, chosen, began)
 			for _, c := range e.hand.take(sample, e.o.Now().UnixMilli()) {
 				if want > 0 {
 					chosen, want = append(chosen, c), want-c.frees
@@ -96,8 +98,16 @@ func (h *hand) take(sample []candidate, now int64) []candidate {
 	return sample[:n]
 }
 
-// sample returns the next candidates that are not chosen yet. whole says that there are no further ones.
-func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate) (sample []candidate, whole bool) {
+// isOverdue reports whether a walk must evict what it has found. Among many keys that must stay, a full batch would
+// take longer than writes wait.
+func (e *Evictor) isOverdue(walked time.Duration, sampled, chosen int) bool {
+	isUrgent := sampled+chosen > 0 && !e.allHaveRoom()
+	return walked >= maxWalk && (sampled >= minSample || isUrgent)
+}
+
+// sample returns the next candidates that are not chosen yet. isLast says that there are no further ones, or that the
+// walk is overdue.
+func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate, began time.Time) (sample []candidate, isLast bool) {
 	h, u, now := &e.hand, e.uses.Load(), e.o.Now().UnixMilli()
 	if u == nil {
 		return nil, true // the limit was lifted
@@ -105,6 +115,7 @@ func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate) (s
 	start, size, spared, protected := h.next, int64(0), false, e.Protected()
 	defer func() { e.spared.Store(spared) }()
 	isComplete := func() bool { return len(sample) == sampleKeys || len(sample) >= minSample && size >= sampleBytes }
+	heads := 0
 	for step := 0; step <= r.Q && e.o.Work.Err() == nil; step++ {
 		p := r.PartitionOf(h.next)
 		from := h.next
@@ -117,7 +128,10 @@ func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate) (s
 			continue
 		}
 		err := e.o.Replica.EachHead(from, end, func(k *replica.Head) bool {
-			if isComplete() {
+			if heads++; heads%headsPerLook == 0 {
+				isLast = e.isOverdue(time.Since(began), len(sample), len(chosen))
+			}
+			if isLast || isComplete() {
 				h.next = k.Key.Token
 				return false
 			}
@@ -137,8 +151,8 @@ func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate) (s
 		if e.o.Work.Jobs.NoteOnDemand("looking for keys to evict", err); err != nil {
 			e.o.Logger.Debug().Err(err).Uint16("partition", uint16(p)).Msg("cannot look for keys to evict")
 		}
-		if isComplete() {
-			return sample, false
+		if isLast || isComplete() {
+			return sample, isLast
 		}
 	}
 	return sample, true
