@@ -217,10 +217,10 @@ func (e *Evictor) pause(d time.Duration) bool {
 // excess is out of date.
 func (e *Evictor) relieve() {
 	var ended, swept time.Time
-	for e.await(e.pressed) {
+	for started := time.Now(); e.await(e.pressed); {
 		r, began := e.o.Ring(), time.Now()
 		policies, want := e.shares(r, ended)
-		if want == 0 {
+		if want == 0 || e.awaitsReports(r, began.Sub(started)) {
 			continue
 		}
 		if began.Sub(swept) >= sweepEvery && e.sweepFields() {

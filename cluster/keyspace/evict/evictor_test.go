@@ -239,3 +239,17 @@ func TestLongWalkEvictsWhatItHas(t *testing.T) {
 		}
 	}
 }
+
+func TestStartingNodeAwaitsReports(t *testing.T) {
+	g := newGroup(t)
+	e := g.nodes[1]
+	for _, id := range g.ring.CoReplicas(1) {
+		if !e.awaitsReports(g.ring, 0) || e.awaitsReports(g.ring, firstReportsWithin) {
+			t.Errorf("it does not wait for member %d, or waits for ever", id)
+		}
+		g.nodes[id].tell(1, report{Limit: Limit{Bytes: 1}}, nil)
+	}
+	if e.awaitsReports(g.ring, 0) {
+		t.Error("it waits although all have reported")
+	}
+}

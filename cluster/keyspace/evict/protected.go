@@ -2,7 +2,9 @@ package evict
 
 import (
 	"slices"
+	"time"
 
+	"kvstore/cluster/ring"
 	"kvstore/storage/key"
 )
 
@@ -40,6 +42,18 @@ func (e *Evictor) Protected() Databases {
 		}
 	}
 	return all
+}
+
+// firstReportsWithin bounds the wait for reports, which absent members and those without a limit never send. It is
+// below stuckAfter.
+const firstReportsWithin = 2 * reportEvery
+
+// awaitsReports reports whether this node has run too briefly to know what its co-replicas protect.
+func (e *Evictor) awaitsReports(r *ring.Ring, uptime time.Duration) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	isSilent := func(id ring.NodeID) bool { return id != e.o.Self && e.reports[id].at.IsZero() }
+	return uptime < firstReportsWithin && slices.ContainsFunc(r.CoReplicas(e.o.Self), isSilent)
 }
 
 // MayLoseAnyKey reports whether the settings allow the eviction of all keys that are not strict.
