@@ -50,7 +50,7 @@ func (m *machine) diskImage() image { return image{m.disk.Clone(), m.damagedFile
 
 // insertDisk replaces the disk of a machine that is down.
 func (m *machine) insertDisk(disk image) {
-	m.disk, m.damagedFiles = disk.disk, disk.damagedFiles
+	m.disk, m.damagedFiles, m.hasOldImage = disk.disk, disk.damagedFiles, false
 	m.w.net.ForgetIncarnations(m.index)
 }
 
@@ -103,6 +103,12 @@ func (m *machine) handleRefusal(p *process, err error) {
 	case errors.Is(err, cluster.ErrPlaceTaken) && m.previousDisk.disk != nil:
 		m.stop(func() {
 			m.swapDisk(m.previousDisk)
+			m.restart()
+		})
+	case errors.Is(err, cluster.ErrPlaceTaken) && m.hasOldImage && !m.w.lastStep.IsZero():
+		// The image knows nothing of a lead, so its new incarnation can seem earlier than the last. The error says to empty it.
+		m.stop(func() {
+			m.insertDisk(image{disk: newDisk()})
 			m.restart()
 		})
 	default:

@@ -156,6 +156,7 @@ func (r *ruin) loseDisk(m *machine, mayBeOld bool) {
 		m.disk.Kill()
 		m.endAfterPowerLoss()
 		m.insertDisk(old.image)
+		m.hasOldImage = true
 	} else {
 		r.w.note("fault: %s loses its data", m.name())
 		m.deleteData()
