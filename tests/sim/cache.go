@@ -30,7 +30,8 @@ func tokenOf(key string) ring.Token { return ring.TokenOf(databaseOf(key), []byt
 // checks still hold. Pipeliners would get OOM, and the earlier protocol protects nothing.
 func (c *Config) mayAddCache(always bool) {
 	r := rand.New(rand.NewPCG(c.Seed, 41))
-	if isDrawn := r.IntN(8) == 0 && c.short() || always; !isDrawn || c.Pipeliners > 0 || isLarge(c.Seed) {
+	isDrawn := r.IntN(8) == 0 && c.short() || always
+	if !isDrawn || c.Pipeliners > 0 || isLarge(c.Seed) {
 		return
 	}
 	c.Cache = evict.Limit{Bytes: 500 << r.IntN(4), Policy: evict.AllKeysLRU, Strict: true, Protected: evict.AllBut(cachedDatabase)}

@@ -71,7 +71,8 @@ func (r *Result) CheckFiltered(key string) error {
 	ops := r.ops(key)
 	for _, read := range ops {
 		seesAll := read.Levels.R == op.All || read.Levels.Mode == op.Strict && r.Lost == 0
-		if denies := read.Command == askFilter && read.Outcome == Acknowledged && read.Reply.Text != "1"; !denies || !seesAll {
+		denies := read.Command == askFilter && read.Outcome == Acknowledged && read.Reply.Text != "1"
+		if !denies || !seesAll {
 			continue
 		}
 		for _, add := range ops {

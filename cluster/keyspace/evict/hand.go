@@ -160,7 +160,8 @@ func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate, be
 
 func (p Policy) allows(k *replica.Head) bool {
 	isKey := !k.Deleted && k.Key.DB != replica.Journals
-	return isKey && (p == AllKeysLRU || p == VolatileLRU && k.Deadline != 0)
+	fitsPolicy := p == AllKeysLRU || p == VolatileLRU && k.Deadline != 0
+	return isKey && fitsPolicy
 }
 
 func candidateOf(k *replica.Head, u *uses, now int64) candidate {
