@@ -3,6 +3,7 @@ package consensus
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"kvstore/cluster/ring"
 	"kvstore/tests/need"
@@ -25,12 +26,17 @@ func TestRingsTravelAsDeltas(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := newCluster(t, members)
+				// The bytes depend on which messages overtake others. Distinct delays decide that, not the scheduler.
+				h.setBefore(func(_, to ring.NodeID, _ *Request) error {
+					time.Sleep(time.Millisecond + time.Duration(to*to))
+					return nil
+				})
 				renew := func(by ring.NodeID) *ring.Ring {
 					r, err := h.nodes[by].proposer.Change(t.Context(), ring.Renew)
 					if err != nil {
 						t.Fatal(err)
 					}
-					synctest.Wait()
+					time.Sleep(time.Second)
 					return r
 				}
 				h.setDown(renew(members).Voters()[:away]...)
