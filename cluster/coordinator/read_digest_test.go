@@ -78,6 +78,23 @@ func TestDifferentDigestIsNoAgreement(t *testing.T) {
 	}
 }
 
+// A replica without a vote does not count, so the read asks all three.
+func TestQuorumSufficesBesideADifferentDigest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tc, list := newFiveNodes(t, op.Sloppy, "k")
+		tc.deliverUntil(list[0].submit("set", "k", newPage))
+		get := list[4].submit("get", "k")
+		question, _ := tc.take(list[4], list[1], wire.Read)
+		var m wire.Message
+		if _, err := m.Decode(question.bytes); err != nil {
+			t.Fatal(err)
+		}
+		list[4].Receive(list[1].id, &wire.Message{Kind: wire.ReadReply, ID: m.ID, Epoch: m.Epoch, Flags: wire.Abstains, Digest: 1})
+		tc.deliverAll()
+		get.expectPage(t, newPage)
+	})
+}
+
 func TestValueComesFromTheOwnDataCentre(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tc := newTestClusterOf(t, 6, 4)

@@ -3,6 +3,7 @@ package reads
 import (
 	"math/bits"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock"
 	"kvstore/storage/pieces"
@@ -94,7 +95,8 @@ func (o *readOp) fillBare() bool {
 }
 
 // askForRecords goes on without digests. The records that have come still count: a replica that was a write behind
-// mostly has that write by now. The caller holds mu.
+// mostly has that write by now. They may even suffice, if more replicas have answered than the level needs. The caller
+// holds mu.
 func (o *readOp) askForRecords() readState {
 	if o.isWhole, o.takesDigests = true, false; o.usesFallbacks() {
 		return o.restart()
@@ -103,7 +105,10 @@ func (o *readOp) askForRecords() readState {
 	o.tally.OK &^= o.bare
 	o.asked &= o.tally.OK | o.tally.Bad
 	o.bare, o.overdue, o.began = 0, false, o.clock()
-	return o.ask()
+	if !o.register() {
+		return o.end(op.ErrOverloaded)
+	}
+	return o.proceed()
 }
 
 // hasReplyOn reports whether a replica has run the command on an object that still lives at this node's time.
