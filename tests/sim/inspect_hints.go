@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -8,9 +9,9 @@ import (
 	"kvstore/cluster/vclock"
 )
 
-// droppedHints counts the hints that the current process of a machine has dropped.
+// droppedHints counts the hints that the last process of a machine has dropped, even if it has ended.
 func (m *machine) droppedHints() (n uint64) {
-	if node := m.up(); node != nil {
+	if node := cmp.Or(m.up(), m.ended); node != nil {
 		for _, s := range node.Hints() {
 			n += s.Dropped
 		}

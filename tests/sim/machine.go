@@ -43,10 +43,11 @@ type machine struct {
 	nodeID    ring.NodeID // ID of its node, once the node has opened
 	excluded  ring.NodeID // ID of its last node that a forced recovery has excluded
 	starts    int
-	shouldRun bool       // the machine should be up
-	out       bool       // the machine is not part of the cluster; see members.go
-	leaving   bool       // its node has reported that it is not part of the cluster
-	lastRing  *ring.Ring // latest ring of the node
+	ended     *cluster.Node // of the last process, until the next one starts
+	shouldRun bool          // the machine should be up
+	out       bool          // the machine is not part of the cluster; see members.go
+	leaving   bool          // its node has reported that it is not part of the cluster
+	lastRing  *ring.Ring    // latest ring of the node
 	lostAt    time.Time
 	killedAt  time.Time
 	joining   bool // in the last ring that has the node
@@ -201,6 +202,7 @@ func (m *machine) start() {
 		return
 	}
 	m.starts++
+	m.ended = nil
 	p := &process{machine: m, number: m.starts, gone: make(chan struct{})}
 	m.process = p
 	end, err := m.w.gossip.NewTransport(m.addr("7946"))
@@ -309,6 +311,7 @@ func (m *machine) terminate(noticed time.Duration) {
 	m.process = nil
 	p.killed = true
 	if p.node != nil {
+		m.ended = p.node
 		close(p.gone)
 	}
 	m.w.net.Forget(m.index)
@@ -352,7 +355,7 @@ func (m *machine) stop(done func()) {
 			done()
 		})
 	})
-	p.node = nil // it takes no more requests
+	p.node, m.ended = nil, node // it takes no more requests
 	close(p.gone)
 }
 
