@@ -82,6 +82,7 @@ func (p *Peer) Pong(now, rtt, uptime time.Duration) {
 	c.heard.Store(int64(now - rtt))
 	c.touch.Store(int64(now - rtt))
 	c.least.note(now, rtt)
+	p.NoteAnswer(now, rtt)
 	if usual := time.Duration(c.rtt.Load()); usual != 0 && rtt > usual {
 		c.rtt.Store(int64(min(rtt, usual+usual/4+time.Millisecond)))
 	} else {

@@ -31,6 +31,7 @@
 //   - Where replicas are silent for SilentAfter, fallbacks count for them too. One replica has to answer
 //     all the same, unless all are down (reads.readOp.met). After a pause of this process no replica counts as
 //     late: its answer has arrived already (inflight.Timers.due).
+//   - While most nodes are late, both times are LapseAfter since the replica's last message (View.IsCongested).
 //   - A fallback answers Stale like a replica, and a write covers what it holds.
 //   - When no replica can be reached, the first fallback is the soft primary. It has seen only what was
 //     written since the replicas went down, so an operation that depends on the value reads a quorum first.

@@ -45,6 +45,8 @@ type Peer struct {
 	backlog  atomic.Int64  // see BacklogAt
 	spoke    atomic.Int64  // see SpokeAt
 	contact  contact
+
+	congestedUntil atomic.Int64 // as uptime; see NoteAnswer
 }
 
 // NewPeer returns an Unknown peer.

@@ -12,6 +12,7 @@ import (
 
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/tests/need"
 )
 
@@ -62,16 +63,7 @@ func (s *scene) flood(r *rand.Rand) {
 	}
 	suspicions := 0
 	s.await(10*time.Minute, "all replies", func() bool {
-		for _, m := range s.machines {
-			for _, h := range m.up().Hints() { // a node that is owed hints is no primary
-				suspicions += int(h.Count)
-			}
-			for _, other := range s.machines {
-				if m != other && m.up().State(other.nodeID) != gossip.Alive.String() {
-					suspicions++
-				}
-			}
-		}
+		suspicions += s.suspicions()
 		return left == 0
 	})
 	if len(failures) > 0 || left > 0 || suspicions > 0 {
@@ -80,4 +72,70 @@ func (s *scene) flood(r *rand.Rand) {
 	if took := time.Since(began); took < time.Second {
 		s.t.Errorf("the load has taken only %v, so it proves nothing", took)
 	}
+}
+
+// suspicions counts the reasons that nodes have to avoid others.
+func (s *scene) suspicions() (n int) {
+	for _, m := range s.machines {
+		for _, h := range m.up().Hints() { // a node that is owed hints is no primary
+			n += int(h.Count)
+		}
+		for _, other := range s.machines {
+			if m != other && m.up().State(other.nodeID) != gossip.Alive.String() {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+// Where all machines are often late, none is avoided for that. One that stops still is.
+func TestCongestionIsNoFailure(t *testing.T) {
+	runScene(t, func(c *Config) { withListeners(c); c.Machines, c.Members, c.Partitions = 5, 5, 16 }, func(s *scene) {
+		s.awaitSettled()
+		r, isOver := rand.New(rand.NewPCG(s.c.Seed, 1)), false
+		for i := range 8 * len(s.machines) {
+			client := s.listen(i % len(s.machines))
+			var next func(redcon.RESP)
+			next = func(reply redcon.RESP) {
+				if isOver {
+					return
+				}
+				if reply.Type == redcon.Error {
+					t.Errorf("a command gets %s", reply.Raw)
+				}
+				command := fmt.Sprintf([]string{"get k%d", "get k%d", "set k%d v"}[r.IntN(3)], r.IntN(20))
+				s.loop.after(50*time.Millisecond, func() { client.send(command, next) })
+			}
+			next(redcon.RESP{})
+		}
+		suspicions := 0
+		holdUp := func(length time.Duration) {
+			two := r.Perm(len(s.machines))[:2]
+			for _, delay := range []time.Duration{length, 0} {
+				for to := range s.machines {
+					s.net.SlowLink(two[0], to, delay)
+					s.net.SlowLink(two[1], to, delay)
+				}
+				s.runFor(length)
+				suspicions += s.suspicions()
+			}
+		}
+		for range 15 {
+			holdUp(70 * time.Millisecond)
+		}
+		for range 6 {
+			holdUp(350 * time.Millisecond)
+		}
+		if suspicions > 0 {
+			t.Errorf("%d times a node was suspect or owed hints", suspicions)
+		}
+		isOver = true
+		order := s.preferenceList("k0")
+		s.net.Pause(order[0])
+		s.listen(order[1]).send("set k0 v", func(redcon.RESP) {})
+		if s.runFor(quorum.AbandonAfter); s.suspicions() == 0 {
+			t.Error("a node that has stopped is not avoided")
+		}
+	})
 }

@@ -90,6 +90,12 @@ func (n *Node) NoteLost(id ring.NodeID) {
 // follows.
 func (n *Node) SetLate(id ring.NodeID, d time.Duration) { n.PeerOf(id).SetLatency(d) }
 
+// NoteAnswer notes how long a node has taken to answer a read.
+func (n *Node) NoteAnswer(id ring.NodeID, now time.Time, took time.Duration) {
+	n.PeerIn(n.View(), id).NoteAnswer(time.Duration(n.UptimeAt(now)), took)
+	n.Options.Answered(id, took)
+}
+
 // ReportSilent reports that a node has not answered in time, and returns how long it has been silent.
 // If this process was not running, every node seems silent. Then no node is reported, because
 // answers that have arrived meanwhile must be read first.
@@ -97,9 +103,11 @@ func (n *Node) ReportSilent(id ring.NodeID) (silent time.Duration) {
 	if n.Timers.HasStalled() {
 		return 0
 	}
-	if n.IsOnlyBusy(n.PeerOf(id), quorum.SilentAfter) {
-		n.Options.Ping(id)
-		return 0
+	if p := n.PeerOf(id); n.IsOnlyBusy(p, quorum.SilentAfter) {
+		if n.Options.Ping(id); n.tellsOfBacklog(p) {
+			return 0
+		}
+		return n.Options.Silent(id)
 	}
 	if silent = n.Options.TimedOut(id); silent > quorum.LapseAfter {
 		n.NotePeerPause()
@@ -108,10 +116,19 @@ func (n *Node) ReportSilent(id ring.NodeID) (silent time.Duration) {
 }
 
 // IsOnlyBusy reports whether a peer whose answer is late gets on with other work: it says so, or it answers pings
-// and has sent a message within a time. Those leave only behind its log, so its disk works too.
+// and has sent a message within a time. Those leave only behind its log, so its disk works too. In a congested
+// cluster both may take as long as a lease lasts.
 func (n *Node) IsOnlyBusy(p *quorum.Peer, within time.Duration) bool {
+	answers := n.answersPings(p.ID)
+	if n.IsCongested() {
+		within, answers = quorum.LapseAfter, n.Options.Silent(p.ID) < quorum.LapseAfter
+	}
 	hasSpoken := p.SpokeAt() > max(int64(n.Uptime()-within), 0)
-	return hasSpoken && n.answersPings(p.ID) || time.Since(n.BacklogAt(p)) < quorum.SilentAfter
+	return hasSpoken && answers || n.tellsOfBacklog(p)
+}
+
+func (n *Node) tellsOfBacklog(p *quorum.Peer) bool {
+	return time.Since(n.BacklogAt(p)) < quorum.SilentAfter
 }
 
 func (n *Node) answersPings(id ring.NodeID) bool { return n.Options.Silent(id) < 2*ping.Every }

@@ -21,14 +21,22 @@ func (n *Node) AllowHandover(d *deadline.Deadline, timeout time.Duration) {
 	d.AllowHandover(time.Now(), timeout, n.View().Epoch)
 }
 
-// ExcusePause gives a client's write the time of a handover if this node or a peer has stood still since it began. The
-// stalls of several nodes add up to more than a timeout, although no node fails.
+// ExcusePause gives a client's write the time of a handover if this node or a peer has stood still since it began, or
+// if the cluster is congested. The stalls of several nodes add up to more than a timeout, although no node fails.
 func (n *Node) ExcusePause(d *deadline.Deadline, r *op.Request) {
-	isPatient := r.Levels.Timeout == 0 && !n.IsHurried(r)
-	if isPatient && (n.HasPausedSince(r.Submitted) || n.HasPeerPausedSince(r.Submitted)) {
+	if !n.IsPatient(r) {
+		return
+	}
+	if n.HasPausedSince(r.Submitted) || n.HasPeerPausedSince(r.Submitted) || n.IsCongested() {
 		n.AllowHandover(d, n.WriteTimeout())
 	}
 }
+
+// IsPatient reports whether neither the client nor the operator wants a request to fail soon.
+func (n *Node) IsPatient(r *op.Request) bool { return r.Levels.Timeout == 0 && !n.IsHurried(r) }
+
+// IsCongested is quorum.View.IsCongested for the present.
+func (n *Node) IsCongested() bool { return n.View().IsCongested(n.Uptime()) }
 
 // HasPausedSince reports whether this process has stood still after an Uptime.
 func (n *Node) HasPausedSince(uptime int64) bool {

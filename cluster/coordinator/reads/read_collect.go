@@ -105,17 +105,18 @@ func (o *readOp) send(pos int) {
 
 // Receive implements inflight.Waiter.
 func (o *readOp) Receive(id uint64, from ring.NodeID, m *wire.Message) {
-	c, took := o.c, time.Duration(-1)
+	c := o.c
+	var asked, answered time.Time
 	o.step(id, func() readState {
-		began := o.began
+		asked = o.began
 		next, answers := o.received(from, m)
 		if answers {
-			took = o.clock().Sub(began)
+			answered = o.clock()
 		}
 		return next
 	})
-	if took >= 0 {
-		c.node.Options.Answered(from, took)
+	if !answered.IsZero() {
+		c.node.NoteAnswer(from, answered, answered.Sub(asked))
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"time"
 
+	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/quorum"
 )
 
@@ -17,11 +18,12 @@ func (o *readOp) hedgeAfter() time.Duration {
 }
 
 // giveUp adds the replicas that have not answered to silent, to be reported as timed out, and asks others
-// instead, whatever the budget for hedges is: no more requests go to a node that is reported. The caller
-// holds mu.
+// instead, whatever the budget for hedges is: no more requests go to a node that is reported. No fallback
+// serves for a replica that is only congested. The caller holds mu.
 func (o *readOp) giveUp(silent *quorum.NodeList) {
 	late := o.asked &^ o.tally.OK &^ o.tally.Bad
 	o.overdue = true
+	busy := o.congestedAmong(late)
 	for set := late; set != 0; set &= set - 1 {
 		pos := bits.TrailingZeros64(set)
 		if id := o.v.NodeAt(o.partition, pos, &o.assigned).ID; pos != o.local && !o.c.node.IsArriving(id) {
@@ -35,7 +37,7 @@ func (o *readOp) giveUp(silent *quorum.NodeList) {
 			return
 		}
 		pos := o.pick(from &^ o.asked &^ o.asFallback())
-		for set := late; set != 0 && pos < 0; set &= set - 1 {
+		for set := late &^ busy; set != 0 && pos < 0; set &= set - 1 {
 			if replica := bits.TrailingZeros64(set); o.assignFallback(replica, false) {
 				pos = replica
 				late &^= 1 << uint(replica)
@@ -47,6 +49,25 @@ func (o *readOp) giveUp(silent *quorum.NodeList) {
 		}
 		o.send(pos)
 	}
+}
+
+// congestedAmong returns the positions whose nodes are late like most others, and get on. A patient read waits for them
+// beyond its timeout, for as long as for a handover. The caller holds mu.
+func (o *readOp) congestedAmong(positions uint64) (congested uint64) {
+	n := o.c.node
+	isPatient := deadline.IsPatient(o.levels.Timeout) // of the write that it is part of
+	if o.req != nil {
+		isPatient = n.IsPatient(o.req)
+	}
+	if !isPatient || o.clock().Sub(o.submitted) > 2*n.WriteTimeout() || !n.IsCongested() {
+		return 0
+	}
+	for set := positions; set != 0; set &= set - 1 {
+		if pos := bits.TrailingZeros64(set); n.IsOnlyBusy(o.v.NodeAt(o.partition, pos, &o.assigned), quorum.SilentAfter) {
+			congested |= 1 << uint(pos)
+		}
+	}
+	return congested
 }
 
 // hedge asks one replica more than needed. The caller holds mu.

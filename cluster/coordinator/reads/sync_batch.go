@@ -180,7 +180,7 @@ func (b *syncBatch) Receive(id uint64, from ring.NodeID, m *wire.Message) {
 		}
 	}
 	b.unlock()
-	c.node.Options.Answered(from, took)
+	c.node.NoteAnswer(from, now, took)
 }
 
 // decline makes the reads fall back that a peer does not validate. Until the next Heartbeat, reads of

@@ -24,7 +24,7 @@ func (p *repetition) allowTime(f *Failure) bool {
 		return true
 	case hasMoved, r.Op == op.Transaction && p.hasWaitedForPause(f.Request.Submitted):
 	case p.isStrict(f):
-		isPatient = isPatient && !n.IsHurried(r)
+		isPatient = n.IsPatient(r)
 	default:
 		return false
 	}
