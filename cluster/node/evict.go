@@ -33,6 +33,7 @@ func (n *Node) openEvictor() {
 		},
 		Appeal: n.openSideline(), Refuses: n.refusesWrites, Behind: n.reach.SaysBehind, Calls: n.calls, Work: n.work, Logger: n.log,
 	})
+	evict.Guard(n.o.Ops, n.evictor.Protected) // the coordinator shares the map, and has no request yet
 }
 
 // sidelinedFor is the time that the others have to collect tombstones, once they may abandon this node.

@@ -56,6 +56,7 @@ func (in *introduction) topics() []greeting.Topic {
 		{Method: call.Users, Open: n.users.Greet},
 		{Method: call.Prefixes, Open: n.prefixes.Greet},
 		{Method: call.Settings, Open: n.settings.Greet}, // so a node that returns evicts nothing by an old policy
+		{Method: call.Protected, Open: n.evictor.Greet},
 		{Method: call.Functions, Open: n.functions.Greet},
 		{Method: call.Recall, Open: n.member.Greet},
 		{Method: call.Flushed, Open: n.keyspace.Greet},

@@ -44,3 +44,26 @@ func TestCutRegionsKeepProtectedKeys(t *testing.T) {
 		}
 	})
 }
+
+// A node that lacks the setting is cut off, and its cache is full. It evicts no protected key when it returns.
+func TestReturningNodeKeepsProtectedKeys(t *testing.T) {
+	need.Long(t)
+	runCacheScene(t, func(c *Config) {
+		c.Earlier, c.Cache.Protected = nil, evict.AllBut(cachedDatabase)
+	}, func(s *cacheScene) {
+		for i := range 20 {
+			s.keep("", fmt.Sprint("job", i), "kept")
+		}
+		for _, m := range s.machines {
+			s.split(1<<uint(m.index), time.Hour)
+			s.runFor(12 * time.Second) // it forgets the reports of the others
+			m.up().Cache().SetLimit(evict.Limit{Bytes: 100, Policy: evict.AllKeysLRU})
+			s.runFor(time.Second)
+			s.heal()
+			s.awaitWhole("to be whole again")
+			s.runFor(2 * time.Second)
+			m.up().Cache().SetLimit(s.c.Cache)
+		}
+		s.checkKeys(0, "")
+	})
+}

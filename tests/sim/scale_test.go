@@ -62,7 +62,7 @@ const opKnown = 17
 
 // introduces reports whether a call is a greeting, or about one of its topics.
 func (s sending) introduces() bool {
-	topics := []calls.Method{calls.Greeting, calls.Users, calls.Prefixes, calls.Settings, calls.Functions, calls.Recall, calls.Flushed, calls.Cleared}
+	topics := []calls.Method{calls.Greeting, calls.Users, calls.Prefixes, calls.Settings, calls.Protected, calls.Functions, calls.Recall, calls.Flushed, calls.Cleared}
 	return slices.Contains(topics, s.method) || s.op == opKnown
 }
 

@@ -20,7 +20,8 @@
 //  5. At 100 %, writes that add data wait. If the node gets no emptier, they are refused (Admit).
 //
 // Keys that a user has made strict are evicted only with Limit.Strict, and those of a strict prefix never. Neither
-// are the keys of a database that any member protects (protected.go).
+// are the keys of a database that any member protects (protected.go). Nodes learn that when they connect, and the
+// node that runs an eviction checks it again.
 //
 // # The backlog
 //

@@ -81,7 +81,7 @@ type Evictor struct {
 	hand hand
 }
 
-// New returns an Evictor. It registers its handler.
+// New returns an Evictor. It registers its handlers.
 func New(o Options) *Evictor {
 	if o.OnEvicted == nil {
 		o.OnEvicted = func(replica.Key, vclock.Dot) {}
@@ -90,6 +90,7 @@ func New(o Options) *Evictor {
 		burdened: make(chan struct{}, 1), wantsPass: make(chan struct{}, 1), passed: make(chan struct{}, 1),
 		reports: map[ring.NodeID]report{}}
 	o.Calls.Handle(call.Pressure, e.serve)
+	o.Calls.Handle(call.Protected, e.serveProtected)
 	return e
 }
 

@@ -53,6 +53,19 @@ func TestEvictionSparesALaterWrite(t *testing.T) {
 	}
 }
 
+func TestEvictionSparesAKeyThatIsProtectedSinceItsChoice(t *testing.T) {
+	k, ops := &storedKey{t: t}, map[string]*op.Op{evictName: Ops()[0]}
+	var protected Databases
+	Guard(ops, func() Databases { return protected })
+	for evictable, want := range []string{evicted, ""} { // the key is in database 0
+		version := k.set(0)
+		protected = AllBut(evictable)
+		if reply := k.run(ops[evictName], version); reply != want || k.hasValue() != (want == "") {
+			t.Errorf("database %d may be evicted: %q, the value stays: %v", evictable, reply, k.hasValue())
+		}
+	}
+}
+
 // A node whose clock is behind may still serve the value. Its removal is no eviction.
 func TestExpiredValueGoesAfterTheMargin(t *testing.T) {
 	const deadline = 5000

@@ -1,9 +1,11 @@
 package evict
 
 import (
+	"context"
 	"slices"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/storage/key"
 )
@@ -44,11 +46,46 @@ func (e *Evictor) Protected() Databases {
 	return all
 }
 
+// Greet asks a node that has just connected what it protects; see package greeting. So this node knows that before
+// an eviction can use the connection.
+func (e *Evictor) Greet(id ring.NodeID) (request []byte, finish func(context.Context, []byte) error) {
+	if e.o.Calls.Speaks(id) < ProtectionProtocol {
+		return nil, nil
+	}
+	return nil, func(ctx context.Context, answer []byte) (err error) {
+		if len(answer) > 0 {
+			_, err = e.serve(ctx, id, answer)
+		}
+		return err
+	}
+}
+
+// serveProtected handles the call Protected. The answer is this node's report, or empty if it protects nothing.
+func (e *Evictor) serveProtected(context.Context, ring.NodeID, []byte) ([]byte, error) {
+	if own := e.own(); !own.Protected.IsEmpty() {
+		return own.append(nil), nil
+	}
+	return nil, nil
+}
+
+// Guard makes the eviction among a node's operations spare the databases that are protected when it runs. The choice
+// of the key may be older: an eviction waits for connections, or comes from a node with another setting.
+func Guard(ops map[string]*op.Op, protected func() Databases) {
+	guarded, run := *ops[evictName], ops[evictName].Run
+	guarded.Run = func(c *op.Call) {
+		if !protected().Has(c.DB) {
+			run(c)
+		}
+	}
+	ops[evictName] = &guarded
+}
+
 // firstReportsWithin bounds the wait for reports, which absent members and those without a limit never send. It is
 // below stuckAfter.
 const firstReportsWithin = 2 * reportEvery
 
-// awaitsReports reports whether this node has run too briefly to know what its co-replicas protect.
+// awaitsReports reports whether this node has run too briefly to know what its co-replicas protect. It could
+// otherwise evict with a quorum of those that it greets first.
 func (e *Evictor) awaitsReports(r *ring.Ring, uptime time.Duration) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -92,6 +92,8 @@ const (
 	// Pressure says how full the caller's cache is, and which keys its clients have read. It does not wait for
 	// the answer. See package evict.
 	Pressure Method = 80
+	// Protected asks which databases the callee protects from eviction; see package evict. Since protocol 15.
+	Protected Method = 83
 	// Backup makes the callee write a backup, and reads it; see package node.
 	Backup Method = 81
 	// Release says how far the caller is with an upgrade, and so does its answer; see package release.
