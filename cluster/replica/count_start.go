@@ -61,14 +61,14 @@ func (r *Replica) StartRecount(isDamaged func(ring.Slot) bool) (pending []ring.S
 
 func (r *Replica) wasUsed(slot ring.Slot) bool {
 	row, _ := r.storedTally(slot)
-	return row != (tally.Row{}) || r.space.bytes[slot].Load() != 0
+	return row != (tally.Row{}) || r.space.bytes.at(slot) != 0
 }
 
 // takeTally sets the counts of a slot, and reports whether they are complete.
 func (r *Replica) takeTally(slot ring.Slot, row *tally.Row, groups []calendar.Group, unpurged Tags) (complete bool) {
 	c := &r.counts
-	r.space.bytes[slot].Store(row[tallyBytes])
-	r.space.deleted[slot].Store(row[tallyDeleted])
+	r.space.bytes.set(slot, row[tallyBytes])
+	r.space.deleted.set(slot, row[tallyDeleted])
 	if row[tallyFurther] != 0 || !isDated(groups, row) {
 		return false
 	}
@@ -157,8 +157,8 @@ func (r *Replica) CountSlot(slot ring.Slot) (read int, flushed Tags, err error) 
 	if err != nil {
 		return q.Read, flushed, err
 	}
-	r.space.bytes[slot].Add(row[tallyBytes] - all)
-	r.space.deleted[slot].Add(row[tallyDeleted] - deleted)
+	r.space.bytes.add(slot, row[tallyBytes]-all)
+	r.space.deleted.add(slot, row[tallyDeleted]-deleted)
 	r.counts.isPending[slot].Store(false)
 	// After a failure the next start counts again. So it does if the counters have missed flushed records.
 	changes := dates.append(nil)

@@ -71,8 +71,8 @@ func (r *Replica) Abandon(first, last ring.Slot, drop func() error) error {
 	}
 	for s := int(first); s <= int(last); s++ {
 		r.dying.clear(ring.Slot(s))
-		r.space.bytes[s].Store(0)
-		r.space.deleted[s].Store(0)
+		r.space.bytes.set(ring.Slot(s), 0)
+		r.space.deleted.set(ring.Slot(s), 0)
 		r.expiring.clear(ring.Slot(s))
 		r.counts.clearSlot(ring.Slot(s))
 	}

@@ -14,8 +14,8 @@ import (
 
 // space knows how many bytes the records take, and from when expired values may hold some of them.
 type space struct {
-	bytes   [ring.Slots]atomic.Int64 // see sizeOfRecord
-	deleted [ring.Slots]atomic.Int64 // the part of bytes that deleted keys take
+	bytes   slotSums // see sizeOfRecord
+	deleted slotSums // the part of bytes that deleted keys take
 	// earliest is a Unix millisecond before which no value that is worth dropping expires; 0 if none ever does.
 	earliest  atomic.Int64
 	hasFields atomic.Bool // a field has had a deadline
@@ -40,10 +40,10 @@ func sizeOfRecord(k, record []byte) int64 {
 // replace notes that a record has replaced another one.
 func (p *space) replace(slot ring.Slot, before, after *Head) {
 	if more := after.Bytes - before.Bytes; more != 0 {
-		p.bytes[slot].Add(more)
+		p.bytes.add(slot, more)
 	}
 	if more := after.deletedBytes() - before.deletedBytes(); more != 0 {
-		p.deleted[slot].Add(more)
+		p.deleted.add(slot, more)
 	}
 }
 
@@ -86,16 +86,13 @@ func lowerTo(t *atomic.Int64, at int64) {
 // Bytes returns the size of all records of some slots before compression, and the part that deleted keys
 // take. Both are too low until the keys from before the start are counted.
 func (r *Replica) Bytes(first, last ring.Slot) (all, deleted int64) {
-	for s := int(first); s <= int(last); s++ {
-		all, deleted = all+r.space.bytes[s].Load(), deleted+r.space.deleted[s].Load()
-	}
-	return all, deleted
+	return r.space.bytes.sum(first, last), r.space.deleted.sum(first, last)
 }
 
 // EachHead calls fn with the records of the tokens from lower up to, but not including, upper, until fn
 // returns false. It skips records that it cannot decode.
 func (r *Replica) EachHead(lower, upper ring.Token, fn func(*Head) bool) error {
-	for s := lower.Slot(); lower < upper && r.space.bytes[s].Load() == 0; s++ {
+	for s := lower.Slot(); lower < upper && r.space.bytes.at(s) == 0; s++ {
 		lower = ring.Token(uint64(s+1) << slotShift)
 	}
 	if lower >= upper {
