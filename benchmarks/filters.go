@@ -20,6 +20,10 @@ import (
 // filterItems is the range of the items, so that nearly all are new.
 const filterItems = 100_000_000
 
+// leastOfNodes is the least number of operations in a run of kvstore. So many additions to the large filter fill several
+// memtables. A run of a few hundred would measure a cold cache, and pay for a whole compaction or for none.
+const leastOfNodes = 30_000
+
 func onItems(command, key string) program {
 	return program{replies: 1, keys: filterItems, request: request(command, key, "item:"+keyDigits)}
 }
@@ -81,7 +85,8 @@ func loadFilter(t target, key string, capacity int) error {
 	return err
 }
 
-// compareByTime is compare for targets whose rates differ a thousandfold. Each gets as many operations as take runTime.
+// compareByTime is compare for targets whose rates differ a thousandfold. Each gets as many operations as take runTime,
+// and kvstore at least leastOfNodes.
 func (b *bench) compareByTime(ctx context.Context, part string, targets []target, w workload) error {
 	c, counts := &comparison{part: part, workload: w, clients: targets[0].connections(), runs: make([][]measurement, len(targets))}, make([]int, len(targets))
 	b.say("%s, %s", part, w)
@@ -93,6 +98,9 @@ func (b *bench) compareByTime(ctx context.Context, part string, targets []target
 				return err
 			}
 			counts[i] = 1 + int(m[opsPerSecond]*length.Seconds())
+		}
+		if len(t.nodes) > 0 {
+			counts[i] = max(counts[i], leastOfNodes)
 		}
 		if err := settle(ctx, t.servers); err != nil {
 			return err
