@@ -124,7 +124,6 @@ func (s *sums) deleteTallies(m *sumLayer, whole, touched sum.Range, seq uint64) 
 // that was lost and stored again twice would cancel out in the check, and count three times.
 func (s *sums) spoilTally(m *sumLayer, slot int, seq uint64) {
 	if row := s.tallyOf(slot); row != (tally.Row{}) {
-		const odd = 0x9e3779b97f4a7c15
-		m.tallies.Change(slot, tally.Check, int64((uint64(row[tally.Check])+seq+1)*odd))
+		m.tallies.Change(slot, tally.Check, row.Spoiler(seq))
 	}
 }

@@ -1,6 +1,7 @@
 package replica_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -23,6 +24,7 @@ type sessions struct {
 	disk    *vfs.Mem
 	db      *storage.DB
 	isFinal bool
+	isLost  bool // no record can be read
 	horizon hlc.Timestamp
 	last    hlc.Timestamp
 }
@@ -31,6 +33,22 @@ const sessionSlots, week = 32, 7 * 24 * time.Hour
 
 func (s *sessions) Adopted(uint16) bool { return s.isFinal }
 func (s *sessions) Adopt(uint16) error  { return nil }
+
+var errLost = errors.New("the value is lost")
+
+type lossyStore struct {
+	engine.Store
+	isLost *bool
+}
+
+func (l lossyStore) TryGet(dst, k []byte) (value []byte, found, ready bool, err error) {
+	if *l.isLost {
+		return nil, false, true, errLost
+	}
+	return l.Store.TryGet(dst, k)
+}
+
+func (lossyStore) GetRemaining(_, _ []byte) ([]byte, bool, error) { return nil, false, nil }
 
 func withSessions(t *testing.T, test func(*sessions)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -59,7 +77,7 @@ func (s *sessions) open() {
 	s.db, err = storage.Open("/db", storage.Options{FS: s.disk, Heads: replica.Describer{}, MemtableSize: 8 << 20, CacheSize: 1 << 20})
 	s.must(err)
 	s.db.Upgrade()
-	s.Replica = replica.New(engine.Store{DB: s.db}, replica.Options{Format: s})
+	s.Replica = replica.New(lossyStore{engine.Store{DB: s.db}, &s.isLost}, replica.Options{Format: s, Corrupt: func(err error) bool { return errors.Is(err, errLost) }})
 	s.ActLarge()
 	s.SetDeathHorizon(0, ring.Slots-1, s.horizon)
 }
@@ -138,6 +156,21 @@ func TestStartKnowsTheDeadlines(t *testing.T) {
 		s.restart(week, 0)
 		s.has(0, 50, 0)
 	})
+}
+
+func TestStartCountsARepairedKeyOnce(t *testing.T) {
+	for repairs := 1; repairs <= 2; repairs++ {
+		withSessions(t, func(s *sessions) {
+			s.set(0, 0, 100, 1, 0)
+			s.isLost = true
+			for range repairs {
+				s.set(0, 0, 1, 1, 0)
+			}
+			s.isLost = false
+			s.restart(0, 1)
+			s.has(0, 100, 0)
+		})
+	}
 }
 
 // The start falls into a row of many seconds, some of whose keys have expired.

@@ -108,6 +108,13 @@ func (r *Replica) replace(s *Scratch, write []byte) (delta uint64, changes []byt
 	return s.before.Sum ^ s.after.Sum, s.tallied
 }
 
+// spoilTally appends a change after which a start counts the slot again. It is for a write that replaces a lost
+// record, which the counters still include.
+func (r *Replica) spoilTally(changes []byte, slot ring.Slot, salt uint64) []byte {
+	row, _ := r.storedTally(slot)
+	return tally.AppendColumns(changes, int(slot), row.Spoiler(salt))
+}
+
 // set stores an object with its changes of the sum and the counters.
 func (r *Replica) set(stored, record []byte, delta uint64, changes []byte) error {
 	if r.tallier == nil {

@@ -39,6 +39,12 @@ const (
 // Row is the counters of a slot, or a change of them.
 type Row [Columns]int64
 
+// Spoiler returns a change of Check that makes the check fail, and that a second such change does not undo.
+func (r *Row) Spoiler(salt uint64) int64 {
+	const odd = 0x9e3779b97f4a7c15
+	return int64((uint64(r[Check]) + salt + 1) * odd)
+}
+
 // Subtract takes o from r.
 func (r *Row) Subtract(o *Row) {
 	r[Check] ^= o[Check]
