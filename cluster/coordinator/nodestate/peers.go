@@ -90,10 +90,9 @@ func (n *Node) NoteLost(id ring.NodeID) {
 // follows.
 func (n *Node) SetLate(id ring.NodeID, d time.Duration) { n.PeerOf(id).SetLatency(d) }
 
-// NoteAnswer notes how long a node has taken to answer a read.
-func (n *Node) NoteAnswer(id ring.NodeID, now time.Time, took time.Duration) {
-	n.PeerIn(n.View(), id).NoteAnswer(time.Duration(n.UptimeAt(now)), took)
-	n.Options.Answered(id, took)
+// NoteAnswer is quorum.Peer.NoteAnswer for a member of a view.
+func (n *Node) NoteAnswer(v *quorum.View, id ring.NodeID, asked, now time.Time) {
+	n.PeerIn(v, id).NoteAnswer(time.Duration(n.UptimeAt(now)), now.Sub(asked))
 }
 
 // ReportSilent reports that a node has not answered in time, and returns how long it has been silent.

@@ -71,7 +71,7 @@ func (o *readOp) refusal() error {
 // send asks one replica. The caller holds mu.
 func (o *readOp) send(pos int) {
 	bit := uint64(1) << uint(pos)
-	o.asked |= bit
+	o.asked, o.lastAsked = o.asked|bit, o.clock()
 	m := &o.msg
 	*m = wire.Message{
 		Kind: wire.Read, ID: o.id, Timeout: o.left(),
@@ -105,18 +105,18 @@ func (o *readOp) send(pos int) {
 
 // Receive implements inflight.Waiter.
 func (o *readOp) Receive(id uint64, from ring.NodeID, m *wire.Message) {
-	c := o.c
-	var asked, answered time.Time
+	c, took := o.c, time.Duration(-1)
 	o.step(id, func() readState {
-		asked = o.began
+		began, asked := o.began, o.lastAsked // a node that replaces a late one is not late itself
 		next, answers := o.received(from, m)
 		if answers {
-			answered = o.clock()
+			took = o.clock().Sub(began)
+			c.node.NoteAnswer(o.v, from, asked, o.clock())
 		}
 		return next
 	})
-	if !answered.IsZero() {
-		c.node.NoteAnswer(from, answered, answered.Sub(asked))
+	if took >= 0 {
+		c.node.Options.Answered(from, took)
 	}
 }
 

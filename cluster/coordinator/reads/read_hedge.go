@@ -4,7 +4,6 @@ import (
 	"math/bits"
 	"time"
 
-	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/quorum"
 )
 
@@ -19,11 +18,10 @@ func (o *readOp) hedgeAfter() time.Duration {
 
 // giveUp adds the replicas that have not answered to silent, to be reported as timed out, and asks others
 // instead, whatever the budget for hedges is: no more requests go to a node that is reported. No fallback
-// serves for a replica that is only congested. The caller holds mu.
-func (o *readOp) giveUp(silent *quorum.NodeList) {
+// serves for a spared position. The caller holds mu.
+func (o *readOp) giveUp(silent *quorum.NodeList, spared uint64) {
 	late := o.asked &^ o.tally.OK &^ o.tally.Bad
-	o.overdue = true
-	busy := o.congestedAmong(late)
+	o.overdue = spared == 0
 	for set := late; set != 0; set &= set - 1 {
 		pos := bits.TrailingZeros64(set)
 		if id := o.v.NodeAt(o.partition, pos, &o.assigned).ID; pos != o.local && !o.c.node.IsArriving(id) {
@@ -37,7 +35,7 @@ func (o *readOp) giveUp(silent *quorum.NodeList) {
 			return
 		}
 		pos := o.pick(from &^ o.asked &^ o.asFallback())
-		for set := late &^ busy; set != 0 && pos < 0; set &= set - 1 {
+		for set := late &^ spared; set != 0 && pos < 0; set &= set - 1 {
 			if replica := bits.TrailingZeros64(set); o.assignFallback(replica, false) {
 				pos = replica
 				late &^= 1 << uint(replica)
@@ -51,15 +49,28 @@ func (o *readOp) giveUp(silent *quorum.NodeList) {
 	}
 }
 
-// congestedAmong returns the positions whose nodes are late like most others, and get on. A patient read waits for them
-// beyond its timeout, for as long as for a handover. The caller holds mu.
+// allowCongestion gives a patient client's read more time while it waits for congested nodes, for as long as for a
+// handover. The caller holds mu.
+func (o *readOp) allowCongestion() {
+	n := o.c.node
+	isPatient := o.req != nil && n.IsPatient(o.req) && o.clock().Sub(o.submitted) < 2*n.WriteTimeout()
+	if isPatient && o.congestedAmong(o.unanswered()) != 0 {
+		o.deadline.AllowProgress(o.clock(), quorum.AbandonAfter)
+	}
+}
+
+// spared returns the congested positions, as long as fallbacks would still have time later. The caller holds mu.
+func (o *readOp) spared() uint64 {
+	if o.left() <= quorum.SilentAfter+quorum.SilentAgainAfter {
+		return 0
+	}
+	return o.congestedAmong(o.unanswered())
+}
+
+// congestedAmong returns the positions whose nodes are late like most others, and get on. The caller holds mu.
 func (o *readOp) congestedAmong(positions uint64) (congested uint64) {
 	n := o.c.node
-	isPatient := deadline.IsPatient(o.levels.Timeout) // of the write that it is part of
-	if o.req != nil {
-		isPatient = n.IsPatient(o.req)
-	}
-	if !isPatient || o.clock().Sub(o.submitted) > 2*n.WriteTimeout() || !n.IsCongested() {
+	if !n.IsCongested() {
 		return 0
 	}
 	for set := positions; set != 0; set &= set - 1 {

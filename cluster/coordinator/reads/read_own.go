@@ -25,7 +25,7 @@ func (c *Coordinator) ReadForWrite(w WriteReader, v *quorum.View, key replica.Ke
 	level, t := w.Need(v)
 	o := c.readOps.Get().(*readOp)
 	o.req, o.next, o.args, o.saw = nil, w, o.args[:0], saw
-	o.start(v, v.Ring.PartitionOf(key.Token), key, t, op.Levels{R: level, W: op.All, Mode: mode, Timeout: timeout}, timeout)
+	o.start(v, v.Ring.PartitionOf(key.Token), key, t, op.Levels{R: level, W: op.All, Mode: mode}, timeout)
 }
 
 // ReadKey reads a key for this node itself. The key is borrowed until then is called, and the object is valid

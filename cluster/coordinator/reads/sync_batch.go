@@ -169,6 +169,7 @@ func (b *syncBatch) Receive(id uint64, from ring.NodeID, m *wire.Message) {
 	}
 	now := time.Now()
 	took := now.Sub(b.began)
+	c.node.NoteAnswer(b.v, from, b.began, now)
 	if i := b.indexOf(from); i >= 0 {
 		peer := b.missing & (1 << uint(i))
 		if body, ok := decodeSync(m.Body); ok && m.Status == wire.OK && m.Epoch == b.v.Epoch {
@@ -180,7 +181,7 @@ func (b *syncBatch) Receive(id uint64, from ring.NodeID, m *wire.Message) {
 		}
 	}
 	b.unlock()
-	c.node.NoteAnswer(from, now, took)
+	c.node.Options.Answered(from, took)
 }
 
 // decline makes the reads fall back that a peer does not validate. Until the next Heartbeat, reads of

@@ -388,7 +388,9 @@ func (r *Replication) expired() error {
 func (r *Replication) late(silent *quorum.NodeList) error {
 	left, late := r.waits.Left(time.Now()), r.unanswered()&^r.refusing
 	busy := r.busyAmong(late, left)
-	if r.patience == untilFallbacks && late != 0 && busy == late {
+	// Fallbacks are asked only once, and a congested node may turn out to hang as well.
+	mayAnswer := busy != 0 && (busy == late || r.c.node.IsCongested())
+	if r.patience == untilFallbacks && mayAnswer {
 		r.c.node.Timers.Set(r.id, inflight.WakeSilent, quorum.FallbackAfter)
 		return errWaits
 	}
