@@ -11,6 +11,9 @@ import (
 // unpacedCount is how many bytes a count reads at full speed. After that it rests as long as it works.
 const unpacedCount = 64 << 20
 
+// countAgainAfter is the pause after a count that has failed.
+const countAgainAfter = time.Second
+
 // StartCount takes the counts of the keys that the node starts with from the engine. Where those do not
 // suffice, it counts in the background.
 func (k *Keyspace) StartCount() {
@@ -20,12 +23,12 @@ func (k *Keyspace) StartCount() {
 		return
 	}
 	k.o.Replica.MarkHoldsData()
+	k.counting <- struct{}{}
 	pending, end := k.o.Replica.StartCount()
 	if len(pending) == 0 {
-		end()
+		k.finishCount(nil, end)
 		return
 	}
-	k.counting <- struct{}{}
 	k.o.Work.Go(func() { k.finishCount(pending, end) })
 }
 
@@ -46,26 +49,44 @@ func (k *Keyspace) Recount(slots []ring.SlotRange) {
 			isNews = !k.isDamaged[slot].Swap(true) || isNews
 		}
 	}
-	if !isNews {
-		return
+	if isNews {
+		k.o.Work.TryGo(k.recount)
 	}
-	k.o.Work.TryGo(func() {
-		select {
-		case k.counting <- struct{}{}:
-			k.finishCount(k.o.Replica.StartRecount(func(slot ring.Slot) bool { return k.isDamaged[slot].Swap(false) }))
-		case <-k.o.Work.Done():
-		}
-	})
 }
 
+// recount counts the damaged slots, and those that a failed count has left.
+func (k *Keyspace) recount() {
+	select {
+	case k.counting <- struct{}{}:
+		k.finishCount(k.o.Replica.StartRecount(func(slot ring.Slot) bool { return k.isDamaged[slot].Swap(false) }))
+	case <-k.o.Work.Done():
+	}
+}
+
+// finishCount gives the token of counting back. After a failure the count goes on later, because a disk may recover.
 func (k *Keyspace) finishCount(pending []ring.Slot, end func()) {
 	defer func() { <-k.counting }()
 	err := k.countSlots(pending)
-	if k.o.Work.Jobs.Note("counting keys", err); err != nil {
-		k.o.Logger.Error().Err(err).Msg("the keys on disk cannot be counted")
+	hadFailed := k.countFails.Swap(err != nil)
+	if k.o.Work.Jobs.Note("counting keys", err); err == nil {
+		end()
 		return
 	}
-	end()
+	if !hadFailed {
+		k.o.Logger.Error().Err(err).Msg("the keys on disk cannot be counted yet")
+		k.o.Work.TryGo(k.repeatCount)
+	}
+}
+
+func (k *Keyspace) repeatCount() {
+	for k.countFails.Load() {
+		select {
+		case <-time.After(countAgainAfter):
+			k.recount()
+		case <-k.o.Work.Done():
+			return
+		}
+	}
 }
 
 // countSlots counts one slot after the other, without the records that are lost to damage.

@@ -111,6 +111,7 @@ type Keyspace struct {
 	purges     atomic.Int32  // the flushes whose records are still to be removed
 	unpurged   atomic.Bool   // the node has started with flushed records
 	miscounted atomic.Bool   // a flush has cleared the counts of keys that it has not deleted
+	countFails atomic.Bool   // the last count has failed, and is being repeated
 	unstored   atomic.Bool   // a horizon may be missing on the disk
 	counting   chan struct{} // holds a token while the stored keys are counted
 

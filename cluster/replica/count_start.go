@@ -14,10 +14,10 @@ import (
 
 // StartCount takes the counts of the stored keys from the store's counters and its calendar, and reads no record. It
 // returns the slots for which these do not suffice: those with flushed keys or lasting keys of further databases, and
-// those for which they are not exact. The caller passes them to CountSlot, and then calls end.
+// those for which they are not exact. The caller passes them to CountSlot, and then calls end. Only one count may
+// run at a time.
 func (r *Replica) StartCount() (pending []ring.Slot, end func()) {
-	done := make(chan struct{})
-	r.counts.complete.Store(&done)
+	done := r.beginCount()
 	r.lockAll()
 	defer r.unlockAll()
 	for db := range uint8(Databases) {
@@ -47,8 +47,7 @@ func (r *Replica) StartCount() (pending []ring.Slot, end func()) {
 
 // StartRecount is StartCount for the slots in which damage has cost records. A repair cannot tell how those had counted.
 func (r *Replica) StartRecount(isDamaged func(ring.Slot) bool) (pending []ring.Slot, end func()) {
-	done := make(chan struct{})
-	r.counts.complete.Store(&done)
+	done := r.beginCount()
 	for slot := range ring.Slot(ring.Slots) {
 		if isDamaged(slot) && r.wasUsed(slot) || r.counts.isPending[slot].Load() {
 			r.counts.isPending[slot].Store(true)
@@ -57,6 +56,20 @@ func (r *Replica) StartRecount(isDamaged func(ring.Slot) bool) (pending []ring.S
 	}
 	r.counts.pending.Store(int32(len(pending)))
 	return pending, func() { close(done) }
+}
+
+// beginCount returns the channel that ends the waits for a count. Those for one that has failed go on.
+func (r *Replica) beginCount() chan struct{} {
+	if last := r.counts.complete.Load(); last != nil {
+		select {
+		case <-*last:
+		default:
+			return *last
+		}
+	}
+	done := make(chan struct{})
+	r.counts.complete.Store(&done)
+	return done
 }
 
 func (r *Replica) wasUsed(slot ring.Slot) bool {
