@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 )
 
@@ -100,5 +101,24 @@ func TestFormerReplicaPassesUnfinishedWritesOn(t *testing.T) {
 		third = s.incr(s.staying)
 		s.await(third)
 		return second, third
+	})
+}
+
+// The first replica is down, and the second has the lead. Its successor is the first to know that the two have switched.
+func TestPlainWriteOfASuccessorTakesTheLeadFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j, sloppy := newTransferTest(t, 1), op.Levels{Mode: op.Sloppy}
+		j.adoptRing(j.rings[1], j.all()...)
+		j.takeDown(j.staying[0])
+		j.finish(j.from.submitAt(sloppy, "incr", j.key))
+		j.adoptRing(j.rings[2], j.to)
+		set := j.to.submitAt(sloppy, "set", j.key, "10")
+		j.finish(set)
+		j.asking.Wait()
+		var g owner.Grant
+		if need := j.to.node.Owner.Admit(&g, j.partition, owner.Intent{Depends: true}); set.Err != nil || need == owner.GetLead {
+			t.Errorf("the write ends with %v, and its node needs %v", set.Err, need)
+		}
+		j.to.node.Owner.Release(&g)
 	})
 }

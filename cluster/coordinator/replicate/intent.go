@@ -33,15 +33,16 @@ func (r *Replication) isOrdered() bool {
 	if !r.to.IsQuorum() || c.node.RefusedLastWrite() || c.node.View().Leaving {
 		return false
 	}
-	passesOver := false // the client's node has not chosen the replica that this one would
+	// Another node may still write by the ring before a switch, or because the client's node has passed over it.
+	hasRival := v.MoveOf(r.to.Partition).Switched
 	for pos, m := range v.Lists[r.to.Partition] {
 		switch p := v.Peers[m]; {
 		case p.ID == v.Self, r.to.Scope()>>uint(pos)&1 == 0:
 		case c.node.AnswersSoon(p):
-			passesOver = passesOver || pos < int(v.Local[r.to.Partition])
+			hasRival = hasRival || pos < int(v.Local[r.to.Partition])
 		case p.Reach() != quorum.Down: // a node that is down is not asked for the lead
 			return false
-		case !passesOver && c.node.LeadHolder(v, r.to.Partition, r.to.Levels.W) < 0: // no other replica is known to write
+		case !hasRival && c.node.LeadHolder(v, r.to.Partition, r.to.Levels.W) < 0: // no other replica is known to write
 			return false
 		}
 	}
