@@ -73,7 +73,7 @@ func capacityLoads() []capacityLoad {
 // capacity prints a row for each store and load, and with -publish writes them into the page.
 func (b *bench) capacity(ctx context.Context) error {
 	table := &harness.Table{Text: 2}
-	table.Add("capacity over that of three machines (min–max)", "store", "3: µs a request", "4", "6", "9")
+	table.Add("capacity over that of three machines (min–max)", "store", "3: µs a request", "4", "6", "9", "failed requests")
 	if err := harness.CheckQuotas(); err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (b *bench) measureCapacity(ctx context.Context, table *harness.Table, store
 		if err != nil {
 			return err
 		}
-		table.Add(capacityRow(load.name, store, costs)...)
+		table.Add(append(capacityRow(load.name, store, costs), takeFailed(fleets))...)
 	}
 	return nil
 }
@@ -137,7 +137,8 @@ func (b *bench) confirmByQuotas(ctx context.Context, table *harness.Table) (err 
 	b.say("capacity: quotas")
 	costs, err := b.serveInTurns(fleets, capacityLoads()[0], (*fleet).wholeTime)
 	if err == nil {
-		table.Add(capacityRow(fmt.Sprintf("the application, by the clock at %v of a core", capacityQuota), "redis", costs)...)
+		load := fmt.Sprintf("the application, by the clock at %v of a core", capacityQuota)
+		table.Add(append(capacityRow(load, "redis", costs), takeFailed(fleets))...)
 	}
 	return err
 }

@@ -4,9 +4,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,6 +36,8 @@ type fleet struct {
 	pools     []*connectionPool
 	atRest    float64 // the share of a processor that an idle machine uses
 	close     func()
+
+	failed atomic.Int64 // requests with an error reply
 }
 
 // parcel is a request, with a part for each machine that it uses.
@@ -73,6 +77,15 @@ func closeFleets(fleets []*fleet) {
 	for _, f := range fleets {
 		f.close()
 	}
+}
+
+// takeFailed returns a cell with the failed requests of each fleet since the last call.
+func takeFailed(fleets []*fleet) string {
+	var counts []string
+	for _, f := range fleets {
+		counts = append(counts, fmt.Sprint(f.failed.Swap(0)))
+	}
+	return strings.Join(counts, "; ")
 }
 
 func (b *bench) startFleet(ctx context.Context, store string, size int) (*fleet, error) {
@@ -148,7 +161,10 @@ func (f *fleet) prepare(ctx context.Context) error {
 	for n := range capacityKeys {
 		data = append(data, [][]string{setPage(n)}, [][]string{setSession(n, harness.Numbers(0, sessionFields, 1)...)})
 	}
-	return f.serve(f.pack(data))
+	if err := f.serve(f.pack(data)); err != nil || f.failed.Load() == 0 {
+		return err
+	}
+	return fmt.Errorf("%d writes have got an error", f.failed.Load())
 }
 
 // pack gives the requests to the machines in turns, or routes their commands as a client of Redis Cluster does.
@@ -183,7 +199,7 @@ func keyByKey(commands [][]string) (single [][]string) {
 	return single
 }
 
-// serve lets the clients send some parcels, one at a time each. An error reply is an error.
+// serve lets the clients send some parcels, one at a time each.
 func (f *fleet) serve(parcels []parcel) error {
 	var (
 		clients errgroup.Group
@@ -214,7 +230,10 @@ func (f *fleet) send(p parcel) error {
 		used[machine] = c
 	}
 	for machine, c := range used {
-		if err := c.readReplies(p[machine].replies); err != nil {
+		err := c.readReplies(p[machine].replies)
+		if _, isReply := errors.AsType[errorReply](err); isReply {
+			f.failed.Add(1)
+		} else if err != nil {
 			return err
 		}
 		f.pools[machine].put(c)

@@ -16,7 +16,7 @@ func TestCapacityComparesWithinARound(t *testing.T) {
 	}
 }
 
-func TestFleetSpreadsItsRequestsAndTakesNoErrorReply(t *testing.T) {
+func TestFleetSpreadsItsRequestsAndCountsErrorReplies(t *testing.T) {
 	refuseIncr := func(command []string) string { return map[string]string{"INCR": "-TIMEOUT\r\n"}[command[0]] }
 	a, b := harnesstest.Serve(t, nil), harnesstest.Serve(t, refuseIncr)
 	f := &fleet{addresses: []string{a.Address, b.Address}}
@@ -28,7 +28,8 @@ func TestFleetSpreadsItsRequestsAndTakesNoErrorReply(t *testing.T) {
 			t.Errorf("a machine has got %d of %d writes", len(writes), 2*capacityKeys)
 		}
 	}
-	if f.serve(f.pack([][][]string{{{"INCR", "n"}}, {{"INCR", "n"}}})) == nil {
-		t.Error("an error reply counts as served")
+	err := f.serve(f.pack([][][]string{{{"INCR", "n"}}, {{"INCR", "n"}, {"INCR", "n"}}}))
+	if failed := takeFailed([]*fleet{f, f}); err != nil || failed != "1; 0" {
+		t.Errorf("%s requests have failed (%v), want 1; 0", failed, err)
 	}
 }

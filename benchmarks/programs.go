@@ -8,7 +8,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha1"
-	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -150,8 +149,13 @@ func (c connection) exchange(request []byte, replies int) error {
 	return c.readReplies(replies)
 }
 
-// readReplies skips replies. An error reply is an error.
-func (c connection) readReplies(replies int) error {
+// errorReply is the line of an error that a server has sent.
+type errorReply string
+
+func (e errorReply) Error() string { return string(e) }
+
+// readReplies skips replies, and returns the first errorReply among them.
+func (c connection) readReplies(replies int) (first error) {
 	for ; replies > 0; replies-- {
 		line, err := c.in.ReadSlice('\n')
 		if err != nil {
@@ -160,7 +164,7 @@ func (c connection) readReplies(replies int) error {
 		n, _ := resp.ParseInt64(bytes.TrimSpace(line[1:])) // only lengths are used
 		switch {
 		case line[0] == '-':
-			return errors.New(string(bytes.TrimSpace(line)))
+			first = cmp.Or[error](first, errorReply(bytes.TrimSpace(line)))
 		case line[0] == '*':
 			replies += int(max(n, 0))
 		case line[0] == '$' && n >= 0:
@@ -169,7 +173,7 @@ func (c connection) readReplies(replies int) error {
 			}
 		}
 	}
-	return nil
+	return first
 }
 
 // filler returns a function that appends the operations of one round trip.
