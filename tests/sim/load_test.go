@@ -91,6 +91,7 @@ func (s *scene) suspicions() (n int) {
 
 // Where all machines are often late, none is avoided for that. One that stops still is.
 func TestCongestionIsNoFailure(t *testing.T) {
+	need.Long(t)
 	runScene(t, func(c *Config) { withListeners(c); c.Machines, c.Members, c.Partitions = 5, 5, 16 }, func(s *scene) {
 		s.awaitSettled()
 		r, isOver := rand.New(rand.NewPCG(s.c.Seed, 1)), false
@@ -117,6 +118,7 @@ func TestCongestionIsNoFailure(t *testing.T) {
 					s.net.SlowLink(two[0], to, delay)
 					s.net.SlowLink(two[1], to, delay)
 				}
+				s.net.SlowLink(two[1], two[0], 0) // or their round trip would be longer than a lease
 				s.runFor(length)
 				suspicions += s.suspicions()
 			}
