@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"time"
 
 	"kvstore/benchmarks/harness"
@@ -41,6 +42,9 @@ type stage struct {
 	run  func(context.Context) (result string, err error)
 }
 
+// clientGCPercent leaves the processors to the node: the clients' heap is tiny, and would be collected all the time.
+const clientGCPercent = 800
+
 // sessionSettings let hints end at once, so that only a repair brings a replica what it has missed.
 var sessionSettings = []string{"server.memory_budget=2GiB", "hints.max_age=1s"}
 
@@ -51,6 +55,7 @@ func (b *bench) sessions(ctx context.Context, keys int, dir string, spare int64)
 	if b.dir, err = filepath.Abs(dir); err != nil {
 		return err
 	}
+	debug.SetGCPercent(clientGCPercent)
 	s := &sessions{life{bench: b, d: new(dataset)}, ledger{Keys: keys, Began: time.Now(), Members: 1}}
 	if err := s.resume(); err != nil {
 		return err

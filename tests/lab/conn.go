@@ -128,11 +128,17 @@ func (c *Conn) Receive(within time.Duration) (Reply, error) {
 
 // AppendCommand appends a command in RESP.
 func AppendCommand(b []byte, args ...string) []byte {
-	b = fmt.Appendf(b, "*%d\r\n", len(args))
+	b = appendLength(b, '*', len(args))
 	for _, a := range args {
-		b = fmt.Appendf(b, "$%d\r\n%s\r\n", len(a), a)
+		b = append(appendLength(b, '$', len(a)), a...)
+		b = append(b, "\r\n"...)
 	}
 	return b
+}
+
+func appendLength(b []byte, kind byte, length int) []byte {
+	b = strconv.AppendInt(append(b, kind), int64(length), 10)
+	return append(b, "\r\n"...)
 }
 
 // ReadReply reads a reply or pushed message. It shares no code with the product, which it checks.
