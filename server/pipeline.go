@@ -190,6 +190,15 @@ func (p *pipeline) replaceReply(at uint64, text []byte) {
 // hold gives a pending slot the pass of its command.
 func (p *pipeline) hold(at uint64, held pass) { p.at(at).pass = held }
 
+// postpone tells the gates that the commands behind a slot have only waited for it.
+func (p *pipeline) postpone(behind uint64) {
+	for i := behind + 1; i != p.tail; i++ {
+		if held := &p.at(i).pass; held.gate != nil {
+			held.ticket = held.gate.Postpone(held.ticket)
+		}
+	}
+}
+
 // noteIdle gives all passes back. One command only waits for time to pass, and the others may wait behind it.
 func (p *pipeline) noteIdle() {
 	for i := max(p.head, p.idleEnd); i != p.tail; i++ {

@@ -32,6 +32,10 @@
 // A node under a limit of processor time answers late, however little it is asked. A smaller window would only leave it
 // idle. So periods are longer while pings are slow.
 //
+// A pipeline that runs step by step takes many round trips, even between idle nodes. A smaller window would not
+// shorten it, and would leave each message alone in its packet. So each step that ends Postpones the later ones. They
+// keep their room in the window, and are late only if a step is. While clients give up, the whole time counts.
+//
 // # Keys that would hold up others
 //
 // A window protects what all keys share. Work that waits for its own key would only fill it. So a Lane has several

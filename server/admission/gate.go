@@ -13,8 +13,9 @@ const quantum = 32
 type Gate struct {
 	lane      *Lane
 	roundTrip func() RoundTrip
-	busy      atomic.Bool // see IsBusy; it changes under mu
-	shut      atomic.Bool // a client has to wait; it changes under mu
+	busy      atomic.Bool   // see IsBusy; it changes under mu
+	shut      atomic.Bool   // a client has to wait; it changes under mu
+	period    atomic.Uint32 // that of the window; it changes under mu
 
 	mu      sync.Mutex // guards the rest
 	window  window
@@ -106,6 +107,19 @@ func (g *Gate) End(t Ticket) {
 	g.grant()
 }
 
+// Postpone replaces the ticket of a command that has not run yet, because its client's commands run one after the
+// other. The caller calls it whenever one of those has ended.
+func (g *Gate) Postpone(t Ticket) Ticket {
+	if t.period == g.period.Load() {
+		return t
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	t = g.window.postpone(t)
+	g.grant()
+	return t
+}
+
 // Pass ends the turn of a client, and gives back the credit that it has not used.
 func (c *Client) Pass() {
 	if c.HasTurn() {
@@ -194,6 +208,7 @@ func (g *Gate) endPeriod() (isJammed, isCalm bool) {
 	wasWanted := w.wanted
 	w.patience = g.queue.patience.at(time.Now())
 	w.endPeriod(g.roundTrip())
+	g.period.Store(w.period)
 	g.grant()
 	if g.ticking = wasWanted || w.used()+w.stuck > 0; g.ticking {
 		g.timer.Reset(w.length())

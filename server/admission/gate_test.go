@@ -94,6 +94,78 @@ func TestBackendStaysBusyAndPrompt(t *testing.T) {
 	}
 }
 
+// loadInSteps lets clients send pipelines whose commands run one after the other. It returns the longest time that one
+// of them was under way.
+func (b *backend) loadInSteps(clients, depth int, d time.Duration) time.Duration {
+	var all sync.WaitGroup
+	longest, end := make([]time.Duration, clients), time.Now().Add(d)
+	for i := range clients {
+		all.Go(func() {
+			for c := new(Client); time.Now().Before(end); {
+				longest[i] = max(longest[i], b.runSteps(c, depth))
+			}
+		})
+	}
+	all.Wait()
+	return slices.Max(longest)
+}
+
+func (b *backend) runSteps(c *Client, commands int) time.Duration {
+	woken := make(chan struct{}, 1)
+	for c.Wake = func() { woken <- struct{}{} }; !b.gate.Ask(c, commands, 1); {
+		<-woken
+	}
+	tickets, began := make([]Ticket, commands), time.Now()
+	for i := range tickets {
+		tickets[i] = b.gate.Begin(c, 1, commands-i)
+	}
+	for c.Pass(); len(tickets) > 0; {
+		time.Sleep(b.take())
+		b.gate.End(tickets[0])
+		tickets = tickets[1:]
+		for i, ticket := range tickets {
+			tickets[i] = b.gate.Postpone(ticket)
+		}
+	}
+	return time.Since(began)
+}
+
+func TestStepsKeepTheBackendBusyAndPrompt(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct{ delay, step, distance time.Duration }{
+		"in zones": {15 * ms, ms / 4, 8 * ms},
+		"slow":     {ms, 2 * ms, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b, began := newBackend(c.delay, c.step, c.distance), time.Now()
+				if longest := b.loadInSteps(200, 16, 40_000*c.step); longest > 10*period {
+					t.Errorf("a pipeline was under way for %v", longest)
+				}
+				if busy := float64(len(b.times)) * float64(c.step) / float64(time.Since(began)); busy < 0.85 {
+					t.Errorf("the backend has worked for %.2f of the time", busy)
+				}
+				if time.Sleep(time.Minute); b.gate.ticking || b.gate.window.used() != 0 {
+					t.Errorf("an idle gate has %+v", b.gate.window)
+				}
+			})
+		})
+	}
+}
+
+func TestStepsAreLateWhileClientsGiveUp(t *testing.T) {
+	for _, patience := range []time.Duration{0, time.Second} {
+		w := window{most: most, patience: patience}
+		w.reset(0)
+		ticket := w.begin(w.size)
+		w.endPeriod(RoundTrip{})
+		w.postpone(ticket)
+		if w.endPeriod(RoundTrip{}); w.isLate() != (patience > 0) {
+			t.Errorf("with a patience of %v, %d of the work is late", patience, w.late)
+		}
+	}
+}
+
 func TestBurstOfPromptCommandsGetsTheWholeWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const delay, windows = 2 * time.Millisecond, 16

@@ -63,6 +63,7 @@ type window struct {
 	done       int    // the work that has ended in this period
 	prompt     int    // the part of done that has also begun in it
 	tooLate    int    // the part of done that has taken its share of the patience
+	postponed  int    // the work that has moved to this period
 	still      int    // periods since late work has ended
 	timely     int    // the work that has ended without being late, since work was last found stuck
 	stuckAfter int    // the periods after which late work is stuck, unless enough work has been timely
@@ -104,6 +105,17 @@ func (w *window) end(t Ticket) {
 	if w.refund(t); t.period == w.period {
 		w.notePrompt(int(t.cost))
 	}
+}
+
+// postpone moves work to the present period, unless clients give up. Half of it counts as done, so the window grows
+// until such work takes about four periods.
+func (w *window) postpone(t Ticket) Ticket {
+	if w.patience > 0 {
+		return t
+	}
+	w.refund(t)
+	w.postponed += int(t.cost)
+	return w.begin(int(t.cost))
 }
 
 // notePrompt widens the window for work that has ended in the period in which it began. A burst of cheap commands
@@ -153,13 +165,13 @@ func (w *window) endPeriod(trip RoundTrip) {
 		w.stuck, w.still, w.timely, w.stuckAfter = w.late, 0, 0, min(2*w.stuckAfter, maxStuckAfter)
 	case w.isLate():
 		w.size = min(w.size, w.used()) - (w.late-w.stuck+1)/2
-	case w.wanted && w.done >= w.size, !w.wanted && w.size < first:
+	case w.wanted && w.done+w.postponed/2 >= w.size, !w.wanted && w.size < first:
 		w.size += (w.size + 1) / 2
 	case firstShare*w.used() < w.size: // what is not used is not known to be safe
 		w.size = max(w.size-w.size/4, first)
 	}
 	w.size = min(max(w.size, w.floor(least)), most)
-	w.done, w.prompt, w.tooLate, w.wanted = 0, 0, 0, false
+	w.done, w.prompt, w.tooLate, w.postponed, w.wanted = 0, 0, 0, 0, false
 }
 
 // floor returns the least size for the next period. It halves while work takes so long that its clients give up, and

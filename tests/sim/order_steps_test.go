@@ -100,6 +100,19 @@ func TestOnlyBusyNodesRunLongerPipelinesInSteps(t *testing.T) {
 	})
 }
 
+// Idle nodes in distant zones need some periods of their gates for such a pipeline.
+func TestSlowStepsShrinkNoWindow(t *testing.T) {
+	inStepsScene(t, func(s manyKeys) {
+		s.net.Steady(4 * time.Millisecond)
+		s.transactionsOf(8, 8)
+		began := time.Now()
+		s.transactionsOf(100, 16)
+		if took := time.Since(began); took > 1500*time.Millisecond {
+			s.t.Errorf("the pipelines have taken %v", took)
+		}
+	})
+}
+
 func TestStepsRunWholeOrNotAtAllWhenTheirClientGivesUp(t *testing.T) {
 	inStepsScene(t, func(s manyKeys) {
 		s.transactionsOf(8, 8)
