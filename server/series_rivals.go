@@ -8,7 +8,8 @@ import (
 // rivalsLast is how long a peak of rivals counts at least.
 const rivalsLast = time.Second
 
-// rivals counts the series under way that could run in steps, and keeps their recent peak.
+// rivals counts the series under way that write and could run in steps, and keeps their recent peak. A series that only
+// reads holds no keys, and is no rival. But it has rivals: if they change one of its keys, it runs again as a transaction.
 //
 // The present number would not do. Programs make one node the slowest, and the requests of a pool gather there. The
 // other nodes would then seem idle, and go on with programs.
@@ -19,8 +20,8 @@ type rivals struct {
 	since          time.Time
 }
 
-// begin counts a series, and returns the most others that one has lately met.
-func (r *rivals) begin(now time.Time) int {
+// meet returns the most rivals that a series has lately met. If this one is a rival, it counts until end.
+func (r *rivals) meet(now time.Time, isRival bool) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch age := now.Sub(r.since); {
@@ -30,7 +31,9 @@ func (r *rivals) begin(now time.Time) int {
 		r.since, r.peak, r.lastPeak = now, 0, r.peak
 	}
 	r.peak = max(r.peak, r.underWay)
-	r.underWay++
+	if isRival {
+		r.underWay++
+	}
 	return max(r.peak, r.lastPeak)
 }
 
@@ -40,10 +43,10 @@ func (r *rivals) end() {
 	r.underWay--
 }
 
-// beginRival is rivals.begin for the series of the session.
-func (s *session) beginRival() int {
-	s.isRival = true
-	return s.server.rivals.begin(s.clock.now())
+// meetRivals is rivals.meet for the series of the session.
+func (s *session) meetRivals(isRival bool) int {
+	s.isRival = isRival
+	return s.server.rivals.meet(s.clock.now(), isRival)
 }
 
 func (s *session) endRival() {

@@ -42,8 +42,8 @@ func (g *series) planSteps() {
 	if !s.allowsSteps(r) || !g.fitsSteps() || !g.locate(r) {
 		return
 	}
-	rivals := g.session.beginRival()
-	if g.onlyReads() || s.locator.Distance() >= farApart { // readers hold no keys, and wait for no rival
+	rivals := g.session.meetRivals(!g.onlyReads())
+	if s.locator.Distance() >= farApart {
 		rivals = 0
 	}
 	g.maxTrips = g.programTrips(r) + rivals*rivalTrips

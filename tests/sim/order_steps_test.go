@@ -100,6 +100,22 @@ func TestOnlyBusyNodesRunLongerPipelinesInSteps(t *testing.T) {
 	})
 }
 
+func TestReadersBesideBusyWritersNeedNoTransaction(t *testing.T) {
+	inStepsScene(t, func(s manyKeys) {
+		s.transactionsOf(8, 8)
+		before, reader, replies := s.countTransactions(), s.listen(0), 0
+		s.beginCounting(30, 8)
+		for range 8 {
+			reader.waiting = append(reader.waiting, func(redcon.RESP) { replies++ })
+		}
+		reader.socket.receive([]byte(strings.Join(times(8, 0, "get n#\r\n"), "")))
+		s.await(time.Minute, "the replies of the reader", func() bool { return replies == 8 })
+		if n := s.countTransactions() - before; n > 0 {
+			s.t.Errorf("%d pipelines are transactions", n)
+		}
+	})
+}
+
 // Idle nodes in distant zones need some periods of their gates for such a pipeline.
 func TestSlowStepsShrinkNoWindow(t *testing.T) {
 	inStepsScene(t, func(s manyKeys) {
