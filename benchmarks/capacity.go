@@ -28,7 +28,8 @@ const (
 
 var capacitySizes = []int{3, 4, 6, 9}
 
-// capacityLoad is a kind of requests, of which a round has a number.
+// capacityLoad is a kind of requests, of which a round has a number for each machine. So the clients of all sizes spend
+// the same share of a round on its beginning and end, when the machines are not full.
 type capacityLoad struct {
 	name     string
 	requests int
@@ -57,11 +58,11 @@ func capacityLoads() []capacityLoad {
 		return append([]string{"MGET"}, slices.Concat(keys...)...)
 	}
 	return []capacityLoad{
-		{name: "the application", requests: 900, draw: func() [][]string { return some(16, command) }},
-		{name: "its commands, one by one", requests: 6000, draw: func() [][]string { return some(1, command) }},
-		{name: "pipelines of 16 writes", requests: 400, draw: func() [][]string { return some(16, write) }},
-		{name: "`MGET` of 20 pages", requests: 600, draw: func() [][]string { return some(1, mget) }},
-		{name: "the application, a tenth in `MULTI`", requests: 600, isAtomic: true, draw: func() [][]string {
+		{name: "the application", requests: 300, draw: func() [][]string { return some(16, command) }},
+		{name: "its commands, one by one", requests: 1500, draw: func() [][]string { return some(1, command) }},
+		{name: "pipelines of 16 writes", requests: 150, draw: func() [][]string { return some(16, write) }},
+		{name: "`MGET` of 20 pages", requests: 200, draw: func() [][]string { return some(1, mget) }},
+		{name: "the application, a tenth in `MULTI`", requests: 200, isAtomic: true, draw: func() [][]string {
 			if rand.IntN(10) > 0 {
 				return some(16, command)
 			}
@@ -143,22 +144,23 @@ func (b *bench) confirmByQuotas(ctx context.Context, table *harness.Table) (err 
 	return err
 }
 
-// serveInTurns gives all fleets the same requests. It returns the cost of one for each fleet and round. A first round
+// serveInTurns gives all fleets requests from the same list. It returns the cost of one for each fleet and round. A first round
 // only warms them up.
 func (b *bench) serveInTurns(fleets []*fleet, load capacityLoad, measure func(*fleet, []parcel) (float64, error)) ([][]float64, error) {
 	costs := make([][]float64, len(fleets))
 	for round := range 1 + b.rounds {
-		requests := make([][][]string, load.requests)
+		requests := make([][][]string, load.requests*slices.Max(capacitySizes))
 		for i := range requests {
 			requests[i] = load.draw()
 		}
 		for i, f := range fleets {
-			cost, err := measure(f, f.pack(requests))
+			count := load.requests * len(f.addresses)
+			cost, err := measure(f, f.pack(requests[:count]))
 			if err != nil {
 				return nil, fmt.Errorf("%s on %d machines: %w", load.name, len(f.addresses), err)
 			}
 			if round > 0 {
-				costs[i] = append(costs[i], cost/float64(load.requests))
+				costs[i] = append(costs[i], cost/float64(count))
 			}
 		}
 	}

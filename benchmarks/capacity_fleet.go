@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// clientsPerMachine keeps each machine saturated. With more, servers that share a processor seem to hang.
-	clientsPerMachine = 16
+	// clientsPerMachine keeps each machine saturated.
+	clientsPerMachine = 32
 	// restFor is the time over which the work of idle servers is measured, and lastWork that for which replicas may still
 	// work after the last reply.
 	restFor, lastWork = time.Second, 50 * time.Millisecond
@@ -31,6 +31,7 @@ const (
 // fleet is a cluster and its clients. A machine is a node, or a master of Redis with two replicas.
 type fleet struct {
 	servers   []*lab.Server  // the machines have them in turns
+	nodes     []*lab.Node    // nil for Redis
 	addresses []string       // of each machine
 	slots     *harness.Slots // nil if any machine takes any request
 	pools     []*connectionPool
@@ -60,6 +61,11 @@ func (b *bench) startFleets(ctx context.Context, store string) (fleets []*fleet,
 			return fleets, fmt.Errorf("fill %d machines: %w", size, err)
 		}
 	}
+	for _, f := range fleets {
+		if err := f.awaitSynced(ctx); err != nil {
+			return fleets, err
+		}
+	}
 	if err := harness.Sleep(ctx, calmAfter/3); err != nil {
 		return fleets, err
 	}
@@ -71,6 +77,19 @@ func (b *bench) startFleets(ctx context.Context, store string) (fleets []*fleet,
 		f.atRest = harness.Median(idle) / float64(restFor.Microseconds())
 	}
 	return fleets, nil
+}
+
+// awaitSynced waits until the new nodes have compared their copies. That work belongs neither to requests nor to rest.
+func (f *fleet) awaitSynced(ctx context.Context) error {
+	for _, n := range f.nodes {
+		if err := n.Await(ctx, "its partitions are synced", func() bool {
+			unsynced, err := harness.Metric(ctx, []*lab.Node{n}, "kvstore_partitions_unsynced")
+			return err == nil && unsynced == 0
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func closeFleets(fleets []*fleet) {
@@ -107,7 +126,7 @@ func (b *bench) startFleet(ctx context.Context, store string, size int) (*fleet,
 		k.Close()
 		return nil, err
 	}
-	f := &fleet{servers: k.Servers(), close: k.Close}
+	f := &fleet{servers: k.Servers(), nodes: k.Nodes, close: k.Close}
 	for _, n := range k.Nodes {
 		f.addresses = append(f.addresses, n.Client)
 	}
