@@ -100,18 +100,25 @@ func TestOnlyBusyNodesRunLongerPipelinesInSteps(t *testing.T) {
 	})
 }
 
-func TestReadersBesideBusyWritersNeedNoTransaction(t *testing.T) {
+func TestReadsRunInStepsOnlyBesideBusyWriters(t *testing.T) {
 	inStepsScene(t, func(s manyKeys) {
-		s.transactionsOf(8, 8)
-		before, reader, replies := s.countTransactions(), s.listen(0), 0
-		s.beginCounting(30, 8)
-		for range 8 {
-			reader.waiting = append(reader.waiting, func(redcon.RESP) { replies++ })
+		const keys = 16
+		singleReads := func() uint64 {
+			reads, reader := &s.machines[0].up().Requests().Reads, s.listen(0)
+			before := reads.Load()
+			for range keys {
+				reader.waiting = append(reader.waiting, func(redcon.RESP) {})
+			}
+			reader.socket.receive([]byte(strings.Join(times(keys, 0, "get #:page\r\n"), "")))
+			s.await(time.Minute, "the replies of the reader", func() bool { return len(reader.waiting) == 0 })
+			return reads.Load() - before
 		}
-		reader.socket.receive([]byte(strings.Join(times(8, 0, "get n#\r\n"), "")))
-		s.await(time.Minute, "the replies of the reader", func() bool { return replies == 8 })
-		if n := s.countTransactions() - before; n > 0 {
-			s.t.Errorf("%d pipelines are transactions", n)
+		if n := singleReads(); n > 1 { // a program counts as one
+			s.t.Errorf("a lone pipeline has %d single reads", n)
+		}
+		s.transactionsOf(8, 8)
+		if n := singleReads(); n < keys {
+			s.t.Errorf("a pipeline beside writers has only %d single reads", n)
 		}
 	})
 }
