@@ -185,6 +185,8 @@ func (noScripts) Greet() iter.Seq[[]byte]                       { return func(fu
 func TestWaitsBesideATroubledNode(t *testing.T) {
 	need.Release(t)
 	const slack = 2 * time.Second
+	// A strict request whose node reaches all replicas waits so long for a leader that does too.
+	const strictRefusal = 3 * time.Second
 	inRegions := func(c *Config) {
 		c.Machines, c.Centres, c.PerCentre, c.N = 6, 2, 3, 6
 		c.Apart = Apart{LocalPrimaries: true, LocalDefaults: true, Distance: 20 * time.Millisecond}
@@ -230,7 +232,12 @@ func TestWaitsBesideATroubledNode(t *testing.T) {
 						if i == 0 {
 							withDead[w.name] = took
 						}
-						if standard, isKnown := withDead[w.name]; err != nil && !w.needsAll || isKnown && took > standard+slack {
+						standard, isKnown := withDead[w.name]
+						limit := standard + slack
+						if err != nil && s.c.Mode == op.Strict {
+							limit = max(limit, strictRefusal)
+						}
+						if isLate := isKnown && took > limit; isLate || err != nil && !w.needsAll {
 							t.Errorf("%s has taken %v, and %v beside a dead node: %v", w.name, took, standard, err)
 						}
 					}
@@ -244,5 +251,29 @@ func TestWaitsBesideATroubledNode(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// Without elections, a node asks for a lead with a timestamp. Its clock has none once the stored bound is used up.
+func TestFullNodeLetsOthersTakeItsLeads(t *testing.T) {
+	for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
+		t.Run(fmt.Sprint(mode), func(t *testing.T) {
+			runScene(t, func(c *Config) { withListeners(c); c.Mode, c.Timeout = mode, 0 }, func(s *scene) {
+				s.awaitSettled()
+				order := s.preferenceList("n")
+				full, client := s.machines[order[0]], s.listen(order[1])
+				other := "other"
+				for s.preferenceList(other)[0] != order[2] {
+					other += "+"
+				}
+				full.disk.SetCapacity(full.disk.Used())
+				s.listen(order[2]).do("set " + other + " v")
+				s.runFor(15 * time.Second)
+				began := time.Now()
+				if r := client.do("incr n"); r.String() != "1" || time.Since(began) > 500*time.Millisecond {
+					t.Errorf("INCR gets %q after %v", r.Raw, time.Since(began))
+				}
+			})
+		})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/quorum"
 )
@@ -32,6 +33,18 @@ func (n *Node) Resume(waiters []uint64) {
 		n.Waiters.Wake(id, inflight.WakeRing)
 	}
 	n.Options.EndTurn()
+}
+
+// LeadRefusal returns the error of a disk that keeps this node from asking for any lead, or nil. The question needs a
+// timestamp, and the clock stores a bound before it gives one.
+func (n *Node) LeadRefusal() error {
+	if n.DiskRefusal() == nil {
+		return nil
+	}
+	if _, err := n.Options.Clock.Now(); message.IsDiskRefusal(err) {
+		return err
+	}
+	return nil
 }
 
 // Travel returns how much longer than owner.Patience a transaction may keep its grant. The writes that wait

@@ -28,6 +28,10 @@ func (w *writeOp) awaitLead() {
 	if w.purpose.withoutLead(w) {
 		return
 	}
+	if err := c.node.LeadRefusal(); err != nil { // the next replica runs the write
+		w.enter(w.end(err))
+		return
+	}
 	id, ok := w.park()
 	if !ok {
 		w.enter(w.end(op.ErrChanging))
