@@ -6,6 +6,7 @@ import (
 
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/storage/key"
 )
 
 // unpacedCount is how many bytes a count reads at full speed. After that it rests as long as it works.
@@ -43,14 +44,22 @@ func (k *Keyspace) countAgain() {
 
 // Recount counts slots again in the background, after their lost records were repaired or given up.
 func (k *Keyspace) Recount(slots []ring.SlotRange) {
-	isNews := false
 	for _, s := range slots {
 		for slot := s.First; slot <= s.Last; slot++ {
-			isNews = !k.isDamaged[slot].Swap(true) || isNews
+			k.isDamaged[slot].Store(true)
 		}
 	}
-	if isNews {
+	if len(slots) > 0 && !k.recountWaits.Swap(true) {
 		k.o.Work.TryGo(k.recount)
+	}
+}
+
+// noteRepaired has the slot of a replaced record counted again. A loss that the engine has marked is left to
+// anti-entropy, which calls Recount once for all its records. A read error that passes leaves no mark.
+func (k *Keyspace) noteRepaired(of replica.Key) {
+	stored, slot := key.AppendUser(nil, uint64(of.Token), of.DB, of.Name), of.Token.Slot()
+	if len(k.o.Store.DB.LostIn(stored, append(stored, 0))) == 0 {
+		k.Recount([]ring.SlotRange{{First: slot, Last: slot}})
 	}
 }
 
@@ -58,6 +67,7 @@ func (k *Keyspace) Recount(slots []ring.SlotRange) {
 func (k *Keyspace) recount() {
 	select {
 	case k.counting <- struct{}{}:
+		k.recountWaits.Store(false)
 		k.finishCount(k.o.Replica.StartRecount(func(slot ring.Slot) bool { return k.isDamaged[slot].Swap(false) }))
 	case <-k.o.Work.Done():
 	}

@@ -115,13 +115,15 @@ type Keyspace struct {
 	unstored   atomic.Bool   // a horizon may be missing on the disk
 	counting   chan struct{} // holds a token while the stored keys are counted
 
-	isDamaged [ring.Slots]atomic.Bool // the slot waits for Recount
-	expired   atomic.Int64            // see Expired
+	isDamaged    [ring.Slots]atomic.Bool // the slot waits for Recount
+	recountWaits atomic.Bool             // a goroutine is about to take those slots
+	expired      atomic.Int64            // see Expired
 }
 
 // New returns a Keyspace and registers its handlers.
 func New(o Options) *Keyspace {
 	k := &Keyspace{o: o, counting: make(chan struct{}, 1), scans: make(chan struct{}, min(max(budget.Room()/roomPerScan, 1), maxScans))}
+	o.Replica.OnRepaired(k.noteRepaired)
 	o.Calls.Handle(call.Scan, k.afterEffects(k.serveScan))
 	o.Calls.Handle(call.Count, k.afterEffects(k.serveCount))
 	o.Calls.Handle(call.Hold, k.serveHold)

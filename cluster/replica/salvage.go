@@ -16,6 +16,10 @@ type Salvager interface {
 // the first task.
 func (r *Replica) OnLost(fn func(ring.Token)) { r.onLost = fn }
 
+// OnRepaired is like OnLost, but fn is called after the replacement is stored. The counts of the key's slot may be
+// wrong from then on, until StartRecount.
+func (r *Replica) OnRepaired(fn func(Key)) { r.onRepaired = fn }
+
 // loadSalvaged loads the salvaged part of a record that cannot be read, for a task that repairs it.
 // Found stays false, because the record is incomplete.
 func (r *Replica) loadSalvaged(s *Scratch, k Key) {
