@@ -107,7 +107,7 @@ func (s *session) leaveOrphan() {
 	var slots []ring.Slot
 	for _, m := range g.members[g.next:] {
 		if m.writesKey {
-			slots = append(slots, m.keySlot)
+			slots = append(slots, m.token.Slot())
 		}
 	}
 	s.orphan = s.server.orphans.add(slots)

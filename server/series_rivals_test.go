@@ -3,35 +3,43 @@ package server
 import (
 	"testing"
 	"time"
+
+	"kvstore/cluster/ring"
 )
 
 func TestRivalsCountForAWhileAfterTheirEnd(t *testing.T) {
 	var r rivals
 	began := time.Now()
 	for want := range 4 {
-		if got := r.meet(began, true); got != want {
+		if got := r.begin(began, nil); got != want {
 			t.Errorf("a series has %d rivals, want %d", got, want)
 		}
 	}
 	for range 4 {
-		r.end()
+		r.end(nil)
 	}
 	for i, want := range []int{3, 3, 3, 3, 0} {
 		later := time.Duration(i) * rivalsLast / 2
-		if got := r.meet(began.Add(later), true); got != want {
+		if got := r.begin(began.Add(later), nil); got != want {
 			t.Errorf("after %v a lone series has %d rivals, want %d", later, got, want)
 		}
-		r.end()
+		r.end(nil)
 	}
 }
 
-func TestReadersHaveRivalsAndAreNone(t *testing.T) {
+func TestReadsHaveRivalsWhileTheirKeysAreWritten(t *testing.T) {
 	var r rivals
-	now := time.Now()
-	r.meet(now, true)
-	for range 3 {
-		if got := r.meet(now, false); got != 1 {
-			t.Errorf("a reader beside one writer has %d rivals", got)
+	now, written := time.Now(), []ring.Token{1, 2, 2}
+	expect := func(key ring.Token, want int) {
+		if got := r.ofReads(now, []member{{token: 9}, {token: key}}); got != want {
+			t.Errorf("reads of key %d have %d rivals, want %d", key, got, want)
 		}
+	}
+	r.begin(now, written)
+	expect(2, 1)
+	expect(3, 0)
+	r.end(written)
+	if expect(2, 0); len(r.written) > 0 {
+		t.Errorf("the keys %v are left", r.written)
 	}
 }

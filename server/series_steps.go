@@ -42,7 +42,7 @@ func (g *series) planSteps() {
 	if !s.allowsSteps(r) || !g.fitsSteps() || !g.locate(r) {
 		return
 	}
-	rivals := g.session.meetRivals(!g.onlyReads())
+	rivals := g.session.meetRivals(g.members)
 	if s.locator.Distance() >= farApart {
 		rivals = 0
 	}
@@ -75,7 +75,7 @@ func (g *series) locate(r *ring.Ring) (isSpread bool) {
 			continue
 		}
 		m, token := &g.members[i], ring.TokenOf(db, key)
-		m.isAway, m.writesKey, m.keySlot = !g.session.server.locator.HasCopy(token), m.mayWrite(), token.Slot()
+		m.isAway, m.writesKey, m.token = !g.session.server.locator.HasCopy(token), m.mayWrite(), token
 		if p := int(r.PartitionOf(token)); first < 0 {
 			first = p
 		} else if p != first {

@@ -100,25 +100,26 @@ func TestOnlyBusyNodesRunLongerPipelinesInSteps(t *testing.T) {
 	})
 }
 
-func TestReadsRunInStepsOnlyBesideBusyWriters(t *testing.T) {
+func TestReadsRunInStepsOnlyBesideWritersOfTheirKeys(t *testing.T) {
 	inStepsScene(t, func(s manyKeys) {
 		const keys = 16
-		singleReads := func() uint64 {
+		singleReads := func(first string) uint64 {
+			s.beginCounting(8, 8)
+			s.runFor(time.Millisecond)
 			reads, reader := &s.machines[0].up().Requests().Reads, s.listen(0)
 			before := reads.Load()
 			for range keys {
 				reader.waiting = append(reader.waiting, func(redcon.RESP) {})
 			}
-			reader.socket.receive([]byte(strings.Join(times(keys, 0, "get #:page\r\n"), "")))
+			reader.socket.receive([]byte("get " + first + "\r\n" + strings.Join(times(keys-1, 0, "get #:page\r\n"), "")))
 			s.await(time.Minute, "the replies of the reader", func() bool { return len(reader.waiting) == 0 })
 			return reads.Load() - before
 		}
-		if n := singleReads(); n > 1 { // a program counts as one
-			s.t.Errorf("a lone pipeline has %d single reads", n)
+		if n := singleReads("other"); n > 1 { // a program counts as one
+			s.t.Errorf("a pipeline on other keys has %d single reads", n)
 		}
-		s.transactionsOf(8, 8)
-		if n := singleReads(); n < keys {
-			s.t.Errorf("a pipeline beside writers has only %d single reads", n)
+		if n := singleReads("n7"); n < keys {
+			s.t.Errorf("a pipeline on a written key has only %d single reads", n)
 		}
 	})
 }
