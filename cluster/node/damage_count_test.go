@@ -2,12 +2,14 @@ package node
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
@@ -18,7 +20,7 @@ import (
 // outage is a file system whose reads all fail for a time.
 type outage struct {
 	vfs.FS
-	isOn atomic.Bool
+	isOn, hasFailed atomic.Bool
 }
 
 func (o *outage) Open(name string) (vfs.File, error) {
@@ -38,43 +40,84 @@ type outageFile struct {
 
 func (f outageFile) ReadAt(p []byte, offset int64) (int, error) {
 	if f.fs.isOn.Load() {
+		f.fs.hasFailed.Store(true)
 		return 0, syscall.EIO
 	}
 	return f.File.ReadAt(p, offset)
+}
+
+// countedNode is a lone node that gets its records as from a repair.
+type countedNode struct {
+	*Node
+	t *testing.T
+}
+
+func openCounted(t *testing.T, fs vfs.FS) countedNode {
+	o := aloneOptions(fs)
+	o.Storage.CacheSize = 1 // so no flush puts a long value into the cache
+	n, err := Open(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = n.Shutdown(context.Background()) })
+	return countedNode{n, t}
+}
+
+func (n countedNode) must(err error) {
+	n.t.Helper()
+	if err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+// store returns the key of the record.
+func (n countedNode) store(name string, at time.Time, s vclock.Sibling) []byte {
+	var o vclock.Object
+	_, err := o.Update(vclock.Dot{Node: 1, Time: hlc.FromTime(at)}, nil, s)
+	n.must(err)
+	stored := key.AppendUser(nil, uint64(ring.TokenOf(0, []byte(name))), 0, []byte(name))
+	n.must(n.replica.Repair([]replica.Record{{Key: stored, Value: o.Append(nil)}}, 0))
+	return stored
+}
+
+func (n countedNode) awaitOneKey() {
+	soon(n.t, "a count of one key", func() bool {
+		keys, err := n.replica.Count(n.t.Context(), 0, 0, ring.Slots-1)
+		return err == nil && keys.Living == 1
+	})
 }
 
 // The device comes back with all its data, so the engine never marks a loss.
 func TestKeyDeletedDuringAnOutageDoesNotCount(t *testing.T) {
 	t.Parallel()
 	fs := &outage{FS: vfs.NewMem()}
-	n, err := Open(aloneOptions(fs))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = n.Shutdown(context.Background()) })
-	store := func(name []byte, kind vclock.Kind) {
-		var o vclock.Object
-		if _, err := o.Update(vclock.Dot{Node: 1, Time: hlc.FromTime(time.Now())}, nil, vclock.Sibling{Kind: kind}); err != nil {
-			t.Fatal(err)
-		}
-		record := replica.Record{Key: key.AppendUser(nil, uint64(ring.TokenOf(0, name)), 0, name), Value: o.Append(nil)}
-		if err := n.replica.Repair([]replica.Record{record}, 0); err != nil {
-			t.Fatal(err)
-		}
-	}
-	store([]byte("{a}goes"), vclock.String)
-	store([]byte("{a}stays"), vclock.String)
-	if err := n.db.Flush(); err != nil {
-		t.Fatal(err)
-	}
+	n, now := openCounted(t, fs), time.Now()
+	n.store("{a}goes", now.Add(-time.Second), vclock.Sibling{Kind: vclock.String, Value: make([]byte, longValue)})
+	n.store("{a}stays", now, vclock.Sibling{Kind: vclock.String})
+	n.must(n.db.Flush())
 	fs.isOn.Store(true)
-	store([]byte("{a}goes"), vclock.Tombstone)
+	n.store("{a}goes", now, vclock.Sibling{Kind: vclock.Tombstone})
 	fs.isOn.Store(false)
-	if n.db.Metrics().DamageFound == 0 {
+	if !fs.hasFailed.Load() {
 		t.Fatal("no read has failed")
 	}
-	soon(t, "a count of one key", func() bool {
-		keys, err := n.replica.Count(t.Context(), 0, 0, ring.Slots-1)
-		return err == nil && keys.Living == 1
-	})
+	n.awaitOneKey()
+}
+
+// The first replica that answers is behind, and has a tombstone.
+func TestValueRestoredOverAnOlderVersionCountsOnce(t *testing.T) {
+	t.Parallel()
+	fs := &rotting{FS: vfs.NewMem()}
+	n, now, value := openCounted(t, fs), time.Now(), vclock.Sibling{Kind: vclock.String, Value: make([]byte, longValue)}
+	lower := n.store("a", now, value)
+	upper := append(slices.Clip(lower), 0)
+	n.awaitOneKey()
+	n.must(n.db.Flush())
+	fs.rot(t, n.Node, fs.tables(t)[0]) // only the value table
+	soon(t, "the loss of the value", func() bool { return len(n.db.LostValues(lower, upper)) > 0 })
+	n.store("a", now.Add(-time.Second), vclock.Sibling{Kind: vclock.Tombstone})
+	n.store("a", now, value)
+	_, err := comparedStore{n.replica, engine.Store{DB: n.db}, n.commits.Commit, n.keyspace}.ClearRestored(lower, upper, func() {})
+	n.must(err)
+	n.awaitOneKey()
 }

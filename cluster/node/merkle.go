@@ -128,20 +128,30 @@ func (s comparedStore) ClearRestored(lower, upper []byte, before func()) (some b
 		return false, nil
 	}
 	before()
-	return true, engine.Error(s.DB.ClearReplaced(restored))
+	return true, s.clearReplaced(restored)
+}
+
+// clearReplaced ends the losses of those values that were written since.
+func (s comparedStore) clearReplaced(lost []storage.LostValue) error {
+	var slots []ring.SlotRange
+	for _, v := range lost {
+		if slot := ring.Token(binary.BigEndian.Uint64(v.Key)).Slot(); v.Replaced {
+			slots = append(slots, ring.SlotRange{First: slot, Last: slot})
+		}
+	}
+	return s.cleared(slots, s.DB.ClearReplaced(lost))
 }
 
 func (s comparedStore) LostValues(lower, upper []byte) (unreadable, replaced []ring.Token, forget func() error) {
 	lost := s.DB.LostValues(lower, upper)
-	var slots []ring.SlotRange
 	for _, v := range lost {
 		if t := ring.Token(binary.BigEndian.Uint64(v.Key)); v.Replaced {
-			replaced, slots = append(replaced, t), append(slots, ring.SlotRange{First: t.Slot(), Last: t.Slot()})
+			replaced = append(replaced, t)
 		} else {
 			unreadable = append(unreadable, t)
 		}
 	}
-	return slices.Compact(unreadable), slices.Compact(replaced), func() error { return s.cleared(slots, s.DB.ClearReplaced(lost)) }
+	return slices.Compact(unreadable), slices.Compact(replaced), func() error { return s.clearReplaced(lost) }
 }
 
 func (s comparedStore) Marks(p ring.Partition) ([]byte, error) {
