@@ -85,7 +85,7 @@ func (b *bench) writePages(part string, comparisons []*comparison) error {
 		rates, costs := resultTables(comparisons)
 		return run.Write(filtersBlock, rates+"\n"+costs)
 	case "application":
-		run.Machine += fmt.Sprintf("; a round trip between servers took %v", b.roundTrip)
+		run.Machine += fmt.Sprintf("a round trip between servers took %v\n", b.roundTrip)
 		return run.Write(applicationBlock, applicationTable(comparisons[0]).Markdown())
 	case "jobs":
 		rates, _ := resultTables(comparisons)
