@@ -176,23 +176,33 @@ func (r *Replica) Counted() iter.Seq[uint8] {
 
 // Count returns the key counts of a database in the slots from first to last. It waits until the
 // keys from before the start are counted.
-func (r *Replica) Count(ctx context.Context, db uint8, first, last ring.Slot) (k Keys, err error) {
-	if done := r.counts.complete.Load(); done != nil {
-		select {
-		case <-*done:
-		case <-ctx.Done():
-			return k, ctx.Err()
+func (r *Replica) Count(ctx context.Context, db uint8, first, last ring.Slot) (Keys, error) {
+	for {
+		done := r.counts.complete.Load()
+		if done != nil {
+			select {
+			case <-*done:
+			case <-ctx.Done():
+				return Keys{}, ctx.Err()
+			}
+		}
+		k := r.counts.dbs[db%Databases].Load().sum(first, last)
+		if r.counts.complete.Load() == done { // or a new count may have cleared some of the slots
+			return k, nil
 		}
 	}
-	t := r.counts.dbs[db%Databases].Load()
+}
+
+// sum returns the keys in the slots from first to last. A nil t has none.
+func (t *tables) sum(first, last ring.Slot) (k Keys) {
 	if t == nil {
-		return k, nil
+		return k
 	}
 	now := time.Now().UnixMilli()
 	for i := int(first); i <= int(last); i++ {
 		t.addTo(&k, ring.Slot(i), now)
 	}
-	return k, nil
+	return k
 }
 
 // addTo adds the keys of a slot to k. A nil t has none.
