@@ -89,27 +89,34 @@ func (s *scene) suspicions() (n int) {
 	return n
 }
 
+// usePopularKeys lets clients of all machines read and write some keys. Each error fails the test.
+func (s *scene) usePopularKeys(t *testing.T, r *rand.Rand, keys int) (stop func()) {
+	isOver := false
+	for i := range 8 * len(s.machines) {
+		client := s.listen(i % len(s.machines))
+		var next func(redcon.RESP)
+		next = func(reply redcon.RESP) {
+			if isOver {
+				return
+			}
+			if reply.Type == redcon.Error {
+				t.Errorf("a command gets %s", reply.Raw)
+			}
+			command := fmt.Sprintf([]string{"get k%d", "get k%d", "set k%d v"}[r.IntN(3)], r.IntN(keys))
+			s.loop.after(50*time.Millisecond, func() { client.send(command, next) })
+		}
+		next(redcon.RESP{})
+	}
+	return func() { isOver = true }
+}
+
 // Where all machines are often late, none is avoided for that. One that stops still is.
 func TestCongestionIsNoFailure(t *testing.T) {
 	need.Long(t)
 	runScene(t, func(c *Config) { withListeners(c); c.Machines, c.Members, c.Partitions = 5, 5, 16 }, func(s *scene) {
 		s.awaitSettled()
-		r, isOver := rand.New(rand.NewPCG(s.c.Seed, 1)), false
-		for i := range 8 * len(s.machines) {
-			client := s.listen(i % len(s.machines))
-			var next func(redcon.RESP)
-			next = func(reply redcon.RESP) {
-				if isOver {
-					return
-				}
-				if reply.Type == redcon.Error {
-					t.Errorf("a command gets %s", reply.Raw)
-				}
-				command := fmt.Sprintf([]string{"get k%d", "get k%d", "set k%d v"}[r.IntN(3)], r.IntN(20))
-				s.loop.after(50*time.Millisecond, func() { client.send(command, next) })
-			}
-			next(redcon.RESP{})
-		}
+		r := rand.New(rand.NewPCG(s.c.Seed, 1))
+		stop := s.usePopularKeys(t, r, 20)
 		suspicions := 0
 		holdUp := func(length time.Duration) {
 			two := r.Perm(len(s.machines))[:2]
@@ -132,12 +139,38 @@ func TestCongestionIsNoFailure(t *testing.T) {
 		if suspicions > 0 {
 			t.Errorf("%d times a node was suspect or owed hints", suspicions)
 		}
-		isOver = true
+		stop()
 		order := s.preferenceList("k0")
 		s.net.Pause(order[0])
 		s.listen(order[1]).send("set k0 v", func(redcon.RESP) {})
 		if s.runFor(quorum.AbandonAfter); s.suspicions() == 0 {
 			t.Error("a node that has stopped is not avoided")
+		}
+	})
+}
+
+// A primary steps back because its disk is slow, while writes are on their way to it.
+func TestCongestedPrimaryStepsBackWithoutErrors(t *testing.T) {
+	need.Long(t)
+	runScene(t, func(c *Config) { withListeners(c); c.Machines, c.Members, c.Partitions = 5, 5, 16 }, func(s *scene) {
+		s.awaitSettled()
+		r, primary := rand.New(rand.NewPCG(s.c.Seed, 1)), s.machines[s.preferenceList("k0")[0]]
+		defer s.usePopularKeys(t, r, 1)()
+		hasSteppedBack := false
+		for step := range 240 {
+			for from := range s.machines {
+				for to := range s.machines {
+					s.net.SlowLink(from, to, time.Duration(r.IntN(2))*70*time.Millisecond)
+				}
+			}
+			if step%80 == 20 {
+				primary.slowSyncs.Store(&slowness{2400 * time.Millisecond, time.Now().Add(3500 * time.Millisecond)})
+			}
+			s.runFor(100 * time.Millisecond)
+			hasSteppedBack = hasSteppedBack || primary.up().SlowDisk()
+		}
+		if !hasSteppedBack {
+			t.Error("the primary's disk was never slow")
 		}
 	})
 }

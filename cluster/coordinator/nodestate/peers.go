@@ -133,17 +133,22 @@ func (n *Node) tellsOfBacklog(p *quorum.Peer) bool {
 func (n *Node) answersPings(id ring.NodeID) bool { return n.Options.Silent(id) < 2*ping.Every }
 
 // AnswersSoon reports whether a request for a lead would not wait long for a peer. A node that has just
-// come back is Suspect for some of its peers, and Up for others.
+// come back is Suspect for some of its peers, and Up for others. In a congested cluster, an avoided node that
+// still works is about as late as the others, and has a long queue of writes that must not run beside its successor's.
 func (n *Node) AnswersSoon(p *quorum.Peer) bool {
 	switch p.Reach() {
 	case quorum.Up:
 		return true
 	case quorum.Suspect:
-		return n.Options.Silent(p.ID) < quorum.SilentAfter
+		return n.Options.Silent(p.ID) < quorum.SilentAfter || n.isOnlyCongested(p)
 	case quorum.Slow:
-		return false
+		return n.isOnlyCongested(p)
 	}
 	return p.IsExpected(n.UptimeAt(time.Now()))
+}
+
+func (n *Node) isOnlyCongested(p *quorum.Peer) bool {
+	return n.IsCongested() && n.IsOnlyBusy(p, quorum.LapseAfter)
 }
 
 // Expect notes that the connection with a peer is likely to stand in a moment.
