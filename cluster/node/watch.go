@@ -1,6 +1,8 @@
 package node
 
 import (
+	"time"
+
 	"kvstore/cluster/node/load"
 	"kvstore/storage/tick"
 )
@@ -15,10 +17,11 @@ func (n *Node) watch() {
 		select {
 		case <-n.work.Done():
 			return
-		case now := <-every.C:
-			if n.o.Stopped != nil && n.o.Stopped() {
-				continue
+		case <-every.C:
+			if !n.work.AwaitRunning(n.o.Stopped) {
+				return
 			}
+			now := time.Now()
 			n.load.Measure()
 			n.keyspace.Expire()
 			n.keyspace.ResumePurge()

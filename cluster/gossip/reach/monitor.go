@@ -285,8 +285,8 @@ func (m *Monitor) Run() {
 			return
 		case <-every.C:
 		}
-		if m.o.Stopped != nil && m.o.Stopped() {
-			continue
+		if !m.o.Work.AwaitRunning(m.o.Stopped) {
+			return
 		}
 		now := time.Now()
 		m.requests.Heartbeat()
