@@ -142,10 +142,10 @@ func TestHotKeysServeManyCommandsInARoundTrip(t *testing.T) {
 		{"a move to another primary", full, []string{"lmove q OTHER right left"}, 7},
 		{"a blocking move", full, []string{"blmove q OTHER right left 5"}, 2},
 		{"a transaction in two slots of one primary", "ping", []string{"multi\nsadd q default\nlpush NEAR JOB\nexec"}, 10},
-		{"a transaction on two primaries", "ping", []string{"multi\nsadd q default\nlpush OTHER JOB\nexec"}, 7},
+		{"a transaction on two primaries", "ping", []string{"multi\nsadd q default\nlpush OTHER JOB\nexec"}, 6},
 		{"a watched key before a shared counter", "ping", []string{"watch kJOB\nmulti\nset kJOB x\nincr q\nexec"}, 3},
 		{"a transaction with redos", "ping", []string{"multi\nzadd q 1 JOB\nhset OTHER JOB x\nexec"}, 5},
-		{"a script on two primaries", "ping", []string{enqueueScript}, 7},
+		{"a script on two primaries", "ping", []string{enqueueScript}, 6},
 		{"that script beside a cache", tracks, []string{enqueueScript}, 5},
 		{"that script beside a subscriber", subscribes, []string{enqueueScript}, 2},
 	} {
