@@ -1,8 +1,6 @@
 package node
 
 import (
-	"time"
-
 	"kvstore/cluster/node/load"
 	"kvstore/storage/tick"
 )
@@ -17,11 +15,10 @@ func (n *Node) watch() {
 		select {
 		case <-n.work.Done():
 			return
-		case <-every.C:
+		case now := <-every.C:
 			if !n.work.AwaitRunning(n.o.Stopped) {
 				return
 			}
-			now := time.Now()
 			n.load.Measure()
 			n.keyspace.Expire()
 			n.keyspace.ResumePurge()
