@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,11 +31,17 @@ type node struct {
 	skew     time.Duration
 	compared []ring.NodeID
 	advances int
+	changing sync.Mutex // guards ring and full while the keeper runs by itself
 }
 
-func (n *node) Ring() *ring.Ring                                 { return n.ring }
+func (n *node) Ring() *ring.Ring {
+	n.changing.Lock()
+	defer n.changing.Unlock()
+	return n.ring
+}
+
 func (n *node) Epoch(r *ring.Ring) ring.Epoch                    { return r.Epoch }
-func (n *node) ChangedSince(_ ring.Partition, e ring.Epoch) bool { return n.ring.Epoch > e }
+func (n *node) ChangedSince(_ ring.Partition, e ring.Epoch) bool { return n.Ring().Epoch > e }
 func (n *node) NewerRing(ring.NodeID, ring.Epoch)                {}
 func (n *node) Lead(ring.Partition) (uint32, bool)               { return 0, true }
 func (n *node) Complete(ring.Partition) bool                     { return true }
@@ -45,6 +52,8 @@ func (n *node) Load(ring.Partition) ([]byte, error)              { return n.reco
 func (n *node) Sync() error                                      { return nil }
 
 func (n *node) Save(_ ring.Partition, record []byte) error {
+	n.changing.Lock()
+	defer n.changing.Unlock()
 	if n.full {
 		return errors.New("disk full")
 	}
@@ -345,7 +354,9 @@ func TestAnUpperHalfRejoinsAfterAFullDisk(t *testing.T) {
 		synctest.Wait()
 		expect(t, "role on the full disk", n[0].Keeper.table.At(1).Role(), Abstains)
 		for _, each := range n {
+			each.changing.Lock()
 			each.ring, each.full = doubled, false
+			each.changing.Unlock()
 		}
 		time.Sleep(2 * seldom)
 		synctest.Wait()
