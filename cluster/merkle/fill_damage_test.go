@@ -29,8 +29,10 @@ func buried(t *testing.T, n int) (w *world, p ring.Partition, old image) {
 	return w, w.ring.PartitionOf(ring.TokenOf(0, []byte("gone"))), old
 }
 
-// begin restarts a node with an old disk, or with an empty one if old is nil.
+// begin restarts a node with an old disk, or with an empty one if old is nil. Others cannot reach it meanwhile.
 func (n *node) begin(old *image) {
+	wasDown := n.down.Swap(true)
+	defer n.down.Store(wasDown)
 	n.close()
 	n.engine = newEngine()
 	if old != nil {

@@ -66,6 +66,17 @@ func (b *backend) load(clients, depth int, d time.Duration) []int {
 	return sent
 }
 
+// expectRest checks that the gate of a backend without clients stops its periods.
+func (b *backend) expectRest(t *testing.T) {
+	t.Helper()
+	time.Sleep(time.Minute)
+	b.gate.mu.Lock()
+	defer b.gate.mu.Unlock()
+	if b.gate.ticking || b.gate.window.used() != 0 {
+		t.Errorf("an idle gate has %+v", b.gate.window)
+	}
+}
+
 func TestBackendStaysBusyAndPrompt(t *testing.T) {
 	const ms = time.Millisecond
 	for name, c := range map[string]struct{ delay, step, distance, longest time.Duration }{
@@ -86,9 +97,7 @@ func TestBackendStaysBusyAndPrompt(t *testing.T) {
 				if slices.Max(sent) > slices.Min(sent)+2 {
 					t.Errorf("clients have sent %d to %d pipelines", slices.Min(sent), slices.Max(sent))
 				}
-				if time.Sleep(time.Minute); b.gate.ticking || b.gate.window.used() != 0 {
-					t.Errorf("an idle gate has %+v", b.gate.window)
-				}
+				b.expectRest(t)
 			})
 		})
 	}
@@ -145,9 +154,7 @@ func TestStepsKeepTheBackendBusyAndPrompt(t *testing.T) {
 				if busy := float64(len(b.times)) * float64(c.step) / float64(time.Since(began)); busy < 0.85 {
 					t.Errorf("the backend has worked for %.2f of the time", busy)
 				}
-				if time.Sleep(time.Minute); b.gate.ticking || b.gate.window.used() != 0 {
-					t.Errorf("an idle gate has %+v", b.gate.window)
-				}
+				b.expectRest(t)
 			})
 		})
 	}
@@ -257,8 +264,11 @@ func TestRandomUse(t *testing.T) {
 			var tickets []Ticket
 			for range 2000 {
 				c, cost := &clients[r.IntN(len(clients))], 1+r.IntN(maxCost)
+				g.mu.Lock()
+				mayAsk := !c.isWaiting()
+				g.mu.Unlock()
 				switch step := r.IntN(10); {
-				case step < 4 && !c.isWaiting():
+				case step < 4 && mayAsk:
 					if c.Wake = func() {}; g.Ask(c, cost, 1+r.IntN(50)) {
 						tickets = append(tickets, g.Begin(c, cost, 1+r.IntN(50)))
 					}
@@ -272,8 +282,11 @@ func TestRandomUse(t *testing.T) {
 					time.Sleep(time.Duration(r.IntN(30)) * time.Millisecond)
 					synctest.Wait()
 				}
-				if w := &g.window; g.queue.len() > 0 && w.used() < w.size || w.used() < 0 {
-					t.Fatalf("seed %d: %d wait: %+v", seed, g.queue.len(), *w)
+				g.mu.Lock()
+				w, waiting := g.window, g.queue.len()
+				g.mu.Unlock()
+				if waiting > 0 && w.used() < w.size || w.used() < 0 {
+					t.Fatalf("seed %d: %d wait: %+v", seed, waiting, w)
 				}
 			}
 			for i := range clients {
