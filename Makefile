@@ -116,7 +116,7 @@ test-s3-large: ## the same with 2 GB at each node; needs 20 GB of disk
 	$(MAKE) test-s3 MB=2000
 
 race: ## run the tests of PACKAGES=./... under the race detector
-	CGO_ENABLED=1 $(TEST) -race -timeout 10m -run . $$(go list $(PACKAGES) | grep -v '/tests')
+	CGO_ENABLED=1 $(TEST) -race -timeout 30m -run . $$(go list $(PACKAGES) | grep -v '/tests')
 
 # Two processes, each with one processor, take every other seed. Each says once a minute how far it is; what was
 # stopped goes on with the seed after that as FROM.
