@@ -12,6 +12,9 @@ import (
 	"kvstore/tests/need"
 )
 
+// tolerated is a clock skew for which no node refuses messages.
+const tolerated = 400 * time.Millisecond
+
 // afterFailover lets a leader whose clock is behind run some rows, and kills it. act begins 3 s after the rows.
 func afterFailover(t *testing.T, behind time.Duration, rows []string, act func(s manyKeys, others []int)) {
 	for _, hasElections := range []bool{false, true} {

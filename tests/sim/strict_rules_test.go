@@ -157,9 +157,6 @@ var ruleScenes = [term.Later + 1]func(s *strictScene, a, b, c int){
 	},
 }
 
-// tolerated is a clock skew for which no node refuses messages.
-const tolerated = 400 * time.Millisecond
-
 func deposedLeaderAnswers(s *strictScene, a, b, _ int) {
 	s.cut(a, b)
 	s.do(a, "set k x")
