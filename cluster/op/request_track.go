@@ -13,6 +13,8 @@ type Track struct {
 	// state has the use of the Request, its path, and whether another write follows it there.
 	state atomic.Uint64
 	uses  uint64 // uses of the Request so far, shifted as in state; only its owner reads it
+	// sentAs is the ID of the message in which the write was forwarded last.
+	sentAs atomic.Uint64
 }
 
 const (
@@ -93,6 +95,15 @@ func (r *Request) Blocked() bool {
 	}
 	state := r.After.Track.state.Load()
 	return state>>32 == r.afterUse && state&pathMask != ended
+}
+
+// SendAs notes the ID of the message that forwards a write. It returns that of the write before it, or 0 if that one
+// is not under way.
+func (r *Request) SendAs(id uint64) (follows uint64) {
+	if r.Track.sentAs.Store(id); r.Blocked() {
+		return r.After.Track.sentAs.Load()
+	}
+	return 0
 }
 
 // HasNeighbours reports whether other writes of a pipeline to the same key are under way. A repeat could change their

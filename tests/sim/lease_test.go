@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -89,4 +90,28 @@ func TestLeasesOutlastASlowLink(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A pause of the primary ends the lease of a write, but not that of the next one of its pipeline. Both have to run.
+func TestWriteWithAYoungerLeaseStaysBehindARefusedOne(t *testing.T) {
+	const apart = liveness.QuietAfter - 50*time.Millisecond
+	for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
+		wardScene(t, *fromSeed, ward{3, "dynamo", mode}, 0, func(s *scene, _ *machine) {
+			order := s.preferenceList("k")
+			l := s.listen(order[1])
+			l.do("set k 0")
+			s.net.Pause(order[0])
+			var replies []string
+			note := func(r redcon.RESP) { replies = append(replies, r.String()) }
+			l.send("append k 1", note)
+			s.runFor(apart)
+			l.send("append k 2", note)
+			s.runFor((liveness.LapseAfter+liveness.LostAfter)/2 - apart)
+			s.net.Resume(order[0])
+			s.runFor(2 * liveness.LongLostAfter)
+			if value := l.do("get k").String(); value != "012" || !slices.Equal(replies, []string{"2", "3"}) {
+				t.Errorf("%v: the writes get %q, and leave %q", mode, replies, value)
+			}
+		})
+	}
 }

@@ -16,14 +16,15 @@ const (
 	withdrawnFor = time.Minute
 )
 
-// withdrawals has the forwarded requests whose clients have given up.
+// withdrawals has the forwarded requests that must not begin: their clients have given up, or this node has refused
+// them. A write that follows such a request must not begin either.
 type withdrawals struct {
 	exist atomic.Bool // changes under mu
 	mu    sync.RWMutex
 	at    map[progress.Sender]time.Duration // guarded by mu: the Uptime of each
 }
 
-// NoteWithdrawn says that the client of a forwarded request has given up. The request may still be on its way.
+// NoteWithdrawn says that a forwarded request must not begin. The request may still be on its way.
 func (n *Node) NoteWithdrawn(request progress.Sender) {
 	w := &n.withdrawals
 	w.mu.Lock()
@@ -54,6 +55,7 @@ func (w *withdrawals) has(s Sending) bool {
 	}
 	w.mu.RLock()
 	defer w.mu.RUnlock()
-	_, has := w.at[progress.Sender{Node: s.by.ID, ID: s.request}]
-	return has
+	_, isWithdrawn := w.at[progress.Sender{Node: s.by.ID, ID: s.request}]
+	_, followsOne := w.at[progress.Sender{Node: s.by.ID, ID: s.follows}]
+	return isWithdrawn || followsOne
 }

@@ -38,6 +38,7 @@ func (c *Coordinator) Accept(v *quorum.View, from ring.NodeID, m *wire.Message) 
 	j.To.Origin, j.To.OriginID, j.Sending, j.Cmd.Attempt = from, m.ID, sending, lineage.ReadAttempt(m.Lineage)
 	c.node.NoteForwarded(v, j.To.Partition)
 	if status, text := j.accept(m); status != wire.OK {
+		j.refuseFollowers(status)
 		reply := wire.Message{Kind: wire.WriteReply, ID: m.ID, Status: status, Body: []byte(text)}
 		_ = c.node.Send(from, v, &reply)
 		j.Release()

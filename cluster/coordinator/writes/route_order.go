@@ -5,6 +5,7 @@ import (
 
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/op"
+	"kvstore/cluster/rpc/wire"
 )
 
 // Writes of one client to one key take effect in the order in which it has sent them. At the soft
@@ -19,6 +20,8 @@ import (
 //   - A node whose disk refuses a write may take the next one. The refused write goes to another
 //     node. If another write follows it, it ends with the error instead; nothing was written. No
 //     write follows another one to that node until the node has taken a write again.
+//   - A node that refuses a write as given up refuses those that follow it too, although their leases may
+//     last longer (refuseFollowers). Package retry runs them again in their order.
 //   - A large write has a connection of its own, so it neither follows nor is followed.
 
 // path returns the path of a write to a member, op.NoPath if no other write may follow it there. A
@@ -39,6 +42,13 @@ func (c *Coordinator) path(way *route, member int) uint64 {
 		return op.NoPath
 	}
 	return uint64(v.Serial&(1<<15-1))<<17 | uint64(i+1)<<1
+}
+
+// refuseFollowers comes before a forwarded write is answered with a status, and lets go of its key.
+func (j *Job) refuseFollowers(s wire.Status) {
+	if isPatient := j.To.Levels.Limit > 0; s == wire.Expired && isPatient && j.write != nil {
+		j.c.node.NoteWithdrawn(j.Sender())
+	}
 }
 
 // reroute routes a write that was not run again, once the write before it has ended. key and args

@@ -14,7 +14,7 @@ const (
 	// command, and limits the allocation of Decode for a hostile count to 24 MiB.
 	MaxArgs = 1 << 20
 	// headBound bounds the size of everything except arguments and the bytes of slices: seven varints
-	// of at most 10 bytes (id, epoch, timeout, r, w, origin, sent), four 8-byte words, seven single
+	// of at most 10 bytes (id, epoch, timeout, r, w, origin or follows, sent), four 8-byte words, seven single
 	// bytes, and seven lengths.
 	headBound = 192
 	// lengthBound is the longest encoding of a length.
@@ -150,6 +150,9 @@ func Append(dst []byte, m *Message) []byte {
 	}
 	if m.isTimed() {
 		dst = binary.AppendUvarint(dst, microseconds(m.Sent))
+	}
+	if m.mayFollow() {
+		dst = binary.AppendUvarint(dst, m.Follows)
 	}
 	if len(m.Lineage) > 0 {
 		dst[head] |= withLineage

@@ -69,6 +69,9 @@ func (m *Message) Decode(b []byte) (n int, err error) {
 	if m.isTimed() {
 		m.Sent = d.duration()
 	}
+	if m.mayFollow() {
+		m.Follows = d.uvarint()
+	}
 	if b[0]&withLineage != 0 {
 		m.Lineage = d.bytes()
 	}

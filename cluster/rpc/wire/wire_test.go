@@ -41,8 +41,8 @@ func randomMessage(r *rand.Rand) wire.Message {
 		R: int16(r.Uint32()), W: int16(r.Uint32()),
 		ID: number(), Now: int64(r.Uint64()), Epoch: ring.Epoch(number()), Timeout: time.Duration(r.Int64N(1e10)) * time.Microsecond,
 		Token: ring.Token(r.Uint64()), Digest: r.Uint64(), Origin: number(), Target: ring.NodeID(r.Uint64()),
-		Sent: time.Duration(r.Int64N(1e13)) * time.Microsecond,
-		Key:  blob(), Object: blob(), Op: blob(), Body: blob(), Relay: blob(),
+		Sent: time.Duration(r.Int64N(1e13)) * time.Microsecond, Follows: number(),
+		Key: blob(), Object: blob(), Op: blob(), Body: blob(), Relay: blob(),
 	}
 	for range r.IntN(6) {
 		m.Args = append(m.Args, append([]byte{}, blob()...)) // an empty argument must not be decoded as nil
@@ -56,6 +56,9 @@ func carried(m wire.Message) wire.Message {
 	out := wire.Message{Kind: m.Kind, Flags: m.Flags, ID: m.ID, Now: m.Now, Epoch: m.Epoch}
 	if (m.Kind == wire.Write || m.Kind == wire.Branch) && m.Flags&wire.Timed != 0 {
 		out.Sent = m.Sent
+	}
+	if m.Kind == wire.Write && m.Flags&wire.Patient != 0 {
+		out.Follows = m.Follows
 	}
 	place := func() { out.Timeout, out.Token, out.DB, out.Key = m.Timeout, m.Token, m.DB, m.Key }
 	switch m.Kind {
