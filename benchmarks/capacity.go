@@ -9,88 +9,91 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
-	"strconv"
-
-	"golang.org/x/sys/unix"
+	"time"
 
 	"kvstore/benchmarks/harness"
+	"kvstore/benchmarks/publish"
 )
 
-// This file measures the capacity that a cluster would have with a machine for each node: the inverse of the busiest
-// machine's processor time for a request. One row confirms that with the rate of nodes that have equal quotas.
+// This file measures what nine machines serve beside three. A quota of processor time stands for a machine. Both
+// clusters stay up and take short turns, so that a change in the speed of the host meets both.
 
 const (
-	capacityKeys = 2000 // so few that memory has them
-	// capacityQuota is in cores. The largest cluster and its clients fit on two.
-	capacityQuota = 0.1
+	// machineShare is in cores. Nine machines and their clients fit on two.
+	machineShare = 0.125
+	// machinePeriod is shorter than the kernel's default. After a pause of 100 ms, nodes would doubt each other.
+	machinePeriod = 20 * time.Millisecond
+	// In a turn, the clients have leadTime to fill the queues. Then their replies count for countTime.
+	leadTime, countTime = 250 * time.Millisecond, 750 * time.Millisecond
+
+	capacityKeys  = 100_000 // of SET and GET
+	capacityPages = 2000    // and as many sessions; memory has them all
+	// drawnCommands is how many commands a load has. Its clients repeat them.
+	drawnCommands = 200_000
 	redisCluster  = "Redis Cluster"
 )
 
-var capacitySizes = []int{3, 4, 6, 9}
+// capacitySizes are the machines of the two clusters.
+var capacitySizes = []int{3, 9}
 
-// capacityLoad is a kind of requests, of which a round has a number for each machine. So the clients of all sizes spend
-// the same share of a round on its beginning and end, when the machines are not full.
+// capacityLoad is a kind of requests.
 type capacityLoad struct {
 	name     string
-	requests int
-	draw     func() [][]string
-	isAtomic bool // it has transactions on several slots, which Redis Cluster refuses
+	clients  int // of each machine
+	pipeline int
+	draw     func() []string
 }
 
-// capacityLoads begins with the application.
+// capacityLoads has the reads first. Work that writes have left for the background would count against them.
 func capacityLoads() []capacityLoad {
-	command := applicationMix(capacityKeys)
-	write := func() []string {
-		for {
-			if c := command(); c[0] != "GET" && c[0] != "HGETALL" {
-				return c
-			}
-		}
-	}
-	some := func(n int, draw func() []string) (commands [][]string) {
-		for range n {
-			commands = append(commands, draw())
-		}
-		return commands
-	}
+	get := func() []string { return []string{"GET", harness.Key(rand.IntN(capacityKeys))} }
+	set := func() []string { return setKey(rand.IntN(capacityKeys)) }
 	mget := func() []string {
-		keys := some(20, func() []string { return []string{pageKey(rand.IntN(capacityKeys))} })
-		return append([]string{"MGET"}, slices.Concat(keys...)...)
+		command := []string{"MGET"}
+		for range 16 {
+			command = append(command, get()[1])
+		}
+		return command
 	}
 	return []capacityLoad{
-		{name: "the application", requests: 300, draw: func() [][]string { return some(16, command) }},
-		{name: "its commands, one by one", requests: 1500, draw: func() [][]string { return some(1, command) }},
-		{name: "pipelines of 16 writes", requests: 150, draw: func() [][]string { return some(16, write) }},
-		{name: "`MGET` of 20 pages", requests: 200, draw: func() [][]string { return some(1, mget) }},
-		{name: "the application, a tenth in `MULTI`", requests: 200, isAtomic: true, draw: func() [][]string {
-			if rand.IntN(10) > 0 {
-				return some(16, command)
-			}
-			return slices.Concat([][]string{{"MULTI"}}, some(3, write), [][]string{{"EXEC"}})
-		}},
+		{"`GET`", 100, 1, get},
+		{"`GET -P 16`", 25, 16, get},
+		{"`MGET` of 16 keys", 25, 1, mget},
+		{"`SET`", 100, 1, set},
+		{"`SET -P 16`", 25, 16, set},
+		{"the application", 32, 16, applicationMix(capacityPages)},
 	}
+}
+
+func setKey(n int) []string { return []string{"SET", harness.Key(n), value(n)} }
+
+// requests draws the requests of the load.
+func (l capacityLoad) requests() (requests [][][]string) {
+	for words := 0; words < 2*drawnCommands; {
+		commands := make([][]string, l.pipeline)
+		for i := range commands {
+			commands[i] = l.draw()
+			words += len(commands[i])
+		}
+		requests = append(requests, commands)
+	}
+	return requests
 }
 
 // capacity prints a row for each store and load, and with -publish writes them into the page.
 func (b *bench) capacity(ctx context.Context) error {
-	table := &harness.Table{Text: 2}
-	table.Add("capacity over that of three machines (min–max)", "store", "3: µs a request", "4", "6", "9", "failed requests")
-	if err := harness.CheckQuotas(); err != nil {
+	// Go chooses that for a process that starts under such a quota. The nodes get theirs when they have their data.
+	if err := os.Setenv("GOMAXPROCS", "2"); err != nil {
 		return err
 	}
-	if b.match.MatchString("quotas") {
-		if err := b.confirmByQuotas(ctx, table); err != nil {
-			return err
-		}
-	}
-	if err := takeTurns(); err != nil {
-		return fmt.Errorf("keep the servers on one processor: %w", err)
-	}
+	table := &harness.Table{Text: 2}
+	table.Add("load", "store", "commands/s of three", "of nine", "nine over three (min–max)", "quotas used, %", "failed requests")
 	for _, store := range []string{"redis", "dynamo", redisCluster} {
-		if !b.match.MatchString(store) {
+		loads := slices.DeleteFunc(capacityLoads(), func(l capacityLoad) bool { return !b.match.MatchString(store + " " + l.name) })
+		if len(loads) == 0 {
 			continue
 		}
-		if err := b.measureCapacity(ctx, table, store); err != nil {
+		if err := b.measureCapacity(ctx, table, store, loads); err != nil {
 			return fmt.Errorf("measure %s: %w", store, err)
 		}
 	}
@@ -102,103 +105,74 @@ func (b *bench) capacity(ctx context.Context) error {
 }
 
 // measureCapacity adds the rows of a store.
-func (b *bench) measureCapacity(ctx context.Context, table *harness.Table, store string) error {
+func (b *bench) measureCapacity(ctx context.Context, table *harness.Table, store string, loads []capacityLoad) (err error) {
+	ctx, disconnect := context.WithCancel(ctx)
+	defer disconnect()
+	quotas := harness.Quotas{Period: machinePeriod}
 	fleets, err := b.startFleets(ctx, store)
-	defer closeFleets(fleets)
+	defer func() { closeFleets(fleets); err = errors.Join(err, quotas.Remove()) }()
 	if err != nil {
 		return err
 	}
-	for _, load := range capacityLoads() {
-		if load.isAtomic && store == redisCluster {
-			continue
+	for _, f := range fleets {
+		for _, servers := range f.machines() {
+			if err := quotas.Add(machineShare, servers...); err != nil {
+				return err
+			}
 		}
+	}
+	for _, load := range loads {
 		b.say("capacity: %s, %s", store, load.name)
-		costs, err := b.serveInTurns(fleets, load, (*fleet).busiestTime)
+		turns, err := b.takeTurns(ctx, fleets, load)
 		if err != nil {
-			return err
+			return fmt.Errorf("%s: %w", load.name, err)
 		}
-		table.Add(append(capacityRow(load.name, store, costs), takeFailed(fleets))...)
+		table.Add(capacityRow(load.name, store, turns[0], turns[1])...)
 	}
 	return nil
 }
 
-// confirmByQuotas adds a row with the time that the application takes by the clock.
-func (b *bench) confirmByQuotas(ctx context.Context, table *harness.Table) (err error) {
-	var quotas harness.Quotas
-	fleets, err := b.startFleets(ctx, "redis")
-	defer func() { closeFleets(fleets); err = errors.Join(err, quotas.Remove()) }()
-	for _, f := range fleets {
-		for _, s := range f.servers {
-			err = errors.Join(err, quotas.Add(s, capacityQuota))
-		}
+// takeTurns gives all fleets the same requests. It returns the turns of each fleet.
+func (b *bench) takeTurns(ctx context.Context, fleets []*fleet, load capacityLoad) ([][]turn, error) {
+	requests, parcels := load.requests(), make([][]parcel, len(fleets))
+	for i, f := range fleets {
+		parcels[i] = f.pack(requests)
 	}
-	if err != nil {
-		return err
-	}
-	b.say("capacity: quotas")
-	costs, err := b.serveInTurns(fleets, capacityLoads()[0], (*fleet).wholeTime)
-	if err == nil {
-		load := fmt.Sprintf("the application, by the clock at %v of a core", capacityQuota)
-		table.Add(append(capacityRow(load, "redis", costs), takeFailed(fleets))...)
-	}
-	return err
-}
-
-// serveInTurns gives all fleets requests from the same list. It returns the cost of one for each fleet and round. A first round
-// only warms them up.
-func (b *bench) serveInTurns(fleets []*fleet, load capacityLoad, measure func(*fleet, []parcel) (float64, error)) ([][]float64, error) {
-	costs := make([][]float64, len(fleets))
-	for round := range 1 + b.rounds {
-		requests := make([][][]string, load.requests*slices.Max(capacitySizes))
-		for i := range requests {
-			requests[i] = load.draw()
-		}
+	turns := make([][]turn, len(fleets))
+	for range b.rounds {
 		for i, f := range fleets {
-			count := load.requests * len(f.addresses)
-			cost, err := measure(f, f.pack(requests[:count]))
+			t, err := f.takeTurn(ctx, parcels[i], load.clients)
 			if err != nil {
-				return nil, fmt.Errorf("%s on %d machines: %w", load.name, len(f.addresses), err)
+				return nil, fmt.Errorf("%d machines: %w", len(f.addresses), err)
 			}
-			if round > 0 {
-				costs[i] = append(costs[i], cost/float64(count))
-			}
+			t.rate *= float64(load.pipeline)
+			turns[i] = append(turns[i], t)
 		}
 	}
-	return costs, nil
+	return turns, nil
 }
 
-// capacityRow has the cost of the first fleet, and the capacity of each other one over that of the first in its round.
-func capacityRow(load, store string, costs [][]float64) []string {
+// capacityRow has the medians of two fleets, and the median of their ratios within the rounds.
+func capacityRow(load, store string, small, large []turn) []string {
 	if store != redisCluster {
 		store = "`" + store + "`"
 	}
-	row := []string{load, store, harness.Decimals(harness.Median(costs[0]), 0)}
-	for _, rounds := range costs[1:] {
-		gains := make([]float64, len(rounds))
-		for i, cost := range rounds {
-			gains[i] = costs[0][i] / cost
-		}
-		row = append(row, harness.WithRange(gains, harness.Digits(2)))
+	gains := make([]float64, len(small))
+	for i := range gains {
+		gains[i] = large[i].rate / small[i].rate
 	}
-	return row
+	s, l := summarize(small), summarize(large)
+	return []string{load, store, publish.Count(s.rate), publish.Count(l.rate), harness.WithRange(gains, harness.Digits(2)),
+		fmt.Sprintf("%.0f; %.0f", 100*s.used, 100*l.used), fmt.Sprintf("%d; %d", s.failed, l.failed)}
 }
 
-// takeTurns keeps this process and its later children on one processor, where none interrupts another. So each finds
-// work waiting, as a saturated machine does.
-func takeTurns() error {
-	var allowed, one unix.CPUSet
-	if err := unix.SchedGetaffinity(0, &allowed); err != nil {
-		return err
+// summarize returns the medians of some turns, and the sum of their failed requests.
+func summarize(turns []turn) (all turn) {
+	var rates, used []float64
+	for _, t := range turns {
+		rates, used = append(rates, t.rate), append(used, t.used)
+		all.failed += t.failed
 	}
-	first := 0
-	for !allowed.IsSet(first) {
-		first++
-	}
-	one.Set(first)
-	threads, err := os.ReadDir("/proc/self/task")
-	for _, thread := range threads {
-		id, _ := strconv.Atoi(thread.Name()) // the kernel writes numbers
-		err = errors.Join(err, unix.SchedSetaffinity(id, &one), unix.SchedSetAttr(id, &unix.SchedAttr{Policy: unix.SCHED_BATCH}, 0))
-	}
-	return errors.Join(err, os.Setenv("GOMAXPROCS", "2"))
+	all.rate, all.used = harness.Median(rates), harness.Median(used)
+	return all
 }

@@ -4,32 +4,44 @@ package main
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"kvstore/benchmarks/harness/harnesstest"
 )
 
 func TestCapacityComparesWithinARound(t *testing.T) {
-	got := capacityRow("load", "redis", [][]float64{{100, 200, 300}, {50, 200, 100}})
-	if want := []string{"load", "`redis`", "200", "2.00 (1.00–3.00)"}; !slices.Equal(got, want) {
+	three := []turn{{1000, 1, 0}, {2000, 0.9, 0}, {3000, 0.8, 0}}
+	nine := []turn{{3000, 0.5, 1}, {2000, 0.7, 0}, {6000, 0.6, 2}}
+	got := capacityRow("load", "redis", three, nine)
+	if want := []string{"load", "`redis`", "2,000", "3,000", "2.00 (1.00–3.00)", "90; 60", "0; 3"}; !slices.Equal(got, want) {
 		t.Errorf("the row is %q, want %q", got, want)
 	}
 }
 
-func TestFleetSpreadsItsRequestsAndCountsErrorReplies(t *testing.T) {
-	refuseIncr := func(command []string) string { return map[string]string{"INCR": "-TIMEOUT\r\n"}[command[0]] }
-	a, b := harnesstest.Serve(t, nil), harnesstest.Serve(t, refuseIncr)
+func TestClientsKeepToTheirMachineAndCountErrorReplies(t *testing.T) {
+	const requests = 40
+	var refused atomic.Int64
+	a := harnesstest.Serve(t, nil)
+	b := harnesstest.Serve(t, func(command []string) string {
+		if command[0] != "INCR" {
+			return ""
+		}
+		refused.Add(1)
+		return "-TIMEOUT\r\n"
+	})
 	f := &fleet{addresses: []string{a.Address, b.Address}}
-	if err := f.prepare(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	for _, s := range []*harnesstest.Server{a, b} {
-		if writes := slices.DeleteFunc(s.Commands(), func(c string) bool { return c == "PING" }); len(writes) != capacityKeys {
-			t.Errorf("a machine has got %d of %d writes", len(writes), 2*capacityKeys)
+	f.makePools(t.Context())
+	pipeline, count := f.pack([][][]string{{{"INCR", "n"}, {"INCR", "n"}}})[0], &tally{}
+	for i := range requests {
+		if err := f.send(pipeline, i%2, count); err != nil {
+			t.Fatal(err)
 		}
 	}
-	err := f.serve(f.pack([][][]string{{{"INCR", "n"}}, {{"INCR", "n"}, {"INCR", "n"}}}))
-	if failed := takeFailed([]*fleet{f, f}); err != nil || failed != "1; 0" {
-		t.Errorf("%s requests have failed (%v), want 1; 0", failed, err)
+	if served, failed := count.served.Load(), count.failed.Load(); served != requests/2 || failed != requests/2 {
+		t.Errorf("%d requests are served and %d have failed, want %d of each", served, failed, requests/2)
+	}
+	if refused.Load() != requests {
+		t.Errorf("the second machine has got %d commands, want %d", refused.Load(), requests)
 	}
 }

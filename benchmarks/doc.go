@@ -59,7 +59,8 @@
 //   - one, three: SET and GET on one node; on three nodes beside Redis Cluster.
 //   - copies, tail: three copies of each store; latency at a fixed rate, where -match selects servers.
 //   - application: pipelines of mixed commands on popular keys.
-//   - capacity: what further nodes add, beside Redis Cluster.
+//   - capacity: what nine machines serve beside three, and the same for Redis Cluster. It needs root, because a quota
+//     of processor time stands for a machine. -match selects by store and load, as in "^redis .GET".
 //   - ways: what each fast path gains.
 //   - pgo: nothing; it writes the profiles for the compiler.
 //   - strict: three nodes with replication.mode=strict beside three in the default mode.

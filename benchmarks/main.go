@@ -23,7 +23,7 @@ const allParts = "headline, types, one, three, copies, application, tail, strict
 
 // roundsOf returns the number of rounds for a value of -only.
 func roundsOf(part string) int {
-	if slices.Contains([]string{"application", "capacity", "filters", "batches"}, part) {
+	if slices.Contains([]string{"application", "filters", "batches"}, part) {
 		return 3
 	}
 	return 5
@@ -66,7 +66,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	o := options{keys: 1_000_000, routedKeys: 20, runTime: 1800 * time.Millisecond, match: regexp.MustCompile("")}
 	f := flag.NewFlagSet("benchmarks", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	f.IntVar(&o.rounds, "rounds", 0, "runs per `target` and workload (default 5, 3 with -only application, capacity, filters or batches, or 2 with -short)")
+	f.IntVar(&o.rounds, "rounds", 0, "runs per `target` and workload (default 5, 3 with -only application, filters or batches, or 2 with -short)")
 	f.BoolVar(&o.short, "short", false, "shorter runs on fewer keys, for a quick look; the figures are too noisy to quote")
 	f.StringVar(&o.only, "only", "", "measure one `part`: "+allParts)
 	f.Func("match", "measure only the workloads that match `regexp`, such as 'POP.* -P 16'", func(text string) (err error) {
@@ -166,6 +166,11 @@ func (b *bench) all(ctx context.Context) (err error) {
 	b.kvrocks = harness.KvrocksVersion(ctx)
 	if b.publish {
 		if err := b.checkPublishable(); err != nil {
+			return err
+		}
+	}
+	if b.only == "capacity" {
+		if err := harness.CheckQuotas(); err != nil {
 			return err
 		}
 	}

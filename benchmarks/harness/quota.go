@@ -3,41 +3,49 @@
 package harness
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"kvstore/tests/lab"
 )
 
 const (
-	// quotaPeriod is the kernel's default period of a quota in microseconds, which Kubernetes uses too.
-	quotaPeriod = 100_000
-	// LeastQuota is the kernel's minimum, in cores.
+	// defaultPeriod is the kernel's default period of a quota, which Kubernetes uses too.
+	defaultPeriod = 100 * time.Millisecond
+	// LeastQuota is the kernel's minimum for that period, in cores.
 	LeastQuota = 0.01
 )
 
-// Quotas holds the directories of control groups that limit processor time.
-type Quotas []string
+// Quotas makes control groups that limit processor time.
+type Quotas struct {
+	Period time.Duration // after which a group gets new time; 0 for the kernel's default
+	dirs   []string
+}
 
 // CheckQuotas returns an error if the program cannot set quotas, so that it fails before a long build.
 func CheckQuotas() error {
 	var q Quotas
-	_, err := q.create("check", 1)
+	_, err := q.create(groupsRoot, "check", 1)
 	return errors.Join(err, q.Remove())
 }
 
+const groupsRoot = "/sys/fs/cgroup"
+
 // create makes a group whose processes may use so many cores together.
-func (q *Quotas) create(name string, cores float64) (dir string, err error) {
-	root, file := "/sys/fs/cgroup/cpu", "cpu.cfs_quota_us" // version 1
-	if _, err := os.Stat(filepath.Join(root, file)); err != nil {
-		root, file = "/sys/fs/cgroup", "cpu.max"
+func (q *Quotas) create(root, name string, cores float64) (dir string, err error) {
+	_, err = os.Stat(filepath.Join(root, "cpu", "cpu.cfs_quota_us"))
+	isVersion1 := err == nil
+	if isVersion1 {
+		root = filepath.Join(root, "cpu")
 	}
 	dir = filepath.Join(root, fmt.Sprintf("kvstore-quota-%d-%s", os.Getpid(), name))
 	if err = os.Mkdir(dir, 0o755); err == nil {
-		*q = append(*q, dir)
-		err = setInGroup(dir, file, int(cores*quotaPeriod))
+		q.dirs = append(q.dirs, dir)
+		err = q.limit(dir, cores, isVersion1)
 	}
 	if err != nil {
 		return "", fmt.Errorf("a quota of processor time needs root, and control groups with the controller cpu: %w", err)
@@ -45,29 +53,42 @@ func (q *Quotas) create(name string, cores float64) (dir string, err error) {
 	return dir, nil
 }
 
-// Add moves a running server into a group of its own.
-func (q *Quotas) Add(s *lab.Server, cores float64) error {
-	dir, err := q.create(fmt.Sprint(s.Pid()), cores)
+// limit sets the quota of a group.
+func (q *Quotas) limit(dir string, cores float64, isVersion1 bool) error {
+	period := cmp.Or(q.Period, defaultPeriod).Microseconds()
+	quota := int64(cores * float64(period))
+	if isVersion1 {
+		return errors.Join(setInGroup(dir, "cpu.cfs_period_us", period), setInGroup(dir, "cpu.cfs_quota_us", quota))
+	}
+	return setInGroup(dir, "cpu.max", quota, period)
+}
+
+// Add moves running servers into a new group, in which they share so many cores.
+func (q *Quotas) Add(cores float64, servers ...*lab.Server) error {
+	dir, err := q.create(groupsRoot, fmt.Sprint(servers[0].Pid()), cores)
 	if err != nil {
 		return err
 	}
-	return setInGroup(dir, "cgroup.procs", s.Pid())
+	for _, s := range servers {
+		err = errors.Join(err, setInGroup(dir, "cgroup.procs", s.Pid()))
+	}
+	return err
 }
 
 // Remove removes the groups. Their servers must have ended.
 func (q *Quotas) Remove() (err error) {
-	for _, dir := range *q {
+	for _, dir := range q.dirs {
 		err = errors.Join(err, os.Remove(dir))
 	}
 	return err
 }
 
-// setInGroup writes a file of a group. It creates none, because an ordinary directory would limit nothing.
-func setInGroup(dir, file string, n int) error {
+// setInGroup writes numbers to a file of a group. It creates none, because an ordinary directory would limit nothing.
+func setInGroup(dir, file string, numbers ...any) error {
 	f, err := os.OpenFile(filepath.Join(dir, file), os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprint(f, n)
+	_, err = fmt.Fprint(f, numbers...)
 	return errors.Join(err, f.Close())
 }

@@ -60,7 +60,7 @@ func (b *bench) round(ctx context.Context, system string) (r result, err error) 
 		err = errors.Join(err, limits.Remove())
 	}()
 	for _, s := range servers {
-		if err := limits.Add(s, b.quotaOf(system)); err != nil {
+		if err := limits.Add(b.quotaOf(system), s); err != nil {
 			return r, err
 		}
 	}
