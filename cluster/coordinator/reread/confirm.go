@@ -34,8 +34,15 @@ func (r *run) runAndWait(out []byte) (_ []byte, ok bool) {
 
 // beginConfirming follows a program that has run on an event loop. It ends with finish.
 func (r *run) beginConfirming() {
-	r.roundsLeft = r.planRounds()
-	r.nextRound()
+	switch {
+	case r.reply == nil:
+		r.roundsLeft = r.planRounds()
+		r.nextRound()
+	case len(r.away) > 0:
+		r.round.begin(r.away)
+	default:
+		r.completeReply()
+	}
 }
 
 func (r *run) nextRound() {
@@ -49,15 +56,30 @@ func (r *run) nextRound() {
 
 // roundEnded takes the outcome of a round.
 func (r *run) roundEnded(ok bool) {
+	if ok && r.isAllAway && r.inOneBatch {
+		r.atOneMoment = len(r.keys)
+	}
 	switch r.confirmed = len(r.keys); {
 	case r.mayBlock:
 		r.outcome <- ok
-	case ok:
+	case !ok:
+		r.finish(false)
+	case r.reply != nil:
+		r.completeReply()
+	default:
 		r.forgetAnswers()
 		r.nextRound()
-	default:
-		r.finish(false)
 	}
+}
+
+// completeReply follows the results of DoLast.
+func (r *run) completeReply() {
+	r.req.Out = r.reply(r.req.Out)
+	if r.reply = nil; r.err != nil {
+		r.finish(false)
+		return
+	}
+	r.beginConfirming()
 }
 
 // askAndWait has a quorum confirm each key that is not confirmed yet, and runs steps at replicas of their keys.

@@ -53,14 +53,15 @@ func (c *Coordinator) Submit(v *quorum.View, req *op.Request) bool {
 		return false
 	}
 	r := c.newRun(p)
+	key := r.keep(req)
 	if req.Out = r.runOnce(req.Out[:0]); r.err == errNeedsClaims || r.meetsBusyKey() {
 		r.release()
 		return false
 	}
-	if req.Key != nil {
+	if r.req, req.Args = req, r.args; req.Key != nil {
+		req.Key = key
 		c.node.CountRead(req)
 	}
-	r.keep(req)
 	if req.Track.Take(op.NoPath); r.err == nil {
 		r.beginConfirming()
 		return true
@@ -89,19 +90,18 @@ func (c *Coordinator) newRun(p program) *run {
 // release gives a run back for its next use.
 func (r *run) release() {
 	invariant.Check(r.round.id == 0, "reread: a run is released during a round")
-	r.program, r.req, r.v, r.index, r.round.steps = program{}, nil, nil, nil, nil
-	if len(r.keys) <= 4*inflight.FewKeys && cap(r.mem)+cap(r.names) <= inflight.MaxKept {
+	r.program, r.req, r.v, r.index, r.reply, r.round.steps = program{}, nil, nil, nil, nil, nil
+	r.forgetAway()
+	if max(len(r.keys), cap(r.away)) <= 4*inflight.FewKeys && cap(r.mem)+cap(r.names) <= inflight.MaxKept {
 		r.c.runs.Put(r)
 	}
 }
 
-// keep gives a request copies of its key and arguments.
-func (r *run) keep(req *op.Request) {
-	var key []byte
+// keep copies the key and the arguments of a request. It comes before the program, whose last steps may outlast Submit.
+func (r *run) keep(req *op.Request) (key []byte) {
 	r.mem, key, r.keptArgs = inflight.Keep(r.mem, req.Key, append(r.keptArgs[:0], req.Args...))
-	if r.req, r.args, req.Args = req, r.keptArgs, r.keptArgs; req.Key != nil {
-		req.Key = key
-	}
+	r.args = r.keptArgs
+	return key
 }
 
 // finish completes the request, or has it run as a transaction.

@@ -78,6 +78,7 @@ type copyReader struct {
 	warmed     int // keys that are read ahead
 
 	versions []keyVersion // that an answer has told
+	step     op.Step      // of a question
 	answer   wire.Message
 }
 
@@ -92,8 +93,11 @@ func (r *copyReader) release() {
 	r.group.Unlock()
 	clear(r.versions)
 	r.query, r.key, r.versions = query{}, replica.Key{}, r.versions[:0]
-	r.call = op.Run{Call: op.Call{Out: r.call.Out}}
-	if !r.s.Oversized() && cap(r.call.Out)+cap(r.answer.Body) <= inflight.MaxKept {
+	if clear(r.step.Args[:cap(r.step.Args)]); cap(r.step.Args) > inflight.FewKeys {
+		r.step.Args = nil
+	}
+	r.call, r.step.Key = op.Run{Call: op.Call{Out: r.call.Out}}, nil
+	if !r.s.Oversized() && cap(r.call.Out)+cap(r.step.Out)+cap(r.answer.Body) <= inflight.MaxKept {
 		r.c.readers.Put(r)
 	}
 }

@@ -47,6 +47,7 @@ type round struct {
 	questions []*question // the elements behind the length are reused
 	sent      int         // of questions
 	isHedged  bool
+	step      []byte       // for add
 	msg       wire.Message // here, because it would escape to the heap
 }
 
@@ -185,12 +186,11 @@ func (d *round) add(s entry, pos int) *question {
 			q.body[0] |= oneMoment
 		}
 	}
-	var step []byte
-	if s.step != nil {
-		step = message.AppendStep(nil, s.step.Step)
+	if d.step = d.step[:0]; s.step != nil {
+		d.step = message.AppendStep(d.step, s.step.Step)
 	}
 	q := d.questions[d.sent+at]
-	q.body, q.about, k.asked = message.AppendEntry(q.body, 0, k.Key, step), append(q.about, s), k.asked|1<<uint(pos)
+	q.body, q.about, k.asked = message.AppendEntry(q.body, 0, k.Key, d.step), append(q.about, s), k.asked|1<<uint(pos)
 	return q
 }
 

@@ -28,7 +28,7 @@ type program struct {
 	readOnly bool      // likewise
 }
 
-// run is one run of a program. It implements op.Tx.
+// run is one run of a program. It implements op.Tx and op.Deferrer.
 type run struct {
 	c *Coordinator
 	program
@@ -61,6 +61,10 @@ type runState struct {
 	confirmed int           // how many of keys have passed the first round
 	since     time.Time     // of its earliest answer
 	checkAt   time.Duration // the age at which Detach next confirms all keys
+
+	away      []awayStep              // of the last call
+	isAllAway bool                    // they are all steps of the run
+	reply     func(out []byte) []byte // of DoLast
 }
 
 // key is a key that the program has read.
@@ -84,7 +88,8 @@ func (k *key) takes(pos int, version uint64) bool {
 // runOnce runs the program, and appends its reply. err says whether that may count.
 func (r *run) runOnce(out []byte) []byte {
 	node, now := r.c.node, time.Now()
-	r.runState = runState{began: now, since: now, checkAt: staleAfter, holds: node.Options.Replica.Holds().Mark(), keys: r.keys[:0], names: r.names[:0]}
+	r.forgetAway()
+	r.runState = runState{began: now, since: now, checkAt: staleAfter, holds: node.Options.Replica.Holds().Mark(), keys: r.keys[:0], names: r.names[:0], away: r.away}
 	r.query = query{v: node.View(), now: node.Millis(now), mayBlock: r.mayBlock, inOneBatch: r.readOnly}
 	r.isAnyCopy = r.levels.W == op.One || r.levels.W == op.LocalOne
 	if n := r.v.Ring.EffectiveN(); r.levels.W.IsMajority(n) {
@@ -104,7 +109,10 @@ func (r *run) Do(steps []op.Step) error {
 		r.err = errWouldWait
 		return r.err
 	}
-	if r.err = r.read(steps); r.err != nil {
+	if r.err = r.readLocal(steps); r.err == nil && len(r.away) > 0 && r.reply == nil {
+		r.err = r.askAndWait(r.away)
+	}
+	if r.err != nil {
 		return r.err
 	}
 	for i := range steps {
@@ -115,11 +123,21 @@ func (r *run) Do(steps []op.Step) error {
 	return nil
 }
 
-// read runs steps on the local copies, and the others in one round.
-func (r *run) read(steps []op.Step) (err error) {
+// MayDefer implements op.Deferrer. A goroutine would send the questions of each run by themselves. An event loop
+// sends those of a whole turn with one system call for each node.
+func (r *run) MayDefer() bool { return !r.mayBlock && len(r.v.Ring.Members) > r.v.Ring.N }
+
+// DoLast implements op.Deferrer. The steps that travel have their round in beginConfirming.
+func (r *run) DoLast(steps []op.Step, reply func(out []byte) []byte) error {
+	r.reply = reply
+	return r.Do(steps)
+}
+
+// readLocal runs steps on the local copies, and leaves the others in away.
+func (r *run) readLocal(steps []op.Step) error {
 	reader := r.c.readerFor(r.query)
 	defer reader.release()
-	var away []awayStep
+	r.forgetAway()
 	r.keys = slices.Grow(r.keys, len(steps))
 	for i := range steps {
 		if reader.isWarmingDue() {
@@ -134,10 +152,10 @@ func (r *run) read(steps []op.Step) (err error) {
 		r.inOneBatch = r.inOneBatch && r.sharesBatch(r.keys[0].Token, k.Token)
 		reader.inOneBatch = r.inOneBatch
 		pos := reader.position(k.Token)
-		if pos < 0 && !r.mayBlock {
+		if mayWait := r.mayBlock || r.reply != nil; pos < 0 && !mayWait {
 			return errWouldWait
 		} else if pos < 0 {
-			away = append(away, awayStep{Step: s, key: at})
+			r.away = append(r.away, awayStep{Step: s, key: at})
 			continue
 		}
 		version, err := reader.run(k.Key, s)
@@ -149,13 +167,13 @@ func (r *run) read(steps []op.Step) (err error) {
 		}
 	}
 	r.keptLocks = r.calls == 1 && reader.keepsLocks
-	if len(away) > 0 {
-		hasAllKeys := r.calls == 1 && len(away) == len(steps)
-		if err = r.askAndWait(away); hasAllKeys && r.inOneBatch {
-			r.atOneMoment = len(r.keys)
-		}
-	}
-	return err
+	r.isAllAway = r.calls == 1 && len(r.away) == len(steps)
+	return nil
+}
+
+func (r *run) forgetAway() {
+	clear(r.away)
+	r.away = r.away[:0]
 }
 
 // indexOf returns the place of a step's key in keys, and adds a new one. ok is false if the run cannot take it.

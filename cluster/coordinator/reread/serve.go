@@ -94,7 +94,8 @@ func (r *copyReader) serve(out []byte, entries *codec.Reader) (_ []byte, err err
 
 // serveStep appends the answer to an entry with a step.
 func (r *copyReader) serveStep(out []byte, key replica.Key, encoded codec.Reader) ([]byte, error) {
-	step := message.ReadStep(&encoded, r.c.node.Options.Ops)
+	step := &r.step
+	message.ReadStepInto(step, &encoded, r.c.node.Options.Ops)
 	if encoded.Failed() || step.Op.Write || r.replied > maxReply {
 		return out, errNeedsClaims
 	}
