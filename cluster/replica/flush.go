@@ -41,6 +41,7 @@ func (r *Replica) FlushRange(first, last uint8, horizon hlc.Timestamp) (news boo
 		if horizon > r.Horizon(db) {
 			r.flushed[db].Store(uint64(horizon))
 			r.counts.clear(db)
+			r.moments.endAll()
 			news = true
 		}
 	}

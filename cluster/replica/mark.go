@@ -25,13 +25,16 @@ func (g *Group) IsUnchanged(k Key, since Mark) bool {
 
 // change follows each change of one record. The caller holds its lock.
 func (r *Replica) change(t ring.Token) {
-	r.stripeOf(t).changes.Add(1)
+	st := r.stripeOf(t)
+	st.changes.Add(1)
+	st.changed = r.moments.passed.Load()
 	r.versions.forget(t)
 }
 
 // changeAll follows a change of many records. The caller holds their locks.
 func (r *Replica) changeAll() {
 	defer r.versions.era.Add(1)
+	r.moments.endAll()
 	for i := range r.stripes {
 		r.stripes[i].changes.Add(1)
 	}

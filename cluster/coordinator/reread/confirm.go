@@ -23,7 +23,7 @@ func (r *run) runAndWait(out []byte) (_ []byte, ok bool) {
 	if out = r.runOnce(out); r.err != nil {
 		return out, false
 	}
-	for range r.planRounds() {
+	for left := r.planRounds(); left > 0 && !r.needsNoRound(); left-- {
 		if r.askAndWait(nil) != nil {
 			return out, false
 		}
@@ -46,7 +46,7 @@ func (r *run) beginConfirming() {
 }
 
 func (r *run) nextRound() {
-	if r.roundsLeft == 0 {
+	if r.roundsLeft == 0 || r.needsNoRound() {
 		r.finish(r.isUndisturbed())
 		return
 	}
@@ -58,6 +58,9 @@ func (r *run) nextRound() {
 func (r *run) roundEnded(ok bool) {
 	if ok && r.isAllAway && r.inOneBatch {
 		r.atOneMoment = len(r.keys)
+	}
+	if r.steady = 0; ok && r.round.isSteady {
+		r.steady = len(r.keys)
 	}
 	switch r.confirmed = len(r.keys); {
 	case r.mayBlock:
@@ -97,7 +100,7 @@ func (r *run) askAndWait(steps []awayStep) error {
 func (r *run) planRounds() int {
 	invariant.Check(r.err == nil, "reread: a void run is confirmed")
 	switch {
-	case r.aborted, r.atOneMoment == len(r.keys):
+	case r.aborted, r.needsNoRound():
 		return 0
 	case len(r.keys) == 1:
 		return 1

@@ -28,6 +28,7 @@ type Coordinator struct {
 	readers sync.Pool // *copyReader
 	runs    sync.Pool // *run
 	busy    busyKeys
+	moments moments
 }
 
 // New returns the coordinator of a node's rereads.

@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/liveness"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/storage/invariant"
@@ -47,6 +48,7 @@ type round struct {
 	questions []*question // the elements behind the length are reused
 	sent      int         // of questions
 	isHedged  bool
+	isSteady  bool         // so far; see moment.go
 	step      []byte       // for add
 	msg       wire.Message // here, because it would escape to the heap
 }
@@ -56,6 +58,8 @@ type question struct {
 	to         *quorum.Peer
 	body       []byte
 	about      []entry
+	moment     replica.Moment // if hasMoment
+	hasMoment  bool
 	isVital    bool // no other replica can answer in its place
 	isAnswered bool
 }
@@ -63,6 +67,7 @@ type question struct {
 func (d *round) begin(steps []awayStep) {
 	invariant.Check(d.id == 0, "reread: a run has two rounds at a time")
 	d.steps, d.questions, d.sent, d.isHedged = steps, d.questions[:0], 0, false
+	d.isSteady = d.r.gainsByMoments()
 	r, ok := d.r, d.plan()
 	if !ok || len(d.questions) == 0 {
 		r.roundEnded(ok)
@@ -184,6 +189,10 @@ func (d *round) add(s entry, pos int) *question {
 		*q = question{to: to, body: binary.AppendUvarint(append(q.body[:0], byte(r.level)), uint64(r.now)), about: q.about[:0]}
 		if r.inOneBatch {
 			q.body[0] |= oneMoment
+		}
+		if q.moment, q.hasMoment = d.momentOf(to); q.hasMoment {
+			q.body[0] |= sinceMoment
+			q.body = binary.LittleEndian.AppendUint64(q.body, uint64(q.moment))
 		}
 	}
 	if d.step = d.step[:0]; s.step != nil {
@@ -310,6 +319,10 @@ func (d *round) take(from ring.NodeID, body codec.Reader) bool {
 			s.step.Out, s.step.hasResult = recycle.Append(s.step.Out, out), true
 		}
 	}
+	if q.hasMoment {
+		d.r.c.moments.of(d.r.v, from).Store(body.LittleUint64())
+	}
+	d.isSteady = d.isSteady && q.hasMoment && body.Byte() == 1
 	return !body.Failed()
 }
 

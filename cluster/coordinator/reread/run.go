@@ -54,6 +54,7 @@ type runState struct {
 	keptLocks   bool // see copyReader.keepsLocks
 	roundsLeft  int  // on an event loop
 	atOneMoment int  // a quorum has had the versions of so many keys at one moment
+	steady      int  // the keys of the last round, if that was steady; see moment.go
 
 	keys      []key
 	index     map[ring.Token]int // of keys, if there are many

@@ -16,14 +16,19 @@ import (
 
 // A question is a wire.Branch whose digest is its number in the round. The bodies are
 //
-//	question  level and oneMoment (1) ‖ time of the run ‖ entries; see package message
-//	answer    number ‖ for each entry: version (8), and the result if the entry has a step
+//	question  level and bits (1) ‖ time of the run ‖ [moment (8)] ‖ entries; see package message
+//	answer    number ‖ for each entry: version (8), and the result if the entry has a step ‖ [moment (8) ‖ unchanged (1)]
 //
+// The parts in brackets come with sinceMoment.
 // The object of an entry is a step, or empty. Any status but OK says that the replica cannot confirm some key.
 
-// oneMoment is a bit beside the level of a question. It says that query.inOneBatch holds,
-// and asks for versions that the replica had at one moment.
-const oneMoment = 0x80
+// The bits beside the level of a question. They exclude each other.
+const (
+	// oneMoment says that query.inOneBatch holds, and asks for versions that the replica had at one moment.
+	oneMoment = 0x80
+	// sinceMoment asks whether all keys are unchanged since an earlier answer, and for a new moment.
+	sinceMoment = 0x40
+)
 
 type keyVersion struct {
 	replica.Key
@@ -46,17 +51,33 @@ func (c *Coordinator) Accept(v *quorum.View, from ring.NodeID, m *wire.Message) 
 func (c *Coordinator) answer(v *quorum.View, from ring.NodeID, m *wire.Message, mayBlock bool) bool {
 	body := codec.NewReader(m.Body)
 	head := body.Byte()
-	reader := c.readerFor(query{v: v, level: level(head &^ oneMoment), inOneBatch: head&oneMoment != 0, now: int64(body.Uvarint()), mayBlock: mayBlock})
+	reader := c.readerFor(query{v: v, level: level(head &^ (oneMoment | sinceMoment)), inOneBatch: head&oneMoment != 0, now: int64(body.Uvarint()), mayBlock: mayBlock})
 	defer reader.release()
+	var since replica.Moment
+	if head&sinceMoment != 0 {
+		since = replica.Moment(body.LittleUint64())
+	}
 	out, err := reader.serve(binary.AppendUvarint(reader.answer.Body[:0], m.Digest), &body)
 	if err == nil && reader.inOneBatch {
 		err = reader.checkUnchanged()
+	}
+	if err == nil && head&sinceMoment != 0 {
+		out = reader.appendMoment(out, since)
 	}
 	if err == errWouldWait && !mayBlock {
 		return false
 	}
 	reader.reply(from, m, out, err)
 	return true
+}
+
+// appendMoment ends the answer to a question with a moment.
+func (r *copyReader) appendMoment(out []byte, since replica.Moment) []byte {
+	out = binary.LittleEndian.AppendUint64(out, uint64(r.c.node.Options.Replica.NewMoment()))
+	if r.areUnchangedSince(since) {
+		return append(out, 1)
+	}
+	return append(out, 0)
 }
 
 // reply answers a question with a body, or refuses it.
