@@ -358,6 +358,14 @@ func TestQuickPingsGoToFewNodes(t *testing.T) {
 	})
 }
 
+func TestLateAnswerOfAnUnjudgedNodeCostsNothing(t *testing.T) {
+	inWard(t, []string{"a", "a", "a", "b"}, func(t *testing.T, w *ward) {
+		if n := testing.AllocsPerRun(10, func() { w.monitors[1].Waited(4, time.Second) }); n > 0 {
+			t.Errorf("it is compared with the other nodes, in %v allocations", n)
+		}
+	})
+}
+
 func TestStarvedJudgeCausesNoWork(t *testing.T) {
 	inWard(t, slices.Repeat([]string{"a"}, 12), func(t *testing.T, w *ward) {
 		m, isStarved := w.monitors[1], true
