@@ -190,38 +190,54 @@ func (f *fleet) takeTurn(ctx context.Context, parcels []parcel, clients int) (t 
 	var (
 		count  tally
 		isOver atomic.Bool
-		meter  errgroup.Group
 	)
-	meter.Go(func() (err error) {
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() (err error) {
 		defer isOver.Store(true)
-		if err = harness.Sleep(ctx, leadTime); err == nil {
-			t, err = f.watch(ctx, &count)
-		}
+		t, err = f.watch(ctx, &count, int64(clients*len(f.addresses)))
 		return err
 	})
-	err = f.serve(clients, &count, func() parcel {
-		if isOver.Load() {
-			return nil
-		}
-		return parcels[rand.IntN(len(parcels))]
+	group.Go(func() error {
+		return f.serve(clients, &count, func() parcel {
+			if isOver.Load() {
+				return nil
+			}
+			return parcels[rand.IntN(len(parcels))]
+		})
 	})
-	err = errors.Join(err, meter.Wait())
+	err = group.Wait()
 	t.failed = count.failed.Load()
 	return t, err
 }
 
-// watch measures the fleet for countTime.
-func (f *fleet) watch(ctx context.Context, count *tally) (turn, error) {
+// watch measures a fleet that has so many clients. They begin together, so their first replies do not count.
+func (f *fleet) watch(ctx context.Context, count *tally, clients int64) (turn, error) {
+	const leadPeriods, countedPeriods, countedReplies = 4, 15, 3 // the replies are for each client
+	if err := count.await(ctx, leadPeriods, clients); err != nil {
+		return turn{}, err
+	}
 	before, err := harness.CPUTime(f.servers)
 	if err != nil {
 		return turn{}, err
 	}
 	began, served := time.Now(), count.served.Load()
-	if err := harness.Sleep(ctx, countTime); err != nil {
+	if err := count.await(ctx, countedPeriods, countedReplies*clients); err != nil {
 		return turn{}, err
 	}
 	took, served := time.Since(began).Seconds(), count.served.Load()-served
 	after, err := harness.CPUTime(f.servers)
 	quotas := took * machineShare * float64(len(f.addresses))
 	return turn{rate: float64(served) / took, used: after.Since(before).Seconds() / quotas}, err
+}
+
+// await waits for some periods of the quotas, and for more until so many further requests have their replies.
+func (t *tally) await(ctx context.Context, periods int, requests int64) error {
+	ended := func() int64 { return t.served.Load() + t.failed.Load() }
+	began, goal := time.Now(), ended()+requests
+	for n := periods; n == periods || ended() < goal; n++ {
+		if err := harness.Sleep(ctx, time.Until(began.Add(time.Duration(n)*machinePeriod))); err != nil {
+			return err
+		}
+	}
+	return nil
 }
