@@ -200,3 +200,19 @@ func (s *txnScene) keyBeside(key string, fits func(a, b ring.Partition) bool) st
 		}
 	}
 }
+
+func TestRereadAnnouncesItsLoads(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		const keys = 20
+		program := "getall"
+		for i := range keys {
+			program += " A" + strconv.Itoa(i)
+		}
+		s.expect(s.read(s.b, op.Quorum, program), strings.Repeat(",", keys))
+		for _, n := range []*testNode{s.a, s.b} {
+			if got := n.store.announced.Load(); got != keys {
+				s.t.Errorf("node %v has announced %d of %d keys", n.id, got, keys)
+			}
+		}
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"kvstore/cluster/op"
@@ -29,7 +30,12 @@ type memStore struct {
 	cold          map[string]bool // guarded by mu: the same for these keys, until a Get of diskTime
 	nextTryErr    error           // guarded by mu: returned by one TryGet
 	gate          chan struct{}   // guarded by mu: if not nil, Get waits until it is closed
+
+	announced atomic.Int64 // keys, by Prefetch and PrefetchOne
 }
+
+func (m *memStore) Prefetch(tokens []uint64) { m.announced.Add(int64(len(tokens))) }
+func (m *memStore) PrefetchOne(uint64)       { m.announced.Add(1) }
 
 func (m *memStore) Get(dst, key []byte) ([]byte, bool, error) {
 	m.mu.Lock()

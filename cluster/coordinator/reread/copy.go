@@ -77,6 +77,8 @@ type copyReader struct {
 	metDisk    bool
 	warmed     int // keys that are read ahead
 
+	tokens [prefetchKeys]uint64 // here, because they would escape to the heap
+
 	versions []keyVersion // that an answer has told
 	step     op.Step      // of a question
 	answer   wire.Message

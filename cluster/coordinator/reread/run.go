@@ -141,6 +141,9 @@ func (r *run) readLocal(steps []op.Step) error {
 	r.forgetAway()
 	r.keys = slices.Grow(r.keys, len(steps))
 	for i := range steps {
+		if i%prefetchKeys == 0 && len(steps) > 1 {
+			reader.prefetchSteps(steps[i:])
+		}
 		if reader.isWarmingDue() {
 			reader.warmSteps(steps[i:])
 		}

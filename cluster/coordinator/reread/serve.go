@@ -92,6 +92,9 @@ func (r *copyReader) reply(to ring.NodeID, question *wire.Message, body []byte, 
 // serve appends the answers to some entries.
 func (r *copyReader) serve(out []byte, entries *codec.Reader) (_ []byte, err error) {
 	for entries.More() && err == nil {
+		if len(r.versions)%prefetchKeys == 0 {
+			r.prefetchEntries(*entries)
+		}
 		if r.isWarmingDue() {
 			r.warmEntries(*entries)
 		}
