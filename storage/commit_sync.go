@@ -60,6 +60,20 @@ func (s *syncer) requestFlush() {
 	s.notify()
 }
 
+// OnDurable calls done once the operations so far are on the disk. Under SyncEverySecond that takes until the next
+// periodic sync, or until RequestSync. The syncer's goroutine calls done, which must not block. After an error done
+// is not called. The callers must limit the number of pending calls.
+func (d *DB) OnDurable(done func(error)) error { return d.enqueue(d.visible.Load(), done) }
+
+// RequestSync begins a sync of the log soon. It does not wait.
+func (d *DB) RequestSync() { d.syncer.requestFlush() }
+
+// enqueueNow is enqueue, and wakes the syncer.
+func (d *DB) enqueueNow(target uint64, done func(error)) error {
+	defer d.syncer.notify()
+	return d.enqueue(target, done)
+}
+
 // enqueue registers done to be called when the operations up to target are durable. After an error
 // done is not called.
 func (d *DB) enqueue(target uint64, done func(error)) error {
@@ -70,7 +84,6 @@ func (d *DB) enqueue(target uint64, done func(error)) error {
 		return ErrClosed
 	}
 	s.queue = append(s.queue, syncRequest{target, done})
-	s.notify()
 	return nil
 }
 

@@ -66,11 +66,14 @@ func (d *DB) DiskDelay() (write, flush time.Duration) {
 	return d.writeDelay.current(), d.flushDelay.current()
 }
 
+// FlushDelay returns how long a sync of the log takes, by those that run or have ended within a time.
+func (d *DB) FlushDelay(within time.Duration) time.Duration { return d.flushDelay.longest(within) }
+
 // CommitDelay returns how long the disk delays a commit, by the operations that run or have ended within a time.
 func (d *DB) CommitDelay(within time.Duration) time.Duration {
 	delay := d.writeDelay.longest(within)
 	if d.options.Fsync == SyncAlways {
-		delay = max(delay, d.flushDelay.longest(within))
+		delay = max(delay, d.FlushDelay(within))
 	}
 	return delay
 }

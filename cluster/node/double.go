@@ -12,7 +12,7 @@ import (
 func (n *Node) openDoubler() {
 	n.doubler = doubling.New(doubling.Options{
 		Self: n.id.Node, Ring: n.ring.Load, Change: n.Change, Await: n.member.Await,
-		Connected: n.calls.Connected, Journals: n.coord.Journals(), Yield: n.leads.Prepare, Work: n.work, Logger: n.log,
+		Connected: n.calls.Connected, Journals: n.coord.Journals(), Yield: n.leads.Prepare, Work: n.work,
 		Ask: func(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
 			return n.calls.Ask(ctx, id, call.Journaled, body)
 		},

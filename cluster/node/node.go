@@ -17,6 +17,7 @@ import (
 	"kvstore/cluster/gossip/memberkey"
 	"kvstore/cluster/gossip/reach"
 	"kvstore/cluster/hints/handoff"
+	"kvstore/cluster/internal/flush"
 	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/keyspace"
@@ -62,6 +63,7 @@ type Node struct {
 	clock   *hlc.Clock
 	clocks  *skew.Gauge
 	commits *committer
+	flusher *flush.Flusher
 	replica *replica.Replica
 	coord   *coordinator.Coordinator
 	state   *nodestate.Node // that of coord

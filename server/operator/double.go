@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"kvstore/cluster/node/doubling"
 	"kvstore/cluster/ring"
 	"kvstore/server/admin"
 	"kvstore/server/admin/phrase"
@@ -35,9 +34,6 @@ func planGrown(r *ring.Ring, q int, changes []ring.Change) (*ring.Ring, *ring.Pl
 	}
 	plan.Notes = append(plan.Notes, fmt.Sprintf("even shares need more partitions, so they first double from %d to %d; this cannot be undone", r.Q, grown.Q),
 		"a strict transaction on keys of several partitions then takes several round trips instead of one; keys with the same hash tag stay in one partition")
-	if r.Q == 1 {
-		plan.Notes = append(plan.Notes, doubling.PowerRisk)
-	}
 	return next, plan, nil
 }
 

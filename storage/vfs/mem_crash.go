@@ -50,6 +50,16 @@ func (m *Mem) Crash(r *rand.Rand) {
 	}
 }
 
+// LoseUnsynced takes all unsynced bytes from the files, as the worst Crash does. A Crash has to follow.
+func (m *Mem) LoseUnsynced() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.endProcess()
+	for _, n := range m.names {
+		n.dirty = nil
+	}
+}
+
 // CrashClone returns a separate file system in the state that Crash would leave. The receiver does
 // not change.
 func (m *Mem) CrashClone(r *rand.Rand) *Mem {

@@ -85,7 +85,7 @@ func TestFailoverRules(t *testing.T) {
 	const maxSeeds = 100
 	limitGC(t)
 	isWrong := func(v Violation) bool { return v.Invariant == "once" || v.Invariant == "stays" }
-	for rule := term.Force; rule <= term.Rules; rule++ {
+	for rule := term.Force; rule <= term.Hide; rule++ {
 		t.Run(rule.String(), func(t *testing.T) {
 			var s *failover
 			for seed := *fromSeed; seed < *fromSeed+maxSeeds; seed++ {

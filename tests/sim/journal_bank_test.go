@@ -24,6 +24,8 @@ type bank struct {
 	audits   []audit
 	readings []int                   // the GETs of clocks in World.commands
 	watching map[int]watchedTransfer // by client
+	// mayForget reports whether a power failure may undo an acknowledged payment. It is nil if none can.
+	mayForget func(payment) bool
 }
 
 // The first two accounts and lists have one slot, which half of the receipts share.
@@ -285,7 +287,8 @@ func (b *bank) verifyClocks() {
 func (b *bank) verifyPayments(receipts []string) {
 	for i, p := range b.payments {
 		c, times := b.commands[p.last], sum(receipts[i:i+1])
-		if right := map[Outcome]bool{Acknowledged: times == 1, Refused: times == 0, Unknown: times <= 1}; !right[outcome(c)] {
+		isForgotten := times == 0 && b.mayForget != nil && b.mayForget(p)
+		if right := map[Outcome]bool{Acknowledged: times == 1 || isForgotten, Refused: times == 0, Unknown: times <= 1}; !right[outcome(c)] {
 			b.fail("atomic", "%s was paid %d times: %v", p.receipt, times, c)
 		}
 	}

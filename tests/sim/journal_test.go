@@ -13,7 +13,7 @@ import (
 
 var (
 	bankSeeds   = flag.Int("bank", 1, "how many seeds TestBank runs")
-	bankWithout = flag.Int("without", 0, "the number of a term.Rule that the nodes of TestBank leave out")
+	bankWithout = flag.Int("without", 0, "the number of a term.Rule that the nodes of TestBank and TestBlackout leave out")
 )
 
 // TestBank checks that strict transactions are all or nothing under the faults of TestStrict.

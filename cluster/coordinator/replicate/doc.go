@@ -10,6 +10,8 @@
 //
 // One goroutine at a time uses a Runner, and a Replication that has not started.
 //
+// A list of entries can also wait for the disks of its quorum; see flush.go.
+//
 // # Data centres
 //
 // An object crosses a link once for each data centre. One replica there is the relay, which passes the object on,

@@ -24,6 +24,9 @@ func (r *Replication) message() *wire.Message {
 	} else if r.payload.Covering {
 		m.Flags |= wire.Covering
 	}
+	if r.payload.FlushIn != nil || r.payload.Flushed != nil {
+		m.Flags |= wire.Flush
+	}
 	switch {
 	case r.id == 0:
 		m.Flags |= wire.NoAck

@@ -6,6 +6,7 @@ import (
 	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -92,6 +93,12 @@ type Payload struct {
 	Covering bool        // see wire.Covering
 	Depends  bool        // the reply or the effect depends on the value
 	Confirms bool        // Object has digests of keys that were only read
+
+	// FlushIn is the tenure of a message of a journal that counts only once it is flushed, and otherwise nil.
+	FlushIn *term.Tenure
+	// Flushed may be set for other lists. It is called once replicas have flushed them that are a majority with this
+	// node: on any goroutine, perhaps never, or twice. It must not block.
+	Flushed func()
 }
 
 // Outcome is how a replication has ended.

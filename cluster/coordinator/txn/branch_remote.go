@@ -55,6 +55,7 @@ const (
 	branchRunAt = 20 // the first steps: the instant of the run ‖ branchRun or branchRunTagged ‖ its payload
 
 	branchWorking = 21 // opens no branch; see journal_work.go
+	branchFlushed = 22 // neither does this; see journal_flush.go
 )
 
 func isCommit(method uint8) bool { return endsBranch(method) || method == branchCommitHeld }
@@ -135,6 +136,9 @@ func (r *remote) send(method uint8, payload []byte) {
 	}
 	if d.local.isShared {
 		m.Flags = wire.Shared
+	}
+	if d.local.reportsTo != 0 && isCommit(method) {
+		m.Flags |= wire.ReportFlush
 	}
 	if l.Limit > 0 {
 		m.Flags |= wire.Patient

@@ -28,6 +28,7 @@ type journals struct {
 	held      atomic.Int32        // keys that the entries of open journals hold
 	watch     journalWatch
 	work      journalWork
+	unflushed unflushedRuns
 }
 
 // journalState is what a node knows of the journal of one partition.
@@ -49,14 +50,20 @@ type openJournal struct {
 	exists atomic.Bool
 
 	// journals.mu guards the rest.
-	book     journal.Book
-	closed   bool
-	parked   map[ring.Token][]uint64  // writes that wait for held keys
-	busy     map[journal.ID]time.Time // large entries that are being applied, and until when no other node may
-	links    []byte                   // of the entries that no write has had yet
-	next     []confirmation           // wait for the next write of the record
-	writing  int                      // writes under way
-	lastSize int                      // of the book, when the last one began
+	book   journal.Book
+	closed bool
+	parked map[ring.Token][]uint64  // writes that wait for held keys
+	busy   map[journal.ID]time.Time // large entries that are being applied, and until when no other node may
+	links  []byte                   // of the entries that no write has had yet
+	// A confirmation that needs no flush never waits behind one that does.
+	prompt, flushing journalLane
+}
+
+// journalLane has the writes of a record that are of one kind.
+type journalLane struct {
+	next     []confirmation // wait for the next write
+	writing  int            // writes under way
+	lastSize int            // of the book, when the last one began
 }
 
 // journalLevels are the levels of all writes of a journal.
@@ -118,6 +125,9 @@ func (j *openJournal) change(fn func()) {
 	}
 }
 
+// strip takes keys and effects from the entry of a run.
+func (j *openJournal) strip(id journal.ID) { j.change(func() { j.book.Strip(id) }) }
+
 // count publishes the number of held keys. The caller holds journals.mu.
 func (j *openJournal) count() {
 	if n := int32(j.book.Held()); !j.closed {
@@ -168,9 +178,10 @@ func (c *Coordinator) takeOver(p ring.Partition, g owner.Grant, then func(error)
 	probe := writes.Probe{View: v, Key: c.node.JournalKey(v, p), Levels: journalLevels, Timeout: c.journalTimeout(), Grant: g}
 	c.writes.ProbeJournal(probe, func(reply []byte, under *owner.Grant, err error) {
 		if err == nil && c.journalOf(v, p, under.Tenure) == nil {
-			err = c.openJournal(v, p, under.Tenure, reply)
+			c.openJournal(v, p, under.Tenure, reply)
+		} else {
+			c.tookOver(s, err)
 		}
-		c.tookOver(s, err)
 	})
 }
 
@@ -190,12 +201,16 @@ func (c *Coordinator) tookOver(s *journalState, err error) {
 	}
 }
 
-// openJournal opens the journal that takeOver has read, and begins to finish its runs.
-func (c *Coordinator) openJournal(v *quorum.View, p ring.Partition, tenure *term.Tenure, reply []byte) error {
+// openJournal opens the journal that takeOver has read, begins to finish its runs, and ends takeOver.
+//
+// A journal that may have runs on several partitions is flushed first. After a power failure, an entry that this
+// majority lacks could otherwise return from the disk of the last leader.
+func (c *Coordinator) openJournal(v *quorum.View, p ring.Partition, tenure *term.Tenure, reply []byte) {
 	s := c.journalStates.At(v, p)
 	entries, err := journal.Decode(bytes.Clone(reply[min(len(reply), 1):]))
 	if err != nil {
-		return message.StoreError(err)
+		c.tookOver(s, message.StoreError(err))
+		return
 	}
 	if before := s.open.Load(); before != nil {
 		before.close()
@@ -210,11 +225,21 @@ func (c *Coordinator) openJournal(v *quorum.View, p ring.Partition, tenure *term
 			}
 			j.book.Add(e, true)
 		}
-		j.count()
-		s.open.Store(j)
 	})
-	for _, e := range entries {
-		c.FinishLater(e.Run)
+	open := func(_ bool, err error) {
+		defer c.tookOver(s, err)
+		if err != nil {
+			j.close()
+			return
+		}
+		j.change(func() { s.open.Store(j) })
+		for _, e := range entries {
+			c.FinishLater(e.Run)
+		}
 	}
-	return nil
+	if j.exists.Load() && c.mustFlush(term.FlushCarry, v.Ring.Q) {
+		j.confirm(confirmation{isFlushed: true, then: open})
+	} else {
+		open(false, nil)
+	}
 }

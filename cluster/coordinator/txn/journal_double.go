@@ -6,6 +6,7 @@ import (
 
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 )
@@ -60,5 +61,5 @@ func (j *openJournal) confirmEmpty(prepared ring.Epoch) error {
 	if !isEmpty {
 		return message.ErrUndecided
 	}
-	return j.confirmNow()
+	return j.confirmNow(j.c.mustFlush(term.FlushCarry, 2*j.of))
 }

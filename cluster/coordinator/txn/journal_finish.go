@@ -177,11 +177,15 @@ func runMessage(method uint8, id journal.ID, body []byte) *wire.Message {
 	return &wire.Message{Kind: wire.Branch, Method: method, Origin: uint64(id.Node), Digest: id.Number, Body: body}
 }
 
-// acceptJournal serves branchJournal and branchForgetRun.
+// acceptJournal serves branchJournal, branchForgetRun and branchFlushed.
 func (c *Coordinator) acceptJournal(v *quorum.View, from ring.NodeID, m *wire.Message) {
 	body, id := codec.NewReader(m.Body), journal.ID{Node: ring.NodeID(m.Origin), Number: m.Digest}
-	if m.Method == branchForgetRun {
+	switch m.Method {
+	case branchForgetRun:
 		c.forgetRun(journal.Run{ID: id, Partitions: readPartitions(&body, v)})
+		return
+	case branchFlushed:
+		c.noteReport(id, from)
 		return
 	}
 	method, parts := journal.Method(body.Uvarint()), readPartitions(&body, v)
@@ -215,7 +219,7 @@ func (c *Coordinator) serveJournal(r journalRequest) (yes bool, err error) {
 		return true, j.apply(r.id)
 	case journal.Drop:
 		j.change(func() { yes = j.book.Drop(r.id) })
-		return yes, j.confirmNow()
+		return yes, j.confirmNow(false)
 	case journal.Empty:
 		return true, j.confirmEmpty(ring.Epoch(r.id.Number))
 	}
@@ -224,17 +228,19 @@ func (c *Coordinator) serveJournal(r journalRequest) (yes bool, err error) {
 
 // ask serves journal.Ask.
 func (j *openJournal) ask(id journal.ID) (found bool, err error) {
-	var isKnown bool
+	var isKnown, lacksFlush bool
 	j.change(func() {
-		if _, found = j.book.Find(id); !found && !j.c.bar(id) {
+		var e journal.Entry
+		if e, found = j.book.Find(id); !found && !j.c.bar(id) {
 			err = message.ErrUndecided
 		}
+		lacksFlush = j.c.mustFlush(term.FlushVote, len(e.Partitions)) && !j.book.HasFlushed(id)
 		isKnown = j.book.HasVoted(id) || !found && !j.c.node.KeepsRule(term.ConfirmNo)
 	})
-	if err != nil || isKnown {
+	if err != nil || isKnown && !lacksFlush {
 		return found, err
 	}
-	return found, j.confirmNow()
+	return found, j.confirmNow(lacksFlush)
 }
 
 // apply serves journal.Apply. Blocked clients and caches hear of the effects, but keyspace events are lost.
@@ -251,14 +257,14 @@ func (j *openJournal) apply(id journal.ID) error {
 		return message.ErrUndecided
 	}
 	defer j.change(func() { delete(j.busy, id) })
-	err := j.spread(e.Effects, func() { j.change(func() { j.book.Release(id) }) })
+	err := j.spread(e, func() { j.change(func() { j.book.Release(id) }) })
 	if j.c.node.Notifies()&op.EventChange != 0 {
 		for key := range message.ObjectsIn(j.key, e.Effects, true) {
 			j.c.node.Options.Changed(&nodestate.Change{Key: key})
 		}
 	}
 	if err == nil {
-		j.change(func() { j.book.Strip(id) })
+		j.strip(id)
 	}
 	return err
 }
@@ -301,16 +307,22 @@ func (c *Coordinator) forgetRun(run journal.Run) {
 			j.change(func() { holds = j.book.Drop(run.ID) })
 		}
 		if holds {
-			j.flush()
+			j.writeSoon()
 		}
 	}
 }
 
-func (j *openJournal) flush() { j.confirm(confirmation{then: func(bool, error) {}}) }
+func (j *openJournal) writeSoon() { j.confirm(confirmation{then: func(bool, error) {}}) }
 
-// sendForget has another node call forgetRun. If the message is lost, that node finishes the run.
-func (c *Coordinator) sendForget(node ring.NodeID, run journal.Run) {
-	m := runMessage(branchForgetRun, run.ID, appendPartitions(nil, run.Partitions))
-	m.Flags = wire.Later
-	_ = c.node.Send(node, c.node.View(), m)
+// forgetAt has the nodes of a run's branches call forgetRun. If a message is lost, that node finishes the run.
+func (c *Coordinator) forgetAt(voters []ring.NodeID, run journal.Run) {
+	for _, node := range voters {
+		if node == c.node.Options.Self {
+			c.forgetRun(run)
+			continue
+		}
+		m := runMessage(branchForgetRun, run.ID, appendPartitions(nil, run.Partitions))
+		m.Flags = wire.Later
+		_ = c.node.Send(node, c.node.View(), m)
+	}
 }

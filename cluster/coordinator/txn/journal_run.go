@@ -96,9 +96,10 @@ func (d *detached) commitVoters(run journal.Run, voters []*remote) error {
 			return err
 		}
 	}
+	nodes := d.nodesOf(voters)
 	refusal, unsure := d.poll(voters, branchVote, appendPartitions(nil, run.Partitions), b.confirmVote)
 	if refusal != nil && d.c.node.KeepsRule(term.All) {
-		d.forgetAt(voters, run)
+		d.c.forgetAt(nodes, run)
 		return refusal
 	}
 	isCommitted := !unsure
@@ -107,13 +108,17 @@ func (d *detached) commitVoters(run journal.Run, voters []*remote) error {
 			d.lastRun = true
 			defer d.c.node.Options.Replica.Holds().Answered.End()
 		}
+		b.reportsTo = d.c.expectReports(run, nodes...)
 		refusal, unsure = d.poll(voters, d.chooseReporting(), nil, b.apply)
 	}
 	if unsure || refusal != nil {
 		b.end() // its grants would delay the next leader
 		return d.c.recoverRun(run, isCommitted, d.job.To.Levels.W)
 	}
-	if d.forgetAt(voters, run); b.reporting == whenTold {
+	if b.reportsTo == 0 {
+		d.c.forgetAt(nodes, run)
+	}
+	if b.reporting == whenTold {
 		d.reportInOrder()
 	}
 	return nil
@@ -140,12 +145,15 @@ func (d *detached) poll(voters []*remote, method uint8, payload []byte, local fu
 	return refusal, unsure
 }
 
-// forgetAt drops the entries of a run that is aborted, or applied everywhere.
-func (d *detached) forgetAt(voters []*remote, run journal.Run) {
-	d.c.forgetRun(run)
-	for _, r := range voters {
-		d.c.sendForget(r.node, run)
+// nodesOf returns the nodes of the voters, after this one if it has a branch too.
+func (d *detached) nodesOf(voters []*remote) (nodes []ring.NodeID) {
+	if len(d.local.keys) > 0 {
+		nodes = append(nodes, d.c.node.Options.Self)
 	}
+	for _, r := range voters {
+		nodes = append(nodes, r.node)
+	}
+	return nodes
 }
 
 // voteFor serves branchVote.

@@ -16,6 +16,8 @@ const (
 	// A leader finishes the run of an entry that leaderLooks have found. Other replicas wait for replicaLooks,
 	// because they get a drop only after the leader's next look.
 	leaderLooks, replicaLooks = 2, 4
+	// flushLooks come on top for a run that may wait for the periodic flush of its effects, which comes once a second.
+	flushLooks = int((time.Second+liveness.SlowWrite)/lookEvery) + 1
 	// crowdedLooks is the number of looks for a run that is probably just slow.
 	crowdedLooks = 16
 )
@@ -36,6 +38,9 @@ func (c *Coordinator) WatchJournals() {
 	w := &c.journals.watch
 	if !c.node.Options.Terms.Used() {
 		return
+	}
+	if c.lulls.isOn() {
+		c.node.Options.Flusher.Hurry()
 	}
 	if c.tellOfWork(); !w.busy.CompareAndSwap(false, true) {
 		return
@@ -64,22 +69,23 @@ func (c *Coordinator) tendJournals() {
 		w.calm = 0
 	}
 	c.node.ExpirePending(v, w.looked)
-	note := func(entries []journal.Entry, looks int) {
+	c.expireReports(w.looked)
+	note := func(entries []journal.Entry, looks int, j *openJournal) {
 		for _, e := range entries {
 			if w.seen[e.ID] = before[e.ID] + 1; isWorkedOn[e.ID] && c.hasMetNoFault(v, e.ID) {
 				w.seen[e.ID] = 1
 			}
-			if w.seen[e.ID] >= looks && !c.isJustSlow(v, e.ID) {
+			if w.seen[e.ID] >= looks && !c.isJustSlow(v, e.ID) && !c.mayAwaitFlush(v, e.Run, looks, j) {
 				c.FinishLater(e.Run)
 			}
 		}
 	}
 	for p := range ring.Partition(v.Ring.Q) {
 		if j := c.journalStates.At(v, p).open.Load(); j != nil {
-			note(j.tend(), leaderLooks)
+			note(j.tend(), leaderLooks, j)
 		} else if v.Local[p] >= 0 {
 			entries, _ := c.node.StoredEntries(v, p) // the other replicas have the entries of a damaged record, too
-			note(entries, replicaLooks)
+			note(entries, replicaLooks, nil)
 		}
 	}
 }
@@ -88,6 +94,16 @@ func (c *Coordinator) tendJournals() {
 // replicas finished them too, that would take several times the work, and make the next runs slower still.
 func (c *Coordinator) isJustSlow(v *quorum.View, id journal.ID) bool {
 	return c.hasMetNoFault(v, id) && c.journals.watch.seen[id] < crowdedLooks && c.node.Options.ClientsWait()
+}
+
+// mayAwaitFlush reports whether a run that has had its looks is probably applied, and waits for a flush. Only its leader,
+// which has the open journal j, knows that it is not.
+func (c *Coordinator) mayAwaitFlush(v *quorum.View, run journal.Run, looks int, j *openJournal) bool {
+	mayWait := len(run.Partitions) > 1 && c.journals.watch.seen[run.ID] < looks+flushLooks
+	if mayWait && j != nil {
+		j.change(func() { mayWait = j.book.IsApplied(run.ID) })
+	}
+	return mayWait && c.hasMetNoFault(v, run.ID)
 }
 
 // hasMetNoFault reports whether the node of a run is neither lost nor degraded, and no connection was lost during the
@@ -104,10 +120,10 @@ func (j *openJournal) tend() (entries []journal.Entry) {
 	var isDue bool
 	j.change(func() {
 		entries, _ = j.book.Entries()
-		isDue = !j.book.IsConfirmed() && j.writing == 0
+		isDue = !j.book.IsConfirmed() && j.prompt.writing == 0
 	})
 	if isDue {
-		j.flush()
+		j.writeSoon()
 	}
 	return entries
 }

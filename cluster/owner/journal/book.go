@@ -15,6 +15,7 @@ type Book struct {
 	size      int
 	version   Version
 	confirmed Version
+	flushed   Version
 }
 
 // Version counts the changes of a Book that its record has to show.
@@ -65,6 +66,18 @@ func (b *Book) Find(id ID) (e Entry, found bool) {
 func (b *Book) HasVoted(id ID) bool {
 	p := b.find(id)
 	return p != nil && p.added <= b.confirmed
+}
+
+// HasFlushed is HasVoted for a vote that has to be flushed.
+func (b *Book) HasFlushed(id ID) bool {
+	p := b.find(id)
+	return p != nil && p.added <= b.flushed
+}
+
+// IsApplied reports whether the leader has stored the effects of an entry.
+func (b *Book) IsApplied(id ID) bool {
+	p := b.find(id)
+	return p != nil && !p.holds
 }
 
 // Holds reports whether an entry holds a key.
@@ -143,6 +156,9 @@ func (b *Book) Confirm(v Version) {
 	}
 	b.pages = slices.DeleteFunc(b.pages, isGone)
 }
+
+// NoteFlushed notes that the leader and a majority have flushed a version.
+func (b *Book) NoteFlushed(v Version) { b.flushed = max(b.flushed, v) }
 
 // IsConfirmed reports whether a majority has stored the present version.
 func (b *Book) IsConfirmed() bool { return b.confirmed == b.version }

@@ -33,4 +33,15 @@
 // Finish completes a run from its entries alone. The node of the program calls it if a leader does not
 // answer. Every replica calls it for entries that stay in its copy, unless it hears that a branch still works
 // on the run. Several nodes may do so at once.
+//
+// # A power failure
+//
+// Each node keeps a prefix of its log, and recovery takes the newest record of all replicas. That keeps a run on one
+// partition whole. With fsync=everysec, a run on several needs three rules. In each, the leader and a majority flush:
+//
+//   - a vote, before it counts. Their logs then also have the records that the run has read.
+//   - the effects, before their entry is stripped or any entry is dropped. This waits for the periodic flush.
+//   - a carried journal, before its new leader uses it. So an entry that it lacks never returns, and an abort is final.
+//
+// A branch that refuses to vote has no entry, so that abort needs no flush.
 package journal

@@ -51,8 +51,13 @@ const (
 	Behind // a write does not run again after a later one of its pipeline
 	Hide   // in the default mode, a second attempt hides the first
 
+	// The rules of package journal against a power failure, for runs on several partitions:
+	FlushVote    // a vote counts once the leader and a majority have flushed it
+	FlushEffects // an entry is stripped or dropped only after its effects are flushed likewise
+	FlushCarry   // a new leader has the journal flushed likewise before it uses it
+
 	// Rules is the number of rules, and the last of them.
-	Rules = Hide
+	Rules = FlushCarry
 )
 
 func (r Rule) String() string {
@@ -60,6 +65,6 @@ func (r Rule) String() string {
 		"none", "promise", "holder", "collect", "order", "majority", "carry", "confirm", "fresh", "finish", "merge", "rejoin",
 		"horizon", "list", "enter", "one", "resume", "unknown", "deadline", "expiry", "margin", "later",
 		"journal", "base", "claim", "hold", "confirm-yes", "confirm-no", "all", "keep", "inherit", "carry-journal", "recover", "proof",
-		"pending", "force", "bar", "chain", "home", "behind", "hide",
+		"pending", "force", "bar", "chain", "home", "behind", "hide", "flush-vote", "flush-effects", "flush-carry",
 	}[r]
 }

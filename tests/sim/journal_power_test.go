@@ -1,0 +1,107 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"testing"
+	"time"
+
+	"kvstore/cluster/op"
+	"kvstore/cluster/owner/term"
+	"kvstore/cluster/ring"
+	"kvstore/storage"
+	"kvstore/tests/need"
+)
+
+var blackoutSeeds = flag.Int("blackouts", 1, "how many seeds TestBlackout runs")
+
+// TestBlackout checks that strict transactions are all or nothing when all machines lose what they have not flushed.
+func TestBlackout(t *testing.T) {
+	need.MoreSeeds(t)
+	limitGC(t)
+	p := progress{began: time.Now(), seeds: *blackoutSeeds}
+	for seed := *fromSeed; p.done < p.seeds; seed += *stride {
+		ok := t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			repeatWith(t, fmt.Sprint("-blackouts=1 -seed=", seed))
+			c := blackoutConfig(seed)
+			c.Without = term.Rule(*bankWithout)
+			playBlackout(t, c).report(t)
+		})
+		if line := p.seedDone(seed, ok, time.Now()); line != "" {
+			fmt.Fprintln(os.Stderr, line)
+		}
+	}
+}
+
+// blackoutConfig has five or seven machines. Their logs are long, because a new table would flush them too.
+func blackoutConfig(seed uint64) Config {
+	c := sceneConfig(seed)
+	c.Machines, c.Members, c.Partitions, c.HintBytes = 5+2*int(seed%2), 0, 8, 0
+	c.Timeout, c.StrictOnly, c.Unrecorded, c.ThinkTime = time.Second, seed/2%4 > 0, true, time.Millisecond
+	c.Pipelines = Pipelines{Pipeliners: 12, Loops: 1 + int(seed/8%2), Longest: 1, Patient: true, Mode: op.Strict}
+	c.Storage.Fsync, c.Storage.MemtableSize = storage.SyncEverySecond, 1<<20
+	return c
+}
+
+func playBlackout(t *testing.T, c Config) (b *bank) {
+	inBubble(t, c, func(_ *testing.T, c Config) {
+		b = newBank(c)
+		defer b.close()
+		b.mayForget = b.isInOnePartition
+		if !b.form() || !b.fillLists() {
+			return
+		}
+		r := rand.New(rand.NewPCG(c.Seed, 40))
+		if isDistant := r.IntN(4) == 0; isDistant {
+			b.net.Steady(3 * time.Millisecond)
+		}
+		b.runFor(2 * time.Second) // the lists are old values
+		for range 2 {
+			if b.blackOut(r); !b.await(time.Minute, "all machines to return", b.whole) {
+				return
+			}
+			b.runFor(time.Second)
+		}
+		if b.endFaults() {
+			b.verify()
+		}
+	})
+	return b
+}
+
+// blackOut cuts the power of all machines during some requests or soon after them: at once, or one after another.
+// Some machines have just flushed their logs, as each does once a second.
+func (b *bank) blackOut(r *rand.Rand) {
+	upTo := func(d time.Duration) time.Duration { return time.Duration(r.Int64N(int64(d))) }
+	for i := range time.Duration(4) {
+		b.allow(i*10*time.Millisecond, 8)
+	}
+	b.runFor(30*time.Millisecond + upTo(20*time.Millisecond<<r.IntN(6)))
+	apart := time.Duration(r.IntN(3)*r.IntN(3)) * 100 * time.Millisecond
+	flushes := 1 + r.IntN(3)
+	for _, i := range r.Perm(len(b.machines)) {
+		m := b.machines[i]
+		if node := m.up(); node != nil && r.IntN(len(b.machines)) < flushes {
+			_ = node.SyncLog() // its disk is well
+		}
+		if r.IntN(8) > 0 {
+			m.disk.LoseUnsynced()
+		}
+		if m.cutPower(); apart > 0 {
+			b.allow(0, 4)
+			b.runFor(upTo(apart))
+		}
+	}
+	b.runFor(noticed)
+	for _, m := range b.machines {
+		m.start()
+	}
+}
+
+// isInOnePartition reports whether a payment needs no flush.
+func (b *bank) isInOnePartition(p payment) bool {
+	r := b.machines[0].up().Ring()
+	return r.PartitionOf(ring.TokenOf(0, []byte(p.receipt))) == r.PartitionOf(ring.TokenOf(0, []byte("{b}cash")))
+}
