@@ -21,8 +21,9 @@
 // while it comes first itself, or while operations hold grants. The other node then asks again. A node
 // that cannot be reached is not asked, so both sides of a network partition may have the lead.
 //
-// All nodes agree on outliers (package health), which lead nothing and may answer late. So an outlier is not asked
-// for a lead that a healthy node has. It gets one that it asks for, because a write that has reached it may need that.
+// All nodes agree on outliers (package health), which lead nothing and may answer late. So its successors ask for
+// its leads at once, and it is not asked for a lead that a healthy node has. It gets one that it asks for, because a
+// write that has reached it may need that.
 //
 // A lead that ends admits nothing new, but the operations that hold a grant finish. A transaction could not
 // run again once another of its nodes has committed. A grant is lost only if its operation outlasts

@@ -45,3 +45,14 @@ func TestLeadPassesBetweenHealthyNodesWithoutTheOutlier(t *testing.T) {
 		t.Errorf("the requests are %v", asks)
 	}
 }
+
+func TestLeadOfAnOutlierIsAskedForBeforeAnOperationNeedsIt(t *testing.T) {
+	for outlier, want := range map[ring.NodeID]int{3: 2, 2: 0} {
+		s := secondOf()
+		s.step(Event{Kind: Asked, Node: 3, Request: &Request{Epoch: 2, Partitions: []ring.Partition{0}}})
+		due := s.step(Event{Kind: Outlier, Node: outlier}).Due
+		if asks := s.step(Event{Kind: Timer}).Asks; len(asks) != want || due.IsZero() != (want == 0) {
+			t.Errorf("with the outlier %v, the requests are %v", outlier, asks)
+		}
+	}
+}

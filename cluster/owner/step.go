@@ -88,8 +88,8 @@ func (t *Table) Step(now time.Time, e Event) (a Actions) {
 			t.unsettleShared(e.Node)
 		}
 	case Outlier, Well:
-		if t.outliers[e.Node] = e.Kind == Outlier; e.Kind == Outlier && e.Node == t.o.Self && !t.hasElections() {
-			t.abandonAll(now, &a)
+		if t.outliers[e.Node] = e.Kind == Outlier; e.Kind == Outlier && !t.hasElections() {
+			t.passOver(now, e.Node, &a)
 		}
 	case Beat:
 		t.beat(now, e.Lease, &a)
@@ -108,6 +108,21 @@ func (t *Table) Step(now time.Time, e Event) (a Actions) {
 		}
 	}
 	return a
+}
+
+// passOver takes the leads from an outlier. Its successor asks for them at once: the answer may take as long as a
+// silence, and the first operation that needs one of them would wait for that.
+func (t *Table) passOver(now time.Time, outlier ring.NodeID, a *Actions) {
+	if outlier == t.o.Self {
+		t.abandonAll(now, a)
+		return
+	}
+	for _, s := range t.all {
+		mayHaveIt := s.state == idle && s.isAt(outlier) && !t.isInGoodHands(s)
+		if mayHaveIt && t.takesBack(s) && !t.stopped {
+			s.state, a.Due = wanted, now
+		}
+	}
 }
 
 func (t *Table) abandonAll(now time.Time, a *Actions) {
