@@ -22,8 +22,8 @@
 // that cannot be reached is not asked, so both sides of a network partition may have the lead.
 //
 // All nodes agree on outliers (package health), which lead nothing and may answer late. So its successors ask for
-// its leads at once, and it is not asked for a lead that a healthy node has. It gets one that it asks for, because a
-// write that has reached it may need that.
+// its leads at once, and it is not asked for a lead that a healthy node has. It gets one that it asks for twice, because
+// a write that has reached it may need that.
 //
 // A lead that ends admits nothing new, but the operations that hold a grant finish. A transaction could not
 // run again once another of its nodes has committed. A grant is lost only if its operation outlasts

@@ -26,6 +26,7 @@ type lead struct {
 	othersRan    bool          // operations may have run elsewhere; each node says that only once
 	skipsOutlier bool          // see isInGoodHands
 
+	declined    hlc.Timestamp // of the last request of an outlier; see mayBeOutdated
 	ran         bool          // operations may have run here
 	informed    []ring.NodeID // know that
 	holder      ring.NodeID   // has last asked for the lead; 0 if it is not known who has it
@@ -290,6 +291,8 @@ func (t *Table) asked(now time.Time, e Event, a *Actions) {
 		case s == &t.none:
 		case s.place.Since > r.Epoch, isFresh, contests(p):
 			a.Answers[i] = Later
+		case t.mayBeOutdated(s, from, r):
+			a.Answers[i], s.declined = Later, r.Stamp
 		case isHalf: // the other node has to hear of the operations again when it asks for the other half
 			a.Answers[i], s.informed = max(s.giveUp(now, from, r.Epoch, Patience+e.Travel, a), Used), nil
 		case s.isAt(t.o.Self) && t.abstains(p):
@@ -298,6 +301,12 @@ func (t *Table) asked(now time.Time, e Event, a *Actions) {
 			a.Answers[i] = s.giveUp(now, from, r.Epoch, Patience+e.Travel, a)
 		}
 	}
+}
+
+// mayBeOutdated reports whether a request has to be repeated before it takes a lead from this node. That of an outlier
+// may have been under way for seconds, and the lead would need as long to return. It repeats only those that it still has.
+func (t *Table) mayBeOutdated(s *partition, from ring.NodeID, r *Request) bool {
+	return t.outliers[from] && s.state != idle && s.declined != r.Stamp
 }
 
 // comesFirst reports whether this node asks for a lead, and need not yield to another request. The first

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // secondOf returns a scene in which node 3 is the first replica, and this node the second.
@@ -54,5 +55,20 @@ func TestLeadOfAnOutlierIsAskedForBeforeAnOperationNeedsIt(t *testing.T) {
 		if asks := s.step(Event{Kind: Timer}).Asks; len(asks) != want || due.IsZero() != (want == 0) {
 			t.Errorf("with the outlier %v, the requests are %v", outlier, asks)
 		}
+	}
+}
+
+func TestOutlierGetsALeadOnlyByARepeatedRequest(t *testing.T) {
+	s := secondOf().lead()
+	s.step(Event{Kind: Outlier, Node: 3})
+	askedAt := func(stamp hlc.Timestamp) Answer {
+		return s.step(Event{Kind: Asked, Node: 3, Request: &Request{Stamp: stamp, Epoch: 2, Partitions: []ring.Partition{0}}}).Answers[0]
+	}
+	first, other := askedAt(5), askedAt(6)
+	if _, isHeld := s.Lead(0); first != Later || other != Later || !isHeld {
+		t.Errorf("the answers are %v and %v; the lead stays: %v", first, other, isHeld)
+	}
+	if repeated := askedAt(6); repeated == Later {
+		t.Error("the repeated request does not get the lead")
 	}
 }
