@@ -21,7 +21,8 @@ var countingCommands = []string{
 }
 
 // All disks pause at once, as those on one storage system do, for longer than the clocks have reserved. No other
-// replica can help, so writes wait. None fails, and those of a client keep their order.
+// replica can help, so writes wait. None fails, and those of a client keep their order. A strict run on several
+// partitions waits for the whole pause.
 func TestWritesWaitForAPauseOfAllDisks(t *testing.T) {
 	need.Long(t)
 	const pause = hlc.DefaultWindow + 500*time.Millisecond
@@ -30,7 +31,7 @@ func TestWritesWaitForAPauseOfAllDisks(t *testing.T) {
 			t.Run(fmt.Sprint(seed, "/", mode), func(t *testing.T) {
 				wardScene(t, seed, ward{wardSize(seed), "dynamo", mode}, 0, func(s *scene, _ *machine) {
 					s.loop.after(warmUp, func() { s.pauseDisks(pause) })
-					if slowest, failures := s.writeEverywhere(countingCommands, warmUp+pause+time.Second); slowest > pause || len(failures) > 0 {
+					if slowest, failures := s.writeEverywhere(countingCommands, warmUp+pause+time.Second); slowest > pause+noticed || len(failures) > 0 {
 						t.Errorf("the slowest write took %v; errors: %v", slowest, failures)
 					}
 				})
