@@ -20,6 +20,12 @@ type rangeSet struct {
 	over [][]uint64
 }
 
+// hasAfter reports whether a deletion is newer than a sequence number.
+func (s *rangeSet) hasAfter(seq uint64) bool {
+	all := s.list()
+	return len(all) > 0 && all[len(all)-1].Seq > seq
+}
+
 // fragments holds the sorted, distinct bounds of key ranges. The i-th fragment is the keys from
 // bound i up to and excluding the next bound. No range begins or ends within a fragment.
 type fragments [][]byte

@@ -76,6 +76,7 @@ func (s *Snapshot) Close() {
 		delete(d.snapshots, s.seq)
 	}
 	d.mu.Unlock()
-	// A range deletion may be waiting for this snapshot.
-	d.compactor.notify()
+	if state := d.state.Load(); state != nil && state.ranges.hasAfter(s.seq) {
+		d.compactor.notify() // that deletion may be waiting for this snapshot
+	}
 }
