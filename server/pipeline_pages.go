@@ -3,18 +3,23 @@ package server
 import (
 	"kvstore/cluster/op"
 	"kvstore/storage/pieces"
+	"kvstore/storage/recycle"
 )
 
 // A long reply comes in pages (op.Request.More). Its slot stays the oldest of the pipeline
 // until the last page, so all other output waits behind it. The next page is fetched only when the
 // client has read the ones before.
 
-// appendOrTake appends a page to the output. A long one becomes the output if that is empty.
+// appendOrTake appends a page to the output, or makes it the output if that is empty. The memory that is left
+// over serves a later page.
 func appendOrTake(out, page []byte) []byte {
-	if len(out) == 0 && len(page) > maxPooledBuffer {
-		return page
+	if len(out) == 0 {
+		out, page = page, out
+	} else {
+		out = pieces.Append(out, page)
 	}
-	return pieces.Append(out, page)
+	recycle.Release(page)
+	return out
 }
 
 // pagedSlot returns the oldest slot if its reply has further pages, or nil.

@@ -6,6 +6,7 @@ import (
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage/recycle"
 	"kvstore/storage/vary"
 )
 
@@ -95,6 +96,7 @@ type Emission struct {
 
 // Emit ends the reply with n elements of the collection, as Copy.Range yields them. A long reply of
 // a read continues in Request.More, so format must refer neither to the call nor to its arguments.
+// It must not keep the slices of an element.
 func (c *Call) Emit(from, n int, reverse bool, format func(out []byte, e collection.Element) []byte) {
 	rest := Emission{from, min(n, c.copy.Len()-from), reverse, format, nil}
 	if c.rest == nil {
@@ -128,23 +130,44 @@ func (c *Call) EmitBy(write Pager) {
 // IsPaged reports whether a long reply leaves in pages. Otherwise all of it is in memory.
 func (c *Call) IsPaged() bool { return c.rest != nil }
 
+// shortReply is the length up to which a page grows as it is written. A longer one gets its full size at once.
+const shortReply = 4 << 10
+
+// GrowPage returns the beginning of a page with room for the rest, from package recycle.
+func GrowPage(page []byte) []byte {
+	size := vary.ReplyPage.Or(ReplyPage)
+	return recycle.Grow(page, size+size/8-len(page)) // the last element ends beyond the size
+}
+
 // Write appends all elements to out, or one page of them.
 func (e *Emission) Write(out []byte, from *collection.Copy, paged bool) []byte {
-	if e.write != nil {
-		size, more := math.MaxInt, false
-		if paged {
-			size = vary.ReplyPage.Or(ReplyPage)
+	if !paged {
+		return e.fill(out, from, math.MaxInt)
+	}
+	size := vary.ReplyPage.Or(ReplyPage)
+	if cap(out) < size {
+		if out = e.fill(out, from, min(size, shortReply)); !e.More() || len(out) >= size {
+			return out
 		}
-		if out, more = e.write(out, size); !more {
+		out = GrowPage(out)
+	}
+	return e.fill(out, from, size)
+}
+
+// fill appends elements until out has a size or more.
+func (e *Emission) fill(out []byte, from *collection.Copy, size int) []byte {
+	if e.write != nil {
+		out, more := e.write(out, size)
+		if !more {
 			e.write = nil
 		}
 		return out
 	}
-	for element := range from.Range(e.from, e.n, e.reverse) {
+	for element := range from.Pass(e.from, e.n, e.reverse) {
 		if out, e.n = e.format(out, element), e.n-1; !e.reverse {
 			e.from++
 		}
-		if paged && len(out) >= vary.ReplyPage.Or(ReplyPage) {
+		if len(out) >= size {
 			return out
 		}
 	}

@@ -84,7 +84,9 @@ type Request struct {
 	Effective Levels // Levels, or those that its keys need
 	Submitted int64  // as the uptime of the node; a read sets it only when it fails or becomes a query
 	Track     Track
-	afterUse  uint64 // of After's Track, when this request was submitted
+	// NeedsQuery says that a read has found its pages too many for an event loop, or on the disk. So it is not tried there again.
+	NeedsQuery bool
+	afterUse   uint64 // of After's Track, when this request was submitted
 
 	Out      []byte // the reply in RESP; its memory is reused
 	Err      error  // why there is no reply

@@ -160,7 +160,7 @@ func (c streamCall) entries(all []stream.Entry) {
 func (c streamCall) emit(entries *stream.Cursor) {
 	c.array(entries.Len())
 	c.EmitBy(func(out []byte, size int) ([]byte, bool) {
-		for e := range entries.All() {
+		for e := range entries.Pass() {
 			if out = appendEntry(out, e); len(out) >= size {
 				break
 			}

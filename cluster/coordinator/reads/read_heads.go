@@ -55,6 +55,7 @@ func (o *readOp) abort(object *vclock.Object) {
 // ran ends a run of the operation that has opened a collection.
 func (o *readOp) ran(object *vclock.Object, err error) {
 	if err != nil {
+		_, o.req.NeedsQuery = errors.AsType[*replica.Wait](err)
 		o.abort(object)
 	}
 	o.c.node.Options.Replica.Release(o.scratch)

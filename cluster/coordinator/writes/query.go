@@ -160,7 +160,7 @@ func (c *Coordinator) query(ctx context.Context, r *op.Request, q *wire.Message)
 
 // queryAt lets one node answer a request.
 func (c *Coordinator) queryAt(ctx context.Context, id ring.NodeID, r *op.Request, q *wire.Message) error {
-	a, err := c.askQuery(ctx, id, r.Op, q)
+	a, err := c.askQuery(ctx, id, r.Op, q, r.Out)
 	if err != nil {
 		return err
 	}
@@ -170,9 +170,9 @@ func (c *Coordinator) queryAt(ctx context.Context, id ring.NodeID, r *op.Request
 	return nil
 }
 
-func (c *Coordinator) askQuery(ctx context.Context, id ring.NodeID, operation *op.Op, q *wire.Message) (a wire.Message, err error) {
+func (c *Coordinator) askQuery(ctx context.Context, id ring.NodeID, operation *op.Op, q *wire.Message, out []byte) (a wire.Message, err error) {
 	if id == c.node.Options.Self {
-		return c.answerQuery(operation, q)
+		return c.answerQuery(operation, q, out)
 	}
 	untilLost, stop := c.node.UntilLost(ctx, id)
 	defer stop()
@@ -199,13 +199,13 @@ type replyRest struct {
 func (p *replyRest) Next(ctx context.Context) (page []byte, last bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryWithin)
 	defer cancel()
-	a, err := p.c.askQuery(ctx, p.node, nil, &wire.Message{Kind: wire.Ping, ID: p.id})
+	a, err := p.c.askQuery(ctx, p.node, nil, &wire.Message{Kind: wire.Ping, ID: p.id}, nil)
 	return a.Body, a.ID == 0, err
 }
 
 func (p *replyRest) Close() {
 	p.c.node.Options.Collections.Go(time.Now().Add(queryWithin), func(ctx context.Context) {
-		_, _ = p.c.askQuery(ctx, p.node, nil, &wire.Message{Kind: wire.Ping, ID: p.id, Flags: queryClose}) // else it expires
+		_, _ = p.c.askQuery(ctx, p.node, nil, &wire.Message{Kind: wire.Ping, ID: p.id, Flags: queryClose}, nil) // else it expires
 	})
 }
 

@@ -18,6 +18,7 @@ import (
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
+	"kvstore/storage/recycle"
 )
 
 const (
@@ -65,7 +66,7 @@ func (r *reply) close() {
 // nextPage returns the next page of a reply. It blocks.
 func (r *reply) nextPage(ctx context.Context) (page []byte, err error) {
 	if r.pages == nil {
-		err = collection.Try(func() { page = r.rest.Write(make([]byte, 0, op.ReplyPage+op.ReplyPage/8), r.copy, true) })
+		err = collection.Try(func() { page = r.rest.Write(op.GrowPage(nil), r.copy, true) })
 		return page, r.view.Check(err)
 	}
 	page, last, err := r.pages.Next(ctx)
@@ -114,21 +115,22 @@ func (c *Coordinator) ServeQuery(_ context.Context, from ring.NodeID, request []
 	if _, err := q.Decode(request); err != nil {
 		return nil, err
 	}
-	a, err := c.answerQuery(c.node.Options.Ops[string(q.Op)], &q)
+	a, err := c.answerQuery(c.node.Options.Ops[string(q.Op)], &q, nil)
 	if err == op.ErrChanging {
 		c.node.Redirect(c.node.View().Ring.PartitionOf(q.Token), from)
 	}
 	if a.Kind = wire.WriteReply; err != nil {
 		a.Status, a.Body = message.StatusOf(err), []byte(err.Error())
 	}
+	defer recycle.Release(a.Body)
 	return wire.Append(nil, &a), nil
 }
 
-// answerQuery returns the first or the next page of a reply. It blocks.
-func (c *Coordinator) answerQuery(operation *op.Op, q *wire.Message) (a wire.Message, err error) {
+// answerQuery returns the first or the next page of a reply. The first one uses the memory of out. It blocks.
+func (c *Coordinator) answerQuery(operation *op.Op, q *wire.Message, out []byte) (a wire.Message, err error) {
 	r, id := new(reply), uint64(0)
 	if q.Kind == wire.Write {
-		a, err = c.beginReply(r, operation, q)
+		a, err = c.beginReply(r, operation, q, out)
 	} else if r, id = c.queries.take(q.ID), q.ID; r == nil || q.Flags&queryClose != 0 {
 		err = errReplyGone
 	} else {
@@ -145,7 +147,7 @@ func (c *Coordinator) answerQuery(operation *op.Op, q *wire.Message) (a wire.Mes
 }
 
 // beginReply runs the operation of a query.
-func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message) (a wire.Message, err error) {
+func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message, out []byte) (a wire.Message, err error) {
 	v, key := c.node.View(), replica.Key{Token: q.Token, DB: q.DB, Name: q.Key}
 	switch {
 	case v == nil, operation == nil, operation.Write:
@@ -178,7 +180,7 @@ func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message) (a
 			return a, err
 		}
 	}
-	call := op.Run{Call: op.Call{Args: q.Args, Key: q.Key, DB: q.DB, Proto: q.Proto, ClusterID: v.Ring.ClusterID}}
+	call := op.Run{Call: op.Call{Args: q.Args, Key: q.Key, DB: q.DB, Proto: q.Proto, ClusterID: v.Ring.ClusterID, Out: out[:0]}}
 	if call.OpenWith(r.view, nil); q.Flags&queryPaged != 0 {
 		call.OpenWith(r.view, &r.rest)
 	}

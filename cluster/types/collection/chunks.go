@@ -112,8 +112,8 @@ type Payer interface {
 }
 
 // Pay ends the attempt unless it may produce so many bytes.
-func (c *Copy) Pay(bytes int) {
-	if p, ok := c.source.(Payer); ok {
+func (g *pager) Pay(bytes int) {
+	if p, ok := g.source.(Payer); ok {
 		Require(p.Pay(bytes))
 	}
 }

@@ -112,6 +112,9 @@ func (c *Copy) Reload() {
 // Oversized reports whether the copy holds too much memory to be kept for another use.
 func (c *Copy) Oversized() bool {
 	pages := max(cap(c.elements.items), cap(c.ends[0].items), cap(c.ends[1].items))
+	for _, p := range c.passed {
+		pages = max(pages, cap(p.items))
+	}
 	queues := max(cap(c.bulk.elements.items), cap(c.bulk.scores.items))
 	return len(c.held) > keptPages || max(cap(c.log), cap(c.arena), cap(c.buf), cap(c.key), pages, queues) > maxKept
 }

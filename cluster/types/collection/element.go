@@ -52,12 +52,22 @@ func (c *Copy) At(i int) (found Element) {
 // hash of a few fields: programs expect those in the order in which they set them.
 func (c *Copy) Range(from, n int, reverse bool) iter.Seq[Element] {
 	return func(yield func(Element) bool) {
-		w := walk{left: min(n, c.Len()-from), reverse: reverse, lend: true}
-		if c.kind == vclock.TypeHash && w.left > 0 && c.Len() <= orderedFields && c.Bytes() <= orderedBytes {
-			c.eachAsWritten(from, w, yield)
-		} else {
-			c.each(from, w, yield)
-		}
+		c.eachInOrder(from, walk{left: n, reverse: reverse, lend: true}, yield)
+	}
+}
+
+// Pass is Range for a loop that keeps no slices and does not use the copy. It allocates nothing for further pages.
+// If the Payer would refuse the whole range, the attempt ends after the first few pages.
+func (c *Copy) Pass(from, n int, reverse bool) iter.Seq[Element] {
+	return func(yield func(Element) bool) { c.eachInOrder(from, c.passing(n, reverse), yield) }
+}
+
+func (c *Copy) eachInOrder(from int, w walk, yield func(Element) bool) {
+	isOrdered := c.kind == vclock.TypeHash && c.Len() <= orderedFields && c.Bytes() <= orderedBytes
+	if w.left = min(w.left, c.Len()-from); isOrdered && w.left > 0 {
+		c.eachAsWritten(from, w, yield)
+	} else {
+		c.each(from, w, yield)
 	}
 }
 

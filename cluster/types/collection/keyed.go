@@ -60,6 +60,11 @@ func (c *Copy) ByKey(from, n int, reverse bool) iter.Seq[Keyed] {
 	return func(yield func(Keyed) bool) { c.eachKeyed(from, walk{left: n, reverse: reverse, lend: true}, yield) }
 }
 
+// PassByKey is Pass in the order of the keys.
+func (c *Copy) PassByKey(from, n int, reverse bool) iter.Seq[Keyed] {
+	return func(yield func(Keyed) bool) { c.eachKeyed(from, c.passing(n, reverse), yield) }
+}
+
 // Peek is ByKey for a loop that keeps no slices. It spares the next edit a copy of the page.
 func (c *Copy) Peek(from, n int) iter.Seq[Keyed] {
 	return func(yield func(Keyed) bool) { c.eachKeyed(from, walk{left: n}, yield) }

@@ -284,6 +284,7 @@ type pager struct {
 	used   int
 	recent [2]*page // by level, the last page that was read and is not held
 	ends   [2]page  // front and back, if the root has ends
+	passed []*page  // by level, the buffers of passes
 	buf    vclock.Elements
 	bound  []byte // memory for a key
 }
@@ -343,6 +344,23 @@ func (g *pager) free(p *page) {
 // child returns the page that an item of parent refers to. Of a long walk only the upper levels stay
 // in memory.
 func (g *pager) child(parent *page, r reference) *page {
+	if p := g.inMemory(r); p != nil {
+		return p
+	}
+	p := g.allocate()
+	if g.read(p, parent, r); !g.isFull() || p.level > 1 {
+		g.held[p.number] = p
+	} else {
+		g.recent[p.level] = p
+	}
+	if len(p.items) > maxKept {
+		g.pool, g.used = nil, keptPages // pages with long values are not kept
+	}
+	return p
+}
+
+// inMemory returns the page of a reference, or nil if it has to be read.
+func (g *pager) inMemory(r reference) *page {
 	if len(r) != referenceSize {
 		abort(ErrPage)
 	}
@@ -359,7 +377,11 @@ func (g *pager) child(parent *page, r reference) *page {
 			return p
 		}
 	}
-	p := g.allocate()
+	return nil
+}
+
+// read fills the empty page p with the child that an item of parent refers to.
+func (g *pager) read(p, parent *page, r reference) {
 	p.number, p.level, p.weight = r.number(), parent.level-1, r.weight()
 	b, err := g.source.AppendPage(p.items, g.tree, p.number)
 	if err != nil {
@@ -369,15 +391,7 @@ func (g *pager) child(parent *page, r reference) *page {
 	if end <= 0 || b[end] != p.level || binary.BigEndian.Uint64(b[end+1:]) != p.digest {
 		abort(ErrPage)
 	}
-	if p.items = b[:end]; !g.isFull() || p.level > 1 {
-		g.held[p.number] = p
-	} else {
-		g.recent[p.level] = p
-	}
-	if len(b) > maxKept {
-		g.pool, g.used = nil, keptPages // pages with long values are not kept
-	}
-	return p
+	p.items = b[:end]
 }
 
 // Changes calls fn with each page that has to be stored with the object, and with nil for each that

@@ -63,6 +63,8 @@ type walk struct {
 	left    int // living elements to visit
 	reverse bool
 	lend    bool // the visitor may keep slices
+	passes  bool // the visitor keeps none, and starts no other pass; see tree_pass.go
+	sample  sample
 }
 
 // walk visits the living elements below p. It returns false when the walk is over.
@@ -95,6 +97,9 @@ func (g *pager) step(p *page, key, value []byte, w *walk, visit func(key, value 
 		return true
 	}
 	if p.level > 0 {
+		if w.passes {
+			return g.walk(g.passChild(p, value, w), w, visit)
+		}
 		return g.walk(g.child(p, value), w, visit)
 	}
 	p.lent = p.lent || w.lend

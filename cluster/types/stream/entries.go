@@ -146,12 +146,31 @@ func (c *Cursor) leaders() (first, second int) {
 }
 
 // All yields the entries. After a break, the next loop goes on with the following entry.
-func (c *Cursor) All() iter.Seq[Entry] {
+func (c *Cursor) All() iter.Seq[Entry] { return c.entries(false) }
+
+// Pass is All for a loop that keeps no entries; see collection.Copy.Pass.
+func (c *Cursor) Pass() iter.Seq[Entry] { return c.entries(true) }
+
+// keyed iterates over the elements of a run. Runs that take turns come back to their pages, so only the last one passes.
+func (c *Cursor) keyed(r run, passes bool) iter.Seq[collection.Keyed] {
+	return func(yield func(collection.Keyed) bool) {
+		switch n := min(r.len(), c.left); {
+		case !passes || len(c.runs) > 1:
+			c.s.c.ByKey(r.from, r.len(), c.reverse)(yield)
+		case c.reverse:
+			c.s.c.PassByKey(r.to-n, n, true)(yield)
+		default:
+			c.s.c.PassByKey(r.from, n, false)(yield)
+		}
+	}
+}
+
+func (c *Cursor) entries(passes bool) iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
 		for wanted := true; wanted && c.left > 0; {
 			i, rival := c.leaders()
 			r := &c.runs[i]
-			for keyed := range c.s.c.ByKey(r.from, r.to-r.from, c.reverse) {
+			for keyed := range c.keyed(*r, passes) {
 				e := entryOf(keyed, c.head(*r))
 				if rival >= 0 {
 					if c.heads[i] = e.ID; !wanted || !c.precedes(e.ID, i, rival) {
