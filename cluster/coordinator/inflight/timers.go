@@ -27,15 +27,15 @@ const (
 )
 
 // Timers is a timing wheel (Varghese and Lauck, 1987) of request ids. Timers are never cancelled: a
-// waiter ignores those that do not matter any more. A timer that is more than a round away is
-// dropped after a round if its request has ended. So the wheel holds the timers set within the last
-// round, about two seconds, and those of waiting requests.
+// waiter ignores those that do not matter any more. After each tick the wheel drops the timers of ended
+// requests, up to the first one of a waiting request, and it rests when none is left. So it holds at most the
+// timers set within the last round, about two seconds, and those of waiting requests.
 type Timers struct {
 	fire    func(id uint64, why Reason)
 	live    func([]timerEntry) []timerEntry // keeps the timers whose requests still wait
 	endTurn func()                          // called after all timers that were due together have fired
 	stopped func() bool                     // reports whether the process counts as stopped; see Options.Stopped
-	idle    chan struct{}                   // gets one token when the first timer is set; never closed
+	tick    *time.Timer                     // runs while the wheel has timers; reset under mu
 	quit    chan struct{}                   // closed by Close
 	wg      sync.WaitGroup
 
@@ -61,7 +61,8 @@ func StartTimers(p *Table, endTurn func(), stopped func() bool) *Timers {
 
 // newTimers starts the wheel's goroutine, which Close ends.
 func newTimers(fire func(id uint64, why Reason), live func([]timerEntry) []timerEntry, endTurn func(), stopped func() bool) *Timers {
-	t := &Timers{fire: fire, live: live, endTurn: endTurn, stopped: stopped, idle: make(chan struct{}, 1), quit: make(chan struct{})}
+	t := &Timers{fire: fire, live: live, endTurn: endTurn, stopped: stopped, tick: time.NewTimer(Tick), quit: make(chan struct{})}
+	t.tick.Stop()
 	t.wg.Go(t.run)
 	return t
 }
@@ -93,10 +94,7 @@ func (t *Timers) Set(id uint64, why Reason, d time.Duration) (fires bool) {
 	}
 	if t.waiting == 0 {
 		t.fireAt = time.Now().Add(Tick)
-		select {
-		case t.idle <- struct{}{}:
-		default:
-		}
+		t.tick.Reset(Tick)
 	}
 	// The current slot fires within a tick, so one more is added.
 	ticks := int(max(d, 0)/Tick) + 1
@@ -109,44 +107,42 @@ func (t *Timers) Set(id uint64, why Reason, d time.Duration) (fires bool) {
 // run fires timers while any are set.
 func (t *Timers) run() {
 	var due []timerEntry
-	timer := time.NewTimer(time.Hour)
-	defer timer.Stop()
+	defer t.tick.Stop()
 	for {
 		select {
 		case <-t.quit:
 			return
-		case <-t.idle:
+		case <-t.tick.C:
 		}
-		for {
-			wait, more := t.next()
-			if !more {
-				break
-			}
-			timer.Reset(wait)
-			select {
-			case <-t.quit:
-				return
-			case <-timer.C:
-			}
-			if t.stopped() {
-				continue
-			}
-			due = t.due(due[:0])
-			for _, e := range due {
-				t.fire(e.id, e.why)
-			}
-			if len(due) > 0 {
-				t.endTurn()
-			}
+		if due = due[:0]; !t.stopped() {
+			due = t.due(due)
 		}
+		for _, e := range due {
+			t.fire(e.id, e.why)
+		}
+		if len(due) > 0 {
+			t.endTurn()
+		}
+		t.scheduleTick()
 	}
 }
 
-// next returns the time until the next slot fires, and whether any timers are set.
-func (t *Timers) next() (wait time.Duration, more bool) {
+// scheduleTick lets the wheel turn on if a request waits. Nearly all timers belong to requests that have ended, so it
+// drops those up to the first slot with another one.
+func (t *Timers) scheduleTick() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return max(time.Until(t.fireAt), Tick/4), t.waiting > 0
+	for i := 0; i < wheelSize && t.waiting > 0; i++ {
+		slot := &t.wheel[(t.current+i)%wheelSize]
+		if n := len(*slot); n > 0 {
+			*slot = t.live(*slot)
+			t.waiting -= n - len(*slot)
+		}
+		if len(*slot) > 0 {
+			t.tick.Reset(max(time.Until(t.fireAt), Tick/4))
+			return
+		}
+	}
 }
 
 // due removes the timers that are due from the wheel, and appends them to due.

@@ -2,6 +2,7 @@ package inflight
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,6 +49,33 @@ func TestTimersOfEndedRequestsAreDropped(t *testing.T) {
 		synctest.Wait()
 		if fired != 1 {
 			t.Errorf("%d timers fired", fired)
+		}
+	})
+}
+
+func TestWheelRestsOnceItsRequestsHaveEnded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var ticks, fired, waits atomic.Uint64 // waits is the id of the only request that does
+		live := func(all []timerEntry) []timerEntry {
+			return slices.DeleteFunc(all, func(e timerEntry) bool { return e.id != waits.Load() })
+		}
+		a := newTimers(func(id uint64, _ Reason) { fired.Add(id) }, live, func() {}, func() bool { ticks.Add(1); return false })
+		defer a.Close()
+		for id := range uint64(20) {
+			a.Set(id+1, WakeDeadline, time.Second)
+			time.Sleep(50 * time.Millisecond)
+		}
+		if time.Sleep(time.Second); ticks.Load() > 20 {
+			t.Errorf("%d ticks for 20 requests that have ended at once", ticks.Load())
+		}
+		waits.Store(31)
+		a.Set(30, WakeDeadline, time.Second/2)
+		a.Set(31, WakeDeadline, time.Second)
+		if time.Sleep(time.Second - Tick); fired.Load() != 0 {
+			t.Error("a timer has fired early")
+		}
+		if time.Sleep(4 * Tick); fired.Load() != 31 {
+			t.Error("the timer of a waiting request has not fired")
 		}
 	})
 }
