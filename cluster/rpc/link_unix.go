@@ -12,7 +12,7 @@ const canTryWrite = true
 func (l *link) tryWrite(fd uintptr) bool {
 	l.tryErr = nil
 	for len(l.rest) > 0 {
-		n, err := syscall.Write(int(fd), l.rest)
+		n, err := writeNow(fd, l.rest)
 		switch {
 		case n > 0:
 			l.rest = l.rest[n:]
