@@ -18,9 +18,10 @@ func (l *Loops) BusyFor() (longest time.Duration) {
 	return longest
 }
 
-// noteWait follows a call of epoll_wait that may have slept.
+// noteWait follows a wait for events that may have slept.
 func (e *eventLoop) noteWait(began time.Duration) {
-	if now := time.Since(loopsBegan); now-began >= leastSleep {
+	now := time.Since(loopsBegan)
+	if e.parking.note(now - began); now-began >= leastSleep {
 		e.busySince.Store(int64(now))
 	}
 }
