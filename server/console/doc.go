@@ -5,7 +5,7 @@
 //
 // Each node runs a Monitor. Twice a second it takes a Sample of its own node, derives rates and
 // findings from the samples of the last minute, and records changes as events. The result is the
-// node's Vitals. No message is sent while nobody watches.
+// node's Vitals. While nobody watches, it takes a sample every two seconds, and sends no message.
 //
 // Monitor.Overview asks the other members for their vitals, and combines them with this node's View
 // of the members. Each member has at most one open request, however many pages are open. A member

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"sort"
 	"sync"
 	"time"
 
@@ -13,10 +14,16 @@ import (
 
 const (
 	sampleEvery = 500 * time.Millisecond
-	// keptSamples is how long an error remains a finding.
-	keptSamples = int(time.Minute / sampleEvery)
-	// rateSamples is the period over which rates are averaged.
-	rateSamples = int(time.Second / sampleEvery)
+	// unwatchedEvery is the time between samples while nobody watches. It suffices for the events.
+	unwatchedEvery = 2 * time.Second
+	// watchedFor is how long a node counts as watched after a request. A page asks several times meanwhile.
+	watchedFor = 10 * time.Second
+	// findingTime is how long an error remains a finding.
+	findingTime = time.Minute
+	// rateTime is the least period over which rates are averaged.
+	rateTime = time.Second
+	// tickJitter allows for the ticks that are a little early or late, where their times are compared.
+	tickJitter = sampleEvery / 4
 	// agreeWithin is how long other members may take to find a node that has returned.
 	agreeWithin = 6 * time.Second
 	// lackingTime is how long a node may lack copies without a finding. Each partition that moves does for a moment.
@@ -98,6 +105,10 @@ type Monitor struct {
 	work   sync.WaitGroup
 	began  time.Time
 
+	sampling  sync.Mutex // held during a sample; guards the next two fields
+	sampledAt time.Time
+	watchedAt time.Time // the last request for the vitals
+
 	mu        sync.Mutex // guards the fields below
 	view      View
 	aliveFrom map[string]time.Time // by ID; only members that are alive
@@ -124,8 +135,7 @@ func Start(source Source) *Monitor {
 		for every := tick.New(sampleEvery); ; {
 			select {
 			case <-every.C:
-				m.look(false)
-				m.sample()
+				m.sampleIfDue(false)
 			case <-ctx.Done():
 				return
 			}
@@ -139,6 +149,29 @@ func (m *Monitor) Stop() {
 	m.stop()
 	m.work.Wait()
 	m.peers.wait()
+}
+
+// sampleIfDue follows each tick, and precedes each request. So the first request finds no older sample than the later ones.
+func (m *Monitor) sampleIfDue(isRequest bool) {
+	m.sampling.Lock()
+	defer m.sampling.Unlock()
+	now := time.Now()
+	wasWatched, age := now.Sub(m.watchedAt) < watchedFor, now.Sub(m.sampledAt)
+	isDue := wasWatched || age >= unwatchedEvery-tickJitter
+	if isRequest {
+		m.watchedAt, isDue = now, !wasWatched && age >= sampleEvery
+	}
+	if isDue {
+		m.sampledAt = now
+		m.look(false)
+		m.sample()
+	}
+}
+
+// readingBefore returns the index of the last reading that is at least so old, or else 0. The caller holds mu.
+func (m *Monitor) readingBefore(now time.Time, age time.Duration) int {
+	isYounger := func(i int) bool { return now.Sub(m.history[i].at) < age-tickJitter }
+	return max(sort.Search(len(m.history), isYounger)-1, 0)
 }
 
 // look returns the current view, and records its changes.
@@ -170,13 +203,14 @@ func (m *Monitor) sample() {
 	s, now := m.source.Sample(), time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	name, recent := m.view.Self, m.history[max(0, len(m.history)-rateSamples)]
+	name, recent := m.view.Self, m.history[m.readingBefore(now, rateTime)]
 	m.rates = ratesBetween(&recent.Counters, &s.Total, max(now.Sub(recent.at), sampleEvery))
 	if s.Lacking == 0 {
 		m.wholeAt = now
 	} else if now.Sub(m.wholeAt) < lackingTime {
 		s.Lacking = 0
 	}
+	m.history = m.history[m.readingBefore(now, findingTime):]
 	found := nodeFindings(name, &s, m.history[0].Counters)
 	m.findings = found
 	if now.Sub(m.began) < startTime {
@@ -184,7 +218,7 @@ func (m *Monitor) sample() {
 	}
 	m.own.compareFindings(name, m.recorded, found)
 	m.recorded = found
-	m.history = append(m.history[max(0, len(m.history)+1-keptSamples):], reading{s.Total, now})
+	m.history = append(m.history, reading{s.Total, now})
 
 	if n := m.repaired.ended(s.Repaired); n > 0 {
 		m.own.add(Good, GuideRepair, "%s compared replicas and repaired %s", name, plural(n, "key"))
@@ -201,6 +235,7 @@ func (m *Monitor) sample() {
 }
 
 func (m *Monitor) vitals() *Vitals {
+	m.sampleIfDue(true)
 	v := &Vitals{Figures: m.source.Sample().Figures}
 	v.Keys = m.source.Keys()
 	v.Work, v.Hot, v.Slow = m.source.Activity()

@@ -20,6 +20,8 @@ type fake struct {
 	sample Sample
 	vitals map[string]Vitals
 	asked  int
+
+	samples int
 }
 
 func watch(t *testing.T, vitals map[string]Vitals, names ...string) (*fake, *Monitor) {
@@ -53,6 +55,7 @@ func (f *fake) View(bool) View {
 func (f *fake) Sample() Sample {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.samples++
 	return f.sample
 }
 
@@ -86,11 +89,16 @@ func equal(t *testing.T, got []string, want ...string) {
 func TestEventsAreRecordedWhileNobodyWatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, m := watch(t, nil, "a", "b", "c")
-		f.change(func() { f.view.Members[1].State = dead })
-		f.change(func() { f.sample.Total.Timeouts = 2 })
-		f.change(func() { f.view.Members[1].State = alive })
-		f.change(func() { f.sample.Delivered = map[string]uint64{"b": 10} })
-		f.change(func() { f.sample.Delivered = map[string]uint64{"b": 25} })
+		for _, do := range []func(){
+			func() { f.view.Members[1].State = dead },
+			func() { f.sample.Total.Timeouts = 2 },
+			func() { f.view.Members[1].State = alive },
+			func() { f.sample.Delivered = map[string]uint64{"b": 10} },
+			func() { f.sample.Delivered = map[string]uint64{"b": 25} },
+		} {
+			f.change(do)
+			time.Sleep(unwatchedEvery - sampleEvery)
+		}
 		time.Sleep(2 * time.Minute)
 		f.change(func() { f.view.Members = f.view.Members[:2] })
 		if f.asked != 0 {
@@ -102,6 +110,28 @@ func TestEventsAreRecordedWhileNobodyWatches(t *testing.T) {
 		}
 		equal(t, got, "a started", "b is dead", "a answered 2 requests with TIMEOUT in the last minute", "b is alive",
 			"a delivered 25 missed writes to b", "Resolved on a: Requests time out", "c left the cluster")
+	})
+}
+
+func TestSamplesAreRareWhileNobodyWatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, m := watch(t, nil, "a")
+		samplesIn := func(d time.Duration) (n int) {
+			f.change(func() { f.samples = 0 })
+			time.Sleep(d - sampleEvery)
+			f.change(func() { n = f.samples })
+			return n
+		}
+		if n := samplesIn(time.Minute); n > 31 {
+			t.Errorf("%d samples in a minute without a page", n)
+		}
+		f.change(func() { f.sample.Total.Timeouts = 2 })
+		if o := m.Overview(t.Context(), 0); len(o.Problems) == 0 {
+			t.Error("the first overview is out of date")
+		}
+		if n := samplesIn(5 * time.Second); n != 10 {
+			t.Errorf("%d samples in 5 s after an overview", n)
+		}
 	})
 }
 
@@ -249,6 +279,7 @@ func TestRatesOfErrorsAndLookups(t *testing.T) {
 			own := m.Overview(t.Context(), 0).Members[0].Figures
 			return fmt.Sprint(own.Errors, own.Failures, own.Hits, own.Misses)
 		}
+		m.Overview(t.Context(), 0) // a page is open
 		time.Sleep(2 * time.Second)
 		equal(t, []string{
 			after(Counters{Errors: map[string]uint64{"ERR": 2, "NOQUORUM": 80}, Failures: 80, Hits: 30, Misses: 10}),
