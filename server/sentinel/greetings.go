@@ -11,6 +11,8 @@ const (
 	// inTurn is how many of the peers that answer are greeted with each tick in any case, and how many of
 	// the others. So a cluster of three greets all.
 	inTurn = 2
+	// quietTicks lie between those greetings while all peers answer, and no client is connected.
+	quietTicks = 8
 )
 
 // due returns the peers to greet with this tick. The caller holds mu.
@@ -33,7 +35,10 @@ func (s *Server) due() (ids []uint64) {
 			silent = append(silent, id)
 		}
 	}
-	s.turn++
+	if s.quiet++; len(s.conns) == 0 && len(silent) == 0 && s.quiet < quietTicks {
+		return ids
+	}
+	s.turn, s.quiet = s.turn+1, 0
 	for _, group := range [][]uint64{answering, silent} {
 		for i := range min(inTurn, len(group)) {
 			ids = append(ids, group[(s.turn*inTurn+i)%len(group)])

@@ -22,3 +22,21 @@ func TestManyNodesGreetFewAndStillAgree(t *testing.T) {
 		}
 	})
 }
+
+func TestNodesWithoutClientsGreetSeldom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		for _, s := range w.servers {
+			clear(s.conns)
+		}
+		first := w.after(t, probation+silence, -1, -1)
+		w.greetings = 0
+		w.after(t, 20*time.Second, -1, -1)
+		if each := w.greetings / len(w.servers); each > 10 {
+			t.Errorf("a node has sent %d greetings in 20 s", each)
+		}
+		if w.after(t, 3*greetInterval, first, -1) == first {
+			t.Error("a master that is cut off keeps its name")
+		}
+	})
+}

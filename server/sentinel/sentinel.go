@@ -105,7 +105,8 @@ type Server struct {
 	greeting map[uint64]bool   // peers with a greeting under way
 	greeted  map[uint64]int    // how often each peer was sent the present greeting
 	said     member            // that greeting
-	turn     int               // counts the ticks
+	turn     int               // counts the ticks with greetings in turn
+	quiet    int               // counts those since the last of them
 	masters  map[string]member // the last answer for each name
 	conns    map[*conn]bool
 	lastConn int64

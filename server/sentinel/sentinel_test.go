@@ -64,6 +64,7 @@ func newWorldOf(t *testing.T, count int) *world {
 	for id := range count {
 		s := newServer(Options{Names: []string{"a", "z"}, Cluster: view{w, id}, ID: uint64(id), Refuse: func(net.Addr) string { return "" },
 			Master: fmt.Sprint("m:", id), Sentinel: fmt.Sprint("s:", id)})
+		s.conns[&conn{server: s}] = true
 		w.servers = append(w.servers, s)
 		t.Cleanup(func() { s.stop(); s.wg.Wait() })
 	}
