@@ -10,6 +10,7 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage/plural"
 )
 
 // clockSkew finds out whether it is this node's clock that is wrong. A node refuses a message whose
@@ -58,7 +59,7 @@ func (s *clockSkew) judge(others int, now time.Time) (verdict string, changed bo
 	}
 	s.mu.Unlock()
 	tell := func(where string, n int) string {
-		return fmt.Sprintf("this node's clock is more than %v %s those of %d of the %d other nodes: check its time (NTP)", hlc.DefaultMaxAhead, where, n, others)
+		return fmt.Sprintf("this node's clock is more than %v %s those of %d of the %s: check its time (NTP)", hlc.DefaultMaxAhead, where, n, plural.Of(others, "other node"))
 	}
 	switch {
 	case 2*ahead > others:

@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/engine"
 	"kvstore/storage"
+	"kvstore/storage/plural"
 )
 
 // Ready returns nil when the node is in a ring and takes requests on all keys.
@@ -16,7 +17,7 @@ func (n *Node) Ready() error {
 		return err
 	}
 	if k := n.state.Unserved(); k > 0 {
-		return cmp.Or(checkRestored(n.state.View()), fmt.Errorf("%w: %d partitions take no writes", op.ErrNoQuorum, k))
+		return cmp.Or(checkRestored(n.state.View()), fmt.Errorf("%w: %s no writes", op.ErrNoQuorum, plural.Either(k, "partition takes", "partitions take")))
 	}
 	return n.checkVotes()
 }
@@ -69,7 +70,8 @@ func (n *Node) checkItself(tolerated error) error {
 		return engine.Error(err)
 	}
 	if k := n.keeper.Unrestored(); k > 0 {
-		return fmt.Errorf("%w: %d partitions have no restored replica, because all were started empty: restore %s, or go on without their keys by kvstore repair --forget-lost", op.ErrNoQuorum, k, n.o.Name)
+		return fmt.Errorf("%w: %s no restored replica, because all were started empty: restore %s, or go on without their keys by kvstore repair --forget-lost",
+			op.ErrNoQuorum, plural.Either(k, "partition has", "partitions have"), n.o.Name)
 	}
 	return nil
 }

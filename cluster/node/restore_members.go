@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
+	"kvstore/storage/plural"
 )
 
 // restoredMembers remembers across restarts which members of a restored cluster this node has met. See
@@ -82,5 +83,6 @@ func checkRestored(v *quorum.View) error {
 	if partitions == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %d partitions have no restored replica: restore and start %s", op.ErrNoQuorum, partitions, strings.Join(slices.Sorted(maps.Keys(names)), ", "))
+	return fmt.Errorf("%w: %s no restored replica: restore and start %s",
+		op.ErrNoQuorum, plural.Either(partitions, "partition has", "partitions have"), strings.Join(slices.Sorted(maps.Keys(names)), ", "))
 }

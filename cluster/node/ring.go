@@ -16,6 +16,7 @@ import (
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/ring/transfer"
+	"kvstore/storage/plural"
 )
 
 // openMember builds the node's part in the ring. The node may begin a new incarnation.
@@ -59,7 +60,7 @@ func (d *ringData) Appoint(before, r *ring.Ring) error {
 		return nil
 	}
 	if r.Q < before.Q {
-		return fmt.Errorf("the cluster was recovered with %d partitions, and this node has %d: start it with an empty data directory", r.Q, before.Q)
+		return fmt.Errorf("the cluster was recovered with %s, and this node has %d: start it with an empty data directory", plural.Of(r.Q, "partition"), before.Q)
 	}
 	return d.keeper.Appoint(appointed(before, r, d.self, d.requests.State().IsCatchingUp))
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"kvstore/storage/plural"
 )
 
 // Change is one of the changes that Replan makes, in the order in which they are passed.
@@ -140,7 +142,7 @@ func (d *draft) checkRemaining(less bool, dc, what string) {
 		if how != "" {
 			how = ", or ask for fewer replicas: kvstore cluster replication " + how
 		}
-		return fmt.Errorf("%s: %s would be left%s for %d replicas; add a node%s first%s", what, plural(left, "member"), where, n, where, how)
+		return fmt.Errorf("%s: %s would be left%s for %d replicas; add a node%s first%s", what, plural.Of(left, "member"), where, n, where, how)
 	})
 }
 
@@ -200,13 +202,6 @@ func (r *Ring) ReplicasIn(dc string) int {
 		return 0
 	}
 	return r.PerDC[at].N
-}
-
-func plural(n int, what string) string {
-	if n != 1 {
-		what += "s"
-	}
-	return fmt.Sprint(n, " ", what)
 }
 
 func (c Remove) apply(d *draft) error {
@@ -335,7 +330,7 @@ func (d *draft) checkReplication(before *Ring) error {
 	text := "replication " + ReplicationText(d.N, d.PerDC)
 	if len(d.PerDC) == 0 {
 		if have := d.holders(""); d.N > have && d.N > before.N {
-			return fmt.Errorf("%s: %s could hold a replica; add nodes first, or ask for %d at most", text, plural(have, "member"), have)
+			return fmt.Errorf("%s: %s could hold a replica; add nodes first, or ask for %d at most", text, plural.Of(have, "member"), have)
 		}
 		return nil
 	}
@@ -356,7 +351,7 @@ func (d *draft) checkReplication(before *Ring) error {
 		case !slices.Contains(dcs, c.DC):
 			return fmt.Errorf("%s: no member is in data centre %s; the data centres are %s", text, c.DC, strings.Join(dcs, ", "))
 		default:
-			return fmt.Errorf("%s: in data centre %s %s could hold a replica; add nodes there first, or ask for %d at most", text, c.DC, plural(have, "member"), have)
+			return fmt.Errorf("%s: in data centre %s %s could hold a replica; add nodes there first, or ask for %d at most", text, c.DC, plural.Of(have, "member"), have)
 		}
 	}
 	return nil

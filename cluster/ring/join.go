@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"kvstore/storage/plural"
 )
 
 // Join returns the ring with m added. With auto, m is Active and its transfers are planned;
@@ -119,7 +121,7 @@ func (r *Ring) CheckPartitions(q int) error {
 	if r.Follows {
 		return fmt.Errorf("the partitions of the cluster follow its nodes, and the node is configured for %d: set cluster.profile to redis, or cluster.partitions to auto", q)
 	}
-	return fmt.Errorf("the cluster has %d partitions and the node is configured for %d; the setting does not change their number: set it to %d", r.Q, q, r.Q)
+	return fmt.Errorf("the cluster has %s and the node is configured for %d; the setting does not change their number: set it to %d", plural.Of(r.Q, "partition"), q, r.Q)
 }
 
 // Retire returns the ring without a Leaving or Removed member that holds nothing. Gone remembers

@@ -3,6 +3,8 @@ package ring
 import (
 	"fmt"
 	"slices"
+
+	"kvstore/storage/plural"
 )
 
 // Plan describes the data movement that a new ring causes.
@@ -71,7 +73,7 @@ func (c *claim) noteMissing(r *Ring, plan *Plan) {
 			note("%d replicas are asked for, and there are members for %d", r.N, c.n)
 		}
 		if racks := len(c.racks); racks > 1 && racks < c.n {
-			note("%d racks for %d replicas: some replicas of a partition share a rack", racks, c.n)
+			note("%s for %d replicas: some replicas of a partition share a rack", plural.Of(racks, "rack"), c.n)
 		}
 		return
 	}
@@ -90,7 +92,7 @@ func (c *claim) noteMissing(r *Ring, plan *Plan) {
 			note("data centre %s: %d replicas are asked for, and there are members for %d", asked.DC, asked.N, has)
 		}
 		if racks > 1 && racks < has {
-			note("data centre %s: %d racks for %d replicas: some replicas of a partition share a rack", asked.DC, racks, has)
+			note("data centre %s: %s for %d replicas: some replicas of a partition share a rack", asked.DC, plural.Of(racks, "rack"), has)
 		}
 	}
 	for i := range r.Members {

@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"kvstore/storage/plural"
 )
 
 // Severity says how urgent a condition or an event is.
@@ -127,7 +129,7 @@ func nodeFindings(name string, s *Sample, before Counters) (f findings) {
 	f.addIf(s.ClockSkew != "", clockWrong, "%s: %s", name, s.ClockSkew)
 	f.addIf(s.FullOfProtected, cacheFull, "%s is at cache.max_size, and cache.evict_databases protects the keys that are left, so writes that add data get OOM", name)
 	f.addIf(s.CacheFull && !s.FullOfProtected, cacheFull, "%s is at cache.max_size, so writes that add data get OOM", name)
-	f.addIf(s.Lacking > 0, noSpareNode, "%s does not count towards the quorum of %s", name, plural(s.Lacking, "partition"))
+	f.addIf(s.Lacking > 0, noSpareNode, "%s does not count towards the quorum of %s", name, plural.Of(s.Lacking, "partition"))
 	f.addIf(s.WaitsToStop != "", noSpareNode, "%s waits to stop, because %s", name, s.WaitsToStop)
 	f.addIf(s.MemoryShort, memoryShort, "%s has used up server.memory_budget, so large requests wait or fail", name)
 	f.addIf(s.LevelsOverMemory > 1, keysOnDisk, "the keys and short values of %s take %.1f times its memory, so overwrites read from the disk", name, s.LevelsOverMemory)
@@ -138,12 +140,12 @@ func nodeFindings(name string, s *Sample, before Counters) (f findings) {
 	f.addIf(s.OldBackup != "", backupOld, "the last good backup of %s is %s old", name, s.OldBackup)
 	f.addIf(s.NoBackup != "", backupOld, "no backup of %s has succeeded in %s", name, s.NoBackup)
 	f.addIf(s.Expiring != "", expiring, "at %s, %s", name, s.Expiring)
-	f.addIf(s.LostRanges > 0, damage, "%s has lost records in %s of keys", name, plural(s.LostRanges, "range"))
+	f.addIf(s.LostRanges > 0, damage, "%s has lost records in %s of keys", name, plural.Of(s.LostRanges, "range"))
 	for _, job := range s.FailingJobs {
 		f.addIf(true, jobFailing, "at %s, %s", name, job)
 	}
 	rose := func(now, then uint64, c Condition, format, thing string) {
-		f.addIf(now > then, c, format+" in the last minute", name, plural(now-then, thing))
+		f.addIf(now > then, c, format+" in the last minute", name, plural.Of(now-then, thing))
 	}
 	rose(s.Total.NoQuorum, before.NoQuorum, noQuorum, "%s answered %s with NOQUORUM", "request")
 	rose(s.Total.Timeouts, before.Timeouts, timeouts, "%s answered %s with TIMEOUT", "request")
@@ -196,7 +198,7 @@ func memberFindings(v *View) (f findings) {
 		f.addIf(m.State == dead, nodeDead, "%s is dead", m.Name)
 		f.addIf(m.Illness != "", nodeIll, "%s %s", m.Name, m.Illness)
 		f.addIf(m.State == suspect && m.Illness == "", nodeSuspect, "%s is suspect", m.Name)
-		f.addIf(m.Owed > 0, hintsWaiting, "other nodes store %s for %s", plural(m.Owed, "hint"), m.Name)
+		f.addIf(m.Owed > 0, hintsWaiting, "other nodes store %s for %s", plural.Of(m.Owed, "hint"), m.Name)
 	}
 	for _, dc := range v.DataCentres {
 		if dc.Lag == nil {
@@ -207,19 +209,12 @@ func memberFindings(v *View) (f findings) {
 	}
 	if q := v.Quorums; !isWhole { // an operator who runs too few nodes to spare one has accepted that
 		f.addIf(q.HangsOnOne, noSpareNode, "one more failure would stop the cluster")
-		f.addIf(q.Tight > 0 && !q.HangsOnOne, noSpareNode, "%s can lose no further node", plural(q.Tight, "partition"))
+		f.addIf(q.Tight > 0 && !q.HangsOnOne, noSpareNode, "%s can lose no further node", plural.Of(q.Tight, "partition"))
 	}
 	f.addIf(v.FewPartitions != "", fewPartitions, "%s", v.FewPartitions)
 	f.addIf(v.FewReplicas != "", fewReplicas, "%s", v.FewReplicas)
 	f.addIf(v.CrowdedRack != "", rackCrowded, "%s", v.CrowdedRack)
-	f.addIf(v.Overdue > 0, notRemoved, "cluster.remove_after has passed for %s", plural(v.Overdue, "node"))
+	f.addIf(v.Overdue > 0, notRemoved, "cluster.remove_after has passed for %s", plural.Of(v.Overdue, "node"))
 	f.addIf(lost > 0 && 2*lost >= all, majorityLost, "%s cannot reach %d of %d nodes: they are down, or the cluster is split", v.Self, lost, all)
 	return f
-}
-
-func plural[N int | int64 | uint64](n N, thing string) string {
-	if n == 1 {
-		return "1 " + thing
-	}
-	return fmt.Sprintf("%d %ss", n, thing)
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/storage/plural"
 	"kvstore/storage/tick"
 )
 
@@ -221,13 +222,13 @@ func (m *Monitor) sample() {
 	m.history = append(m.history, reading{s.Total, now})
 
 	if n := m.repaired.ended(s.Repaired); n > 0 {
-		m.own.add(Good, GuideRepair, "%s compared replicas and repaired %s", name, plural(n, "key"))
+		m.own.add(Good, GuideRepair, "%s compared replicas and repaired %s", name, plural.Of(n, "key"))
 	}
 	delivered := make(map[string]burst, len(m.view.Members))
 	for _, member := range m.view.Members {
 		b := m.delivered[member.ID]
 		if n := b.ended(s.Delivered[member.ID]); n > 0 {
-			m.own.add(Good, guideReturn, "%s delivered %s to %s", name, plural(n, "missed write"), member.Name)
+			m.own.add(Good, guideReturn, "%s delivered %s to %s", name, plural.Of(n, "missed write"), member.Name)
 		}
 		delivered[member.ID] = b
 	}

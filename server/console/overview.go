@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"kvstore/storage/plural"
 )
 
 // The lengths of the lists in Vitals and in an Overview.
@@ -249,7 +251,7 @@ func (o *Overview) addComparison() {
 	}
 	if left > 0 {
 		o.Work = append(o.Work, Work{Title: "Comparison of replicas", Guide: GuideRepair, Done: 1 - float64(left)/all,
-			Detail: plural(left, "replica") + " not compared since a node came or went"})
+			Detail: plural.Of(left, "replica") + " not compared since a node came or went"})
 	}
 }
 

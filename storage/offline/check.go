@@ -11,6 +11,7 @@ import (
 	"kvstore/storage"
 	"kvstore/storage/corrupt"
 	"kvstore/storage/manifest"
+	"kvstore/storage/plural"
 	"kvstore/storage/sstable"
 	"kvstore/storage/vfs"
 )
@@ -96,7 +97,7 @@ func (c *checker) manifest() (*manifest.State, error) {
 		return nil, err
 	default:
 		c.summary.Lost = len(state.Marks)
-		f.Text = fmt.Sprintf("%s, %s", plural(len(state.Tables), "table"), plural(len(state.Ranges), "range deletion"))
+		f.Text = fmt.Sprintf("%s, %s", plural.Of(len(state.Tables), "table"), plural.Of(len(state.Ranges), "range deletion"))
 		if state.Repaired {
 			f.Text += ", repaired"
 		}
@@ -184,7 +185,7 @@ func (c *checker) table(f *File, number uint64, want *manifest.Table) error {
 		return err
 	}
 	info := r.Info()
-	f.Text = plural(int(info.Entries), "record")
+	f.Text = plural.Of(int(info.Entries), "record")
 	if want != nil {
 		f.Text = levelName(want.Level) + ", " + f.Text
 		f.Damage = append(f.Damage, differences(c.name(f.Name), &info, want)...)
@@ -249,7 +250,7 @@ func (c *checker) logs(state *manifest.State) error {
 		f := File{Name: storage.LogName(l.number), Size: l.size, Damage: l.damage, Newer: l.newer}
 		f.Text = "empty"
 		if l.records > 0 {
-			f.Text = fmt.Sprintf("%s, %s", plural(l.records, "record"), plural(int(l.ops), "operation"))
+			f.Text = fmt.Sprintf("%s, %s", plural.Of(l.records, "record"), plural.Of(int(l.ops), "operation"))
 		}
 		if l.torn != nil {
 			f.Text += fmt.Sprintf(", a torn end at offset %d, which a crash leaves", l.torn.Offset)
@@ -265,12 +266,4 @@ func levelName(level int) string {
 		return "long values"
 	}
 	return fmt.Sprint("level ", level)
-}
-
-// plural returns a count with its noun.
-func plural(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }

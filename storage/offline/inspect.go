@@ -12,6 +12,7 @@ import (
 	"kvstore/storage"
 	"kvstore/storage/entry"
 	"kvstore/storage/manifest"
+	"kvstore/storage/plural"
 	"kvstore/storage/sstable"
 	"kvstore/storage/values"
 	"kvstore/storage/vfs"
@@ -78,7 +79,7 @@ func (i *inspector) directory(path string) error {
 	if base == "" {
 		return fmt.Errorf("%s holds no store: there is no manifest", path)
 	}
-	i.line("%s: %s, %s, manifest %s", path, plural(len(files.Tables), "table file"), plural(len(files.Logs), "log"), base)
+	i.line("%s: %s, %s, manifest %s", path, plural.Of(len(files.Tables), "table file"), plural.Of(len(files.Logs), "log"), base)
 	return i.manifest(d.name(base))
 }
 
@@ -92,7 +93,7 @@ func (i *inspector) manifest(path string) error {
 		i.line("  edit %d at offset %d:%s", edits, offset, describeEdit(e))
 		return state.Apply(e)
 	})
-	i.line("state after %s: next file %d, first log %d, operations in tables up to %d", plural(edits, "edit"), state.Next, state.Log, state.Flushed)
+	i.line("state after %s: next file %d, first log %d, operations in tables up to %d", plural.Of(edits, "edit"), state.Next, state.Log, state.Flushed)
 	i.levels(state)
 	for _, r := range state.Edit().Ranges {
 		i.line("  range deletion %d: from %s to %s", r.Seq, Key(r.Lo), Key(r.Hi))
@@ -116,7 +117,7 @@ func describeEdit(e *manifest.Edit) string {
 		add("removes table %d", n)
 	}
 	if len(e.Released) > 0 {
-		add("releases values of %s", plural(len(e.Released), "table"))
+		add("releases values of %s", plural.Of(len(e.Released), "table"))
 	}
 	for _, r := range e.Ranges {
 		add("adds range deletion %d", r.Seq)
@@ -165,11 +166,11 @@ func (i *inspector) levels(state *manifest.State) {
 		if n == 0 {
 			continue
 		}
-		i.line("  %s: %s, %d bytes", levelName(level), plural(n, "table"), size)
+		i.line("  %s: %s, %d bytes", levelName(level), plural.Of(n, "table"), size)
 		for _, t := range tables {
 			if t.Level == level {
 				i.line("    table %d: %d bytes, %s, %s, operations %d to %d, from %s to %s", t.Number, t.Size,
-					plural(int(t.Entries), "record"), plural(int(t.Deletes), "deletion"), t.MinSeq, t.MaxSeq, Key(t.Smallest), Key(t.Largest))
+					plural.Of(int(t.Entries), "record"), plural.Of(int(t.Deletes), "deletion"), t.MinSeq, t.MaxSeq, Key(t.Smallest), Key(t.Largest))
 			}
 		}
 	}
@@ -198,7 +199,7 @@ func (i *inspector) log(path string, size int64) error {
 		}
 		return nil
 	})
-	i.line("%s, %s", plural(records, "record"), plural(int(ops), "operation"))
+	i.line("%s, %s", plural.Of(records, "record"), plural.Of(int(ops), "operation"))
 	return err
 }
 
@@ -236,8 +237,8 @@ func (i *inspector) table(path string, size int64) error {
 	}
 	defer r.Close()
 	info := r.Info()
-	i.line("table %s: %d bytes, %s, %s, operations %d to %d", filepath.Base(path), size, plural(int(info.Entries), "record"),
-		plural(int(info.Deletes), "deletion"), info.MinSeq, info.MaxSeq)
+	i.line("table %s: %d bytes, %s, %s, operations %d to %d", filepath.Base(path), size, plural.Of(int(info.Entries), "record"),
+		plural.Of(int(info.Deletes), "deletion"), info.MinSeq, info.MaxSeq)
 	i.line("  from %s", Key(info.Smallest))
 	i.line("  to   %s", Key(info.Largest))
 	if err := i.blocks(r); err != nil {
@@ -264,11 +265,11 @@ func (i *inspector) blocks(r *sstable.Reader) error {
 			i.line("  %s block at offset %d is damaged: %s", b.Kind, b.Offset, b.Damage.Reason)
 		} else if i.look.Blocks {
 			i.line("  %s block at offset %d: %d bytes stored, %d of contents (%s), %s, up to %s", b.Kind, b.Offset, b.Stored, b.Length, b.Compression,
-				plural(b.Rows, "row"), Key(b.Last))
+				plural.Of(b.Rows, "row"), Key(b.Last))
 		}
 		return nil
 	})
-	i.line("  %s, %s, %d bytes stored of %d of contents, %d of filters, %d damaged", plural(data, "data block"), plural(partitions, "partition"), stored, length, filter, damaged)
+	i.line("  %s, %s, %d bytes stored of %d of contents, %d of filters, %d damaged", plural.Of(data, "data block"), plural.Of(partitions, "partition"), stored, length, filter, damaged)
 	return err
 }
 

@@ -12,6 +12,7 @@ import (
 	"kvstore/storage/corrupt"
 	"kvstore/storage/key"
 	"kvstore/storage/manifest"
+	"kvstore/storage/plural"
 	"kvstore/storage/vfs"
 )
 
@@ -200,7 +201,7 @@ func (r *repair) tables(ctx context.Context) error {
 	for _, d := range found {
 		r.report("%v: the readable records were written to new tables; the file is in %s", d.Err, r.name(storage.QuarantineName))
 		if d.Values > 0 {
-			r.report("  it has lost %s", plural(d.Values, "long value"))
+			r.report("  it has lost %s", plural.Of(d.Values, "long value"))
 		}
 		for _, l := range d.Lost {
 			r.report("  it may have lost records of the keys from %s to %s", Key(l.Lo), Key(l.Hi))
@@ -212,7 +213,7 @@ func (r *repair) tables(ctx context.Context) error {
 	}
 	if n := len(db.Lost()); r.options.Forget && n > 0 && err == nil {
 		hasLost = true
-		r.report("removed the marks of %s with lost records; reads there return the remaining records", plural(n, "range"))
+		r.report("removed the marks of %s with lost records; reads there return the remaining records", plural.Of(n, "range"))
 	}
 	if hasLost && err == nil {
 		err = db.NoteRepair()
@@ -228,14 +229,14 @@ func (r *repair) tables(ctx context.Context) error {
 func (r *repair) takeBack(db *storage.DB) error {
 	taken, err := db.TakeBack(r.options.Forget)
 	if taken.Values > 0 {
-		r.report("took %s back from sound tables in %s", plural(taken.Values, "long value"), r.name(storage.QuarantineName))
+		r.report("took %s back from sound tables in %s", plural.Of(taken.Values, "long value"), r.name(storage.QuarantineName))
 	}
 	if taken.Records > 0 {
-		r.report("took %s back from sound tables in %s", plural(taken.Records, "record"), r.name(storage.QuarantineName))
+		r.report("took %s back from sound tables in %s", plural.Of(taken.Records, "record"), r.name(storage.QuarantineName))
 	}
 	if taken.Unused > 0 {
 		r.report("%s has lost records in %s: --forget-lost takes them back, perhaps with keys that were deleted since",
-			r.name(storage.QuarantineName), plural(taken.Unused, "sound table"))
+			r.name(storage.QuarantineName), plural.Of(taken.Unused, "sound table"))
 	}
 	return err
 }

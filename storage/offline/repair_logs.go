@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"kvstore/storage"
+	"kvstore/storage/plural"
 	"kvstore/storage/wal"
 )
 
@@ -33,7 +34,7 @@ func (r *repair) logs(lenient bool) error {
 		case err != nil:
 			return err
 		case cut && there:
-			r.report("%s: dropped (%s, %d bytes), because too many operations before it are missing", storage.LogName(l.number), plural(int(l.ops), "operation"), l.size)
+			r.report("%s: dropped (%s, %d bytes), because too many operations before it are missing", storage.LogName(l.number), plural.Of(int(l.ops), "operation"), l.size)
 			if err := r.quarantine(storage.LogName(l.number)); err != nil {
 				return err
 			}
@@ -56,7 +57,7 @@ func (r *repair) logs(lenient bool) error {
 		if len(l.damage) > 0 || w.filled > 0 {
 			lost = max(lost, w.lostUpTo, w.last)
 			r.report("%s: kept %s, dropped %d damaged bytes, lost %s; the original file is in %s",
-				storage.LogName(l.number), plural(int(w.kept), "operation"), w.dropped, lostOps(w.filled), r.name(storage.QuarantineName))
+				storage.LogName(l.number), plural.Of(int(w.kept), "operation"), w.dropped, lostOps(w.filled), r.name(storage.QuarantineName))
 		}
 		last, cut = w.last, w.cut
 	}
@@ -73,7 +74,7 @@ func lostOps(n uint64) string {
 	if n == 0 {
 		return "an unknown number of operations at the end"
 	}
-	return plural(int(n), "operation")
+	return plural.Of(int(n), "operation")
 }
 
 // logRewriter writes the intact records of a log to a new file.

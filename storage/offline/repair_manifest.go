@@ -10,6 +10,7 @@ import (
 	"kvstore/storage/compaction"
 	"kvstore/storage/entry"
 	"kvstore/storage/manifest"
+	"kvstore/storage/plural"
 	"kvstore/storage/sstable"
 	"kvstore/storage/vfs"
 )
@@ -54,7 +55,7 @@ func (r *repair) rebuild(partial *manifest.State) error {
 		r.state.Tables[t.Number] = t
 	}
 	r.state.Flushed, r.changed = last, true
-	r.report("rebuilt the manifest from %s; range deletions and the order of the tables are lost", plural(len(used), "table"))
+	r.report("rebuilt the manifest from %s; range deletions and the order of the tables are lost", plural.Of(len(used), "table"))
 	r.markAllLost(last)
 	for _, n := range used {
 		if err := r.quarantine(storage.TableName(n)); err != nil {

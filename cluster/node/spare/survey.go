@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"kvstore/cluster/ring"
+	"kvstore/storage/plural"
 )
 
 // stage is how far a node is with its stop. The numbers travel between nodes.
@@ -179,7 +180,8 @@ func (s survey) spares(m *ring.Member) error {
 	if partitions == 0 {
 		return nil
 	}
-	return fmt.Errorf("%d partitions have no quorum without %s: %s", partitions, m.Name, strings.Join(slices.Sorted(maps.Keys(reasons)), ", "))
+	return fmt.Errorf("%s no quorum without %s: %s",
+		plural.Either(partitions, "partition has", "partitions have"), m.Name, strings.Join(slices.Sorted(maps.Keys(reasons)), ", "))
 }
 
 // sparesAny implements Judge.AnyMayStop.
@@ -245,7 +247,7 @@ func (s survey) stepsBack() error {
 	if copies == 0 || 2*fit <= len(s.ring.Voters()) {
 		return nil
 	}
-	return fmt.Errorf("the node lacks the data or its vote in %d partitions, and other nodes can take its clients", copies)
+	return fmt.Errorf("the node lacks the data or its vote in %s, and other nodes can take its clients", plural.Of(copies, "partition"))
 }
 
 // Underreplicated returns the number of partitions that have fewer replicas than were asked for. A single node has none.

@@ -20,6 +20,7 @@ import (
 
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
+	"kvstore/storage/plural"
 )
 
 const (
@@ -180,8 +181,8 @@ func (c *Census) findObstacle() obstacle {
 	if blocked == nil {
 		return obstacle{}
 	}
-	return obstacle{setOf(blocked), len(blocked) == v.Ring.Q, fmt.Sprintf("strict keys of %d partitions lack a majority of votes: %s may have lost writes, and cannot compare with %s; "+
-		"start %[3]s, or if that is impossible, go on with the remaining copies by kvstore cluster remove", len(blocked), list(doubtful), list(absent))}
+	return obstacle{setOf(blocked), len(blocked) == v.Ring.Q, fmt.Sprintf("strict keys of %s lack a majority of votes: %s may have lost writes, and cannot compare with %s; "+
+		"start %[3]s, or if that is impossible, go on with the remaining copies by kvstore cluster remove", plural.Of(len(blocked), "partition"), list(doubtful), list(absent))}
 }
 
 // BlocksAll reports whether Obstacle is about all partitions.

@@ -3,15 +3,12 @@ package phrase
 import (
 	"fmt"
 	"time"
+
+	"kvstore/storage/plural"
 )
 
 // Plural returns a count with its noun, such as "1 key" or "2 keys".
-func Plural(n int, thing string) string {
-	if n == 1 {
-		return "1 " + thing
-	}
-	return fmt.Sprintf("%d %ss", n, thing)
-}
+func Plural(n int, thing string) string { return plural.Of(n, thing) }
 
 // Size formats an estimated size with at most one decimal.
 func Size(bytes int64) string {

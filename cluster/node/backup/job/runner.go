@@ -25,6 +25,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 	"kvstore/storage"
+	"kvstore/storage/plural"
 	"kvstore/storage/vfs"
 )
 
@@ -246,7 +247,8 @@ func (b *Runner) checkNode() error {
 	case b.o.Ring() == nil:
 		return errors.New("the node is in no ring yet, and has nothing to back up")
 	case filling > 0:
-		return fmt.Errorf("%w, %d partitions are to go: back it up when kvstore status says nothing of that any more", errBeingFilled, filling)
+		return fmt.Errorf("%w, %s to go: back it up when kvstore status says nothing of that any more",
+			errBeingFilled, plural.Either(filling, "partition is", "partitions are"))
 	}
 	return nil
 }

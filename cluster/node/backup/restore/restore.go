@@ -16,6 +16,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/ring/consensus"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage/plural"
 	"kvstore/storage/vfs"
 )
 
@@ -242,9 +243,9 @@ func rebirth(o *Options, r *ring.Ring, id ring.NodeID, name string) (*ring.Ring,
 		case m == nil || m.State == ring.Removed:
 			return nil, fmt.Errorf("node %s is no member any more by the ring of %s: leave it out", name, o.Ring)
 		case newest.Q != r.Q:
-			return nil, fmt.Errorf("the ring of %s has %d partitions, and this backup %d: take backups from the same side of kvstore cluster double", o.Ring, newest.Q, r.Q)
+			return nil, fmt.Errorf("the ring of %s has %s, and this backup %d: take backups from the same side of kvstore cluster double", o.Ring, plural.Of(newest.Q, "partition"), r.Q)
 		case len(missing) > 0:
-			return nil, fmt.Errorf("by the ring of %s, node %s holds %d partitions that it did not have when it was backed up: take backups that were made while nothing moved", o.Ring, name, len(missing))
+			return nil, fmt.Errorf("by the ring of %s, node %s holds %s that it did not have when it was backed up: take backups that were made while nothing moved", o.Ring, name, plural.Of(len(missing), "partition"))
 		}
 		r = newest
 	}
