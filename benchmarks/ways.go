@@ -24,9 +24,17 @@ type trial struct {
 	nodes    int
 	profile  string
 	clients  int
-	// savesTrips says that the nodes are zoneDelay apart, and that the rate counts. Otherwise processor time does.
-	savesTrips bool
+	saves    saving
 }
+
+// saving is the cost that a trial measures. Except for savesCPU, the nodes are zoneDelay apart.
+type saving string
+
+const (
+	savesCPU   saving = "CPU"
+	savesTime  saving = "time"  // the rate counts
+	savesBytes saving = "bytes" // between the nodes
+)
 
 const (
 	trialKeys = 10_000 // so few that memory has them
@@ -41,21 +49,22 @@ func trials() []trial {
 	setAndGet := program{replies: 2, request: set.request + get.request}
 	longSetAndGets := program{replies: 5, request: request("SET", key, noise(4<<10)) + strings.Repeat(get.request, 4)}
 	return []trial{
-		{vary.ReadHere, workload{"GET", 64}, get, 1, "dynamo", clients, false},
-		{vary.ReadBySync, workload{"GET", 16}, get, 3, "dynamo", clients, false},
-		{vary.WriteAlone, workload{"SET", 64}, set, 1, "dynamo", clients, false},
-		{vary.Batch, workload{"LPUSH to one list", 16}, one("LPUSH", "list", payload), 3, "dynamo", clients, false},
-		{vary.Reread, workload{"MGET of four keys", 1}, mget, 3, "redis", clients, false},
-		{vary.AtOnce, workload{"rate limiter", 16}, programs["rate limiter"], 1, "dynamo", clients, false},
-		{vary.Group, workload{"jobs", 1}, programs["jobs"], 3, "redis", 16, true},
-		{vary.Guess, workload{"jobs", 1}, programs["jobs"], 3, "dynamo", 1, true},
-		{vary.Ride, workload{"SET", 1}, set, 3, "dynamo", 1, true},
-		{vary.Defer, workload{"SET and GET of a key", 16}, setAndGet, 3, "dynamo", 1, true},
-		{vary.Series, workload{"SET", 16}, set, 3, "redis", 1, true},
-		{vary.SideBySide, workload{"GET", 16}, get, 3, "redis", clients, false},
-		{vary.Digests, workload{"SET and GET of 4 KiB", 16}, longSetAndGets, 6, "dynamo", clients, false},
-		{vary.Steps, workload{"SET", 8}, set, 4, "redis", clients, false},
-		{vary.PopTogether, workload{"queue", 1}, programs["queue"], 3, "redis", clients, true},
+		{vary.ReadHere, workload{"GET", 64}, get, 1, "dynamo", clients, savesCPU},
+		{vary.ReadBySync, workload{"GET", 16}, get, 3, "dynamo", clients, savesCPU},
+		{vary.WriteAlone, workload{"SET", 64}, set, 1, "dynamo", clients, savesCPU},
+		{vary.Batch, workload{"LPUSH to one list", 16}, one("LPUSH", "list", payload), 3, "dynamo", clients, savesCPU},
+		{vary.Reread, workload{"MGET of four keys", 1}, mget, 3, "redis", clients, savesCPU},
+		{vary.AtOnce, workload{"rate limiter", 16}, programs["rate limiter"], 1, "dynamo", clients, savesCPU},
+		{vary.Group, workload{"jobs", 1}, programs["jobs"], 3, "redis", 16, savesTime},
+		{vary.Guess, workload{"jobs", 1}, programs["jobs"], 3, "dynamo", 1, savesTime},
+		{vary.Ride, workload{"SET", 1}, set, 3, "dynamo", 1, savesTime},
+		{vary.Defer, workload{"SET and GET of a key", 16}, setAndGet, 3, "dynamo", 1, savesTime},
+		{vary.Series, workload{"SET", 16}, set, 3, "redis", 1, savesTime},
+		{vary.SideBySide, workload{"GET", 16}, get, 3, "redis", clients, savesCPU},
+		{vary.Digests, workload{"SET and GET of 4 KiB", 16}, longSetAndGets, 6, "dynamo", clients, savesCPU},
+		{vary.Digests, workload{"SET and GET of 4 KiB", 16}, longSetAndGets, 6, "dynamo", clients, savesBytes},
+		{vary.Steps, workload{"SET", 8}, set, 4, "redis", clients, savesCPU},
+		{vary.PopTogether, workload{"queue", 1}, programs["queue"], 3, "redis", clients, savesTime},
 	}
 }
 
@@ -72,11 +81,7 @@ func (b *bench) ways(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("measure %v: %w", t.path, err)
 		}
-		saves := "CPU"
-		if t.savesTrips {
-			saves = "time"
-		}
-		table.Add(t.path.String(), fmt.Sprintf("%v -c %d", t.workload, t.clients), fmt.Sprintf("%s, %d", t.profile, t.nodes), saves,
+		table.Add(t.path.String(), fmt.Sprintf("%v -c %d", t.workload, t.clients), fmt.Sprintf("%s, %d", t.profile, t.nodes), string(t.saves),
 			harness.WithRange(ratios, harness.Digits(2)))
 	}
 	fmt.Fprintln(b.out)
@@ -117,29 +122,30 @@ func (b *bench) startWithout(ctx context.Context, t trial, off string) (*harness
 		return nil, err
 	}
 	var delay time.Duration
-	if t.savesTrips {
+	if t.saves != savesCPU {
 		delay = zoneDelay
 	}
-	dir := filepath.Join(b.dir, t.path.String(), "off="+off)
+	dir := filepath.Join(b.dir, t.path.String(), string(t.saves), "off="+off)
 	return harness.StartDistant(ctx, b.program, dir, t.nodes, delay, "cluster.profile="+t.profile)
 }
 
 // side is one of the two clusters of a trial.
 type side struct {
 	trial  trial
+	nodes  *harness.Kvstore
 	target target
 	rate   float64 // of its last run, which sets the length of the next one
 }
 
 // newSide loads a cluster, and warms it up.
 func newSide(ctx context.Context, t trial, k *harness.Kvstore) (side, error) {
-	s := side{trial: t, target: kvstoreTarget("kvstore", k, false)}
+	s := side{trial: t, nodes: k, target: kvstoreTarget("kvstore", k, false)}
 	leader, err := harness.Leader(k.Nodes)
 	if err != nil {
 		return s, err
 	}
 	s.target.address, s.target.clients = k.Nodes[leader].Client, t.clients
-	if t.savesTrips { // a node that has to forward has more of them
+	if t.saves == savesTime { // a node that has to forward has more of them
 		s.target.address = k.Nodes[(leader+1)%t.nodes].Client
 	} else {
 		err = load(ctx, s.target.address, 0, trialKeys)
@@ -150,10 +156,11 @@ func newSide(ctx context.Context, t trial, k *harness.Kvstore) (side, error) {
 	return s, err
 }
 
-// cost runs the load for about the time d, and returns the seconds that an operation takes.
+// cost runs the load for about the time d, and returns the seconds or bytes that an operation takes.
 func (s *side) cost(ctx context.Context, d time.Duration) (float64, error) {
 	t := s.trial
 	count := max(int(s.rate*d.Seconds())/t.workload.pipeline, 2*t.clients) * t.workload.pipeline
+	sent := s.nodes.BytesBetweenNodes()
 	before, err := harness.CPUTime(s.target.servers)
 	if err != nil {
 		return 0, err
@@ -162,8 +169,11 @@ func (s *side) cost(ctx context.Context, d time.Duration) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if s.rate = m[opsPerSecond]; t.savesTrips {
+	switch s.rate = m[opsPerSecond]; t.saves {
+	case savesTime:
 		return 1 / s.rate, nil
+	case savesBytes:
+		return float64(s.nodes.BytesBetweenNodes()-sent) / float64(count), nil
 	}
 	after, err := harness.CPUTime(s.target.servers)
 	return after.Since(before).Seconds() / float64(count), err

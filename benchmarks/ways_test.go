@@ -16,3 +16,9 @@ func TestEachFastPathHasATrial(t *testing.T) {
 		}
 	}
 }
+
+func TestDigestsAreMeasuredInBytes(t *testing.T) {
+	if !slices.ContainsFunc(trials(), func(t trial) bool { return t.path == vary.Digests && t.saves == savesBytes }) {
+		t.Error("no trial counts the bytes that digests save")
+	}
+}

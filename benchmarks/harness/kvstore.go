@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"kvstore/server/admin"
@@ -30,6 +31,7 @@ type Kvstore struct {
 	program, dir string
 	settings     []string
 	delay        time.Duration // between nodes, in each direction
+	relayed      atomic.Int64  // see BytesBetweenNodes
 	relays       []*relay.Relay
 	join         string // gossip address of the first node
 }
@@ -81,7 +83,7 @@ func (k *Kvstore) Add(count int) error {
 			if err != nil {
 				return err
 			}
-			r := relay.Start(l, at[3], func(io.Reader) time.Duration { return k.delay })
+			r := relay.Start(countingListener{l, &k.relayed}, at[3], func(io.Reader) time.Duration { return k.delay })
 			k.relays, own = append(k.relays, r), append(own, "cluster.announce_rpc="+at[4])
 		}
 		n.Configure(k.program, at[2], at[3], append(own, k.settings...)...)
