@@ -24,6 +24,8 @@ const (
 	Tick = 4 * time.Millisecond
 	// wheelSize times tick is the longest time that needs no second round of the wheel.
 	wheelSize = 512
+	// mostSkipped bounds the empty slots for which a wheel that has rested does not wake. Set reads the clock meanwhile.
+	mostSkipped = 32
 )
 
 // Timers is a timing wheel (Varghese and Lauck, 1987) of request ids. Timers are never cancelled: a
@@ -43,6 +45,7 @@ type Timers struct {
 	wheel   [wheelSize][]timerEntry // guarded by mu
 	current int                     // guarded by mu: the slot that fires next
 	fireAt  time.Time               // guarded by mu: when it fires
+	skips   int                     // guarded by mu: the slots from current on that are empty, and get no tick
 	waiting int                     // guarded by mu: timers in the wheel
 	closed  bool                    // guarded by mu: no timer fires any more
 }
@@ -92,16 +95,33 @@ func (t *Timers) Set(id uint64, why Reason, d time.Duration) (fires bool) {
 	if t.closed {
 		return false
 	}
-	if t.waiting == 0 {
-		t.fireAt = time.Now().Add(Tick)
-		t.tick.Reset(Tick)
-	}
 	// The current slot fires within a tick, so one more is added.
 	ticks := int(max(d, 0)/Tick) + 1
+	if t.waiting == 0 {
+		t.fireAt, t.skips = time.Now().Add(Tick), min(ticks, mostSkipped)
+		t.tick.Reset(time.Duration(t.skips+1) * Tick)
+	} else if t.skips > 0 {
+		t.skipTo(time.Now(), ticks)
+	}
 	i := (t.current + ticks) % wheelSize
 	t.wheel[i] = append(t.wheel[i], timerEntry{id, why, uint32(ticks / wheelSize)})
 	t.waiting++
 	return true
+}
+
+// skipTo passes the skipped slots whose time has come, and skips at most so many more. After a pause of the process it
+// passes none, because the wheel restarts then. The caller holds mu.
+func (t *Timers) skipTo(now time.Time, most int) {
+	if late := now.Sub(t.fireAt) - time.Duration(t.skips)*Tick; late > liveness.LongWait {
+		t.skips = 0
+	}
+	for ; t.skips > 0 && !t.fireAt.After(now); t.skips-- {
+		t.current, t.fireAt = (t.current+1)%wheelSize, t.fireAt.Add(Tick)
+	}
+	if most < t.skips {
+		t.skips = most
+		t.tick.Reset(t.fireAt.Sub(now) + time.Duration(most)*Tick)
+	}
 }
 
 // run fires timers while any are set.
@@ -150,7 +170,7 @@ func (t *Timers) due(due []timerEntry) []timerEntry {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
-	if now.Sub(t.fireAt) > liveness.LongWait {
+	if t.skipTo(now, 0); now.Sub(t.fireAt) > liveness.LongWait {
 		// This process was not running. The wheel restarts from now, so that answers that have
 		// arrived meanwhile are read before requests time out.
 		t.fireAt = now

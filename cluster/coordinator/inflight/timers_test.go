@@ -1,6 +1,7 @@
 package inflight
 
 import (
+	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -65,7 +66,7 @@ func TestWheelRestsOnceItsRequestsHaveEnded(t *testing.T) {
 			a.Set(id+1, WakeDeadline, time.Second)
 			time.Sleep(50 * time.Millisecond)
 		}
-		if time.Sleep(time.Second); ticks.Load() > 20 {
+		if time.Sleep(time.Second); ticks.Load() > 8 {
 			t.Errorf("%d ticks for 20 requests that have ended at once", ticks.Load())
 		}
 		waits.Store(31)
@@ -76,6 +77,32 @@ func TestWheelRestsOnceItsRequestsHaveEnded(t *testing.T) {
 		}
 		if time.Sleep(4 * Tick); fired.Load() != 31 {
 			t.Error("the timer of a waiting request has not fired")
+		}
+	})
+}
+
+func TestTimersFireOnTimeWhileTheWheelRestsAndSkips(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const timers = 2000
+		var due [timers]time.Time
+		var fired atomic.Int64
+		fire := func(id uint64, _ Reason) {
+			if late := time.Since(due[id]); late < 0 || late > 2*Tick {
+				t.Errorf("timer %d is %v late", id, late)
+			}
+			fired.Add(1)
+		}
+		a, r := newTimers(fire, slices.Clone, func() {}, func() bool { return false }), rand.New(rand.NewPCG(1, 2))
+		defer a.Close()
+		some := func() time.Duration { return time.Duration(r.Int64N(int64(time.Millisecond) << r.IntN(10))) }
+		for id := range uint64(timers) {
+			d := some()
+			due[id] = time.Now().Add(d)
+			a.Set(id, WakeDeadline, d)
+			time.Sleep(some())
+		}
+		if time.Sleep(time.Second); fired.Load() != timers {
+			t.Errorf("%d of %d timers have fired", fired.Load(), timers)
 		}
 	})
 }
