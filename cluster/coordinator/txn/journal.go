@@ -237,7 +237,7 @@ func (c *Coordinator) openJournal(v *quorum.View, p ring.Partition, tenure *term
 			c.FinishLater(e.Run)
 		}
 	}
-	if j.exists.Load() && c.mustFlush(term.FlushCarry, v.Ring.Q) {
+	if isCarried := j.exists.Load() && c.node.KeepsRule(term.CarryJournal); isCarried && c.mustFlush(term.FlushCarry, v.Ring.Q) {
 		j.confirm(confirmation{isFlushed: true, then: open})
 	} else {
 		open(false, nil)
