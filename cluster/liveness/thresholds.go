@@ -4,9 +4,12 @@ import "time"
 
 // Pings and connections; see package ping.
 const (
-	// PingEvery is how long a request waits before its node is pinged, and the least time between two pings. Several
-	// pings are answered before a silence means anything.
+	// PingEvery is how long a request waits before its node is pinged. Several pings are answered before a silence means
+	// anything.
 	PingEvery = 100 * time.Millisecond
+	// QuickEvery is the least time between two pings. It is no divisor or multiple of 100 ms, the period in which Linux
+	// throttles a process. Otherwise all pings could come while such a process runs.
+	QuickEvery = 110 * time.Millisecond
 	// IdleStep is the time between the pings of an idle connection, for each of at least ten members. It is far from
 	// a whole second, so that those pings cannot keep missing stalls of that period.
 	IdleStep = 130 * time.Millisecond
@@ -77,9 +80,8 @@ const (
 	// UnsteadyStalls within StallsWithin make a node unsteady. One silence has fewer, and a lost connection at least
 	// half of them. So one restart or pause is never enough.
 	UnsteadyStalls, StallsWithin = 4, 20 * time.Second
-	// QuickEvery is the time between the pings that follow a late answer, for QuickFor. It is no divisor or multiple
-	// of 100 ms, the period in which Linux throttles a process.
-	QuickEvery, QuickFor = 110 * time.Millisecond, 3 * time.Second
+	// QuickFor is how long pings follow a late answer, QuickEvery apart.
+	QuickFor = 3 * time.Second
 	// FreshFor is how long evidence shows that a node is ill now.
 	FreshFor = 3 * time.Second
 	// LeastHold is how long an opinion lasts after its last evidence. Each relapse doubles that, up to MostHold.
@@ -113,7 +115,7 @@ const (
 
 // Each of these differences must not be negative, or the package does not compile.
 const (
-	_ = uint64(QuietAfter - 2*PingEvery)                 // a ping has had its time before a peer is quiet
+	_ = uint64(QuietAfter - PingEvery - QuickEvery)      // a ping has had its time before a peer is quiet
 	_ = uint64(margin - PingEvery)                       // a receiver refuses a request before its sender gives it up
 	_ = uint64(LapseAfter - PauseAfter)                  // each gap that ends leads is noticed before the next write
 	_ = uint64(CloseAfter - LongLostAfter - QuietAfter)  // a connection outlasts the lease of each request to a heard peer

@@ -47,3 +47,22 @@ func TestOnlyAnAnswerEndsASilence(t *testing.T) {
 		})
 	}
 }
+
+// A throttled process runs for a part of each period. Pings that are wanted all the time must not keep to that part.
+func TestQuickPingsMeetAllPartsOfAThrottlingPeriod(t *testing.T) {
+	const period, parts = 100 * time.Millisecond, 5
+	var o Options
+	o.EnsureDefaults()
+	began, met := time.Now(), make(map[time.Duration]bool)
+	p := ping.New(began, o.PingRule(2, Foreground, func() int { return 3 }), func(time.Duration) {})
+	for at := time.Duration(0); at < liveness.Window*period; at += time.Millisecond {
+		now := began.Add(at)
+		if p.Want(now, ping.Overdue); p.Step(now) == ping.PingAndAsk {
+			p.Pong(now, 0)
+			met[at%period/(period/parts)] = true
+		}
+	}
+	if len(met) < parts {
+		t.Errorf("the pings of one opinion meet only the parts %v", met)
+	}
+}
