@@ -69,7 +69,7 @@ func TestPingsOfIdleConnections(t *testing.T) {
 		class  rpc.Class
 		always bool
 		want   time.Duration
-	}{{rpc.Foreground, true, 100 * time.Millisecond}, {rpc.Bulk, true, 400 * time.Millisecond}, {rpc.Foreground, false, 30 * liveness.IdleStep}, {rpc.Bulk, false, 0}} {
+	}{{rpc.Foreground, true, liveness.QuickEvery}, {rpc.Bulk, true, 4 * liveness.QuickEvery}, {rpc.Foreground, false, 30 * liveness.IdleStep}, {rpc.Bulk, false, 0}} {
 		o.PingsAlways = func() bool { return c.always }
 		if got := o.PingRule(2, c.class, members).Idle(); got != c.want {
 			t.Errorf("class %d, always %v: every %v", c.class, c.always, got)
