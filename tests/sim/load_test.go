@@ -143,7 +143,7 @@ func TestCongestionIsNoFailure(t *testing.T) {
 		order := s.preferenceList("k0")
 		s.net.Pause(order[0])
 		s.listen(order[1]).send("set k0 v", func(redcon.RESP) {})
-		if s.runFor(liveness.LostAfter); s.suspicions() == 0 {
+		if s.runFor(liveness.LongLostAfter + liveness.PingEvery); s.suspicions() == 0 { // its slow links may have earned it the long lease
 			t.Error("a node that has stopped is not avoided")
 		}
 	})
