@@ -8,10 +8,11 @@ import (
 // A sender can wait for this node's disk; see wire.Flush. Only the answer waits: the entries are stored, and their
 // keys are free.
 
-// awaitsDisk reports whether the sender of a stored list waits for its flush, and would count it.
-func (t *mergeTask) awaitsDisk() bool {
-	return t.many && t.flags&wire.Flush != 0 && !t.stale && !t.uncounted
-}
+// awaitsDisk reports whether the sender of a stored list waits for its flush.
+func (t *mergeTask) awaitsDisk() bool { return t.many && t.flags&wire.Flush != 0 && t.isCounted() }
+
+// isCounted reports whether the sender counts this node's answer to a stored object towards its quorum.
+func (t *mergeTask) isCounted() bool { return !t.stale && !t.uncounted }
 
 // answerWithFlush is answer for a task that awaitsDisk.
 func (t *mergeTask) answerWithFlush() {
