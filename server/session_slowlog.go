@@ -41,9 +41,18 @@ func (b *slowInfo) setScript(args [][]byte) {
 	b.script, b.keys = append(b.script[:0], args[1]...), append(b.keys[:0], args[2]...)
 }
 
+// now returns the time of the turn, or the exact time while every command is timed. By the time of its turn, a
+// command that ends in the turn in which it began takes no time.
+func (l *slowLog) now() time.Time {
+	if l.timesLocal() {
+		return time.Now()
+	}
+	return l.clock.now()
+}
+
 // keep is slowInfo.set for a command of size bytes. It copies the arguments while every command is timed.
 func (l *slowLog) keep(b *slowInfo, key []byte, args [][]byte, size int) {
-	if b.set(l.clock.now(), key, len(args)); l.timesLocal() && size <= maxSlowCopy {
+	if b.set(l.now(), key, len(args)); l.timesLocal() && size <= maxSlowCopy {
 		b.all = copyArgs(args)
 	}
 }
@@ -59,7 +68,7 @@ func (l *slowLog) addParked(cmd *command.Command, b *slowInfo) {
 
 // addIfSlow is addParked for a command that is known to have been parked. It returns the command's time.
 func (l *slowLog) addIfSlow(cmd *command.Command, b *slowInfo) time.Duration {
-	took := l.clock.now().Sub(b.since)
+	took := l.now().Sub(b.since)
 	if l.log.Slow(took) && (took != l.last || l.log.Slow(b.ran) || l.timesLocal()) {
 		args := b.knownArgs(cmd)
 		l.log.Add(cmd, l.client, args, b.args-len(args), took, b.ran)
