@@ -141,6 +141,7 @@ func (m *Monitor) updateOthers(ids []ring.NodeID) {
 	for _, id := range ids {
 		if id != m.o.Self {
 			m.Update(id)
+			m.endHearsay(id)
 		}
 	}
 }
@@ -149,12 +150,29 @@ func (m *Monitor) updateOthers(ids []ring.NodeID) {
 // it, because it may not be connected to them yet.
 func (m *Monitor) greet(id ring.NodeID) {
 	m.mu.Lock()
-	owed := slices.Clip(m.told.to)
-	if m.isOwed(id) {
+	owed, p := slices.Clip(m.told.to), m.peers[id]
+	if p.hasHearsay = m.isOwed(id); p.hasHearsay {
 		owed = append(owed, id)
 	}
+	m.peers[id] = p
 	m.mu.Unlock()
 	if len(owed) > 0 {
+		m.tell(id, owed)
+	}
+}
+
+// endHearsay takes back what greet has passed on, once it is no longer true. The node would otherwise send its
+// writes to another primary than the others do.
+func (m *Monitor) endHearsay(id ring.NodeID) {
+	m.mu.Lock()
+	owed, p := m.told.to, m.peers[id]
+	isOver := p.hasHearsay && !m.isOwed(id)
+	if isOver {
+		p.hasHearsay = false
+		m.peers[id] = p
+	}
+	m.mu.Unlock()
+	if isOver {
 		m.tell(id, owed)
 	}
 }

@@ -86,3 +86,20 @@ func TestAListThatStaysIsRepeatedInTurn(t *testing.T) {
 		}
 	})
 }
+
+// Node 3 tells node 2 what node 1 has said of it. Node 2 must not go on believing that when the others do not.
+func TestWhatWasPassedOnInAGreetingIsTakenBack(t *testing.T) {
+	greeter, _ := newMonitor(time.Now())
+	returned, requests := newMonitor(time.Now())
+	greeter.o.Self, returned.o.Self = 3, 2
+	greeter.o.TellOwed = func(_ ring.NodeID, body []byte) {
+		_, _ = returned.ServeOwed(t.Context(), 3, body) // it has no error
+	}
+	greeter.hear(1, debts{to: []ring.NodeID{2}, at: time.Now()})
+	if greeter.Connected(2); !requests.behind {
+		t.Fatal("the greeting does not say that it is behind")
+	}
+	if greeter.hear(1, debts{at: time.Now()}); requests.behind {
+		t.Error("it takes itself for behind, and the others do not")
+	}
+}

@@ -88,6 +88,7 @@ type peer struct {
 	connection uint64    // counts the connections and their losses
 	introduced bool      // requests may use the connection
 	away       bool      // the node is known to be away
+	hasHearsay bool      // greet has told it that others owe it hints
 	since      time.Time // what was found out before proves nothing
 	upUntil    time.Time // see Refuses
 	until      time.Time // when the node stops being Unknown; zero while that is not decided
