@@ -48,3 +48,17 @@ func TestEachChangeEndsAMarkAndAVersion(t *testing.T) {
 		}
 	}
 }
+
+// Under load, each stripe changes while a run waits for its vote. The run would then load all its keys again.
+func TestAMarkOutlastsAWriteOfItsStripe(t *testing.T) {
+	r := New(newDisk(), Options{Workers: 1})
+	t.Cleanup(r.Close)
+	k, other := named("k", 1), named("other", 2)
+	if r.stripeOf(k.Token) != r.stripeOf(other.Token) {
+		t.Fatal("the keys have two stripes")
+	}
+	mark := r.MarkOf(k)
+	if err := apply(t, r, other, 1, "a"); err != nil || r.MarkOf(k) != mark {
+		t.Errorf("the mark has ended: %v", err)
+	}
+}

@@ -14,7 +14,6 @@ const versionPeriod = 4000
 // A later key replaces an earlier one. Only a node that runs groups of transactions needs the table.
 type versions struct {
 	table atomic.Pointer[versionTable]
-	era   atomic.Uint64 // counts changeAll
 }
 
 type versionTable [1 << 16]versionEntry
@@ -42,10 +41,10 @@ func (v *versions) forget(t ring.Token) {
 
 func keyAt(t ring.Token, now int64) uint64 { return mix(uint64(t), uint64(now/versionPeriod)) }
 
-// hashOf has all that a load depends on besides the record.
-func (v *versions) hashOf(t ring.Token, m Mark, version uint64, term vclock.Term, now int64) uint64 {
+// versionHash has all that a load depends on besides the record.
+func versionHash(t ring.Token, m Mark, version uint64, term vclock.Term, now int64) uint64 {
 	hash := keyAt(t, now)
-	for _, word := range [...]uint64{version, uint64(term), uint64(m.flushed), uint64(m.collected), v.era.Load()} {
+	for _, word := range [...]uint64{version, uint64(term), uint64(m.flushed), uint64(m.collected), m.era} {
 		hash = mix(hash, word)
 	}
 	return hash
@@ -74,7 +73,7 @@ func (r *Replica) NoteVersion(s *Scratch, k Key, before Mark, now int64) uint64 
 	if r.MarkOf(k) == before {
 		_, deadline := s.Object.Shown()
 		if e.key.Store(keyAt(k.Token, now)); version != 0 && !vclock.Expired(deadline, now+versionPeriod) {
-			e.version.Store(r.versions.hashOf(k.Token, before, version, s.Object.Term, now))
+			e.version.Store(versionHash(k.Token, before, version, s.Object.Term, now))
 		}
 	}
 	return version
@@ -84,7 +83,7 @@ func (r *Replica) NoteVersion(s *Scratch, k Key, before Mark, now int64) uint64 
 // the key's lock, it may just be getting another.
 func (r *Replica) HasVersion(k Key, version uint64, term vclock.Term, now int64) bool {
 	table := r.versions.table.Load()
-	return table != nil && table.at(k.Token).version.Load() == r.versions.hashOf(k.Token, r.MarkOf(k), version, term, now)
+	return table != nil && table.at(k.Token).version.Load() == versionHash(k.Token, r.MarkOf(k), version, term, now)
 }
 
 // SeemsWarm is IsWarm for a whole record, and notes its version. It spares popular keys the lookup, and so may miss a
