@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/node/backup/repository"
 	"kvstore/server/admin"
 	"kvstore/server/admin/phrase"
+	"kvstore/storage/plural"
 )
 
 // upload runs kvstore backup --cluster REPOSITORY.
@@ -27,7 +28,7 @@ func (s *shell) upload(client *admin.Client, addr string, q admin.UploadRequest,
 	}
 	b := u.Backup
 	_, err = fmt.Fprintf(s.stdout, "%s: %s at %s, %v in %s; sent %v in %.1fs%s\n", q.Repository, strings.Join(b.Nodes, ", "),
-		b.Time.Format(repository.TimeFormat), phrase.Size(b.Bytes), phrase.Plural(b.Files, "file"), phrase.Size(u.Bytes), u.Seconds, placeText(b.Sequence, b.Lineage))
+		b.Time.Format(repository.TimeFormat), phrase.Size(b.Bytes), plural.Of(b.Files, "file"), phrase.Size(u.Bytes), u.Seconds, placeText(b.Sequence, b.Lineage))
 	if len(b.Absent) > 0 {
 		fmt.Fprintf(s.stdout, "note: the backup lacks %s\n", strings.Join(b.Absent, ", "))
 	}

@@ -9,6 +9,7 @@ import (
 
 	"kvstore/server/admin"
 	"kvstore/server/admin/phrase"
+	"kvstore/storage/plural"
 )
 
 // writePlan prints the effect of a change.
@@ -37,8 +38,8 @@ func writeCluster(out io.Writer, c admin.Cluster) error {
 	if len(c.PerDC) > 0 {
 		perDC = " (" + phrase.Replication(&admin.Replication{PerDC: c.PerDC}) + ")"
 	}
-	fmt.Fprintf(out, "cluster %s at epoch %d: %s, %s with %s%s each\n", c.ClusterID, c.Epoch, phrase.Plural(len(c.Members), "member"),
-		phrase.Plural(c.Partitions, "partition"), phrase.Plural(c.Replicas, "replica"), perDC)
+	fmt.Fprintf(out, "cluster %s at epoch %d: %s, %s with %s%s each\n", c.ClusterID, c.Epoch, plural.Of(len(c.Members), "member"),
+		plural.Of(c.Partitions, "partition"), plural.Of(c.Replicas, "replica"), perDC)
 	if c.Upgrade != "" {
 		fmt.Fprintln(out, c.Upgrade)
 	}
@@ -57,9 +58,9 @@ func writeCluster(out io.Writer, c admin.Cluster) error {
 	moving := c.Waiting + c.Copying + c.Switched
 	switch {
 	case moving > 0 && c.Paused:
-		fmt.Fprintf(out, "transfers are paused, %s left; to continue: kvstore cluster move-resume\n", phrase.Plural(moving, "transfer"))
+		fmt.Fprintf(out, "transfers are paused, %s left; to continue: kvstore cluster move-resume\n", plural.Of(moving, "transfer"))
 	case moving > 0:
-		fmt.Fprintf(out, "%s: %d waiting, %d copying, %d switched\n", phrase.Plural(moving, "transfer"), c.Waiting, c.Copying, c.Switched)
+		fmt.Fprintf(out, "%s: %d waiting, %d copying, %d switched\n", plural.Of(moving, "transfer"), c.Waiting, c.Copying, c.Switched)
 	case c.Paused:
 		fmt.Fprintln(out, "no transfers; new ones are paused until kvstore cluster move-resume")
 	default:
@@ -84,11 +85,11 @@ func writeCluster(out io.Writer, c admin.Cluster) error {
 		return err
 	}
 	if joining > 0 {
-		fmt.Fprintf(out, "\n%s waiting for kvstore cluster commit; kvstore cluster plan shows its effect\n", phrase.Plural(joining, "node"))
+		fmt.Fprintf(out, "\n%s waiting for kvstore cluster commit; kvstore cluster plan shows its effect\n", plural.Of(joining, "node"))
 	}
 	for _, m := range c.Members {
 		if m.Alive == "dead" && m.State != "removed" && m.To+m.From > 0 {
-			fmt.Fprintf(out, "\n%s is dead: %s with it wait for its return; if it will not return: kvstore cluster remove %s\n", m.Name, phrase.Plural(m.To+m.From, "transfer"), m.Name)
+			fmt.Fprintf(out, "\n%s is dead: %s with it wait for its return; if it will not return: kvstore cluster remove %s\n", m.Name, plural.Of(m.To+m.From, "transfer"), m.Name)
 		}
 	}
 	for _, m := range c.Members {

@@ -9,7 +9,7 @@ import (
 	"text/tabwriter"
 
 	"kvstore/server/admin"
-	"kvstore/server/admin/phrase"
+	"kvstore/storage/plural"
 )
 
 // defaultTop is the default number of keys and partitions in kvstore status --hot.
@@ -29,9 +29,9 @@ func showHot(s *shell, client *admin.Client, addr string, top int, asJSON bool) 
 // writeHot prints the busiest keys and partitions as tables.
 func writeHot(out io.Writer, h admin.Hot) error {
 	fmt.Fprintf(out, "%s reads and %s writes a second at %s; a request counts half after %vs\n",
-		rate(h.Reads), rate(h.Writes), phrase.Plural(h.Members-h.Silent, "node"), h.HalfLife)
+		rate(h.Reads), rate(h.Writes), plural.Of(h.Members-h.Silent, "node"), h.HalfLife)
 	if h.Silent > 0 {
-		fmt.Fprintf(out, "%s did not answer, so the requests of its clients are missing\n", phrase.Plural(h.Silent, "node"))
+		fmt.Fprintf(out, "%s did not answer, so the requests of its clients are missing\n", plural.Of(h.Silent, "node"))
 	}
 	if h.Withheld {
 		fmt.Fprintln(out, "the names of keys need the node's password: use its configuration, or set KVSTORE_PASSWORD")

@@ -9,7 +9,7 @@ import (
 	"text/tabwriter"
 
 	"kvstore/server/admin"
-	"kvstore/server/admin/phrase"
+	"kvstore/storage/plural"
 )
 
 func runRing(s *shell, args []string) error {
@@ -51,8 +51,8 @@ func writeRing(out io.Writer, ring admin.Ring) error {
 		_, err := fmt.Fprintln(out, "the node is not in a ring yet; see its log for the reason")
 		return err
 	}
-	fmt.Fprintf(out, "ring of cluster %s at epoch %d: %s of %s, %s\n\n", ring.ClusterID, ring.Epoch, phrase.Plural(len(ring.Partitions), "partition"),
-		phrase.Plural(ring.Slots/len(ring.Partitions), "slot"), phrase.Plural(len(ring.Members), "member"))
+	fmt.Fprintf(out, "ring of cluster %s at epoch %d: %s of %s, %s\n\n", ring.ClusterID, ring.Epoch, plural.Of(len(ring.Partitions), "partition"),
+		plural.Of(ring.Slots/len(ring.Partitions), "slot"), plural.Of(len(ring.Members), "member"))
 	slices.SortFunc(ring.Members, byName)
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "NAME\tADDRESS\tDC\tRACK\tWEIGHT\tPARTITIONS\tPRIMARY\tSLOTS\tID")

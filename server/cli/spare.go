@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"kvstore/server/admin/phrase"
+	"kvstore/storage/plural"
 )
 
 // allowStop runs kvstore cluster allow-stop.
@@ -17,7 +17,7 @@ func (c *clusterCall) allowStop() error {
 	if c.asJSON {
 		return writeJSON(c.stdout, allowed)
 	}
-	text := fmt.Sprintf("for %s, nodes stop without waiting for a quorum\n", phrase.Plural(allowed.Seconds/60, "minute"))
+	text := fmt.Sprintf("for %s, nodes stop without waiting for a quorum\n", plural.Of(allowed.Seconds/60, "minute"))
 	if len(allowed.Unreached) > 0 {
 		text += fmt.Sprintf("not confirmed by %s; if one of them waits, send it a second signal\n", strings.Join(allowed.Unreached, ", "))
 	}

@@ -7,9 +7,9 @@ import (
 	"text/tabwriter"
 
 	"kvstore/cluster/node/backup"
-	"kvstore/server/admin/phrase"
 	"kvstore/storage"
 	"kvstore/storage/offline"
+	"kvstore/storage/plural"
 	"kvstore/storage/vfs"
 )
 
@@ -53,15 +53,15 @@ func runStorageCheck(s *shell, args []string) error {
 	for _, f := range findings {
 		fmt.Fprintln(s.stdout, f)
 	}
-	fmt.Fprintf(s.stdout, "%s, %d bytes verified, %d damaged\n", phrase.Plural(summary.Files, "file"), summary.Bytes, summary.Damaged)
+	fmt.Fprintf(s.stdout, "%s, %d bytes verified, %d damaged\n", plural.Of(summary.Files, "file"), summary.Bytes, summary.Damaged)
 	if summary.Lost > 0 {
-		fmt.Fprintf(s.stdout, "%s lost records to earlier damage and will be filled from other replicas\n", phrase.Plural(summary.Lost, "key range"))
+		fmt.Fprintf(s.stdout, "%s lost records to earlier damage and will be filled from other replicas\n", plural.Of(summary.Lost, "key range"))
 	}
 	if summary.Newer > 0 {
-		return fmt.Errorf("a newer kvstore wrote %s in %s; use that release", phrase.Plural(summary.Newer, "file"), dir)
+		return fmt.Errorf("a newer kvstore wrote %s in %s; use that release", plural.Of(summary.Newer, "file"), dir)
 	}
 	if summary.Damaged > 0 {
-		return fmt.Errorf("%s in %s; kvstore storage repair %s makes the directory usable again", phrase.Plural(summary.Damaged, "damaged file"), dir, dir)
+		return fmt.Errorf("%s in %s; kvstore storage repair %s makes the directory usable again", plural.Of(summary.Damaged, "damaged file"), dir, dir)
 	}
 	if isUnusedBackup(dir) {
 		return s.verifyPlain(dir)

@@ -8,7 +8,7 @@ import (
 	"kvstore/cluster/node/spare"
 	"kvstore/cluster/ring"
 	"kvstore/server/admin"
-	"kvstore/server/admin/phrase"
+	"kvstore/storage/plural"
 )
 
 // crowdedRack returns the advice to spread the replicas of a ring over its racks, or "" if it needs none.
@@ -21,7 +21,7 @@ func crowdedRack(r *ring.Ring) string {
 	if len(r.Transfers) > 0 {
 		advice = "if that lasts when all partitions have moved: kvstore cluster commit"
 	}
-	return fmt.Sprintf("the loss of %s would take the quorum of %s, although there are enough racks; %s", rack, phrase.Plural(partitions, "partition"), advice)
+	return fmt.Sprintf("the loss of %s would take the quorum of %s, although there are enough racks; %s", rack, plural.Of(partitions, "partition"), advice)
 }
 
 // fewReplicas returns the warning that partitions lack replicas, or "".
@@ -34,7 +34,7 @@ func fewReplicas(r *ring.Ring) string {
 	if len(r.Transfers) > 0 {
 		advice = "kvstore cluster status shows the copies that are under way"
 	}
-	return fmt.Sprintf("there are fewer than %d replicas of %s; %s", r.N, phrase.Plural(partitions, "partition"), advice)
+	return fmt.Sprintf("there are fewer than %d replicas of %s; %s", r.N, plural.Of(partitions, "partition"), advice)
 }
 
 // allowStop implements admin.Options.AllowStop.

@@ -7,6 +7,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/server/admin"
 	"kvstore/server/admin/phrase"
+	"kvstore/storage/plural"
 )
 
 // Double implements admin.Operator.
@@ -50,5 +51,5 @@ func (o Operator) spanNotes(ctx context.Context, r *ring.Ring) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("with %d partitions, %.0f%% of about %s %s; ordered pipelines count, and undeclared keys of scripts do not",
-		q, 100*float64(spanning)/float64(all), phrase.Plural(int(all), "recent transaction"), phrase.WouldSpan)}
+		q, 100*float64(spanning)/float64(all), plural.Of(int(all), "recent transaction"), phrase.WouldSpan)}
 }

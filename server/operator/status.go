@@ -7,7 +7,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/config"
 	"kvstore/server/admin"
-	"kvstore/server/admin/phrase"
+	"kvstore/storage/plural"
 )
 
 // ClusterID returns the id of a cluster as backups and kvstore status show it.
@@ -31,7 +31,7 @@ func FewPartitions(r *ring.Ring) string {
 	if share := float64(r.Q) * min(float64(r.EffectiveN())*m.Weight/weights, 1); r.Doublings > 0 && share >= ring.FewReplicas {
 		commands = "kvstore cluster commit" // the halves of the last doubling are not spread yet
 	}
-	return fmt.Sprintf("%s has %s, and below %d the shares are uneven; to get more: %s", m.Name, phrase.Plural(replicas, "partition replica"), ring.FewReplicas, commands)
+	return fmt.Sprintf("%s has %s, and below %d the shares are uneven; to get more: %s", m.Name, plural.Of(replicas, "partition replica"), ring.FewReplicas, commands)
 }
 
 // WaitingMembers returns the advice for each Joining member of a ring, which may be nil.

@@ -7,11 +7,12 @@ import (
 
 	"kvstore/config"
 	"kvstore/server/admin"
+	"kvstore/storage/plural"
 )
 
 // InStates returns the number of nodes by state, live ones first.
 func InStates(states map[string]int, all int) string {
-	text := Plural(all, "node")
+	text := plural.Of(all, "node")
 	if states["alive"] == all && all > 0 {
 		return text + ", all alive"
 	}
@@ -31,7 +32,7 @@ func Moving(m *admin.NodeMoving) string {
 		parts = append(parts, movingProgress(m))
 	}
 	if m.Dropping > 0 {
-		parts = append(parts, Plural(m.Dropping, "partition")+" to drop")
+		parts = append(parts, plural.Of(m.Dropping, "partition")+" to drop")
 	}
 	if m.Reason != "" {
 		parts = append(parts, "delayed: "+m.Reason)
@@ -52,7 +53,7 @@ func MovedPart(m *admin.NodeMoving) float64 {
 }
 
 func movingProgress(m *admin.NodeMoving) string {
-	line := fmt.Sprintf("%d of %s", m.Done, Plural(m.Planned, "partition"))
+	line := fmt.Sprintf("%d of %s", m.Done, plural.Of(m.Planned, "partition"))
 	if m.Moving > 0 {
 		line += fmt.Sprintf(", %d moving", m.Moving)
 	}
@@ -70,7 +71,7 @@ func movingProgress(m *admin.NodeMoving) string {
 
 // FillProgress formats how far the other nodes have filled a node.
 func FillProgress(f *admin.FillProgress) string {
-	line := fmt.Sprintf("%s to go, %d%% done, %s and %v taken over", Plural(f.Partitions-f.Done, "partition"), f.Percent, Plural(int(f.Keys), "key"), config.ByteSize(f.Bytes))
+	line := fmt.Sprintf("%s to go, %d%% done, %s and %v taken over", plural.Of(f.Partitions-f.Done, "partition"), f.Percent, plural.Of(int(f.Keys), "key"), config.ByteSize(f.Bytes))
 	return line + Pace(f.BytesASecond, f.SecondsLeft)
 }
 

@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/config"
 	"kvstore/server/admin"
+	"kvstore/storage/plural"
 )
 
 // WouldSpan marks the note of a plan on transactions that would span partitions.
@@ -48,13 +49,13 @@ func writeMoves(out io.Writer, p admin.Plan) {
 		at = fmt.Sprintf("at the current %v a second", Size(p.Rate))
 	}
 	if p.Parallel > 0 {
-		at += fmt.Sprintf(", %s at a time (transfer.moves)", Plural(p.Parallel, "partition"))
+		at += fmt.Sprintf(", %s at a time (transfer.moves)", plural.Of(p.Parallel, "partition"))
 	}
 	fmt.Fprintf(out, "%s to move, %d at least for these shares: about %v in %s, at least about %v %s\n",
-		Plural(p.Moves, "replica"), p.LeastMove, Size(p.Bytes), Plural(int(p.Keys), "key"), duration(p.Seconds), at)
+		plural.Of(p.Moves, "replica"), p.LeastMove, Size(p.Bytes), plural.Of(int(p.Keys), "key"), duration(p.Seconds), at)
 	fmt.Fprintln(out, "sizes are the keys of each partition times what a key takes on average on the disk of the node that has them")
 	if p.Unsized > 0 {
-		fmt.Fprintf(out, "the estimate omits %s, because no holder answered\n", Plural(p.Unsized, "replica"))
+		fmt.Fprintf(out, "the estimate omits %s, because no holder answered\n", plural.Of(p.Unsized, "replica"))
 	}
 }
 
@@ -62,7 +63,7 @@ func notes(p admin.Plan) string {
 	var b strings.Builder
 	switch goes := p.Transfers - p.Moves; {
 	case goes > 0:
-		fmt.Fprintf(&b, "%s to drop, once the others have its data\n", Plural(goes, "replica"))
+		fmt.Fprintf(&b, "%s to drop, once the others have its data\n", plural.Of(goes, "replica"))
 	case p.Moves == 0:
 		b.WriteString("no data has to move\n")
 	}

@@ -3,12 +3,7 @@ package phrase
 import (
 	"fmt"
 	"time"
-
-	"kvstore/storage/plural"
 )
-
-// Plural returns a count with its noun, such as "1 key" or "2 keys".
-func Plural(n int, thing string) string { return plural.Of(n, thing) }
 
 // Size formats an estimated size with at most one decimal.
 func Size(bytes int64) string {
