@@ -131,6 +131,9 @@ func (n *node) await(signals <-chan os.Signal, service systemd, c *config.Config
 		case <-n.shutdownRequested:
 			return "SHUTDOWN", nil
 		case err := <-n.cluster.Refused():
+			if errors.Is(err, cluster.ErrLeft) {
+				return "decommissioned", err
+			}
 			return "refused", err
 		case <-joined:
 			joined = nil

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/ring"
+	"kvstore/server/admin"
 )
 
 // TestClusterRecoverReportsLoss checks that a recovery reports how many partitions are lost.
@@ -28,5 +29,21 @@ func TestClusterRecoverReportsLoss(t *testing.T) {
 	}
 	if got := lostIn(r, next); got != want || lostIn(r, r) != 0 {
 		t.Errorf("%d partitions are lost, want %d", got, want)
+	}
+}
+
+func TestOnlyFurtherNodesAddCapacity(t *testing.T) {
+	stays, comes, goes := admin.PlanShare{Before: 3, After: 3}, admin.PlanShare{After: 3}, admin.PlanShare{Before: 3}
+	for name, tc := range map[string]struct {
+		shares []admin.PlanShare
+		want   bool
+	}{
+		"a third node":  {[]admin.PlanShare{stays, stays, comes}, false},
+		"a fourth node": {[]admin.PlanShare{stays, stays, stays, comes}, true},
+		"a replacement": {[]admin.PlanShare{stays, stays, stays, goes, comes}, false},
+	} {
+		if got := addsCapacity(tc.shares, 3); got != tc.want {
+			t.Errorf("%s adds capacity: %v", name, got)
+		}
 	}
 }
