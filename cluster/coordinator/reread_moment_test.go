@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/liveness"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -90,6 +91,41 @@ func TestOneRoundSeesNoPartOfATransaction(t *testing.T) {
 				s.handle(question)
 			}
 			s.expect(r, "new,new,")
+		})
+	}
+}
+
+// Otherwise a node that only rereads would never learn when an answer is late, and hedge most rounds under load.
+func TestRoundsReportHowLongReplicasTake(t *testing.T) {
+	inSpreadScene(t, op.Strict, func(s spreadScene) {
+		const delay = 10 * time.Millisecond
+		var longest time.Duration
+		s.reader.node.Options.Answered = func(_ ring.NodeID, took time.Duration) { longest = max(longest, took) }
+		r := s.read(s.reader, op.Quorum, s.program)
+		time.Sleep(delay)
+		s.flow()
+		if s.expect(r, "old,old,"); longest <= delay/2 || longest > delay {
+			t.Errorf("answers after %v are reported as %v", delay, longest)
+		}
+	})
+}
+
+func TestRoundsKeepToTheBudgetForHedges(t *testing.T) {
+	for _, isSpent := range []bool{false, true} {
+		inSpreadScene(t, op.Strict, func(s spreadScene) {
+			if isSpent {
+				s.reader.node.Metrics.Hedges.Add(1000)
+			}
+			before, r := s.transactions(), s.read(s.reader, op.Quorum, s.program)
+			if s.answersWithout(s.a, r) == isSpent {
+				t.Errorf("the budget is spent: %v; the read has ended: %v", isSpent, r.finished())
+			}
+			time.Sleep(liveness.PingEvery)
+			if !s.answersWithout(s.a, r) || s.transactions() != before {
+				t.Errorf("the budget is spent: %v; no other replica has answered for the quiet one", isSpent)
+			}
+			s.flow()
+			s.expect(r, "old,old,")
 		})
 	}
 }

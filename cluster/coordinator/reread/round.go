@@ -47,6 +47,7 @@ type round struct {
 	steps     []awayStep
 	questions []*question // the elements behind the length are reused
 	sent      int         // of questions
+	began     time.Time
 	isHedged  bool
 	isSteady  bool         // so far; see moment.go
 	step      []byte       // for add
@@ -67,6 +68,7 @@ type question struct {
 func (d *round) begin(steps []awayStep) {
 	invariant.Check(d.id == 0, "reread: a run has two rounds at a time")
 	d.steps, d.questions, d.sent, d.isHedged = steps, d.questions[:0], 0, false
+	d.began = time.Now()
 	d.isSteady = d.r.gainsByMoments()
 	r, ok := d.r, d.plan()
 	if !ok || len(d.questions) == 0 {
@@ -292,7 +294,9 @@ func (d *round) Receive(id uint64, from ring.NodeID, m *wire.Message) {
 	if !agrees {
 		d.r.noteBusy()
 	}
+	node, took := d.r.c.node, max(time.Since(d.began)-d.workTime(), 0)
 	d.unlock(!agrees)
+	node.Options.Answered(from, took) // for HedgeDelay
 }
 
 // take takes an answer, and reports whether it agrees with all others. The caller holds mu.
@@ -336,6 +340,11 @@ func (d *round) Lost(id uint64, node ring.NodeID) {
 	d.unlock(isFatal || slices.ContainsFunc(d.questions, isLost) && !d.hedge())
 }
 
+// awaitsQuiet reports whether the round waits for a node that is in doubt. The caller holds mu.
+func (d *round) awaitsQuiet() bool {
+	return slices.ContainsFunc(d.questions, func(q *question) bool { return !q.isAnswered && q.to.Judged() != liveness.Heard })
+}
+
 // Wake implements inflight.Waiter. Besides its deadline, a new ring and Close end the round.
 func (d *round) Wake(id uint64, why inflight.Reason) {
 	if !d.lock(id) {
@@ -343,6 +352,13 @@ func (d *round) Wake(id uint64, why inflight.Reason) {
 	}
 	const busy = 4 // how much slower a loaded replica may be
 	patience := liveness.QuietAfter + busy*d.workTime() + d.r.v.RoundTripAt(d.r.levels.W)
-	goesOn := why == inflight.WakeHedge && (d.r.c.reads.IsOverloaded() || d.hedge())
-	d.unlock(!goesOn || !d.r.c.node.Timers.Set(id, inflight.WakeDeadline, patience))
+	switch timers := d.r.c.node.Timers; {
+	case why != inflight.WakeHedge:
+		d.unlock(true)
+	case d.r.isOverdue || d.awaitsQuiet() || d.r.c.reads.TakeHedge():
+		d.unlock(!d.hedge() || !timers.Set(id, inflight.WakeDeadline, patience))
+	default:
+		d.r.isOverdue = true
+		d.unlock(!timers.Set(id, inflight.WakeHedge, liveness.PingEvery))
+	}
 }
