@@ -23,8 +23,8 @@ const (
 	machineShare = 0.125
 	// machinePeriod is shorter than the kernel's default. After a pause of 100 ms, nodes would doubt each other.
 	machinePeriod = 20 * time.Millisecond
-	// capacityRounds is large, and a turn is short. The speed of a virtual machine changes within seconds.
-	capacityRounds = 15
+	// capacityRounds is large, and a turn is short. The speed of a virtual machine changes several times a second.
+	capacityRounds = 60
 
 	capacityKeys  = 100_000 // of SET and GET
 	capacityPages = 2000    // and as many sessions; memory has them all

@@ -212,7 +212,7 @@ func (f *fleet) takeTurn(ctx context.Context, parcels []parcel, clients int) (t 
 
 // watch measures a fleet that has so many clients. They begin together, so their first replies do not count.
 func (f *fleet) watch(ctx context.Context, count *tally, clients int64) (turn, error) {
-	const leadPeriods, countedPeriods, countedReplies = 4, 15, 3 // the replies are for each client
+	const leadPeriods, countedPeriods, countedReplies = 4, 10, 3 // the replies are for each client
 	if err := count.await(ctx, leadPeriods, clients); err != nil {
 		return turn{}, err
 	}
