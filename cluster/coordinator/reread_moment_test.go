@@ -110,11 +110,25 @@ func TestRoundsReportHowLongReplicasTake(t *testing.T) {
 	})
 }
 
+func TestAHedgeIsNotChargedToTheReplicaThatAnswersIt(t *testing.T) {
+	inSpreadScene(t, op.Strict, func(s spreadScene) {
+		s.reader.node.Options.Answered = func(_ ring.NodeID, took time.Duration) {
+			if took > rereadHedge/2 {
+				t.Errorf("a prompt replica has taken %v", took)
+			}
+		}
+		if !s.answersWithout(s.a, s.read(s.reader, op.Quorum, s.program)) {
+			t.Error("the read waits for the silent replica")
+		}
+		s.flow()
+	})
+}
+
 func TestRoundsKeepToTheBudgetForHedges(t *testing.T) {
 	for _, isSpent := range []bool{false, true} {
 		inSpreadScene(t, op.Strict, func(s spreadScene) {
-			if isSpent {
-				s.reader.node.Metrics.Hedges.Add(1000)
+			if s.reader.node.Metrics.Hedges.Add(1000); !isSpent {
+				s.reader.node.Metrics.Writes.Add(100_000) // as scripts count, even if they only read
 			}
 			before, r := s.transactions(), s.read(s.reader, op.Quorum, s.program)
 			if s.answersWithout(s.a, r) == isSpent {

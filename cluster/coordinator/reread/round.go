@@ -295,8 +295,10 @@ func (d *round) Receive(id uint64, from ring.NodeID, m *wire.Message) {
 		d.r.noteBusy()
 	}
 	node, took := d.r.c.node, max(time.Since(d.began)-d.workTime(), 0)
-	d.unlock(!agrees)
-	node.Options.Answered(from, took) // for HedgeDelay
+	isTimed := !d.isHedged // the questions of a hedge have left later
+	if d.unlock(!agrees); isTimed {
+		node.Options.Answered(from, took) // for HedgeDelay
+	}
 }
 
 // take takes an answer, and reports whether it agrees with all others. The caller holds mu.
