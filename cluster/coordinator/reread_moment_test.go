@@ -40,7 +40,11 @@ func inSpreadScene(t *testing.T, mode op.Mode, act func(s spreadScene)) {
 
 // questions reads both keys, and returns how many questions that has taken.
 func (s spreadScene) questions(want string) int {
-	r := s.read(s.reader, op.Quorum, s.program)
+	return s.questionsOf(s.read(s.reader, op.Quorum, s.program), want)
+}
+
+// questionsOf is questions for a read that has begun.
+func (s spreadScene) questionsOf(r *clientRequest, want string) int {
 	count := 0
 	for _, kind := range s.flow() {
 		if kind == wire.Branch {
@@ -124,22 +128,16 @@ func TestAHedgeIsNotChargedToTheReplicaThatAnswersIt(t *testing.T) {
 	})
 }
 
-func TestRoundsKeepToTheBudgetForHedges(t *testing.T) {
-	for _, isSpent := range []bool{false, true} {
-		inSpreadScene(t, op.Strict, func(s spreadScene) {
-			if s.reader.node.Metrics.Hedges.Add(1000); !isSpent {
-				s.reader.node.Metrics.Writes.Add(100_000) // as scripts count, even if they only read
+func TestRoundsWaitLongerIfSeveralReplicasAreLate(t *testing.T) {
+	inSpreadScene(t, op.Strict, func(s spreadScene) {
+		unhedged := s.questions("old,old,") / 2
+		for wait, isHedged := range map[time.Duration]bool{3 * rereadHedge: false, liveness.PingEvery + 2*rereadHedge: true} {
+			s.questions("old,old,") // so that one round suffices
+			r := s.read(s.reader, op.Quorum, s.program)
+			time.Sleep(wait)
+			if asked := s.questionsOf(r, "old,old,"); (asked > unhedged) != isHedged {
+				t.Errorf("after %v it has asked %d questions, and a round has %d", wait, asked, unhedged)
 			}
-			before, r := s.transactions(), s.read(s.reader, op.Quorum, s.program)
-			if s.answersWithout(s.a, r) == isSpent {
-				t.Errorf("the budget is spent: %v; the read has ended: %v", isSpent, r.finished())
-			}
-			time.Sleep(liveness.PingEvery)
-			if !s.answersWithout(s.a, r) || s.transactions() != before {
-				t.Errorf("the budget is spent: %v; no other replica has answered for the quiet one", isSpent)
-			}
-			s.flow()
-			s.expect(r, "old,old,")
-		})
-	}
+		}
+	})
 }

@@ -342,9 +342,11 @@ func (d *round) Lost(id uint64, node ring.NodeID) {
 	d.unlock(isFatal || slices.ContainsFunc(d.questions, isLost) && !d.hedge())
 }
 
-// awaitsQuiet reports whether the round waits for a node that is in doubt. The caller holds mu.
-func (d *round) awaitsQuiet() bool {
-	return slices.ContainsFunc(d.questions, func(q *question) bool { return !q.isAnswered && q.to.Judged() != liveness.Heard })
+// awaitsSeveral reports whether more than one question has no answer. The caller holds mu.
+func (d *round) awaitsSeveral() bool {
+	isOpen := func(q *question) bool { return !q.isAnswered }
+	first := slices.IndexFunc(d.questions, isOpen)
+	return slices.ContainsFunc(d.questions[first+1:], isOpen)
 }
 
 // Wake implements inflight.Waiter. Besides its deadline, a new ring and Close end the round.
@@ -352,15 +354,13 @@ func (d *round) Wake(id uint64, why inflight.Reason) {
 	if !d.lock(id) {
 		return
 	}
+	// If several replicas are late, the cause is probably load, and a hedge would add to it.
+	if why == inflight.WakeHedge && d.awaitsSeveral() && time.Since(d.began) < liveness.PingEvery {
+		d.unlock(!d.r.c.node.Timers.Set(id, inflight.WakeHedge, leastHedge))
+		return
+	}
 	const busy = 4 // how much slower a loaded replica may be
 	patience := liveness.QuietAfter + busy*d.workTime() + d.r.v.RoundTripAt(d.r.levels.W)
-	switch timers := d.r.c.node.Timers; {
-	case why != inflight.WakeHedge:
-		d.unlock(true)
-	case d.r.isOverdue || d.awaitsQuiet() || d.r.c.reads.TakeHedge():
-		d.unlock(!d.hedge() || !timers.Set(id, inflight.WakeDeadline, patience))
-	default:
-		d.r.isOverdue = true
-		d.unlock(!timers.Set(id, inflight.WakeHedge, liveness.PingEvery))
-	}
+	goesOn := why == inflight.WakeHedge && (d.r.c.reads.IsOverloaded() || d.hedge())
+	d.unlock(!goesOn || !d.r.c.node.Timers.Set(id, inflight.WakeDeadline, patience))
 }

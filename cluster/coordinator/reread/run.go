@@ -52,7 +52,6 @@ type runState struct {
 	aborted bool
 
 	keptLocks   bool // see copyReader.keepsLocks
-	isOverdue   bool // a round has waited in place of a hedge, so further hedges ignore their budget
 	roundsLeft  int  // on an event loop
 	atOneMoment int  // a quorum has had the versions of so many keys at one moment
 	steady      int  // the keys of the last round, if that was steady; see moment.go
