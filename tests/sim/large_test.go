@@ -22,7 +22,7 @@ import (
 const (
 	// largeLen elements are too many for an event loop. With slowYield, each node works on them for seconds.
 	largeLen  = 3000
-	slowYield = 80 * time.Millisecond
+	slowYield = 90 * time.Millisecond
 	// mostWait is how long a client of another key may wait.
 	mostWait = 50 * time.Millisecond
 )
