@@ -145,7 +145,7 @@ func TestHotKeysServeManyCommandsInARoundTrip(t *testing.T) {
 		{"a transaction on two primaries", "ping", []string{"multi\nsadd q default\nlpush OTHER JOB\nexec"}, 6},
 		{"a watched key before a shared counter", "ping", []string{"watch kJOB\nmulti\nset kJOB x\nincr q\nexec"}, 3},
 		{"a transaction with redos", "ping", []string{"multi\nzadd q 1 JOB\nhset OTHER JOB x\nexec"}, 5},
-		{"a script on two primaries", "ping", []string{enqueueScript}, 6},
+		{"a script on two primaries", "ping", []string{enqueueScript}, 5},
 		{"that script beside a cache", tracks, []string{enqueueScript}, 5},
 		{"that script beside a subscriber", subscribes, []string{enqueueScript}, 2},
 	} {
