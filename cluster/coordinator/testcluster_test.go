@@ -61,6 +61,13 @@ type testNode struct {
 	keeper  *term.Keeper
 	onSend  func(m *wire.Message) error
 	closed  sync.Once
+	silence atomic.Pointer[silentNodes]
+}
+
+// silentNodes is what findsSilent has set.
+type silentNodes struct {
+	nodes []*testNode
+	since time.Time
 }
 
 var errTestFull = errors.New("queue full")
@@ -157,6 +164,7 @@ func newLeaderlessClusterWith(t *testing.T, n int, shape ring.Options, more ...f
 		o := Options{
 			Self: m.ID, Incarnation: vclock.Incarnation(m.Incarnation), Clock: hlc.New(hlc.Options{}), Replica: rep, Terms: terms, Transport: node, Hints: storedHints{node.store},
 			Ops: testOps(), Defaults: op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Sloppy}, Overloaded: errTestFull, Logger: zerolog.Nop(),
+			Silent: node.silent,
 		}
 		node.addRealOptions(&o)
 		for _, f := range more {
@@ -403,11 +411,13 @@ func strictMode(o *Options) { o.Defaults.Mode = op.Strict }
 
 // findsSilent makes some nodes silent for this one, from now on.
 func (n *testNode) findsSilent(others ...*testNode) {
-	since := time.Now()
-	n.node.Options.Silent = func(id ring.NodeID) time.Duration {
-		if slices.ContainsFunc(others, func(o *testNode) bool { return o.id == id }) {
-			return time.Since(since)
-		}
-		return 0
+	n.silence.Store(&silentNodes{others, time.Now()})
+}
+
+// silent serves Options.Silent.
+func (n *testNode) silent(id ring.NodeID) time.Duration {
+	if s := n.silence.Load(); s != nil && slices.ContainsFunc(s.nodes, func(o *testNode) bool { return o.id == id }) {
+		return time.Since(s.since)
 	}
+	return 0
 }

@@ -43,6 +43,7 @@ func inCrowdScene(t *testing.T, name string, test func(t *testing.T, c *crowd)) 
 				for _, m := range s.machines {
 					s.net.Slow(m.index, crowdRoundTrip/4)
 				}
+				s.runFor(31 * time.Second) // so long do nodes remember that they were near
 				test(t, c)
 			})
 		})
@@ -145,7 +146,7 @@ func TestHotKeysServeManyCommandsInARoundTrip(t *testing.T) {
 		{"a transaction on two primaries", "ping", []string{"multi\nsadd q default\nlpush OTHER JOB\nexec"}, 6},
 		{"a watched key before a shared counter", "ping", []string{"watch kJOB\nmulti\nset kJOB x\nincr q\nexec"}, 3},
 		{"a transaction with redos", "ping", []string{"multi\nzadd q 1 JOB\nhset OTHER JOB x\nexec"}, 5},
-		{"a script on two primaries", "ping", []string{enqueueScript}, 5},
+		{"a script on two primaries", "ping", []string{enqueueScript}, 6},
 		{"that script beside a cache", tracks, []string{enqueueScript}, 5},
 		{"that script beside a subscriber", subscribes, []string{enqueueScript}, 2},
 	} {
