@@ -197,6 +197,9 @@ func TestRejectedOperations(t *testing.T) {
 	if err := nodes[1].Wait(); err != nil || !strings.Contains(nodes[1].Output(), "kvstore: n2 was decommissioned and has left the cluster") {
 		t.Errorf("the node that has left ends with %v", err)
 	}
+	if log := nodes[1].Output(); !strings.Contains(log, "stopping why=decommissioned") {
+		t.Errorf("the log does not say why the node stops:\n%s", log)
+	}
 	wantRefusal(t, nodes[1], "storage.dir = ", "n2 has left the cluster", "start it with an empty data directory")
 	awaitRing(t, nodes[0], 2)
 	for i := range 50 {
