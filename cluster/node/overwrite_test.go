@@ -36,12 +36,7 @@ type coldFleet struct {
 const coldKeys = 200
 
 func openCold(t *testing.T, size int, mode op.Mode) *coldFleet {
-	c := &coldFleet{fleet: openFleet(t, size, inMemory), t: t, mode: mode}
-	for i := range c.nodes {
-		for _, o := range []*op.Op{opReplace, opExpiring, opRemove, opRefuse} {
-			c.o[i].Ops[o.Name] = o
-		}
-	}
+	c := &coldFleet{fleet: openFleet(t, size, inMemory, withOps(opReplace, opExpiring, opRemove, opRefuse)), t: t, mode: mode}
 	soon(t, "the joins to end", func() bool {
 		return !slices.ContainsFunc(c.nodes, func(n *Node) bool { return n.replica.IsFrozen() || n.state.Unsettled() > 0 })
 	})

@@ -41,7 +41,6 @@ func (c *choosy) release() {
 // replicas. Its clients do not hear that the key is missing.
 func TestARestartedNodeWaitsForTheReplicas(t *testing.T) {
 	t.Parallel()
-	f := openFleet(t, 5, inMemory)
 	set := &op.Op{Name: "set", Write: true, Depends: op.Never, Run: func(c *op.Call) { c.Put(c.Args[0], 0) }}
 	setnx := &op.Op{Name: "setnx", Write: true, Run: func(c *op.Call) {
 		if c.Out = append(c.Out, c.Value...); !c.Exists {
@@ -49,9 +48,7 @@ func TestARestartedNodeWaitsForTheReplicas(t *testing.T) {
 		}
 	}}
 	get := &op.Op{Name: "get", Run: func(c *op.Call) { c.Out = append(c.Out, c.Value...) }}
-	for _, n := range f.nodes {
-		n.o.Ops["set"], n.o.Ops["setnx"] = set, setnx
-	}
+	f := openFleet(t, 5, inMemory, withOps(set, setnx))
 	r, self := f.nodes[0].Ring(), f.nodes[0].id.Node
 	var key []byte
 	for i := 0; key == nil || r.Holds(r.PartitionOf(ring.TokenOf(0, key)), self); i++ {

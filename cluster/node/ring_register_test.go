@@ -72,7 +72,7 @@ func (f *fleet) whole() bool {
 
 // openFleet starts nodes n0, n1, ... that are in one ring and connected. Each keeps its
 // addresses when it is opened again.
-func openFleet(t testing.TB, size int, disk func(i int) vfs.FS) *fleet {
+func openFleet(t testing.TB, size int, disk func(i int) vfs.FS, changes ...func(*Options)) *fleet {
 	f := &fleet{t: t, nodes: make([]*Node, size), o: make([]Options, size)}
 	for i := range size {
 		f.o[i] = Options{
@@ -85,6 +85,9 @@ func openFleet(t testing.TB, size int, disk func(i int) vfs.FS) *fleet {
 		}
 		if i > 0 {
 			f.o[i].Join = []string{f.o[0].Gossip}
+		}
+		for _, change := range changes {
+			change(&f.o[i])
 		}
 		f.open(i)
 		f.o[i].Gossip, f.o[i].RPC = f.nodes[i].member.Gossip().Self().Gossip, f.nodes[i].Self().RPC
@@ -99,6 +102,15 @@ func openFleet(t testing.TB, size int, disk func(i int) vfs.FS) *fleet {
 }
 
 func inMemory(int) vfs.FS { return vfs.NewMem() }
+
+// withOps lets other nodes forward some operations to a node.
+func withOps(ops ...*op.Op) func(*Options) {
+	return func(o *Options) {
+		for _, operation := range ops {
+			o.Ops[operation.Name] = operation
+		}
+	}
+}
 
 // heavier adds one to the weight of a member, which moves nothing in a ring of so few nodes.
 func heavier(id ring.NodeID) func(*ring.Ring) (*ring.Ring, error) {

@@ -83,11 +83,23 @@ func TestAScanEndsWithItsTime(t *testing.T) {
 	}
 }
 
+// countingAtN2 replaces the handler of counts at the node n2, before that listens.
+func countingAtN2(count call.Handler) func(*Options) {
+	return func(o *Options) {
+		if o.Name != "n2" {
+			return
+		}
+		o.Transport = func(h rpc.Handler, o rpc.Options) (Transport, error) {
+			h.(events).n.calls.Handle(call.Count, count)
+			return rpc.New(o)
+		}
+	}
+}
+
 // A node that stops fails its calls before its connections end.
 func TestACountGoesOnWithoutANodeThatStops(t *testing.T) {
 	t.Parallel()
-	f := openFleet(t, 3, inMemory)
-	f.nodes[2].calls.Handle(call.Count, func(context.Context, ring.NodeID, []byte) ([]byte, error) { return nil, context.Canceled })
+	f := openFleet(t, 3, inMemory, countingAtN2(func(context.Context, ring.NodeID, []byte) ([]byte, error) { return nil, context.Canceled }))
 	if _, err := f.nodes[0].CountKeys(t.Context(), 0, ring.AllSlots()); err != nil {
 		t.Error(err)
 	}
@@ -96,12 +108,11 @@ func TestACountGoesOnWithoutANodeThatStops(t *testing.T) {
 // Writes pass a degraded replica by, so it may still count a key whose DEL was acknowledged.
 func TestACountDoesNotTrustADegradedFirstReplica(t *testing.T) {
 	t.Parallel()
-	f := openFleet(t, 3, inMemory)
-	n, behind := f.nodes[0], f.nodes[2]
-	behind.calls.Handle(call.Count, func(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
+	f := openFleet(t, 3, inMemory, countingAtN2(func(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
 		oneKey := [24]byte{7: 1}
 		return bytes.Repeat(oneKey[:], len(body)/4), nil
-	})
+	}))
+	n, behind := f.nodes[0], f.nodes[2]
 	for reach, isTrusted := range map[quorum.Reach]bool{quorum.Up: true, quorum.Slow: false, quorum.Suspect: false} {
 		soon(t, fmt.Sprint("the count at reach ", reach), func() bool {
 			n.state.SetReach(behind.id.Node, reach) // the node sets it too
