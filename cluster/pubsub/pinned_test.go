@@ -122,3 +122,27 @@ func TestPinned080Notices(t *testing.T) {
 		subscriber.expect(t, "news text", "news text", "news text")
 	})
 }
+
+func TestPinned090Notices(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, n := pinned.Open(t), newNetwork(t, 2)
+		subscriber := n.subscribe(t, 0, Channel, "news")
+		step := func(name string, want notice, do func()) {
+			do()
+			for isSeen := false; len(n.queue) > 0; {
+				next := n.queue[0]
+				n.queue = n.queue[1:]
+				if notice(next.m.Method) == want && next.from == 2 && !isSeen {
+					isSeen = true
+					p.Check(name, append([]byte{next.m.Method}, next.m.Body...))
+				}
+				n.hubs[next.to-1].Receive(next.from, &next.m)
+			}
+		}
+		publish := func() { n.hubs[1].Publish(Channel, []byte("news"), []byte("text")) }
+		step("message", noticeDated, publish)
+		step("beginning", noticeBegin, func() { n.setLink(0, 1, false); n.setLink(0, 1, true) })
+		step("late message", noticeDated, func() { n.setLink(0, 1, false); publish(); time.Sleep(time.Second); n.setLink(0, 1, true) })
+		subscriber.expect(t, "news text", "news text")
+	})
+}

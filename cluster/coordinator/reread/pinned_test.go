@@ -7,3 +7,5 @@ import (
 )
 
 func TestPinned060Flags(t *testing.T) { pinned.Open(t).Check("one moment", []byte{oneMoment}) }
+
+func TestPinned090Flags(t *testing.T) { pinned.Open(t).Check("since a moment", []byte{sinceMoment}) }

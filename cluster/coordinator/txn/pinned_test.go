@@ -8,6 +8,8 @@ import (
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/tests/pinned"
 )
@@ -54,4 +56,17 @@ func TestPinned070Branches(t *testing.T) {
 	p := pinned.Open(t)
 	p.Check("methods", []byte{branchRunAt})
 	p.Check("instant", instant{time.UnixMicro(2e15), 300 * time.Microsecond}.append(nil))
+}
+
+func TestPinned090Branches(t *testing.T) {
+	p, run := pinned.Open(t), journal.ID{Node: 2, Number: 300}
+	p.Check("methods", []byte{branchWorking, branchFlushed})
+	p.Check("report of a flush", wire.Append(nil, runMessage(branchFlushed, run, nil)))
+	c, now := newLoneCoordinator(t), time.Now()
+	c.journals.work.here[run] = workingBranch{partitions: []ring.Partition{0}, since: now.Add(-time.Hour), until: now.Add(time.Hour)}
+	body := c.dueTells(now)[c.node.Options.Self]
+	p.Check("working", body)
+	if c.hearOfWork(body); !c.journals.work.takeHeard()[run] {
+		t.Error("the run is not read from the message")
+	}
 }

@@ -116,6 +116,7 @@ func TestPinned050Files(t *testing.T) {
 func TestPinned060Files(t *testing.T) { checkPinnedIdentity(t, 7) }
 func TestPinned070Files(t *testing.T) { checkPinnedIdentity(t, 8) }
 func TestPinned080Files(t *testing.T) { checkPinnedIdentity(t, 9) }
+func TestPinned090Files(t *testing.T) { checkPinnedIdentity(t, 10) }
 
 func checkPinnedIdentity(t *testing.T, format int) {
 	d := Dir{FS: vfs.NewMem(), Path: "data"}.Shared()

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/cluster/liveness"
 	"kvstore/tests/pinned"
 )
 
@@ -97,4 +98,21 @@ func TestPinned080Messages(t *testing.T) {
 	p.Check("ridden reply", Append(nil, &Message{Kind: WriteReply, Status: Ridden, ID: 300, Body: []byte("hash")}))
 	p.Check("idle write", Append(nil, &Message{Kind: WriteReply, Status: Running, Flags: Idle, ID: 300}))
 	p.Check("effects in order", Append(nil, &Message{Kind: ReplicateMany, Flags: InOrder, ID: 300, Body: []byte("body")}))
+}
+
+func TestPinned090Messages(t *testing.T) {
+	p := pinned.Open(t)
+	p.Check("patient write", Append(nil, &Message{
+		Kind: Write, Flags: Patient | Timed, DB: 2, Mode: 1, Proto: 3, R: -2, W: 5, ID: 300, Epoch: 6, Timeout: time.Second, Token: 0x1faa075bd233109c,
+		Key: []byte("key"), Op: []byte("op"), Args: [][]byte{[]byte("a")}, Sent: time.Minute, Follows: 299,
+	}))
+	p.Check("patient branch", Append(nil, &Message{Kind: Branch, Flags: Patient, Method: 1, ID: 300, Body: []byte("body")}))
+	p.Check("commit with a report", Append(nil, &Message{Kind: Branch, Flags: ReportFlush, Method: 4, ID: 300, Body: []byte("body")}))
+	p.Check("effects to flush", Append(nil, &Message{Kind: ReplicateMany, Flags: Flush, ID: 300, Body: []byte("body")}))
+	p.Check("flushed", Append(nil, &Message{Kind: ReplicateAck, Status: Flushed, ID: 300}))
+	for name, support := range map[string]liveness.Support{"withdrawn": liveness.Withdrawn, "short": liveness.Short, "long": liveness.Long} {
+		pong := Message{Kind: Pong, ID: 300}
+		pong.SetSupport(support)
+		p.Check("support "+name, Append(nil, &pong))
+	}
 }
