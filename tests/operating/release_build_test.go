@@ -19,7 +19,8 @@ const (
 	sixth    = "09455b97"      // protocol 12: likewise
 	seventh  = "1f713710"      // protocol 13: likewise
 	eighth   = "ba256e8e"      // protocol 14: likewise
-	previous = lab.LastRelease // protocol 15: its clusters are upgraded node by node
+	ninth    = "51090136"      // protocol 15: likewise
+	previous = lab.LastRelease // protocol 16: its clusters are upgraded node by node
 )
 
 // buildReleased returns the program of a commit.

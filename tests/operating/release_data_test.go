@@ -48,7 +48,8 @@ func contents() map[string]content {
 	format6 := format4.and(format6Writes, format6Reads, allDatabases)
 	format9 := format6.and(format9Writes, format9Reads)
 	return map[string]content{
-		first: plain, second: typed, third: format3, fourth: format4, fifth: format4, sixth: format6, seventh: format6, eighth: format6, previous: format9,
+		first: plain, second: typed, third: format3, fourth: format4, fifth: format4, sixth: format6, seventh: format6, eighth: format6,
+		ninth: format9, previous: format9,
 	}
 }
 

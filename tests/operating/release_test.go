@@ -134,6 +134,7 @@ func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 			useSeveralKeys(t, at)
 			writeDocuments(t, at, "OK")
 			writeFilters(t, at, filter)
+			expectAll(t, process.Dial(t, at.Client), ofRedis810)
 			publishes(t, at, n)
 			publishes(t, n, at)
 		}
@@ -144,13 +145,8 @@ func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 	expectOutput(t, nodes[1], "cluster finalize", "nothing was changed: n1 runs the previous release")
 	restart(nodes[0], "")
 	process.Dial(t, nodes[1].Client).Expect("CONFIG SET maxmemory-databases 1", "OK")
-	newer := process.Dial(t, nodes[1].Client)
-	for _, x := range ofRedis810 {
-		newer.ExpectPrefix(x.command, "-ERR this command is not available until")
-	}
 	expectOutput(t, nodes[1], "cluster finalize", "finalize: done")
 	expectOutput(t, nodes[2], "cluster finalize", "finalize: nothing to change")
-	expectAll(t, newer, ofRedis810)
 	writeFilters(t, nodes[1], filter)
 	progress()
 	if profile == "redis" { // its pipelines run as series, which need no Sync
@@ -182,7 +178,7 @@ func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
 	need.Release(t)
 	t.Parallel()
-	nodes := startReleased(t, eighth)
+	nodes := startReleased(t, ninth)
 	oldest, old := nodes[0].Program, buildReleased(t, previous)
 	process.Dial(t, nodes[0].Client).Expect("SET before x", "OK")
 	start := func(n *process.Node, program string) {
@@ -201,7 +197,7 @@ func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
 		}
 	}
 	nodes[0].Stop()
-	expectRefusal(nodes[0], "runs at n2, n3; upgrade all nodes to 0.8.0 first")
+	expectRefusal(nodes[0], "runs at n2, n3; upgrade all nodes to 0.9.0 first")
 	start(nodes[0], oldest) // the directory is as it was
 	restart(nodes[0], old)
 	restart(nodes[1], old)
@@ -267,7 +263,7 @@ var (
 	format9Reads  = []exchange{{"BF.MEXISTS seen a b", "[1 0]"}, {"GET renewed", "x"}, {"EXPIRETIME renewed", "4000000000"}}
 )
 
-// ofRedis810 are calls that nodes of protocol 15 do not know.
+// ofRedis810 are the calls that Redis 8.10 has added.
 var ofRedis810 = []exchange{{"SUNIONCARD 1 none", "0"}, {"SDIFFCARD 1 none", "0"}, {"LMOVEM none to LEFT LEFT", "(nil)"},
 	{"BLMOVEM none to LEFT LEFT 0.01", "(nil)"}, {"XREAD MAXCOUNT 1 STREAMS none 0", "(nil)"}}
 
@@ -362,7 +358,7 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 	}
 	awaitKey(t, nodes[:2], "expiring", "x") // the third node logs only its first failure to connect
 	nodes[2].Launch()
-	const refusal = "protocol version 7, this node speaks 15 to 16"
+	const refusal = "protocol version 7, this node speaks 16 to 17"
 	process.Await(t, func() bool { return strings.Contains(nodes[2].Output(), refusal) }, nodes[2].Output)
 	nodes[2].Kill()
 	nodes[2].Program = ""
