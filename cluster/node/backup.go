@@ -14,8 +14,7 @@ import (
 	"kvstore/storage"
 )
 
-// Releases have exported these types from this package. They are no aliases, because for tests/api an alias
-// of a type in another package is another type.
+// The types of the packages below backup, as callers of Node name them.
 type (
 	// Backup is a backup under way, or the last one.
 	Backup job.Backup
