@@ -39,7 +39,6 @@ func (tc *testCluster) pinBodies(p *pinned.Set, scene string, run func(), as ...
 	var mu sync.Mutex
 	first := map[string][]byte{}
 	for _, n := range tc.nodes {
-		n.node.Options.Protocols = speaking(14) // as beside a node of the last release that is pinned
 		n.onSend = func(m *wire.Message) error {
 			mu.Lock()
 			defer mu.Unlock()
@@ -91,8 +90,29 @@ func TestPinned040Events(t *testing.T) {
 	})
 }
 
-// The question of a reread, and the versions in its answer.
+// The question of a reread, and the versions in its answer. Only a first round has moments.
 func TestPinned050Rereads(t *testing.T) {
+	const sinceMoment, moment = 0x40, 8
+	pinReread(t, func(name string, body []byte) []byte {
+		if strings.Contains(name, "write reply") {
+			return body[:len(body)-moment-1]
+		}
+		_, size := binary.Uvarint(body[1:])
+		body[0] &^= sinceMoment
+		return slices.Delete(body, 1+size, 1+size+moment)
+	})
+}
+
+func TestPinned090Rereads(t *testing.T) {
+	pinReread(t, func(name string, body []byte) []byte {
+		if strings.Contains(name, "write reply") {
+			copy(body[len(body)-9:], "a moment") // it is random
+		}
+		return body
+	})
+}
+
+func pinReread(t *testing.T, as func(name string, body []byte) []byte) {
 	p := pinned.Open(t)
 	inTxnScene(t, func(s *txnScene) {
 		s.expect(s.run(s.a, "set A1 x"), "OK,")
@@ -101,6 +121,6 @@ func TestPinned050Rereads(t *testing.T) {
 		r := &clientRequest{done: make(chan struct{})}
 		r.Op, r.Owner, r.OnlyReads = op.Transaction, r, true
 		r.Args = bytes.Split([]byte(s.tags.Replace("get A1; get B1; get A2")), []byte("; "))
-		s.pinBodies(p, "reread", func() { s.c.Submit(&r.Request); s.flow() })
+		s.pinBodies(p, "reread", func() { s.c.Submit(&r.Request); s.flow() }, as)
 	})
 }
