@@ -36,7 +36,7 @@ func blockingCommands() []*Command {
 		}
 	}
 	batchOptions, _ := parseSynopsis(strings.Fields(spaceBrackets.Replace(batchSyntax)))
-	batch := move("blmovem", "8.10.0", "", side("wherefrom"), side("whereto"), timeout, batchOptions[0]).ofRedis810()
+	batch := move("blmovem", "8.10.0", "", side("wherefrom"), side("whereto"), timeout, batchOptions[0])
 	batch.Arity, batch.Complexity = -6, "O(M) for M moved items"
 	batch.Summary = "Is `LMOVEM`, but waits until the list has an item, or as many as `EXACTLY` asks for."
 	rotate := move("brpoplpush", "2.2.0", "the last item of a list to the head", timeout)

@@ -23,12 +23,6 @@ func (a Arg) since(version string) Arg { a.Since = version; return a }
 func (a Arg) optional() Arg            { a.Flags |= Optional; return a }
 func (a Arg) multiple() Arg            { a.Flags |= Multiple; return a }
 
-// redis810Protocol is the first protocol version whose nodes know the commands and options that Redis 8.10 has added.
-const redis810Protocol = 16
-
-// ofRedis810 completes the declaration of such a command. It has no operation of its own, but any node may have to run it.
-func (c *Command) ofRedis810() *Command { c.Protocol = redis810Protocol; return c }
-
 // oneKey completes the declaration of a command whose first argument is its only key.
 func oneKey(use KeyUse, c *Command) *Command {
 	c.FirstKey, c.LastKey, c.Step, c.KeyUse = 1, 1, 1, use

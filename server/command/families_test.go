@@ -8,6 +8,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"kvstore/cluster/op"
+	"kvstore/server/acl"
 	"time"
 
 	"kvstore/tests/commands"
@@ -50,6 +53,26 @@ func TestNewOperationsHaveTheirProtocol(t *testing.T) {
 	for _, o := range NewTable().Ops() {
 		if o.Protocol == 0 && !slices.Contains(strings.Fields(string(released)), o.Name) {
 			t.Errorf("the last release lacks %s, which has no protocol", o.Name)
+		}
+	}
+}
+
+// upgradingCluster is a cluster whose upgrade to protocol 1000 is not final.
+type upgradingCluster struct{ Cluster }
+
+func (upgradingCluster) AllSpeak(protocol uint16) bool { return protocol < 1000 }
+
+func TestOnlyTheNewOptionOfACommandWaitsForTheUpgrade(t *testing.T) {
+	f := newFamily(t, 3)
+	f.env.Cluster, f.session.Account = upgradingCluster{f.env.Cluster}, acl.Fixed(&acl.User{Unrestricted: true})
+	protocols := map[string]uint16{"0": 0, "1": 999, "2": 1000}
+	for option, protocol := range protocols {
+		args := [][]byte{[]byte("LPOP"), []byte("list"), []byte(option)}
+		released, _ := f.env.Table.Resolve(nil, args)
+		cmd := *released
+		cmd.ProtocolOf = func(args [][]byte) uint16 { return protocols[string(args[2])] }
+		if got := string(f.env.Guard(f.session, &cmd, args).Refusal); strings.Contains(got, op.ErrOldMember.Error()) != (protocol == 1000) {
+			t.Errorf("an option of protocol %d: %q", protocol, got)
 		}
 	}
 }

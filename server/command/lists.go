@@ -34,7 +34,7 @@ func listCommands() []*Command {
 		f.op("lpos key element [RANK rank] [COUNT count] [MAXLEN len]", "6.0.6", ReadOnly, keyRead, runLPos, "Finds the indexes of equal items.").costing(costOfSearch),
 		f.atomic("lmove source destination LEFT|RIGHT LEFT|RIGHT", "6.2.0", grows, moved, runLMove, "Takes an item from an end of one list, and adds it at an end of another."),
 		f.atomic("lmovem source destination LEFT|RIGHT LEFT|RIGHT "+batchSyntax, "8.10.0", grows, moved, runLMoveM,
-			"Is `LMOVE` for up to so many items, or for exactly so many. `OBO` pushes them one by one, and `BULK` keeps their order.").ofRedis810(),
+			"Is `LMOVE` for up to so many items, or for exactly so many. `OBO` pushes them one by one, and `BULK` keeps their order."),
 		f.atomic("rpoplpush source destination", "1.2.0", grows, moved, runLMove, "Is `LMOVE` with `RIGHT LEFT`.").replacedBy("6.2.0", "LMOVE"),
 		f.atomic("lmpop numkeys key ... LEFT|RIGHT [COUNT count]", "7.0.0", Write, []KeySpec{countedKeys(1, keyTaken)}, runMultiPop, "Takes items from the first list that has any."),
 	}

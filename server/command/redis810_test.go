@@ -3,9 +3,6 @@ package command
 import (
 	"strings"
 	"testing"
-
-	"kvstore/cluster/op"
-	"kvstore/server/acl"
 )
 
 // The replies in this file follow the documentation and the tests of Redis 8.10. No such server has given them.
@@ -174,28 +171,4 @@ func TestRefusalsOfLimitedReads(t *testing.T) {
 		XREAD MAXSIZE x STREAMS s 0                   => -ERR value is not an integer or out of range
 		XREAD MAXCOUNT 1 COUNT 2 STREAMS s 0          => -ERR MAXCOUNT must be greater than or equal to COUNT
 		COMMAND GETKEYS XREAD MAXSIZE 1 STREAMS s 0   => *1 $1 s`)
-}
-
-// upgradingCluster is a cluster whose upgrade is not final.
-type upgradingCluster struct{ Cluster }
-
-func (upgradingCluster) AllSpeak(protocol uint16) bool { return protocol < redis810Protocol }
-
-func TestCallsOfRedis810WaitForTheUpgrade(t *testing.T) {
-	f := newFamily(t, 3)
-	f.env.Cluster, f.session.Account = upgradingCluster{f.env.Cluster}, acl.Fixed(&acl.User{Unrestricted: true})
-	for call, isRefused := range map[string]bool{
-		"SUNIONCARD 1 a": true, "SDIFFCARD 1 a": true, "LMOVEM a b LEFT LEFT": true, "BLMOVEM a b LEFT LEFT 0": true,
-		"XREAD MAXCOUNT 1 STREAMS a 0": true, "XREAD BLOCK 0 MAXSIZE 1 STREAMS a b 0 0": true, "XREADGROUP GROUP g c MAXSIZE 1 STREAMS a >": true,
-		"SINTERCARD 1 a": false, "XREAD COUNT 1 STREAMS a 0": false, "XREADGROUP GROUP maxsize c STREAMS maxcount >": false,
-	} {
-		var args [][]byte
-		for word := range strings.FieldsSeq(call) {
-			args = append(args, []byte(word))
-		}
-		cmd, _ := f.env.Table.Resolve(nil, args)
-		if got := string(f.env.Guard(f.session, cmd, args).Refusal); strings.Contains(got, op.ErrOldMember.Error()) != isRefused {
-			t.Errorf("%s: %q", call, got)
-		}
-	}
 }

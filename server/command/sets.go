@@ -35,8 +35,8 @@ func setFamily() []*Command {
 		f.atomic("sdiffstore destination key ...", "1.0.0", grows, stored, difference.storeSet, "Stores the result of `SDIFF`."),
 		f.atomic("sintercard numkeys key ... [LIMIT limit]", "7.0.0", ReadOnly, counted, intersection.countSet, "Counts the members that all sets have."),
 		f.atomic("sunioncard numkeys key ... [APPROX] [LIMIT limit]", "8.10.0", ReadOnly, counted, union.countSet,
-			"Counts the members that any set has. The count is exact with `APPROX` too.").costing(costOfSorting).ofRedis810(),
-		f.atomic("sdiffcard numkeys key ... [LIMIT limit]", "8.10.0", ReadOnly, counted, difference.countSet, "Counts the members that only the first set has.").ofRedis810(),
+			"Counts the members that any set has. The count is exact with `APPROX` too.").costing(costOfSorting),
+		f.atomic("sdiffcard numkeys key ... [LIMIT limit]", "8.10.0", ReadOnly, counted, difference.countSet, "Counts the members that only the first set has."),
 	}
 }
 

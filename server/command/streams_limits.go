@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"math"
-	"slices"
 	"strconv"
 
 	"github.com/tidwall/redcon"
@@ -47,17 +46,6 @@ func (l readLimits) appendOptions(args [][]byte) [][]byte {
 		args = append(args, []byte("maxsize"), []byte(strconv.Itoa(l.bytes)))
 	}
 	return args
-}
-
-// protocolOfRead is Command.ProtocolOf for XREAD and XREADGROUP. Older nodes cannot parse the limits.
-func protocolOfRead(args [][]byte) uint16 {
-	if !slices.ContainsFunc(args, isReadLimit) {
-		return 0
-	}
-	if r, _ := parseStreamRead(args); !r.limits.isSet() { // the word is a name
-		return 0
-	}
-	return redis810Protocol
 }
 
 // countOption returns COUNT, or 0 if that is no limit.

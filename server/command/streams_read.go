@@ -30,7 +30,7 @@ func (f streamFamily) readCommands() []*Command {
 			r.question, r.ids = question, slices.Clone(r.ids)
 			return &Pop{Keys: r.keys, Timeout: r.timeout, Read: &r}, text
 		}
-		c.Atomic, c.ProtocolOf = func(ctx *Ctx) { readStreams(ctx, c.Variant.Op, question) }, protocolOfRead
+		c.Atomic = func(ctx *Ctx) { readStreams(ctx, c.Variant.Op, question) }
 		return c
 	}
 	return []*Command{
