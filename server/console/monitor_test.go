@@ -289,7 +289,7 @@ func TestRatesOfErrorsAndLookups(t *testing.T) {
 	})
 }
 
-// The page tells a node without errors from a node that does not count them.
+// The page of 0.9.0 tells a node without errors from a node that does not count them.
 func TestOnlyOlderNodesReportNoErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, m := watch(t, map[string]Vitals{"older": {}}, "a", "older")

@@ -154,8 +154,7 @@ type Figures struct {
 	CacheBytes   int64            `json:"cache_bytes,omitempty"`
 	Evicted      int64            `json:"evicted,omitempty"` // keys since the start
 
-	// Errors has the error replies by their codes. A node of release 0.8.0 reports neither them nor the other figures of
-	// this group, and its Reads, Writes and Latency include its refusals.
+	// Errors has the error replies by their codes. It is never nil, or the console of 0.9.0 misses this whole group.
 	Errors       map[string]float64 `json:"errors_a_second,omitzero"`
 	Failures     float64            `json:"failures_a_second,omitempty"` // the refusals and timeouts among Errors
 	Hits         float64            `json:"hits_a_second,omitempty"`     // lookups of existing keys

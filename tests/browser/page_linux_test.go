@@ -91,7 +91,7 @@ func tabTo(t *testing.T, p *Page, selector string) {
 	t.Fatalf("Tab does not reach %s", selector)
 }
 
-// hundred is a node of a cluster of 100, in which kv-17 is dead and kv-42 never answers. kv-7 has release 0.8.0.
+// hundred is a node of a cluster of 100, in which kv-17 is dead and kv-42 never answers. kv-7 lacks data.
 type hundred struct{}
 
 func (hundred) View(table bool) console.View {
@@ -122,9 +122,9 @@ func (hundred) Ask(ctx context.Context, id string) ([]byte, error) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	f := console.Figures{Version: "0.8.0", Reads: float64(9000 + 100*i), SiblingReads: 5, Writes: 2000, Clients: 40 + i, DiskStored: 80 << 30, DiskFree: 400 << 30}
+	f := console.Figures{Version: "0.9.0", Errors: map[string]float64{}, Reads: float64(9000 + 100*i), SiblingReads: 5, Writes: 2000, Clients: 40 + i, DiskStored: 80 << 30, DiskFree: 400 << 30}
 	if i != 7 {
-		f.Version, f.Keys, f.Errors = "0.9.0", hundred{}.Keys(), map[string]float64{}
+		f.Keys = hundred{}.Keys()
 	}
 	if i == 8 {
 		f.Errors[markup] = 4
@@ -168,10 +168,10 @@ func TestHundredNodes(t *testing.T) {
 	p.Open("http://viewer:p@" + server.Addr().String())
 	p.Await("#hot", "Only users who may run SLOWLOG GET")
 	p.Await("#total-hints", "≥ 12,000")
-	p.Await("#total-requests .caveat", "no figure from kv-17 and kv-42\nincludes any refusals of kv-7")
+	p.Await("#total-requests .caveat", "no figure from kv-17 and kv-42")
 	p.Await("#total-errors", "4 "+markup)
-	p.Await("#total-errors .caveat", "no figure from 3 nodes")
-	p.Await("#total-stored .caveat", "reserved: no figure from kv-7")
+	p.Await("#total-errors .caveat", "no figure from kv-17 and kv-42")
+	p.Await("#total-stored .caveat", "no figure from kv-17 and kv-42")
 	p.Await("#total-keys", "100,000")
 	p.Await("#total-keys .caveat", "estimated: no figure from 3 nodes")
 	p.Await("#total-living.warning", "31 partitions can lose no further node")

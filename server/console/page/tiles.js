@@ -61,34 +61,28 @@ function tile(field, title, format, tone, note, ...caveats) {
 
 const without = (members) => members.length > 0 && `no figure from ${names(members)}`;
 
-// The members of release 0.8.0, which report only some of the figures.
-const olderOf = (o) => missing(o, 'errors_a_second').filter((m) => m.figures);
-
 // A rate above 0 never shows as 0.
 const rate = (n) => count(n > 0 ? Math.max(n, 1) : 0);
 
 // The tiles of what clients get.
 function trafficTiles(o) {
   const silent = without(missing(o));
-  const uncounted = without(missing(o, 'errors_a_second'));
-  const older = olderOf(o);
-  const mixed = older.length > 0 && `includes any refusals of ${names(older)}`;
   const failing = total(o, 'failures_a_second') > 0;
   const stopped = servesNothing(o.members);
   const met = total(o, 'sibling_reads_a_second');
   const kinds = `${rate(total(o, 'reads_a_second'))} reads · ${rate(total(o, 'writes_a_second'))} writes${met > 0 ? ` · ${rate(met)} with siblings` : ''}`;
   const codes = errorsOf(o).slice(0, shownCodes).map(([code, n]) => `${rate(n)} ${code}`).join(' · ');
-  const noErrors = uncounted ? 'none is reported' : 'no reply is an error';
+  const noErrors = silent ? 'none is reported' : 'no reply is an error';
   const timed = failing ? 'refusals do not count' : 'as clients see it';
   const waited = stall(o.members);
   return [
-    tile('requests', 'Requests a second', rate, stopped ? 'critical' : 'c0', stopped ? 'every request fails' : kinds, silent, mixed),
+    tile('requests', 'Requests a second', rate, stopped ? 'critical' : 'c0', stopped ? 'every request fails' : kinds, silent),
     tile('errors', 'Errors a second', rate, failing ? 'critical' : 'c7',
-      codes ? html('a', { href: '#', 'data-guide': 'errors.md#errors-and-timeouts' }, codes) : noErrors, uncounted),
-    tile('p50', 'Latency, p50', delay, 'c3', stopped ? 'no request is served' : timed, silent, mixed),
+      codes ? html('a', { href: '#', 'data-guide': 'errors.md#errors-and-timeouts' }, codes) : noErrors, silent),
+    tile('p50', 'Latency, p50', delay, 'c3', stopped ? 'no request is served' : timed, silent),
     tile('p99', 'Latency, p99', delay, waited ? 'warning' : 'c4',
-      html('a', { href: '#', 'data-guide': 'monitoring.md#when-it-is-slow' }, waited ? `No reply for ${waited}` : 'Find the cause'), silent, mixed),
-    tile('hits', 'Hit rate', percent, 'c5', `${rate(total(o, 'hits_a_second'))} hits · ${rate(total(o, 'misses_a_second'))} misses`, uncounted),
+      html('a', { href: '#', 'data-guide': 'monitoring.md#when-it-is-slow' }, waited ? `No reply for ${waited}` : 'Find the cause'), silent),
+    tile('hits', 'Hit rate', percent, 'c5', `${rate(total(o, 'hits_a_second'))} hits · ${rate(total(o, 'misses_a_second'))} misses`, silent),
   ];
 }
 
@@ -121,13 +115,11 @@ function dataTiles(o) {
   const owed = o.members.filter((m) => m.owed > 0).length;
   const noHints = silent ? 'none at the nodes that answer' : 'no missed write is waiting';
   const reserved = total(o, 'disk_reserved');
-  const older = olderOf(o);
   return [
     tile('living', 'Replicas alive', percent, ...margin(o)),
     tile('keys', 'Keys', count, 'c6', cacheState(o), uncounted && `estimated: ${uncounted}`),
     tile('hints', 'Hints', atLeast(count), owed || silent ? 'warning' : 'c1', owed ? `missed writes of ${plural(owed, 'node')}` : noHints, silent),
-    tile('stored', 'On disk', atLeast(size), 'c2', `${reserved > 0 ? `and ${size(reserved)} reserved · ` : ''}${size(total(o, 'disk_free'))} free`, silent,
-      older.length > 0 && `reserved: no figure from ${names(older)}`),
+    tile('stored', 'On disk', atLeast(size), 'c2', `${reserved > 0 ? `and ${size(reserved)} reserved · ` : ''}${size(total(o, 'disk_free'))} free`, silent),
   ];
 }
 
