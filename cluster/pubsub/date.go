@@ -19,8 +19,8 @@ import (
 // A message for a node that is apart has no date. It arrives with the writes before it (delay.go), and counts as published
 // there only then. A client there that subscribes and reads an old value would otherwise never hear of the new one.
 
-// DateProtocol is the first protocol whose messages carry dates.
-const DateProtocol = 16
+// readsDates ends a noticeBegin. Without it, a node of 0.9.0 sends no dates.
+const readsDates = 16
 
 // Uptimes relates the clocks of the nodes.
 type Uptimes interface {

@@ -53,17 +53,3 @@ func TestMessageOfAnotherDataCentreIsNewWhenItArrives(t *testing.T) {
 		late.expect(t, "c changed")
 	})
 }
-
-func TestMessagesPassBetweenNodesWithAndWithoutDates(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := (&network{undated: 1}).start(t, 2)
-		for from := range 2 {
-			r := n.subscribe(t, 1-from, Channel, "c")
-			n.setLink(0, 1, false)
-			n.publish(from, Channel, "c", "kept")
-			n.setLink(0, 1, true)
-			n.settle()
-			r.expect(t, "c kept")
-		}
-	})
-}

@@ -57,10 +57,7 @@ func (s *stream) beginning() []byte {
 		met = stillMeets
 	}
 	body := binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(nil, h.started), met), h.outbox.last.Load())
-	if h.o.Uptimes != nil {
-		body = binary.AppendUvarint(body, DateProtocol)
-	}
-	return body
+	return binary.AppendUvarint(body, readsDates)
 }
 
 // hearBeginning takes a noticeBegin at an offset. The caller holds p.mu.
@@ -80,7 +77,6 @@ func (h *Hub) hearBeginning(p *peer, offset uint64, body []byte) {
 		p.heard.isWarned, s.doubt = true, doubt{upTo: h.serial, since: h.made}
 	}
 	s.beginIntake(process, r.Uvarint())
-	s.feed.isDated = h.o.Uptimes != nil && r.More()
 }
 
 // listLosses returns kind ‖ name ‖ ordinal for the other node's topics that have lost a message after an ordinal. The

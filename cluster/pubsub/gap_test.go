@@ -15,15 +15,12 @@ func (n *network) publish(node int, kind Kind, channel, payload string) {
 	n.hubs[node].Publish(kind, []byte(channel), []byte(payload))
 }
 
-// withEitherRelease runs a test on two nodes, of which the first sends dates or does not.
-func withEitherRelease(t *testing.T, test func(t *testing.T, n *network)) {
-	for undated := range 2 {
-		synctest.Test(t, func(t *testing.T) { test(t, (&network{undated: undated}).start(t, 2)) })
-	}
+func withTwoNodes(t *testing.T, test func(t *testing.T, n *network)) {
+	synctest.Test(t, func(t *testing.T) { test(t, newNetwork(t, 2)) })
 }
 
 func TestOnlySubscribersOfLostMessagesAreClosed(t *testing.T) {
-	withEitherRelease(t, func(t *testing.T, n *network) {
+	withTwoNodes(t, func(t *testing.T, n *network) {
 		whole, onItsWay := n.subscribe(t, 1, Channel, "whole"), n.subscribe(t, 1, Channel, "way")
 		pattern, shard, namesake := n.subscribe(t, 1, Pattern, "n*"), n.subscribe(t, 1, Shard, "s"), n.subscribe(t, 1, Channel, "s")
 		atSender := n.subscribe(t, 0, Channel, "way")
@@ -55,7 +52,7 @@ func TestOnlySubscribersOfLostMessagesAreClosed(t *testing.T) {
 
 func TestNewProcessClosesSubscribersOnlyIfItHasServedWithoutThem(t *testing.T) {
 	for _, hasServed := range []bool{false, true} {
-		withEitherRelease(t, func(t *testing.T, n *network) {
+		withTwoNodes(t, func(t *testing.T, n *network) {
 			before := n.subscribe(t, 1, Channel, "before")
 			n.setLink(0, 1, false)
 			during := n.subscribe(t, 1, Channel, "during")
@@ -81,7 +78,7 @@ func TestNewProcessClosesSubscribersOnlyIfItHasServedWithoutThem(t *testing.T) {
 }
 
 func TestNodeThatHasPublishedNothingClosesNoNewSubscriber(t *testing.T) {
-	withEitherRelease(t, func(t *testing.T, n *network) {
+	withTwoNodes(t, func(t *testing.T, n *network) {
 		n.hubs[0].SetEvents("KA")
 		n.publish(0, Channel, "c", "before")
 		n.setLink(0, 1, false)
@@ -142,7 +139,7 @@ func TestNoGapIsSilent(t *testing.T) {
 	kept := 0
 	for seed := range uint64(400) {
 		synctest.Test(t, func(t *testing.T) {
-			random, n := rand.New(rand.NewPCG(seed, 0)), (&network{undated: int(seed % 5 / 4)}).start(t, 3)
+			random, n := rand.New(rand.NewPCG(seed, 0)), newNetwork(t, 3)
 			isShort := seed%5 == 3
 			var confirmed []*client
 			n.refuses = func() bool { return seed%2 == 0 && random.IntN(40) == 0 }

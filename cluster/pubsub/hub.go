@@ -23,7 +23,7 @@ type Options struct {
 	Demand func(Demand)
 	// Living returns the members that gossip knows as alive.
 	Living func() []ring.NodeID
-	// Uptimes is set if this node speaks DateProtocol.
+	// Uptimes dates the messages. A hub without peers needs none.
 	Uptimes Uptimes
 	// Closed reports the number of subscriptions that were closed for the messages of a node, or of all others if
 	// that is 0. It may be nil.

@@ -20,7 +20,6 @@ type network struct {
 	stopped ring.NodeID // receives nothing for now
 	cut     map[[2]ring.NodeID]bool
 	isApart bool // each node has a data centre of its own
-	undated int  // so many hubs, from the first, send no dates
 }
 
 type packet struct {
@@ -52,13 +51,9 @@ var origin = time.Date(1999, 1, 1, 0, 0, 0, 0, time.UTC)
 // newHub returns the hub of a new process.
 func (n *network) newHub(t testing.TB, i int) *Hub {
 	self := ring.NodeID(i + 1)
-	var clocks Uptimes
-	if i >= n.undated {
-		clocks = pinged{n, self}
-	}
 	return New(Options{
 		Self: self, Demand: func(d Demand) { n.demands[i] = d }, ClientOf: func(request uint64) uint64 { return request + 100 },
-		Uptimes: clocks, IsApart: func(ring.NodeID) bool { return n.isApart }, IsCutOff: func() bool { return true },
+		Uptimes: pinged{n, self}, IsApart: func(ring.NodeID) bool { return n.isApart }, IsCutOff: func() bool { return true },
 		Living: func() (all []ring.NodeID) {
 			for _, h := range n.hubs {
 				all = append(all, h.Self())

@@ -8,7 +8,7 @@ import "encoding/binary"
 type notice uint8
 
 const (
-	noticeBegin    notice = 1  // the stream begins anew at this offset: Hub.started ‖ stream.met or stillMeets ‖ the newest ordinal
+	noticeBegin    notice = 1  // the stream begins anew at this offset: Hub.started ‖ stream.met or stillMeets ‖ the newest ordinal ‖ readsDates
 	noticeSnapshot notice = 2  // the sender's whole interest; see topic.appendInterest
 	noticeInterest notice = 3  // its interest in one topic
 	noticeProbe    notice = 4  // asks for noticeAck
@@ -25,10 +25,11 @@ const (
 	noticeRedirected notice = 14 // the receiver's client ‖ an invalidation for it
 	noticeNoListener notice = 15 // the sender's client that a noticeRedirected has not found
 
-	noticeLastMessages notice = 16 // ignored; nodes of protocol 15 may send it after noticeBegin
-	noticePassOn       notice = 17 // outside of the stream: a notice for a further node; see detourHead
-	noticePassed       notice = 18 // likewise, from a further node
-	noticeReported     notice = 19 // the body of Hub.TellReported
+	// 16 belongs to old releases.
+
+	noticePassOn   notice = 17 // outside of the stream: a notice for a further node; see detourHead
+	noticePassed   notice = 18 // likewise, from a further node
+	noticeReported notice = 19 // the body of Hub.TellReported
 
 	noticeKept    notice = 20 // ordinal ‖ noticeMessage or noticeNumbered ‖ the body of that notice
 	noticeOrdinal notice = 21 // the ordinal up to which the sender has no further message for the receiver
@@ -37,8 +38,7 @@ const (
 	// Hub.eventsGrew ‖ (kind ‖ name ‖ ordinal) for the receiver's topics that have lost one; see appendAge
 	noticeResumed notice = 23
 
-	// From protocol 16 on, that protocol follows the ordinal in noticeBegin. If it does in those of both nodes, this
-	// replaces noticeKept:
+	// This replaces noticeKept, except for a node that is apart:
 	noticeDated notice = 24 // the sender's uptime at the publication ‖ the age of the message ‖ the body of a noticeKept
 )
 

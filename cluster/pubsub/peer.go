@@ -191,7 +191,7 @@ func (h *Hub) process(p *peer, what notice, body []byte) {
 		}
 	case noticeKept, noticeDated:
 		var date time.Time
-		if what == noticeDated && h.o.Uptimes != nil {
+		if what == noticeDated {
 			date = h.readDate(p.out.to, &r)
 		}
 		if ordinal, inner := r.Uvarint(), notice(r.Uvarint()); p.out.take(ordinal) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -26,9 +27,25 @@ func withoutLaterFields(what notice, body []byte) []byte {
 	return body
 }
 
+// undated returns a notice without what 0.9.0 has added for dates.
+func undated(m wire.Message) wire.Message {
+	switch notice(m.Method) {
+	case noticeBegin:
+		m.Body = m.Body[:len(m.Body)-1]
+	case noticeResume, noticeResumed: // their number is an offset, behind the longer noticeBegin
+		number, size := binary.Uvarint(m.Body)
+		m.Body = append(binary.AppendUvarint(nil, number-1), m.Body[size:]...)
+	case noticeDated:
+		r := codec.NewReader(m.Body)
+		_, _ = r.Uvarint(), r.Uvarint()
+		m.Method, m.Body = uint8(noticeKept), r.Rest()
+	}
+	return m
+}
+
 // unwrapped returns the notice within a noticeKept, or any other one as it is.
 func unwrapped(m wire.Message) (notice, []byte) {
-	if notice(m.Method) != noticeKept {
+	if m = undated(m); notice(m.Method) != noticeKept {
 		return notice(m.Method), m.Body
 	}
 	_, size := binary.Uvarint(m.Body)
@@ -37,7 +54,7 @@ func unwrapped(m wire.Message) (notice, []byte) {
 
 func TestPinnedNotices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, n := pinned.Open(t), (&network{undated: 2}).start(t, 2)
+		p, n := pinned.Open(t), newNetwork(t, 2)
 		a, b := n.hubs[0], n.hubs[1]
 		a.o.EndTurn = func() {}
 		step := func(name string, do func()) {
@@ -75,7 +92,7 @@ func TestPinnedNotices(t *testing.T) {
 
 func TestPinned060Notices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, n := pinned.Open(t), (&network{undated: 2}).start(t, 2)
+		p, n := pinned.Open(t), newNetwork(t, 2)
 		p.Check("methods", fmt.Append(nil, noticeNumbered, noticeRedirected, noticeNoListener))
 		sent := func() []byte { _, body := unwrapped(n.queue[len(n.queue)-1].m); return body }
 		n.hubs[0].PublishTo(Envelope("a number\x02\x00\x00\x00\x00\x00\x00\x00"), Channel, []byte("news"), []byte("text"))
@@ -87,14 +104,14 @@ func TestPinned060Notices(t *testing.T) {
 
 func TestPinned070Notices(t *testing.T) {
 	p := pinned.Open(t)
-	p.Check("methods", fmt.Append(nil, noticeLastMessages, noticePassOn, noticePassed, noticeReported))
+	p.Check("methods", fmt.Append(nil, 16, noticePassOn, noticePassed, noticeReported))
 	p.Check("passed on", wrap(noticePassOn, 300, uint8(noticeReported), 2, []byte("body")).Body)
 }
 
 // A subscriber's node misses a message during a cut, and asks for it.
 func TestPinned080Notices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, n := pinned.Open(t), (&network{undated: 2}).start(t, 2)
+		p, n := pinned.Open(t), newNetwork(t, 2)
 		p.Check("methods", fmt.Append(nil, noticeKept, noticeOrdinal, noticeResume, noticeResumed))
 		subscriber := n.subscribe(t, 0, Channel, "news")
 		publish := func(channel string) { n.hubs[1].Publish(Channel, []byte(channel), []byte("text")) }
@@ -103,12 +120,13 @@ func TestPinned080Notices(t *testing.T) {
 			for seen := map[string]bool{}; len(n.queue) > 0; {
 				next := n.queue[0]
 				n.queue = n.queue[1:]
-				if name := fmt.Sprintf("%s, notice %d from %d", name, next.m.Method, next.from); !seen[name] {
+				m := undated(next.m)
+				if name := fmt.Sprintf("%s, notice %d from %d", name, m.Method, next.from); !seen[name] {
 					seen[name] = true
 					if notice(next.m.Method) == noticeAck && next.from == 2 {
 						next.m.Body[0] = 1 // that release says there that it has published, which only older ones read
 					}
-					p.Check(name, next.m.Body)
+					p.Check(name, m.Body)
 				}
 				n.hubs[next.to-1].Receive(next.from, &next.m)
 			}

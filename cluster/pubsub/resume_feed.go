@@ -13,7 +13,6 @@ const tellEvery = time.Second
 // feed is how far the messages of the outbox have entered a stream. Unless a method says otherwise, its caller holds
 // the locks of the hub and of the outbox.
 type feed struct {
-	isDated  bool      // both nodes speak DateProtocol
 	next     uint64    // the ordinal at which the stream has to catch up; 0 while it takes each message at once
 	taken    uint64    // the other node will not ask for the messages up to here
 	readable time.Time // a node that is apart may get the messages from before this time
@@ -72,7 +71,7 @@ func (s *stream) lacksRoom(m *message) bool {
 // putMessage sends a message. The caller also holds mu.
 func (s *stream) putMessage(m *message, now time.Time) {
 	what, head := noticeKept, make([]byte, 0, 64)
-	if s.feed.isDated && !s.hub.o.IsApart(s.to) {
+	if !s.hub.o.IsApart(s.to) {
 		what, head = noticeDated, s.hub.appendDate(head, m, now)
 	}
 	if head = binary.AppendUvarint(head, m.ordinal); m.isNumbered {
