@@ -33,13 +33,7 @@ func (k *gaugeKeeper) tick(now time.Time) {
 	}
 	k.due = now.Add(gaugeEvery)
 	n.clocks.Forget(func(id ring.NodeID) bool { return r.Member(id) == nil })
-	if !n.strict.table.Used() {
-		return
-	}
-	for _, id := range n.clocks.Unmeasured(gaugeEvery) {
-		n.work.TryGo(func() { n.strict.MeasureClock(id) })
-	}
-	if !k.isBusy.Swap(true) {
+	if n.strict.table.Used() && !k.isBusy.Swap(true) {
 		n.work.TryGo(k.store)
 	}
 }

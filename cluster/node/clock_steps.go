@@ -60,7 +60,7 @@ func (s *clockSteps) isDisputed(physical, now time.Time) bool {
 func (s *clockSteps) heard(id ring.NodeID, r health.Report, sent time.Time) {
 	n, now := s.n, time.Now()
 	n.clocks.Pong(id, r.Wall, r.Slowest, sent)
-	if n.clock.Review() == nil && r.Wall != 0 && n.clocks.Agrees(id, n.clock.Physical(now).UnixNano(), now) {
+	if n.clock.Review() == nil && n.clocks.Agrees(id, n.clock.Physical(now).UnixNano(), now) {
 		n.clock.Follow(r.Clock)
 	}
 }

@@ -84,9 +84,7 @@ func (c *Client) Upload(ctx context.Context, q UploadRequest, progress func(Uplo
 		return Upload{}, err
 	}
 	defer response.Body.Close()
-	if response.StatusCode == http.StatusNotFound {
-		return Upload{}, nodeError("the node runs a release before 0.4.0, which has no repositories")
-	} else if response.StatusCode != http.StatusOK {
+	if response.StatusCode != http.StatusOK {
 		return Upload{}, c.failure(response)
 	}
 	for lines := json.NewDecoder(response.Body); ; {

@@ -309,12 +309,9 @@ func TestSkew(t *testing.T) {
 		{-2000 * ms, 100 * ms, -1900 * ms},
 		{-550 * ms, 100 * ms, unchanged}, {450 * ms, 100 * ms, unchanged}, {-3000 * ms, 3000 * ms, unchanged},
 	} {
-		older := Report{Clock: hlc.FromTime(now.Add(c.reported))}
 		leading := Report{Clock: hlc.FromTime(now.Add(time.Hour)), Wall: now.Add(c.reported).UnixNano()}
-		for _, r := range []Report{older, leading} {
-			if got := r.skewAfter(unchanged, Report{Clock: hlc.FromTime(now), Wall: now.UnixNano()}, c.rtt); got != c.want {
-				t.Errorf("%v ahead after %v: %v, want %v", c.reported, c.rtt, got, c.want)
-			}
+		if got := leading.skewAfter(unchanged, Report{Clock: hlc.FromTime(now), Wall: now.UnixNano()}, c.rtt); got != c.want {
+			t.Errorf("%v ahead after %v: %v, want %v", c.reported, c.rtt, got, c.want)
 		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/liveness"
 	"kvstore/tests/pinned"
 )
 
@@ -14,9 +13,6 @@ func TestPinned040Messages(t *testing.T) {
 	report := Report{Clock: 0x018bcfe568000007, Disk: time.Second, Late: time.Millisecond, Work: time.Minute}.Append(nil)
 	released := report[:len(report)-3] // without the fields of protocol 15
 	p.Check("report", released)
-	if r, ok := decodeReport(released); !ok || r.excuse(Report{}) != liveness.QuietAfter {
-		t.Errorf("a released report is %+v, %v; its work must excuse it", r, ok)
-	}
 	p.Check("opinions", opinions{1: {cause: 1, isFresh: true}, 2: {cause: 2}}.encode())
 	p.Check("causes", fmt.Appendf(nil, "%d", []Cause{Link, Disk, Processor, Unsteady, Clock, HungDisk}))
 }

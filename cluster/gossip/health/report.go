@@ -17,9 +17,9 @@ type Report struct {
 	Late  time.Duration // how late the node's timers fire
 	// Work is the processor time that the node uses in a second.
 	Work time.Duration
-	// Busy is for how long the node's own work may have kept the ping waiting. Since protocol 15.
+	// Busy is for how long the node's own work may have kept the ping waiting.
 	Busy time.Duration
-	// Wall is the clock of its machine, and Slowest that of skew.Gauge, in Unix nanoseconds. Both are 0 before protocol 15.
+	// Wall is the clock of its machine, and Slowest that of skew.Gauge, in Unix nanoseconds.
 	Wall, Slowest int64
 }
 
@@ -38,13 +38,9 @@ func decodeReport(b []byte) (r Report, ok bool) {
 	next := func() time.Duration {
 		return time.Duration(min(in.Uvarint(), uint64(time.Hour/time.Microsecond))) * time.Microsecond
 	}
-	r.Disk, r.Late, r.Work = next(), next(), next()
-	ok = !in.Failed()
-	if r.Busy = next(); in.Failed() {
-		r.Busy = liveness.QuietAfter // an older node does not measure it
-	}
+	r.Disk, r.Late, r.Work, r.Busy = next(), next(), next(), next()
 	r.Wall, r.Slowest = int64(in.Uvarint()), int64(in.Uvarint())
-	return r, ok
+	return r, !in.Failed()
 }
 
 // excuse returns how late load may make the answer of a node. Only delays that the node has measured in itself
@@ -84,9 +80,6 @@ func (r Report) silentFor(d time.Duration) answer {
 // up to rtt old. If that leaves the answer open, it stays as it was.
 func (r Report) skewAfter(was time.Duration, own Report, rtt time.Duration) time.Duration {
 	least := time.Duration(r.Wall - own.Wall)
-	if r.Wall == 0 { // an older node accepts no timestamps that lead its machine
-		least = r.Clock.Time().Sub(own.Clock.Time())
-	}
 	switch bound := hlc.DefaultMaxAhead; {
 	case least > bound:
 		return least

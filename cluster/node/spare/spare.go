@@ -80,10 +80,8 @@ func New(o Options) *Judge {
 // Serve answers another member with this node's standing, in JSON.
 func (j *Judge) Serve(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 	var q request
-	if len(body) > 0 {
-		if err := json.Unmarshal(body, &q); err != nil {
-			return nil, err
-		}
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, err
 	}
 	j.words.hear(from, q)
 	return json.Marshal(j.own(j.o.Ring()))

@@ -11,7 +11,7 @@ import (
 // AllowedFor is how long AllowStops holds. It ends by itself, so that a forgotten call does not disarm later rollouts.
 const AllowedFor = 15 * time.Minute
 
-// request is what a member says when it asks for a standing, in JSON. Protocol 12 has an empty body instead.
+// request is what a member says when it asks for a standing, in JSON.
 type request struct {
 	Stops bool // the sender wants to stop
 	Allow bool // an operator has called AllowStops

@@ -196,9 +196,6 @@ func questionsOf(polls []*poll) (questions []question) {
 	return questions
 }
 
-// MeasureClock puts no question to a node. The answer has its clock, which its pings lack before protocol 15.
-func (k *Keeper) MeasureClock(id ring.NodeID) { k.askNode(k.host.Ring(), id, nil) }
-
 // askNode returns the answers of one node, or nil, and the time at which it gave them by its clock.
 func (k *Keeper) askNode(r *ring.Ring, id ring.NodeID, questions []question) (answers []answer, wall int64) {
 	ctx, cancel := context.WithTimeout(k.work.Context(), pollWithin)

@@ -56,12 +56,10 @@ type peer struct {
 	least, most time.Duration // of its clock
 	// candidate is that of its requests for terms until askedAt. It is too low by their delay, which the next
 	// measurement takes out.
-	candidate  time.Duration
-	askedAt    time.Time
-	slowest    time.Duration // as it has told at toldAt, or later
-	toldAt     time.Time
-	tellsClock bool // in its answers to pings
-	measuredAt time.Time
+	candidate time.Duration
+	askedAt   time.Time
+	slowest   time.Duration // as it has told at toldAt, or later
+	toldAt    time.Time
 }
 
 // New returns a gauge that knows no clock. ping has a node pinged, and must not block.
@@ -96,7 +94,7 @@ func (g *Gauge) measure(id ring.NodeID, wall int64, sent time.Time) {
 		least, most = max(least, p.least), min(most, p.most)
 		before = least
 	}
-	p.least, p.most, p.measuredAt = least, most, sent
+	p.least, p.most = least, most
 	g.past.replace(id, most)
 	if p.candidate != none && !sent.Before(p.askedAt) {
 		g.noteLeader(max(p.candidate, min(before, least)))
@@ -104,36 +102,19 @@ func (g *Gauge) measure(id ring.NodeID, wall int64, sent time.Time) {
 	}
 }
 
-// Pong is Measure for the answer to a ping, which also has the Slowest of its node. Both readings are 0 before
-// protocol 15.
+// Pong is Measure for the answer to a ping, which also has the Slowest of its node.
 func (g *Gauge) Pong(id ring.NodeID, wall, slowest int64, sent time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	p := g.peerOf(id)
-	p.toldAt, p.tellsClock = sent, wall != 0
-	if p.tellsClock {
-		g.measure(id, wall, sent)
-	}
-	if p.tellsClock && slowest != 0 {
+	p.toldAt = sent
+	g.measure(id, wall, sent)
+	if slowest != 0 {
 		p.slowest = p.least - time.Duration(wall-slowest)
 	} else {
 		g.noteFormer(p.slowest)
 		p.slowest = none
 	}
-}
-
-// Unmeasured returns the nodes whose answers to pings have no clock, and that have given one some time after their last
-// Measure.
-func (g *Gauge) Unmeasured(after time.Duration) (ids []ring.NodeID) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for id, p := range g.peers {
-		if p.toldAt.Sub(p.measuredAt) > after {
-			ids = append(ids, id)
-		}
-	}
-	slices.Sort(ids)
-	return ids
 }
 
 // Agrees reports whether the clock of a node is known to be close to one that shows a time at a moment.
@@ -153,7 +134,7 @@ func (g *Gauge) Poll(wall int64, now time.Time, within time.Duration) (against [
 	for id, p := range g.peers {
 		switch {
 		case now.Sub(p.toldAt) > within:
-		case p.tellsClock && max(own-p.most, p.least-own) > hlc.DefaultMaxAhead:
+		case max(own-p.most, p.least-own) > hlc.DefaultMaxAhead:
 			against = append(against, id)
 		default:
 			others++

@@ -20,18 +20,6 @@ func pong(g *Gauge, id ring.NodeID, ahead, takes time.Duration) {
 	g.Pong(id, wall, 0, sent)
 }
 
-func TestOnlyPingsWithoutAClockNeedAMeasurement(t *testing.T) {
-	g := New(1, func(ring.NodeID) {})
-	pong(g, 2, 0, 0)
-	g.Pong(3, 0, 0, time.Now())
-	if ids := g.Unmeasured(time.Second); len(ids) != 1 || ids[0] != 3 {
-		t.Errorf("unmeasured: %v", ids)
-	}
-	if g.Measure(3, shown(0), time.Now()); g.Unmeasured(time.Second) != nil {
-		t.Error("a measurement does not count")
-	}
-}
-
 // Node 1 has got a term from node 2. Node 3 may have led before.
 func TestMargin(t *testing.T) {
 	for name, c := range map[string]struct {
