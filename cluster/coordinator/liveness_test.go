@@ -248,7 +248,6 @@ func TestPauseEndsLeadsOnlyIfAPeerCanHaveFoundTheNodeLost(t *testing.T) {
 		pause time.Duration
 		keeps bool
 	}{
-		{liveness.Unstated, 350 * ms, true}, {liveness.Unstated, 450 * ms, false},
 		{liveness.Short, 550 * ms, true}, {liveness.Short, 650 * ms, false},
 		{liveness.Long, 1450 * ms, true}, {liveness.Long, 1550 * ms, false},
 	} {

@@ -67,10 +67,6 @@ func TestUnchangedKeysTakeOneRound(t *testing.T) {
 			if got := s.questions("new,old,"); got != both {
 				t.Errorf("%v: a changed key takes %d questions, want %d", mode, got, both)
 			}
-			s.reader.node.Options.Protocols = speaking(15)
-			if got := s.questions("new,old,"); got != both {
-				t.Errorf("%v: beside an older node %d questions, want %d", mode, got, both)
-			}
 		})
 	}
 }

@@ -18,12 +18,11 @@ func (c Contact) String() string { return [...]string{"lost", "quiet", "heard", 
 // Support is the patience that a node states in its answer to a ping. Messages carry these numbers.
 type Support uint8
 
-// The kinds of support.
+// The kinds of support. 0 belongs to old releases.
 const (
-	Unstated  Support = iota // the node speaks protocol 15
-	Withdrawn                // the answer prolongs no lease
-	Short                    // the asker is lost after LostAfter
-	Long                     // it is lost only after LongLostAfter, for at least SupportFor
+	Withdrawn Support = iota + 1 // the answer prolongs no lease
+	Short                        // the asker is lost after LostAfter
+	Long                         // it is lost only after LongLostAfter, for at least SupportFor
 )
 
 // ContactAfter returns the contact with a connected peer that has been silent for a time.

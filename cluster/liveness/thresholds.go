@@ -35,7 +35,7 @@ const (
 	// SupportFor is how long an answer with long support counts. A node that hears of load is patient for twice as long.
 	SupportFor = 5 * time.Second
 	// PauseAfter is the gap in its own heartbeats after which a process has paused. Its clients may have given up
-	// meanwhile, and nodes of protocol 15 may have taken its leads.
+	// meanwhile.
 	PauseAfter = 400 * time.Millisecond
 )
 

@@ -114,7 +114,7 @@ func TestDoKeepsToItsContext(t *testing.T) {
 func TestAllCallsAreServed(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
-	retired := []call.Method{2, 3, 4, 7, call.Strained}
+	retired := []call.Method{2, 3, 4, 7, 12}
 	for m := call.Join; m <= call.Count; m++ {
 		_, err := n.serve(m, nil)
 		if unknown := err != nil && strings.HasPrefix(err.Error(), "unknown service"); unknown != slices.Contains(retired, m) {

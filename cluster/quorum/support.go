@@ -50,10 +50,10 @@ func (p *Peer) SinceWithdrawal(now time.Duration) (since time.Duration, ok bool)
 }
 
 // Unsupported returns for how long the lease of a request has had no support since it was sent. That counts like a
-// silence. A peer of protocol 15 takes each answer for support.
+// silence.
 func (p *Peer) Unsupported(sent, now time.Duration) time.Duration {
 	from := time.Duration(p.support.withdrawnAt.Load())
-	if from == 0 || !p.StatesSupport() {
+	if from == 0 {
 		return 0
 	}
 	return max(min(now, from+liveness.LongLostAfter)-max(sent, from), 0)

@@ -103,11 +103,3 @@ func TestWithdrawalOutlastsANewConnection(t *testing.T) {
 		}
 	}
 }
-
-func TestPeerOfProtocol15HasSupportAsLongAsItIsHeard(t *testing.T) {
-	p := NewPeer(1)
-	p.Pong(time.Second, 0, time.Second, liveness.Unstated)
-	if p.Withdraw(time.Second); p.Unsupported(0, time.Minute) != 0 {
-		t.Error("its requests are given up, although it may still begin them")
-	}
-}

@@ -27,7 +27,7 @@ func databaseOf(key string) uint8 {
 func tokenOf(key string) ring.Token { return ring.TokenOf(databaseOf(key), []byte(key)) }
 
 // mayAddCache puts a full cache beside the keys of an eighth of the short runs. Those keys are protected, so all their
-// checks still hold. Pipeliners would get OOM, and the earlier protocol protects nothing.
+// checks still hold. Pipeliners would get OOM. Such a run has no upgrade.
 func (c *Config) mayAddCache(always bool) {
 	r := rand.New(rand.NewPCG(c.Seed, 41))
 	isDrawn := r.IntN(8) == 0 && c.short() || always

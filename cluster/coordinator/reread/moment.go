@@ -15,9 +15,6 @@ import (
 //
 // A round is steady if it has asked about all keys, and all its answers say so. After any other, the second follows.
 
-// momentsProtocol is the protocol version from which a question may have a moment.
-const momentsProtocol = 16
-
 // moments has a recent moment of each member, by its index. After a change of the ring it may be that of another node.
 // That costs a round, because a replica knows its own.
 type moments [ring.MaxMembers]atomic.Uint64
@@ -30,7 +27,7 @@ func (m *moments) of(v *quorum.View, id ring.NodeID) *atomic.Uint64 {
 // gainsByMoments reports whether the next round could save another one.
 func (r *run) gainsByMoments() bool {
 	needsTwo := !r.inOneBatch && len(r.keys) > 1
-	return needsTwo && r.confirmed == 0 && r.c.node.AllSpeak(momentsProtocol)
+	return needsTwo && r.confirmed == 0
 }
 
 // momentOf returns the moment for a new question. It must be from before the first question has left, so a hedge

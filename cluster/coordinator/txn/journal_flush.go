@@ -23,9 +23,6 @@ import (
 //
 //	branchFlushed  has no body and no answer; its origin and its digest are the ID of the run
 
-// flushProtocol is the first protocol version whose nodes report flushes.
-const flushProtocol = 16
-
 // hasSeveralLogs reports whether a power failure can keep a later write of a run, and lose an earlier one.
 func (c *Coordinator) hasSeveralLogs() bool { return len(c.node.View().Peers) > 1 }
 
@@ -54,7 +51,7 @@ type unflushedRun struct {
 // It waits with fsync=always too, because another node may have everysec.
 func (c *Coordinator) expectReports(run journal.Run, voters ...ring.NodeID) ring.NodeID {
 	isAtRisk := len(run.Partitions) > 1 && c.node.Options.Flusher != nil && c.hasSeveralLogs()
-	if !isAtRisk || !c.node.AllSpeak(flushProtocol) || !c.node.KeepsRule(term.FlushEffects) {
+	if !isAtRisk || !c.node.KeepsRule(term.FlushEffects) {
 		return 0
 	}
 	s := &c.journals.unflushed

@@ -20,9 +20,6 @@ import (
 //
 //	branchWorking  the ID of each run: node 8 ‖ number 8, little endian; has no answer
 
-// workingProtocol is the first protocol version whose nodes know branchWorking.
-const workingProtocol = 16
-
 // tellsPerLook is how often a node tells of slow work between two looks. Faster work causes no message.
 const tellsPerLook = 3
 
@@ -72,7 +69,7 @@ func (c *Coordinator) tellOfWork() {
 	for _, node := range slices.Sorted(maps.Keys(bodies)) {
 		if node == v.Self {
 			c.hearOfWork(bodies[node])
-		} else if c.node.AllSpeak(workingProtocol) {
+		} else {
 			_ = c.node.Send(node, v, &wire.Message{Kind: wire.Branch, Method: branchWorking, Body: bodies[node]}) // a lost one costs a recovery
 		}
 	}

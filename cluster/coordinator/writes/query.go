@@ -38,7 +38,7 @@ const (
 	queryPending
 	// queryInsists on a query: no replica that the sender can reach has the lead, so the receiver is to get it.
 	queryInsists
-	// queryPatient on a query: its sender waits for nodes that are heard. Protocol 15 ignores the flag.
+	// queryPatient on a query: its sender waits for nodes that are heard.
 	queryPatient
 )
 

@@ -21,8 +21,8 @@ const (
 	Handoff Method = 10
 	// HintsOf asks for which nodes the callee keeps hints of a key; see package handoff.
 	HintsOf Method = 11
-	// Strained says that a caller of protocol 15 is overloaded. It has no handler, and the caller waits for no answer.
-	Strained Method = 12
+	// 12 belongs to old releases.
+
 	// AntiEntropy carries a request of package merkle.
 	AntiEntropy Method = 13
 	// Parting says that the caller leaves; body and answer are empty.

@@ -11,7 +11,7 @@ import (
 func TestPinnedMethods(t *testing.T) {
 	p := pinned.Open(t)
 	p.Check("methods", fmt.Appendf(nil, "%d", []Method{
-		Join, Ring, Scan, Flush, Flushed, Handoff, HintsOf, Strained, AntiEntropy, Parting, Reclaim, Consensus, JoinLater, Freeze, Thaw, Barrier,
+		Join, Ring, Scan, Flush, Flushed, Handoff, HintsOf, 12, AntiEntropy, Parting, Reclaim, Consensus, JoinLater, Freeze, Thaw, Barrier,
 		Report, Hot, Lead, Recall, Trace, Form, Count, Scripts, Elements, Query, Receipt, Survey, Spread, Vitals, Users, Terms,
 	}))
 	p.Check("refusal of a clock", []byte(clockRefusal))

@@ -59,8 +59,8 @@ func TestPinned040Messages(t *testing.T) {
 	p := pinned.Open(t)
 	p.Check("ping for a report", Append(nil, &Message{Kind: Ping, Flags: Reports, ID: 300}))
 	p.Check("pong with a report", Append(nil, &Message{Kind: Pong, Flags: Reports, ID: 300, Body: []byte("report")}))
-	const follows, awaitsBacklog = 1 << 1, 1 << 1 // only nodes of protocol 15 set these flags
-	p.Check("moving backlog", Append(nil, &Message{Kind: WriteReply, Flags: follows, Status: Running, ID: Everything}))
+	const follows, awaitsBacklog, everything = 1 << 1, 1 << 1, 2 // only old releases send these
+	p.Check("moving backlog", Append(nil, &Message{Kind: WriteReply, Flags: follows, Status: Running, ID: everything}))
 	p.Check("flags", []byte{awaitsBacklog})
 }
 
