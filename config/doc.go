@@ -9,8 +9,9 @@
 //
 // A [Setting] is text with an origin. [ReadFile] reads settings from TOML, [FromEnv] from variables
 // named KVSTORE_SECTION_KEY, and [FromArgs] from flags named --section.key. [Load] applies them
-// over the defaults: a variable overrides the file, and a flag overrides a variable. The setting
-// cluster.profile chooses other defaults for a few settings (profile.go). Load validates
+// over the defaults: a variable overrides the file, and a flag overrides a variable. A few defaults
+// depend on the profile, which the ring stores (profile.go). Load gives them the values for a new cluster, and
+// [Config.Under] and [Live.Adopt] those for an existing one. Load validates
 // each setting against its field, and then the settings against each other. The result is a
 // [Config], or [Errors] with all errors. Each error is one line with the key, the value, its origin
 // and the allowed values:

@@ -54,7 +54,9 @@ func (e Errors) orNil() error {
 // unknownKey returns the error for an unknown key. It suggests a similar key if there is one.
 func unknownKey(key, origin string) *Error {
 	e := &Error{Key: key, Origin: origin, Problem: "unknown key"}
-	if near := nearest(key); near != "" {
+	if step, isRemoved := removedSettings()[key]; isRemoved {
+		e.Problem = step
+	} else if near := nearest(key); near != "" {
 		e.Problem += ", did you mean " + near + "?"
 	} else {
 		e.Problem += ", see kvstore help config"

@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 )
 
@@ -22,8 +21,8 @@ func Example() string {
 		for _, f := range Fields() {
 			if f.Section() == s.name {
 				b.WriteString("\n" + comment(f.Doc) + comment("Allowed: "+f.Allowed()+"."))
-				if slices.Contains(ProfileKeys(), f.Key) { // a value in the file would override the profile
-					b.WriteString("# The default depends on cluster.profile.\n#")
+				if followsRing(f.Key) { // a value in the file would override the cluster's
+					b.WriteString("# The default depends on the profile of the cluster.\n#")
 				}
 				b.WriteString(f.Name() + " = " + f.at(c).toml() + "\n")
 			}
@@ -87,7 +86,7 @@ func File(c *Config) string {
 	for _, s := range sections() {
 		heading := "[" + s.name + "]\n"
 		for _, f := range Fields() {
-			if origin, set := c.origins[f.Key]; set && origin != profileKey && f.Section() == s.name {
+			if c.isSet(f.Key) && f.Section() == s.name {
 				b.WriteString(heading + f.Name() + " = " + f.at(c).toml() + "\n")
 				heading = ""
 			}

@@ -85,6 +85,12 @@ func (l *Live) Set(changes [][2]string) (at int, err error) {
 	if err != nil {
 		return at, err
 	}
+	l.replace(next, uses, keysOf(changes))
+	return 0, nil
+}
+
+// replace puts a configuration and its resources in force, and notifies the subscribers of some keys. The caller holds setMu.
+func (l *Live) replace(next *Config, uses []func(), keys []string) {
 	l.mu.Lock()
 	l.config = *next
 	l.mu.Unlock()
@@ -92,11 +98,18 @@ func (l *Live) Set(changes [][2]string) (at int, err error) {
 		use()
 	}
 	for _, s := range l.subscribers {
-		if slices.ContainsFunc(changes, func(change [2]string) bool { return strings.EqualFold(change[0], s.key) }) {
+		if slices.Contains(keys, s.key) {
 			s.notify(next.clone())
 		}
 	}
-	return 0, nil
+}
+
+func keysOf(changes [][2]string) []string {
+	keys := make([]string, len(changes))
+	for i, change := range changes {
+		keys[i] = strings.ToLower(change[0])
+	}
+	return keys
 }
 
 // Try returns the configuration or the error that Set would give. It changes nothing.
@@ -109,9 +122,8 @@ func (l *Live) Try(changes [][2]string) (next *Config, at int, err error) {
 
 // plan checks changes, and loads the resources that they name. The caller holds setMu.
 func (l *Live) plan(changes [][2]string) (next *Config, uses []func(), at int, err error) {
-	keys := make([]string, len(changes))
+	keys := keysOf(changes)
 	for i, change := range changes {
-		keys[i] = strings.ToLower(change[0])
 		f, ok := lookup(keys[i])
 		if !ok {
 			return nil, nil, i, unknownKey(keys[i], "CONFIG SET")
@@ -130,7 +142,8 @@ func (l *Live) plan(changes [][2]string) (next *Config, uses []func(), at int, e
 	if err := next.resolvePasswords(keys); err != nil {
 		return nil, nil, slices.Index(keys, err.Key), err
 	}
-	if mistakes := next.validate(); len(mistakes) > 0 {
+	conflicts := slices.DeleteFunc(next.conflicts(), func(e *Error) bool { return !slices.Contains(keys, e.Key) })
+	if mistakes := slices.Concat(next.validate(), conflicts); len(mistakes) > 0 {
 		return nil, nil, max(0, slices.Index(keys, mistakes[0].Key)), mistakes[0]
 	}
 	uses, at, err = l.prepare(next, keys)

@@ -12,13 +12,13 @@ func TestLiveSet(t *testing.T) {
 	if _, err := live.Set([][2]string{{"LOG.LEVEL", "Debug"}}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := live.Set([][2]string{{"replication.w", "1"}}); err != nil {
+	if _, err := live.Set([][2]string{{"replication.w", "3"}}); err != nil {
 		t.Fatal(err)
 	}
 	if want := []string{"info", "debug"}; !slices.Equal(seen, want) {
 		t.Errorf("the subscriber saw %v, want %v", seen, want)
 	}
-	if got := live.Config(); got.Replication.W != "1" || got.Origin("replication.w") != "CONFIG SET" {
+	if got := live.Config(); got.Replication.W != "3" || got.Origin("replication.w") != "CONFIG SET" {
 		t.Errorf("w is %s from %s", got.Replication.W, got.Origin("replication.w"))
 	}
 }

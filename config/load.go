@@ -12,20 +12,17 @@ import (
 )
 
 // Load applies the sources over the defaults in order, and validates the result. If there are
-// errors, it returns all of them as Errors.
+// errors, it returns all of them as Errors. The profile is that of a new cluster; see Config.Under.
 func Load(sources ...[]Setting) (*Config, error) {
 	c := Default()
 	c.origins = make(map[string]string)
 	var mistakes Errors
-	apply := func(source []Setting) {
-		for _, s := range source {
-			if err := c.apply(s); err != nil {
-				mistakes = append(mistakes, err)
-			}
+	for _, s := range slices.Concat(sources...) {
+		if err := c.apply(s); err != nil {
+			mistakes = append(mistakes, err)
 		}
 	}
-	apply(slices.Concat(sources...))
-	apply(c.profileDefaults())
+	c.beginProfile()
 	if len(mistakes) == 0 {
 		c.sumPerDC()
 		mistakes = c.validate()

@@ -38,7 +38,7 @@ type translator struct {
 // FromRedis translates directives. own are the settings of other sources that flags override.
 func FromRedis(directives []Directive, own []Setting) (Redis, error) {
 	t := &translator{last: map[string]Directive{}}
-	t.Defaults = []Setting{{"server.appear", "single", "as Redis"}}
+	t.Defaults = []Setting{{"server.appear", "single", asRedis}}
 	for _, d := range directives {
 		t.last[d.Name] = d
 	}
@@ -260,14 +260,13 @@ func (t *translator) readMaxmemory() {
 	}
 }
 
-// Load is config.Load for a node that has directives. A node that redirects appears as a cluster.
+// asRedis is the origin of Redis.Defaults.
+const asRedis = "as Redis"
+
+// Load is config.Load for a node that has directives.
 func (r Redis) Load(toml, env, flags []Setting) (*Config, error) {
-	defaults := r.Defaults
-	if slices.ContainsFunc(slices.Concat(toml, env, flags), func(s Setting) bool { return s.Key == "server.routing" && s.Value == "redirect" }) && len(defaults) > 0 {
-		defaults = defaults[1:]
-	}
 	derived := r.derivedSettings(slices.Concat(toml, env, flags))
-	c, err := Load(defaults, toml, r.File, env, r.Flags, derived, flags)
+	c, err := Load(r.Defaults, toml, r.File, env, r.Flags, derived, flags)
 	if err == nil {
 		c.redis = r
 		c.warnOfTLSWithoutPort()

@@ -85,7 +85,7 @@ func TestRefusedDirectives(t *testing.T) {
 	for file, want := range map[string]string{
 		"\nreplicaof h 1":               "replicaof h 1 (redis.conf:2)|kvstore move",
 		"rename-command CONFIG hunter2": "redis.conf:1|server.users",
-		"daemonize yes":                 "log.file", "loadmodule /m.so": "no modules", "databases 254": "253",
+		"daemonize yes":                 "log.file", "loadmodule /m.so": "no modules", "databases 253": "252",
 		"min-replicas-to-write 3": "replication.w|replication.n", "unixsocketgroup g": "server.unixsocket_mode", "bind 0.0.0.0 ::1": "server.listen",
 		"maxmemory 1GB\nmaxmemory-policy volatile-mru": "redis.conf:2|cache.policy", "maxmemory 1.5gb": "such as 100mb",
 		"maxmemory-policy allkeys-lur": "cache.policy", "maxmemory-databases 0 1": "one value", "client-output-buffer-limit pubsub 1": "redis.conf:1",

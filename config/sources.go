@@ -194,7 +194,7 @@ func position(name, text, key string) string {
 // FromEnv reads settings from environ, which has the format of os.Environ. An unknown key in a
 // known section is an error. FromEnv ignores variables of unknown sections. It also ignores the
 // variables that Kubernetes sets for a service with a name such as kvstore-server. An empty variable
-// leaves a setting of ProfileKeys to the profile, because Compose cannot omit a variable.
+// leaves a setting to the ring or to the profile, if these decide it, because Compose cannot omit a variable.
 func FromEnv(environ []string) ([]Setting, error) {
 	foreign := regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_.*)?|PORT(_\d+_(TCP|UDP|SCTP)(_.*)?)?)$`)
 	var settings []Setting
@@ -210,15 +210,16 @@ func FromEnv(environ []string) ([]Setting, error) {
 			continue
 		}
 		key = section + "." + key
+		if _, isRemoved := removedSettings()[key]; value == "" && (isRemoved || followsRing(key)) {
+			continue
+		}
 		if _, known := lookup(key); !known {
 			if section != "backup" { // users' scripts had names such as KVSTORE_BACKUP_DIR before the section
 				mistakes = append(mistakes, unknownKey(key, name))
 			}
 			continue
 		}
-		if value != "" || !slices.Contains(ProfileKeys(), key) {
-			settings = append(settings, Setting{Key: key, Value: value, Origin: name})
-		}
+		settings = append(settings, Setting{Key: key, Value: value, Origin: name})
 	}
 	return settings, mistakes.orNil()
 }

@@ -138,7 +138,7 @@ type deadKeys struct{}
 
 func (deadKeys) HasUnavailableKeys() bool { return true }
 
-func (deadKeys) IsUnavailable(key []byte, _ op.Levels) bool {
+func (deadKeys) IsUnavailable(_ uint8, key []byte, _ op.Levels) bool {
 	return strings.HasPrefix(string(key), "dead")
 }
 

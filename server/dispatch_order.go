@@ -15,7 +15,7 @@ func (s *Server) SetOrderedPipelines(on bool) { s.limits.ordered.Store(on) }
 
 // keepsOrder reports whether the commands of the session take effect in their order, whatever their keys.
 func (s *session) keepsOrder() bool {
-	return s.server.limits.ordered.Load() && s.server.hasTransactions && !s.server.isSloppy(s.client.Levels)
+	return s.server.limits.ordered.Load() && s.server.hasTransactions && !s.server.isSloppy(s.levels())
 }
 
 // awaitsOrder reports whether a command has to wait for the earlier ones. Subscriptions need no order among each other.
@@ -60,7 +60,7 @@ func (s *session) mayBeginSeries(cmd *command.Command, levels op.Levels) bool {
 	}
 	hasRoom := !vary.Series.IsSkipped() && s.parser.rest > 0 && s.sizeOf(cmd) <= vary.SeriesBytes.Or(maxSeriesBytes)/2
 	gains := s.hasAwaitedOrder || s.server.hub.HasPeers() // a single node answers most commands at once
-	return hasRoom && levels == s.client.Levels && gains
+	return hasRoom && levels == s.levels() && gains
 }
 
 // beginsOrderedSeries reports whether the current command begins a series of all kinds of commands.
@@ -82,7 +82,7 @@ func (s *session) beginsScripts(cmd *command.Command, args [][]byte, levels op.L
 // fitsOrder reports whether the current command can be a member of an ordered series.
 func (s *session) fitsOrder(cmd *command.Command, args [][]byte) bool {
 	switch {
-	case s.needsUnavailableKey(cmd, args, s.client.Levels): // the others would wait for its timeout, and fail
+	case s.needsUnavailableKey(cmd, args, s.levels()): // the others would wait for its timeout, and fail
 		return false
 	case cmd.Has(command.Executes):
 		fits := s.client.InMulti && s.client.Multi.FitsSeries()
@@ -103,25 +103,25 @@ func (s *session) isObserved() bool {
 // fitsScripts reports whether the current command can be a member of a series of scripts. The program of a series has
 // one level for reads and writes.
 func (s *session) fitsScripts(cmd *command.Command, args [][]byte) bool {
-	if !cmd.RunsScript() || s.isObserved() || s.needsUnavailableKey(cmd, args, s.client.Levels) {
+	if !cmd.RunsScript() || s.isObserved() || s.needsUnavailableKey(cmd, args, s.levels()) {
 		return false
 	}
 	_, configured := s.server.cluster.Replication()
-	levels := s.client.Levels.Or(configured)
+	levels := s.levels().Or(configured)
 	return cmd.Flags&command.ReadOnly == 0 || levels.R == levels.W
 }
 
 // levelsOfScript returns the levels that the keys of a call need.
 func (s *session) levelsOfScript(cmd *command.Command, args [][]byte) op.Levels {
-	levels := s.client.Levels
-	cmd.EachStoredKey(s.client.DB, args, func(_ uint8, key []byte) { levels = s.server.cluster.LevelsFor(key, levels) })
+	levels := s.levels()
+	cmd.EachStoredKey(s.client.DB, args, func(db uint8, key []byte) { levels = s.server.cluster.LevelsFor(db, key, levels) })
 	return levels
 }
 
 // levelsFor returns some levels, or the strict ones if a key is always strict.
 func (s *session) levelsFor(keys [][]byte, levels op.Levels) op.Levels {
 	for _, key := range keys {
-		levels = s.server.cluster.LevelsFor(key, levels)
+		levels = s.server.cluster.LevelsFor(s.client.DB, key, levels)
 	}
 	return levels
 }

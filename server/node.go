@@ -34,7 +34,7 @@ type Node interface {
 // availability tells which keys lack a quorum.
 type availability interface {
 	HasUnavailableKeys() bool
-	IsUnavailable(key []byte, levels op.Levels) bool
+	IsUnavailable(db uint8, key []byte, levels op.Levels) bool
 }
 
 // batchReporter calls a function at the end of each batch of completions, so that one call wakes an event loop for all.
@@ -85,7 +85,7 @@ type transactor interface {
 	SetPrograms(op.Programs)
 	Rest(op.Ticket) op.Pages
 	CountKey(db uint8, key []byte, isWrite bool)
-	LevelsFor(key []byte, asked op.Levels) op.Levels
+	LevelsFor(db uint8, key []byte, asked op.Levels) op.Levels
 }
 
 // withdrawer drops the requests that other nodes have of clients that have given up.

@@ -74,7 +74,7 @@ type neutral struct {
 func (n *neutral) Hub() *pubsub.Hub                                     { return n.hub }
 func (n *neutral) Holds() *hold.Set                                     { return &n.holds }
 func (*neutral) HasUnavailableKeys() bool                               { return false }
-func (*neutral) IsUnavailable([]byte, op.Levels) bool                   { return false }
+func (*neutral) IsUnavailable(uint8, []byte, op.Levels) bool            { return false }
 func (*neutral) ServeClients(func(ring.NodeID, []byte) ([]byte, error)) {}
 func (*neutral) WatchCrowding(func() bool)                              {}
 func (*neutral) Distance() time.Duration                                { return 0 }
@@ -87,7 +87,7 @@ func (*neutral) Preview(*op.Request)                                    {}
 func (*neutral) SetPrograms(op.Programs)                                {}
 func (*neutral) Rest(op.Ticket) op.Pages                                { return nil }
 func (*neutral) CountKey(uint8, []byte, bool)                           {}
-func (*neutral) LevelsFor(_ []byte, asked op.Levels) op.Levels          { return asked }
+func (*neutral) LevelsFor(_ uint8, _ []byte, asked op.Levels) op.Levels { return asked }
 func (*neutral) WithdrawGivenUp()                                       {}
 
 func (*neutral) AskClients(context.Context, []byte) iter.Seq2[ring.NodeID, []byte] {

@@ -46,8 +46,8 @@ func (s *session) submit(r *op.Request) {
 
 func (s *Server) hasUnavailableKey(r *op.Request) (has bool) {
 	if r.Op != op.Transaction {
-		return s.cluster.IsUnavailable(r.Key, r.Levels)
+		return s.cluster.IsUnavailable(r.DB, r.Key, r.Levels)
 	}
-	s.programs.Keys(r.Args, func(_ uint8, key []byte) { has = has || s.cluster.IsUnavailable(key, r.Levels) })
+	s.programs.Keys(r.Args, func(db uint8, key []byte) { has = has || s.cluster.IsUnavailable(db, key, r.Levels) })
 	return has
 }

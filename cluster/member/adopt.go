@@ -68,6 +68,9 @@ func (m *Member) save(before, r *ring.Ring) error {
 		if err := m.founder.allows(r); err != nil {
 			return err
 		}
+		if err := m.admitProfile(r.Profile); err != nil {
+			return err
+		}
 		if m.o.Key != nil {
 			if err := m.o.Key.Enter(); err != nil {
 				return err

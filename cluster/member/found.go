@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/ring/forming"
 	"kvstore/cluster/rpc/call"
+	"kvstore/config/profile"
 )
 
 // founder founds a cluster: alone (alone), or together with all nodes that name each other in
@@ -117,6 +119,11 @@ func (f *founder) found(ctx context.Context, peers *gossip.Members) error {
 			return fmt.Errorf("node %s is in cluster %016x, and this node has promised to begin another one", m.Name, m.ClusterID)
 		}
 	}
+	if !slices.ContainsFunc(all, func(m gossip.Meta) bool { return m.ClusterID != 0 }) {
+		if err := f.admitProfile(f.o.Ring.Profile); err != nil {
+			return err
+		}
+	}
 	if err := f.admission.checkFounders(all); err != nil {
 		return err
 	}
@@ -198,7 +205,7 @@ func (f *founder) vote(r forming.Request) (a forming.Answer, err error) {
 
 // serve answers a request of another node:
 //
-//	the node that is meant (8) ‖ partitions (4) ‖ number of founders (2) ‖ each founder (8) ‖ forming.Request
+//	the node that is meant (8) ‖ profile (1) ‖ partitions (3) ‖ number of founders (2) ‖ each founder (8) ‖ forming.Request
 //
 // with a forming.Answer and the node's gossip.Meta. Numbers are big endian.
 func (f *founder) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
@@ -217,8 +224,8 @@ func (f *founder) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte, 
 	if err := r.Decode(body[head+8*len(founders):]); err != nil {
 		return nil, err
 	}
-	if q := int(binary.BigEndian.Uint32(body[8:])); q != f.o.Ring.Partitions && f.ring.Load() == nil {
-		return nil, otherPartitions(f.o.Ring.Partitions, q)
+	if err := f.checkShape(profile.Profile(body[8]), int(binary.BigEndian.Uint32(body[8:])&0xffffff)); err != nil {
+		return nil, err
 	}
 	if r.Cluster != 0 && f.ring.Load() == nil {
 		var same bool
@@ -235,17 +242,23 @@ func (f *founder) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte, 
 	return self.Append(a.Append(nil))
 }
 
-// otherPartitions returns the objection to a founder with another number of partitions, in that node's words. The usual
-// cause is the profile.
-func otherPartitions(there, here int) error {
-	const remedy = "set the same cluster.profile and cluster.partitions on all nodes"
-	switch {
-	case there == 0:
-		return fmt.Errorf("cluster.partitions is auto there, as with the profile redis, and %d here: %s", here, remedy)
-	case here == 0:
-		return fmt.Errorf("cluster.partitions is %d there, as with the profile dynamo, and auto here: %s", there, remedy)
+// checkShape returns the objection to a founder that would found another kind of cluster, in that node's words. A founder
+// of 0.9.0 tells no profile.
+func (f *founder) checkShape(p profile.Profile, partitions int) error {
+	text := func(q int) string {
+		if q == 0 {
+			return "auto"
+		}
+		return strconv.Itoa(q)
 	}
-	return fmt.Errorf("cluster.partitions is %d there and %d here", there, here)
+	switch own := f.o.Ring; {
+	case f.ring.Load() != nil:
+	case p != own.Profile && p != profile.None && own.Profile != profile.None:
+		return fmt.Errorf("cluster.profile is %v there and %v here: set the same one on all nodes that begin a cluster", own.Profile, p)
+	case partitions != own.Partitions:
+		return fmt.Errorf("cluster.partitions is %s there and %s here: set the same cluster.profile and cluster.partitions on all nodes", text(own.Partitions), text(partitions))
+	}
+	return nil
 }
 
 // askAll asks all other founders at once. It adds their answers, and brings what is known of them
@@ -286,7 +299,7 @@ func (f *founder) objectionAt(addr string) error {
 // ask sends a request to another founder; see serve.
 func (f *founder) ask(ctx context.Context, m gossip.Meta, founders []ring.NodeID, r forming.Request) (a forming.Answer, now gossip.Meta, err error) {
 	body := binary.BigEndian.AppendUint64(nil, uint64(m.NodeID))
-	body = binary.BigEndian.AppendUint32(body, uint32(f.o.Ring.Partitions))
+	body = binary.BigEndian.AppendUint32(body, uint32(f.o.Ring.Profile)<<24|uint32(f.o.Ring.Partitions))
 	body = binary.BigEndian.AppendUint16(body, uint16(len(founders)))
 	for _, id := range founders {
 		body = binary.BigEndian.AppendUint64(body, uint64(id))

@@ -56,7 +56,7 @@ func (j *joiner) run(peers *gossip.Members) {
 			err = j.founder.found(j.work.Context(), j.gossip)
 		}
 		switch {
-		case err == nil || j.ring.Load() != nil || j.work.Err() != nil:
+		case err == nil, j.ring.Load() != nil, j.work.Err() != nil, j.ending.rejected.Load():
 			return
 		case errors.Is(err, ErrRefused), errors.Is(err, ErrOldPlace):
 			j.ending.giveUp(err)
@@ -104,7 +104,7 @@ func (j *joiner) ask() error {
 		}
 		var reply *wire.Message
 		if reply, err = j.askMember(ctx, m.Meta, method, body, patience); err != nil {
-			if errors.Is(err, ErrRefused) {
+			if errors.Is(err, ErrRefused) || j.ending.rejected.Load() {
 				return err
 			}
 			continue
@@ -143,6 +143,9 @@ func (j *joiner) askMember(ctx context.Context, m gossip.Meta, method call.Metho
 	r, err := ring.Decode(b)
 	if err != nil {
 		return nil, fmt.Errorf("ring from node %s: %w", m.Name, err)
+	}
+	if err := j.admitProfile(r.Profile); err != nil {
+		return nil, err
 	}
 	if err := r.CheckPartitions(j.o.Ring.Partitions); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRefused, err)

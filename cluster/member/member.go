@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/config/profile"
 )
 
 // Member is this node as a member of the ring. Its methods may be called concurrently, except for
@@ -57,6 +58,15 @@ func (m *shared) meta() gossip.Meta {
 		self.ClusterID, self.Generation, self.Epoch, self.RingHash = r.ClusterID, r.Generation, r.Epoch, r.Hash()
 	}
 	return self
+}
+
+// admitProfile has the process end unless the node may go on in a ring with a profile.
+func (m *shared) admitProfile(p profile.Profile) error {
+	err := m.o.AdmitProfile(p)
+	if err != nil {
+		m.ending.giveUp(err)
+	}
+	return err
 }
 
 // Open builds the parts and loads what they keep on disk. It may give Options.ID a new incarnation.

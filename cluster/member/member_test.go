@@ -21,6 +21,7 @@ import (
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/rpctest"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/config/profile"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
 )
@@ -60,9 +61,10 @@ func openOn(t *testing.T, disk vfs.FS) *lone {
 	db, err := storage.Open("data", storage.Options{FS: disk, Logger: zerolog.Nop()})
 	must(t, err)
 	n := &lone{Options: Options{
-		Self:     gossip.Meta{Name: "alone", DC: "dc1", Rack: "rack1", Weight: 1, Client: "127.0.0.1:1", Gossip: "127.0.0.1:2"},
-		Founding: func() error { return nil },
-		Ring:     ring.Options{ClusterName: "kvstore", Partitions: 16, N: 3}, Secrets: func() [][]byte { return [][]byte{nil} },
+		Self:         gossip.Meta{Name: "alone", DC: "dc1", Rack: "rack1", Weight: 1, Client: "127.0.0.1:1", Gossip: "127.0.0.1:2"},
+		AdmitProfile: func(profile.Profile) error { return nil },
+		Founding:     func() error { return nil },
+		Ring:         ring.Options{ClusterName: "kvstore", Partitions: 16, N: 3}, Secrets: func() [][]byte { return [][]byte{nil} },
 		Dir: datadir.Dir{FS: disk, Path: "data"}, ID: &datadir.Identity{Node: 50, Incarnation: 1}, View: NewView(), Began: time.Now(), Now: time.Now,
 		Clock: hlc.New(hlc.Options{}), Store: engine.Store{DB: db}, Work: work.NewGroup(func() {}), Logger: zerolog.Nop(),
 	}}

@@ -18,6 +18,7 @@ import (
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/config/profile"
 )
 
 // Options configure a Member. cluster.Options explains the settings.
@@ -32,6 +33,8 @@ type Options struct {
 	KeptOut     time.Duration
 	// Prepare gets from a member what the node needs before it joins that member's ring.
 	Prepare func(context.Context, gossip.Meta, *ring.Ring) error
+	// AdmitProfile comes before the node founds or enters a ring with a profile. Its error ends the node.
+	AdmitProfile func(profile.Profile) error
 	// Founding comes before the first ring of a cluster that this node founds.
 	Founding func() error
 	// CatchUp comes before a member of a ring gets its vote. It gives the members what a majority has stored.

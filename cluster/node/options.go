@@ -65,6 +65,7 @@ type Options struct {
 	AutoPartitions bool
 	// PreferPrimary makes one node the primary of all partitions that it holds; see ring.Ring.OnePrimary.
 	PreferPrimary bool
+	Profile       Profile
 	// Shared has the configured values of the settings that clients may change for all nodes; see Node.Settings.
 	Shared map[string]string
 	// Secrets returns the cluster's secrets, at least one. The node uses the first and accepts all
@@ -183,7 +184,6 @@ type Replication struct {
 	PerDC                     []ring.DCReplicas
 	Levels                    op.Levels
 	StrictPrefixes            op.Prefixes
-	StrictOnly                bool // every write is strict
 	ReadTimeout, WriteTimeout time.Duration
 }
 
@@ -238,6 +238,7 @@ func (o *Options) ensureDefaults() {
 	if o.ClusterName == "" {
 		o.ClusterName = "kvstore"
 	}
+	o.Profile.ensureDefaults()
 	r := &o.Replication
 	if r.N == 0 {
 		for _, dc := range r.PerDC {

@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
+	"kvstore/config/profile"
 )
 
 // openPrefixes connects package prefix to the node.
@@ -23,11 +24,31 @@ func (n *Node) openPrefixes() error {
 		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 			return n.calls.Ask(ctx, to, call.Prefixes, body)
 		},
-	}, saved, op.StrictKeys{Prefixes: n.o.Replication.StrictPrefixes, All: n.o.Replication.StrictOnly}, n.state.SetStrictKeys)
+	}, saved, n.ownStrictKeys, n.state.SetStrictKeys)
 	if err == nil {
 		n.calls.Handle(call.Prefixes, n.prefixes.Serve)
 	}
 	return err
+}
+
+// followStrictKeys brings the strict keys and the elections up to date with the ring.
+func (n *Node) followStrictKeys() {
+	n.prefixes.Refresh()
+	n.state.ReviewElections()
+}
+
+// ownStrictKeys returns what this node tells the others in a ring, which may be nil. A ring that was founded or upgraded
+// with a strict profile needs no such word, because all members have gone by that profile from their start.
+func (n *Node) ownStrictKeys(r *ring.Ring) op.StrictKeys {
+	keys := op.StrictKeys{Prefixes: n.o.Replication.StrictPrefixes}
+	switch {
+	case r == nil:
+	case r.Profile == profile.None: // as in 0.9.0, one member makes all writes strict
+		keys.All = n.o.Profile.Own.IsStrict() && n.o.Replication.Levels.Mode == op.Strict
+	default:
+		keys.All = r.Profile == profile.MovedToRedis
+	}
+	return keys
 }
 
 // copyPrefixes copies the entries of all members from one of them, before this node joins. Each of them would

@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/merkle/clearance"
 	"kvstore/cluster/node/doubling"
+	"kvstore/cluster/node/transition"
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
@@ -25,12 +26,13 @@ func (n *Node) openMember(store engine.Store, found opened) (err error) {
 	n.member, err = member.Open(member.Options{
 		Self: gossip.Meta{Name: o.Name, DC: o.DC, Rack: o.Rack, Weight: o.Weight, Client: o.Client, Gossip: o.AnnounceGossip},
 		Ring: ring.Options{ClusterName: o.ClusterName, Partitions: o.Partitions, N: o.Replication.N, PerDC: o.Replication.PerDC,
-			// A founder with a fixed number may be of the previous release. The preference then follows later.
-			Follows: o.AutoPartitions, OnePrimary: o.AutoPartitions && o.PreferPrimary},
-		CatchUp: n.spreadRegistries,
-		Grow:    func(ctx context.Context, q int) error { return n.doubler.Grow(ctx, q) },
-		Gossip:  gossip.Options{Bind: o.Gossip, Transport: o.GossipTransport, Stretch: o.GossipStretch, Lookup: o.Lookup, Starved: n.isStarved},
-		Join:    o.Join, InitialSize: o.InitialSize, AwaitCommit: o.AwaitCommit, KeptOut: o.KeptOut, Prepare: n.prepareToJoin, Founding: n.gate.Found,
+			// With a fixed number of partitions, the preference follows in a later ring.
+			Follows: o.AutoPartitions, OnePrimary: o.AutoPartitions && o.PreferPrimary, Profile: n.foundingProfile()},
+		AdmitProfile: o.Profile.Admit,
+		CatchUp:      n.spreadRegistries,
+		Grow:         func(ctx context.Context, q int) error { return n.doubler.Grow(ctx, q) },
+		Gossip:       gossip.Options{Bind: o.Gossip, Transport: o.GossipTransport, Stretch: o.GossipStretch, Lookup: o.Lookup, Starved: n.isStarved},
+		Join:         o.Join, InitialSize: o.InitialSize, AwaitCommit: o.AwaitCommit, KeptOut: o.KeptOut, Prepare: n.prepareToJoin, Founding: n.gate.Found,
 		Key: n.key, Secrets: n.secrets, Unsecured: o.RejectUnauthenticated,
 		Dir: n.dir, ID: &n.id, View: n.ring, Began: n.began, Now: o.Now, Clock: n.clock, Store: store, Replica: n.replica,
 		Calls: n.calls, Reach: n.reach, Work: n.work, Logger: n.log,
@@ -52,6 +54,10 @@ type ringData struct {
 	driver   *transfer.Driver
 	doubler  *doubling.Doubler
 	prefer   *preference
+
+	transition       *transition.Keeper
+	adoptProfile     func(before, r *ring.Ring)
+	followStrictKeys func()
 }
 
 // Appoint implements member.Data.
@@ -67,6 +73,7 @@ func (d *ringData) Appoint(before, r *ring.Ring) error {
 
 // Follow implements member.Data.
 func (d *ringData) Follow(before, r *ring.Ring) error {
+	d.adoptProfile(before, r)
 	lost := before == nil && d.owner.emptied
 	if lost {
 		d.replica.MarkHoldsData()
@@ -84,6 +91,7 @@ func (d *ringData) Follow(before, r *ring.Ring) error {
 		return err
 	}
 	d.ring.Store(r)
+	d.followStrictKeys()
 	if err := d.keeper.Load(lost); err != nil {
 		return err
 	}
@@ -98,6 +106,7 @@ func (d *ringData) resume(known *ring.Ring) error {
 	if known == nil {
 		return nil
 	}
+	d.adoptProfile(nil, known)
 	d.ring.Store(known)
 	d.requests.SetRing(known, false)
 	d.cleared.Follow(known)
@@ -113,6 +122,7 @@ func (d *ringData) Move() {
 	d.keeper.Appointed()
 	d.doubler.Adopted()
 	d.prefer.wake()
+	d.transition.Adopted()
 }
 
 // Abandon implements member.Data. The engine then counts as emptied.

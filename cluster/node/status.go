@@ -81,7 +81,7 @@ func (n *Node) KeyInfo(ctx context.Context, db uint8, key []byte) (KeyInfo, erro
 		}
 		info.Replicas = append(info.Replicas, row)
 	}
-	if n.state.Defaults().Mode != op.Sloppy {
+	if n.state.Defaults().Mode != op.Sloppy && !n.state.IsSloppy(db) {
 		away = nil
 	}
 	for _, id := range r.Fallbacks(p, nil) {

@@ -37,9 +37,10 @@ func (n *Node) MissingVotes() string {
 func (n *Node) HasUnavailableKeys() bool { return n.votes.LastObstacle() != "" }
 
 // IsUnavailable reports whether a request on a key would only wait for missing votes, until its timeout.
-func (n *Node) IsUnavailable(key []byte, levels op.Levels) bool {
+func (n *Node) IsUnavailable(db uint8, key []byte, levels op.Levels) bool {
 	r := n.ring.Load()
-	return r != nil && n.votes.IsBlocked(r.OfSlot(ring.SlotOf(key))) && n.LevelsFor(key, levels).Or(n.state.Defaults()).Mode == op.Strict
+	isBlocked := r != nil && n.votes.IsBlocked(r.OfSlot(ring.SlotOf(key))) && !n.state.IsSloppy(db)
+	return isBlocked && n.LevelsFor(db, key, levels).Or(n.state.Defaults()).Mode == op.Strict
 }
 
 // checkVotes returns an error if requests in the default mode of the node fail for missing votes.

@@ -36,8 +36,7 @@ func (n *Node) watch() {
 			if n.spare.IsReviewDue(now) {
 				n.work.Go(n.askWhoTakesClients)
 			}
-			n.prefixes.Refresh()
-			n.state.ReviewElections()
+			n.followStrictKeys()
 			n.restored.save()
 			n.restored.noteFill(n.keeper.LastFill)
 			n.backups.Flushed().Tick()

@@ -89,6 +89,8 @@ const (
 	ModeDefault Mode = iota
 	Sloppy
 	Strict
+	// NoFallbacks is Sloppy without fallbacks, so it makes no key strict. Only a move to the profile redis uses it.
+	NoFallbacks
 )
 
 // ParseMode parses "sloppy" or "strict", in upper or lower case.

@@ -16,7 +16,7 @@ type Intent struct {
 	// contains the older value.
 	Majority bool
 	// Fallback says that this node is no replica. It has seen only what was written while the replicas were
-	// down, and needs no lead because none of them can be reached.
+	// down, and needs no lead because none of them can be reached. It also holds at a replica that lacks the votes for a leader.
 	Fallback bool
 	// Wary says that the operation does not rely on what this node knows of its copy.
 	Wary bool

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"kvstore/config/profile"
 )
 
 // Options configure the ring that Build makes. Zero fields keep the value of the previous ring.
@@ -16,6 +18,7 @@ type Options struct {
 	PerDC       []DCReplicas
 	// Only for a new cluster, as in Ring. Follows needs Partitions to be 0.
 	Protected, Follows, OnePrimary bool
+	Profile                        profile.Profile
 }
 
 // DefaultN is the default number of replicas.
@@ -60,7 +63,7 @@ func Build(prev *Ring, members []Member, o Options) (*Ring, *Plan, error) {
 // successor returns the ring after prev with everything but members and table.
 func successor(prev *Ring, o Options) (*Ring, error) {
 	r := &Ring{ClusterID: o.ClusterID, ClusterName: o.ClusterName, Epoch: 1, Q: o.Partitions, N: o.N, PerDC: sortPerDC(o.PerDC),
-		Protected: o.Protected, Follows: o.Follows, OnePrimary: o.OnePrimary}
+		Protected: o.Protected, Follows: o.Follows, OnePrimary: o.OnePrimary, Profile: o.Profile}
 	if prev != nil {
 		if o.Partitions != 0 && o.Partitions != prev.Q {
 			return nil, fmt.Errorf("%d partitions: the cluster has %d, and keeps them", o.Partitions, prev.Q)
@@ -70,7 +73,7 @@ func successor(prev *Ring, o Options) (*Ring, error) {
 		}
 		r.ClusterID, r.Epoch, r.Q, r.Doublings = prev.ClusterID, prev.Epoch+1, prev.Q, prev.Doublings
 		r.Generation, r.Paused, r.Protected = prev.Generation, prev.Paused, prev.Protected
-		r.Follows, r.OnePrimary = prev.Follows, prev.OnePrimary
+		r.Follows, r.OnePrimary, r.Profile = prev.Follows, prev.OnePrimary, prev.Profile
 		r.Prev, r.Gone = prev.Voters(), slices.Clone(prev.Gone)
 		if r.ClusterName == "" {
 			r.ClusterName = prev.ClusterName

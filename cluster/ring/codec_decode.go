@@ -8,6 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"kvstore/cluster/internal/codec"
+	"kvstore/config/profile"
 )
 
 // Decode decodes a ring and checks it like a newly built one. The ring shares no memory with b.
@@ -71,7 +72,14 @@ func decode(b []byte, refs naming) (*Ring, error) {
 		}
 	}
 	if version > 10 {
-		d.standbys(r)
+		if d.standbys(r); version == 11 && !r.hasStandby() {
+			d.Fail()
+		}
+	}
+	if version > 11 {
+		if r.Profile = profile.Profile(d.Byte()); r.Profile == profile.None || !r.Profile.IsValid() {
+			d.Fail()
+		}
 	}
 	if d.Failed() || d.More() {
 		return nil, fmt.Errorf("%w: wrong length", ErrCorrupt)
@@ -168,9 +176,6 @@ func (d *decoder) preferred(r *Ring) {
 func (d *decoder) standbys(r *Ring) {
 	for i := range r.Members {
 		r.Members[i].Standby = d.bool()
-	}
-	if !r.hasStandby() {
-		d.Fail()
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kvstore/config/profile"
 	"kvstore/storage/plural"
 )
 
@@ -119,7 +120,11 @@ func (r *Ring) CheckPartitions(q int) error {
 		return nil
 	}
 	if r.Follows {
-		return fmt.Errorf("the partitions of the cluster follow its nodes, and the node is configured for %d: set cluster.profile to redis, or cluster.partitions to auto", q)
+		remedy := "set cluster.partitions to auto"
+		if r.Profile == profile.None {
+			remedy = "set cluster.profile to redis, or cluster.partitions to auto"
+		}
+		return fmt.Errorf("the partitions of the cluster follow its nodes, and the node is configured for %d: %s", q, remedy)
 	}
 	return fmt.Errorf("the cluster has %s and the node is configured for %d; the setting does not change their number: set it to %d", plural.Of(r.Q, "partition"), q, r.Q)
 }

@@ -7,6 +7,8 @@ import (
 	"math/bits"
 	"slices"
 
+	"kvstore/config/profile"
+
 	"github.com/cespare/xxhash/v2"
 )
 
@@ -48,8 +50,9 @@ type Ring struct {
 	// Protected makes nodes reject unauthenticated clients and peers, unless configured otherwise.
 	// Releases before this field created only unprotected clusters.
 	Protected bool
-	Members   []Member // sorted by id
-	Preferred []NodeID // members that come first in their lists, in this order; see Prefer
+	Profile   profile.Profile // None in a cluster of 0.9.0, until its upgrade is final
+	Members   []Member        // sorted by id
+	Preferred []NodeID        // members that come first in their lists, in this order; see Prefer
 	// OnePrimary prefers a primary although Preferred names none; see PrimaryOrder.
 	OnePrimary bool
 	// LocalPrimaries gives each data centre a primary of its own for requests at local levels; see Prefer.

@@ -77,6 +77,12 @@ func (f *fakeOperator) Double(context.Context, int) (Changed, error) { return f.
 
 func (f *fakeOperator) Finalize(context.Context) (Changed, error) { return f.do("finalize") }
 
+func (f *fakeOperator) MoveToRedis(context.Context) (Changed, error) { return f.do("profile") }
+
+func (f *fakeOperator) PlanProfile(context.Context) (ProfilePlan, error) {
+	return ProfilePlan{From: "dynamo", Changes: true}, nil
+}
+
 func (f *fake) Ready() error   { return f.ready }
 func (f *fake) Healthy() error { return f.healthy }
 func (f *fake) Nodes() NodeList {

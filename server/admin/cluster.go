@@ -24,8 +24,19 @@ type Operator interface {
 	Recover(ctx context.Context) (Changed, error)
 	// Finalize ends an upgrade: the cluster writes new formats, and cannot go back.
 	Finalize(ctx context.Context) (Changed, error)
+	// PlanProfile returns the effect of MoveToRedis.
+	PlanProfile(ctx context.Context) (ProfilePlan, error)
+	// MoveToRedis gives the cluster the profile redis. A move that takes long goes on after the call.
+	MoveToRedis(ctx context.Context) (Changed, error)
 	// Double doubles the partitions, of which the cluster must have so many.
 	Double(ctx context.Context, partitions int) (Changed, error)
+}
+
+// ProfilePlan is the effect of a move to the profile redis, and the response of POST /v1/cluster/profile/plan.
+type ProfilePlan struct {
+	From    string   `json:"from"`
+	Changes bool     `json:"changes"` // false if the cluster has the profile already
+	Notes   []string `json:"notes"`
 }
 
 // Doubling is the body of POST /v1/cluster/double.
@@ -116,7 +127,8 @@ type Changed struct {
 	Changed   bool   `json:"changed"` // false if the ring was in the requested state already
 	Transfers int    `json:"transfers"`
 	Paused    bool   `json:"paused"`
-	Note      string `json:"note,omitempty"` // work that remains, although the change is committed
+	Note      string `json:"note,omitempty"`    // work that remains, although the change is committed
+	Pending   bool   `json:"pending,omitempty"` // the change has begun, and the cluster completes it by itself
 }
 
 // Cluster is the response of GET /v1/cluster.
@@ -217,6 +229,14 @@ func clusterRoutes(mux router, o Operator) {
 		changed, err := o.Finalize(ctx)
 		answer(w, changed, err)
 	})
+	handle("POST /v1/cluster/profile/plan", func(ctx context.Context, w http.ResponseWriter, _ *http.Request) {
+		plan, err := o.PlanProfile(ctx)
+		answer(w, plan, err)
+	})
+	handle("POST /v1/cluster/profile", func(ctx context.Context, w http.ResponseWriter, _ *http.Request) {
+		changed, err := o.MoveToRedis(ctx)
+		answer(w, changed, err)
+	})
 	handle("POST /v1/cluster/double", func(ctx context.Context, w http.ResponseWriter, r *http.Request) {
 		var body Doubling
 		if !readBody(w, r, &body) {
@@ -295,14 +315,20 @@ func (c *Client) Commit(ctx context.Context, change Change) (Changed, error) {
 	return out, c.forChange().post(ctx, "/v1/cluster/commit", change, &out)
 }
 
+// PlanProfile sends POST /v1/cluster/profile/plan.
+func (c *Client) PlanProfile(ctx context.Context) (ProfilePlan, error) {
+	var out ProfilePlan
+	return out, c.forChange().post(ctx, "/v1/cluster/profile/plan", struct{}{}, &out)
+}
+
 // Double sends POST /v1/cluster/double.
 func (c *Client) Double(ctx context.Context, partitions int) (Changed, error) {
 	var out Changed
 	return out, c.forChange().post(ctx, "/v1/cluster/double", Doubling{partitions}, &out)
 }
 
-// ChangeCluster sends POST /v1/cluster/WHAT. WHAT is abort, pause, resume, finalize or recover, which
-// it confirms.
+// ChangeCluster sends POST /v1/cluster/WHAT. WHAT is abort, pause, resume, finalize, profile or
+// recover, which it confirms.
 func (c *Client) ChangeCluster(ctx context.Context, what string) (Changed, error) {
 	body := map[string]bool{}
 	if what == "recover" {

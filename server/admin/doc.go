@@ -28,6 +28,8 @@
 //	POST /v1/cluster/plan     Change: returns its Plan without making the change
 //	POST /v1/cluster/commit   Change: makes the change; returns Changed, or 409
 //	POST /v1/cluster/abort | pause | resume | finalize   return Changed
+//	POST /v1/cluster/profile/plan   returns ProfilePlan
+//	POST /v1/cluster/profile        moves the cluster to the profile redis, and returns Changed
 //	POST /v1/cluster/allow-stop   {}: suspends server.stop_wait at all members; returns StopAllowed
 //	POST /v1/cluster/double   Doubling: returns Changed, or 409
 //	POST /v1/cluster/recover  {"force": true}: returns Changed

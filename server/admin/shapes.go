@@ -50,7 +50,8 @@ type Seed struct {
 // Profile is cluster.profile of a node.
 type Profile struct {
 	Name     string            `json:"name"`
-	Settings map[string]string `json:"settings"` // the values in effect of those whose defaults depend on the profile
+	Settings map[string]string `json:"settings"`       // the values in effect of those whose defaults depend on the profile
+	Next     string            `json:"next,omitempty"` // what an operator may or must do about it
 }
 
 // Counting is the progress of a node that has to read slots to count its keys.

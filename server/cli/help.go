@@ -31,7 +31,7 @@ as --port 6379 --requirepass PASSWORD. The node then appears as a single Redis,
 unless cluster-enabled says otherwise.
 
 Common settings; kvstore help config lists all of them:
-  --cluster.profile=redis        makes three nodes act as one Redis
+  --cluster.profile=NAME         of a new cluster: redis, redis-cluster, dynamo
   --cluster.join=HOST:PORT,...   the gossip addresses of other nodes
   --cluster.secret=TEXT          the same on all nodes; better in the file
   --node.name=NAME               unique in the cluster
@@ -101,8 +101,8 @@ KVSTORE_TO_SENTINEL_USER and KVSTORE_TO_SENTINEL_PASSWORD.
                as a Sentinel, or elsewhere if that is taken. 0 uses free ports
   --dir DIR    directory for the data, which a later demo can use again. The
                default is a temporary directory that is deleted at the end
-Settings (--section.key=value) apply to all nodes. With --cluster.profile=redis
-the nodes act as one Redis.
+Settings (--section.key=value) apply to all nodes. They act as one Redis. Clients
+of Redis Cluster need --cluster.profile=redis-cluster.
 `
 	case "status":
 		return `Asks the node with the configured admin.listen, or --admin.listen=HOST:PORT.
@@ -214,8 +214,8 @@ func runHelp(s *shell, args []string) error {
 // examples returns the arguments of kvstore that show a command at work.
 func examples() map[string]string {
 	return map[string]string{
-		"server":  "server --cluster.profile=redis --storage.dir=data",
-		"demo":    "demo --cluster.profile=redis",
+		"server":  "server --storage.dir=data",
+		"demo":    "demo --cluster.profile=redis-cluster",
 		"status":  "status --hot --top 5",
 		"health":  "health --admin.listen=127.0.0.1:9121",
 		"ring":    "ring --partitions",

@@ -125,6 +125,14 @@ release.
 `,
 			example: "cluster finalize",
 		},
+		{
+			name: "cluster profile", usage: "redis [--yes]", summary: "make all databases but 252 strict",
+			details: `Moves a cluster from the profile dynamo to redis while it serves. Prints what
+changes, and asks. All members have to be up. If one dies meanwhile, the move
+goes on when it is back or removed. There is no way back.
+`,
+			example: "cluster profile redis",
+		},
 	}
 }
 
@@ -195,7 +203,7 @@ of the lost data until they have filled it. No node may run on the directory.
 			name: "config check", usage: "[--config FILE | redis.conf] [--section.key=value ...]", summary: "print each setting with its value and origin",
 			details: `If there are errors, it prints one line for each, and the exit code is 1.
 `,
-			example: "config check --cluster.profile=redis",
+			example: "config check --cluster.profile=dynamo",
 		},
 	}
 }

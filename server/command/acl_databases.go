@@ -41,7 +41,7 @@ func (c *Command) usesSelected() bool {
 // nevertheless, because the node that would run it may have more.
 func (e *Env) isBeyondDatabases(d denial) bool {
 	number, _ := strconv.Atoi(string(d.name))
-	return d.reason == acl.DeniedDatabase && number >= e.databases()
+	return d.reason == acl.DeniedDatabase && number >= e.databases() && number != key.SloppyNumber
 }
 
 // argumentsFrom returns a Command.Databases for all arguments from a position on.

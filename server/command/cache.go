@@ -12,7 +12,7 @@ func (e *Env) textOOM() string {
 		text += " Only the databases of cache.evict_databases are evicted."
 	}
 	if e.Cache.SparesStrictKeys() {
-		text += " Strict keys are evicted only with cache.evict_strict = true."
+		text += " The profile dynamo evicts no strict keys."
 	}
 	return text
 }

@@ -14,7 +14,7 @@ func (e *Env) databases() int { return cmp.Or(e.Databases, key.FirstDatabases) }
 
 // database returns the byte of the database that a client names by its number; see package key. text is the error, or "".
 func (e *Env) database(number int64) (db uint8, text string) {
-	if number < 0 || number >= int64(e.databases()) {
+	if number < 0 || number >= int64(e.databases()) && number != key.SloppyNumber {
 		return 0, resp.ErrTextDBIndex
 	}
 	return key.DatabaseByte(int(number)), ""

@@ -11,6 +11,7 @@ import (
 // Verdict is the result of the guards. The zero Verdict lets a command run.
 type Verdict struct {
 	Refusal   []byte // an error reply
+	Voids     bool   // the refusal also discards what a script has written so far
 	NeedsRoom bool   // a bounded cache is making room for the command
 }
 
@@ -30,6 +31,9 @@ func (e *Env) guard(s *Session, script *scriptHost, cmd *Command, args [][]byte)
 	}
 	if protocol := cmd.protocolFor(args); protocol != 0 && !e.Cluster.AllSpeak(protocol) {
 		return Verdict{Refusal: AppendError(nil, op.ErrOldMember)}
+	}
+	if e.crossesLine(s, script != nil, cmd, args) {
+		return Verdict{Refusal: redcon.AppendError(nil, textCrossesLine), Voids: true}
 	}
 	if !e.Cache.IsActive() || cmd.Rewrite != nil {
 		return Verdict{}

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/config/profile"
 	"kvstore/resp"
+	"kvstore/storage/key"
 )
 
 // ourVersion is the kvstore version that introduced our own commands.
@@ -87,6 +89,7 @@ func runQuorumHelp(c *Ctx) {
 		"    A timeout of 0 means the configured timeouts.",
 		"SET [R <level>] [W <level>] [SLOPPY|STRICT] [TIMEOUT <ms>]", "    Change the connection's settings.",
 		"    SLOPPY lets fallbacks take writes for replicas that are down, STRICT counts replicas only.",
+		"    With the profile redis, database 252 is sloppy, and the others are strict and write to a majority.",
 		"    Levels: one two three quorum all local_one local_quorum each_quorum or a number.",
 		"RESET", "    Return to the configured settings.",
 		"CALL <r> <w> <command> [<arg> ...]", "    Run one command at these levels. - keeps the connection's level.",
@@ -98,7 +101,10 @@ func runQuorumHelp(c *Ctx) {
 
 func runQuorum(c *Ctx) {
 	n, configured := c.Env.Cluster.Replication()
-	l := c.Session.Levels.Or(configured)
+	l := c.Env.LevelsIn(c.Session.DB, c.Session.Levels).Or(configured)
+	if c.Env.profile() == profile.MovingToRedis && c.Session.DB != key.Sloppy && !l.W.IsMajority(n) {
+		l.W = op.Quorum // the primary raises it
+	}
 	c.Map(5)
 	c.BulkString("n")
 	c.Int(int64(n))
@@ -119,6 +125,9 @@ func runQuorumSet(c *Ctx) {
 	l := c.Session.Levels
 	for args := c.Args[2:]; len(args) > 0; {
 		if mode, err := op.ParseMode(string(args[0])); err == nil {
+			if !c.allowsMode(mode) {
+				return
+			}
 			l.Mode = mode
 			args = args[1:]
 			continue
@@ -206,6 +215,9 @@ func (c *Ctx) mayWrap(wrapper string) bool {
 // rewriteQuorumStrict returns the command and the levels of QUORUM STRICT command [arg ...]. It
 // refuses a command that would not be linearizable.
 func rewriteQuorumStrict(c *Ctx) (args [][]byte, levels op.Levels, ok bool) {
+	if !c.allowsMode(op.Strict) {
+		return nil, levels, false
+	}
 	n, configured := c.Env.Cluster.Replication()
 	levels = op.Levels{Mode: op.Strict}.Or(c.levels()).Or(configured)
 	for _, l := range []*op.Level{&levels.R, &levels.W} {

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"errors"
 
 	"github.com/tidwall/redcon"
@@ -153,7 +154,9 @@ func (h *scriptHost) Call(out []byte, proto uint8, args [][]byte, ignored bool) 
 	if cmd, out = h.env.Table.Resolve(out, args); cmd == nil {
 		return out, nil
 	}
-	if verdict := h.env.guard(&h.session, h, cmd, args); verdict.Refusal != nil {
+	if verdict := h.env.guard(&h.session, h, cmd, args); verdict.Voids {
+		return out, lua.Failure(bytes.TrimSpace(verdict.Refusal[1:]))
+	} else if verdict.Refusal != nil {
 		return h.refuse(out, cmd, verdict.Refusal), nil
 	}
 	if h.monitored {

@@ -36,6 +36,9 @@ func Run(p Process) (err error) {
 	defer signal.Stop(signals)
 	c, read, err := p.Load()
 	if err == nil {
+		c, err = UnderProfile(c)
+	}
+	if err == nil {
 		err = FitMemory(c, os.DirFS("/"))
 	}
 	if err != nil {
@@ -106,6 +109,10 @@ func Run(p Process) (err error) {
 			log.Warn().Err(end.rejected).Msg("the node starts again in its old place and is filled by the others")
 			continue
 		}
+		if stopped == nil && errors.Is(end.rejected, errOtherDefaults) {
+			log.Info().Str("profile", live.Config().Cluster.Profile).Msg("the node starts again with the profile of its cluster")
+			continue
+		}
 		if stopped == nil && errors.Is(end.rejected, cluster.ErrRejoin) {
 			log.Warn().Err(end.rejected).Msg("the node starts again without its data")
 			continue
@@ -133,6 +140,9 @@ func (n *node) await(signals <-chan os.Signal, service systemd, c *config.Config
 		case err := <-n.cluster.Refused():
 			if errors.Is(err, cluster.ErrLeft) {
 				return "decommissioned", err
+			}
+			if errors.Is(err, errOtherDefaults) {
+				return "profile", err
 			}
 			return "refused", err
 		case <-joined:

@@ -11,6 +11,8 @@ const (
 	MaxDatabases = 253
 	// DatabaseEnd is above the bytes of all databases.
 	DatabaseEnd = 0xff
+	// SloppyNumber is the number of the last database, which the strict profiles keep sloppy. Sloppy is its byte.
+	SloppyNumber, Sloppy = MaxDatabases - 1, DatabaseEnd - 1
 	// Journals stands in the place of the database in records that the caller keeps for itself.
 	Journals = pageMark + 1
 )

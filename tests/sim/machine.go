@@ -18,6 +18,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	stored "kvstore/config/profile"
 	"kvstore/storage/vfs"
 )
 
@@ -105,7 +106,7 @@ func (m *machine) options(p *process) cluster.Options {
 		Name: m.name(), ClusterName: "sim", Rack: m.rack(), DC: m.centre(), AwaitCommit: w.c.AwaitCommit && w.formed,
 		Gossip: m.addr("7946"), RPC: m.addr("7000"), Client: m.addr("6379"),
 		Partitions: w.c.Partitions, Ops: w.served, Logger: zerolog.Nop(),
-		Replication: cluster.Replication{StrictPrefixes: w.c.StrictPrefixes, StrictOnly: w.c.StrictOnly,
+		Replication: cluster.Replication{StrictPrefixes: w.c.StrictPrefixes,
 			N: w.c.N, ReadTimeout: w.c.Timeout, WriteTimeout: w.c.Timeout,
 			Levels: op.Levels{R: w.c.defaultLevel(), W: w.c.defaultLevel(), Mode: cmp.Or(w.c.Mode, op.Strict)},
 		},
@@ -139,6 +140,9 @@ func (m *machine) options(p *process) cluster.Options {
 		GatherFor:       w.c.GatherFor,
 		TrustsPreviews:  w.c.TrustsPreviews,
 		HotReads:        0.02, // most reads of a key that repeat within a minute
+	}
+	if w.c.StrictOnly {
+		o.Profile.Own, o.Profile.Named = stored.Redis, stored.Redis
 	}
 	if w.c.Redis {
 		o.Partitions, o.AutoPartitions, o.PreferPrimary = 0, true, true

@@ -1,9 +1,12 @@
 package nodestate
 
 import (
+	"context"
+	"maps"
 	"sync"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/ring"
 )
 
@@ -53,4 +56,28 @@ func (u *Unstored) hasOld(r *ring.Ring, p ring.Partition) bool {
 		}
 	}
 	return false
+}
+
+// Await waits until the present runs have ended.
+func (u *Unstored) Await(ctx context.Context) error {
+	u.mu.Lock()
+	present := maps.Clone(u.runs)
+	u.mu.Unlock()
+	for run, was := range present {
+		for u.has(run, was) {
+			select {
+			case <-ctx.Done():
+				return ctx.Err()
+			case <-time.After(inflight.Tick):
+			}
+		}
+	}
+	return nil
+}
+
+// has reports whether a run is still there. A later one may have the same name.
+func (u *Unstored) has(run any, was unstoredRun) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.runs[run] == was
 }

@@ -195,6 +195,17 @@ func (r *Replication) BecomeStrict(isChosen bool) error {
 	return r.FindMajority()
 }
 
+// BarFallbacks raises a write that is not strict to a majority of the replicas themselves.
+func (r *Replication) BarFallbacks() error {
+	if r.to.Strict || r.to.Levels.Mode == op.NoFallbacks {
+		return nil
+	}
+	if r.to.Levels.Mode = op.NoFallbacks; !r.to.IsMajority() {
+		r.to.Levels.W, r.to.OriginPos = op.Quorum, -1
+	}
+	return r.FindMajority()
+}
+
 // FindMajority decides anew which replicas can acknowledge the write.
 func (r *Replication) FindMajority() error {
 	if r.to.View.Local[r.to.Partition] < 0 {

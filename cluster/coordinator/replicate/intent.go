@@ -13,7 +13,8 @@ import (
 func (r *Replication) Intent(depends bool) owner.Intent {
 	place := &r.to.View.Placements[r.to.Partition]
 	return owner.Intent{
-		Depends: depends, Majority: !depends && r.isOrdered(), Fallback: r.to.View.Local[r.to.Partition] < 0,
+		Depends: depends, Majority: !depends && r.isOrdered(),
+		Fallback: r.to.View.Local[r.to.Partition] < 0 || r.c.node.CannotElect(r.to.View, r.to.Partition),
 		// A node knows that a partition is settled only while it agrees with the others about which nodes live.
 		Wary: r.to.Levels.Mode == op.Strict && place.Overlap(r.to.Levels.W, r.to.Levels.W),
 	}
@@ -22,7 +23,7 @@ func (r *Replication) Intent(depends bool) owner.Intent {
 // StrictIntent describes an operation on the record of a strict key to package owner.
 func (c *Coordinator) StrictIntent(depends bool, k replica.Key, held *vclock.Object) owner.Intent {
 	i := owner.Intent{Depends: depends, Strict: true, Record: held.Term, Absent: held.Empty()}
-	i.OnlyStrict = i.Absent && c.node.IsStrictEverywhere(k.Name)
+	i.OnlyStrict = i.Absent && c.node.IsStrictEverywhere(k.DB, k.Name)
 	return i
 }
 

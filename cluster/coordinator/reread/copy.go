@@ -179,7 +179,7 @@ func (r *copyReader) afterLoad() judge.Doubts {
 // the loaded one. They need a majority for a strict key, and the soft primary for any other.
 func (r *copyReader) showsUnfinishedWrites() bool {
 	switch o := &r.s.Object; {
-	case r.level == belowMajority && r.c.node.HasStrictPrefix(r.key.Name):
+	case r.level == belowMajority && r.c.node.HasStrictPrefix(r.key.Name) && !r.c.node.IsSloppy(r.key.DB):
 		return false
 	case r.inOneBatch:
 		return true

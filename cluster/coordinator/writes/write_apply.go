@@ -133,6 +133,11 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	if mayBeStrict && w.isStrict(&s.Object) || w.awaitsEntry() {
 		return w.applyStrict(s)
 	}
+	if w.c.node.BarsFallbacks(w.To.Key.DB) && !w.wrote && !w.onlyReads {
+		if err := w.rep.BarFallbacks(); err != nil {
+			return nil, err
+		}
+	}
 	if err := w.admit(s); err != nil {
 		return nil, err
 	}

@@ -22,7 +22,7 @@ func (w *writeOp) isStrict(held *vclock.Object) bool {
 // isAskedStrict reports whether the levels or the name of the key make the first run strict. The node of the
 // client may not have known the prefix yet.
 func (w *writeOp) isAskedStrict() bool {
-	return !w.wrote && (w.c.node.MakesStrict(w.To.View, w.To.Partition, w.To.Levels) || w.c.node.IsAlwaysStrict(w.To.Key.Name))
+	return !w.wrote && (w.c.node.MakesStrict(w.To.View, w.To.Partition, w.To.Levels) || w.c.node.IsAlwaysStrict(w.To.Key.DB, w.To.Key.Name))
 }
 
 // awaitsEntry reports whether an entry of the journal holds the key, and may be about to make it strict.

@@ -132,10 +132,15 @@ func (e *Evictor) drop(r *ring.Ring, p ring.Partition, keys []replica.Key) error
 
 // splitProtected sets apart the expired keys that must not be lost, and whose TTLs absent nodes may have renewed.
 func (e *Evictor) splitProtected(r *ring.Ring, keys []replica.Key) (others, protected []replica.Key) {
-	dbs, levels := e.Protected(), e.o.Requests.State().Defaults()
+	state := e.o.Requests.State()
+	dbs, levels := e.Protected(), state.Defaults()
 	seesRenewals := levels.Mode == op.Strict && levels.W.IsMajority(r.EffectiveN())
 	for _, k := range keys {
-		if dbs.Has(k.DB) && !seesRenewals {
+		isProtected := dbs.Has(k.DB) && !seesRenewals
+		if state.IsSloppy(k.DB) { // any client may write it at any level
+			isProtected = dbs.Has(k.DB) || e.Policy() == NoEviction
+		}
+		if isProtected {
 			protected = append(protected, k)
 		} else {
 			others = append(others, k)
@@ -153,7 +158,7 @@ func (e *Evictor) mayDropEarly(r *ring.Ring) bool {
 		return false
 	}
 	if e.Policy() == NoEviction {
-		return e.o.Requests.State().IsStrictEverywhere(nil)
+		return e.o.Requests.State().IsStrictEverywhere(0, nil)
 	}
 	absent, _ := r.CountVoters(func(id ring.NodeID) bool { return id != e.o.Self && !e.o.Calls.Connected(id) })
 	return levels.Mode == op.Strict || absent == 1 && e.Policy() == AllKeysLRU

@@ -46,7 +46,7 @@ func TestPinned090Exchange(t *testing.T) {
 			s, err := Open(registry.Options{
 				Self: id, Ring: func() *ring.Ring { return r }, Save: func(b []byte) error { file = slices.Clone(b); return nil },
 				Outdated: func() {}, Connected: func(ring.NodeID) bool { return true }, Work: work.NewGroup(nil), OwnFirst: true, Ask: ask,
-			}, saved, own, func(keys, _ op.StrictKeys) { inForce = keys })
+			}, saved, func(*ring.Ring) op.StrictKeys { return own }, func(keys, _ op.StrictKeys) { inForce = keys })
 			if err != nil {
 				t.Fatal(err)
 			}

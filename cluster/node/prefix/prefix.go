@@ -7,7 +7,8 @@
 // Nodes exchange the registry before requests use their connection, and keep it on disk. So a prefix holds
 // at a node that joins or restarts, even while all nodes with the setting are down.
 //
-// A setting that makes all keys strict counts as one more prefix.
+// A member that makes all keys strict has one more prefix. That matters where the ring does not decide it: before it
+// stores a profile, and while members learn that it was moved to redis.
 //
 // A member may write in the default mode until it hears of a prefix. So the prefixes that all members have in their
 // own settings are told apart: they are agreed, and no such write can follow.
@@ -26,13 +27,14 @@ import (
 	"kvstore/cluster/node/registry"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/config/profile"
 )
 
 // Set is one node's view of the prefixes.
 type Set struct {
 	*registry.Registry
 	o     registry.Options
-	own   op.StrictKeys
+	own   func(*ring.Ring) op.StrictKeys
 	apply func(inForce, agreed op.StrictKeys)
 
 	mu      sync.Mutex
@@ -42,9 +44,9 @@ type Set struct {
 	digest  uint64        // guarded by mu: of the entries from which it derives
 }
 
-// Open returns the Set of a node whose setting is own. It calls apply whenever other prefixes come into
+// Open returns the Set of a node whose setting in a ring, which may be nil, is own. It calls apply whenever other prefixes come into
 // force or are agreed, the first time before it returns. o and saved are those of registry.Open.
-func Open(o registry.Options, saved []byte, own op.StrictKeys, apply func(inForce, agreed op.StrictKeys)) (*Set, error) {
+func Open(o registry.Options, saved []byte, own func(*ring.Ring) op.StrictKeys, apply func(inForce, agreed op.StrictKeys)) (*Set, error) {
 	r, err := registry.Open(o, saved)
 	if err != nil {
 		return nil, err
@@ -57,7 +59,7 @@ func Open(o registry.Options, saved []byte, own op.StrictKeys, apply func(inForc
 
 // Refresh follows the ring. It also corrects this node's entry, of which others may have an earlier one.
 func (s *Set) Refresh() {
-	s.Assert(nameOf(s.o.Self), encode(s.own))
+	s.Assert(nameOf(s.o.Self), encode(s.own(s.o.Ring())))
 	s.derive()
 }
 
@@ -89,18 +91,19 @@ func (s *Set) derive() {
 	switch {
 	case !isNew:
 	case len(others) > 0:
-		s.o.Logger.Warn().Strs("prefixes", inForce.Prefixes).Bool("strict_only", inForce.All).Strs("nodes", others).
-			Msg("replication.strict_prefixes lacks prefixes of other nodes, or these have replication.strict_only; they hold here too")
+		s.o.Logger.Warn().Strs("prefixes", inForce.Prefixes).Bool("all", inForce.All).Strs("nodes", others).
+			Msg("replication.strict_prefixes lacks prefixes of other nodes, or these have the profile redis; they hold here too")
 	default:
-		s.o.Logger.Info().Strs("prefixes", inForce.Prefixes).Bool("strict_only", inForce.All).Msg("strict prefixes in force")
+		s.o.Logger.Info().Strs("prefixes", inForce.Prefixes).Bool("all", inForce.All).Msg("strict prefixes in force")
 	}
 }
 
 // combine returns what any member has, what all have, and the names of those that have more than this node.
 func (s *Set) combine(r *ring.Ring) (inForce, agreed op.StrictKeys, others []string) {
-	inForce = op.StrictKeys{Prefixes: slices.Clone(s.own.Prefixes), All: s.own.All}
+	own := s.own(r)
+	inForce = op.StrictKeys{Prefixes: slices.Clone(own.Prefixes), All: own.All}
 	if r != nil {
-		agreed = op.StrictKeys{Prefixes: slices.Clone(s.own.Prefixes), All: s.own.All}
+		agreed = op.StrictKeys{Prefixes: slices.Clone(own.Prefixes), All: own.All}
 	}
 	values := s.Values()
 	for i := 0; r != nil && i < len(r.Members); i++ {
@@ -111,8 +114,8 @@ func (s *Set) combine(r *ring.Ring) (inForce, agreed op.StrictKeys, others []str
 		has := decode(values[nameOf(m.ID)])
 		agreed.All = agreed.All && has.All
 		agreed.Prefixes = slices.DeleteFunc(agreed.Prefixes, func(p string) bool { return !slices.Contains(has.Prefixes, p) })
-		more := slices.DeleteFunc(has.Prefixes, func(p string) bool { return slices.Contains(s.own.Prefixes, p) })
-		if len(more) > 0 || has.All && !s.own.All {
+		more := slices.DeleteFunc(has.Prefixes, func(p string) bool { return slices.Contains(own.Prefixes, p) })
+		if len(more) > 0 || has.All && !own.All && r.Profile == profile.None {
 			others = append(others, m.Name)
 		}
 		inForce.Prefixes, inForce.All = append(inForce.Prefixes, more...), inForce.All || has.All

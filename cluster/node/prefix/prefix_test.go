@@ -21,7 +21,7 @@ func TestPrefixesFollowTheMembers(t *testing.T) {
 			Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 				return sets[to].Serve(ctx, id, body)
 			},
-		}, nil, op.StrictKeys{Prefixes: own}, func(keys, _ op.StrictKeys) { inForce[id] = keys.Prefixes })
+		}, nil, func(*ring.Ring) op.StrictKeys { return op.StrictKeys{Prefixes: own} }, func(keys, _ op.StrictKeys) { inForce[id] = keys.Prefixes })
 		if sets[id] = s; err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +55,7 @@ func TestOnlyWhatAllMembersHaveIsAgreed(t *testing.T) {
 	s, err := Open(registry.Options{
 		Self: 1, Ring: func() *ring.Ring { return r }, Save: func([]byte) error { return nil }, Outdated: func() {},
 		Connected: func(ring.NodeID) bool { return false }, Work: work.NewGroup(nil),
-	}, nil, op.StrictKeys{Prefixes: []string{"a", "b"}, All: true}, func(some, all op.StrictKeys) { inForce, agreed = some, all })
+	}, nil, func(*ring.Ring) op.StrictKeys { return op.StrictKeys{Prefixes: []string{"a", "b"}, All: true} }, func(some, all op.StrictKeys) { inForce, agreed = some, all })
 	if err != nil {
 		t.Fatal(err)
 	}

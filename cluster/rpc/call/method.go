@@ -140,6 +140,8 @@ const (
 	Configured Method = 192
 	// Configuration asks for all that the callee has configured; see Node.PollConfigurations. Since protocol 15.
 	Configuration Method = 193
+	// Profile takes a step in a change of the profile; see package transition. Since protocol 17.
+	Profile Method = 194
 	// Greeting carries the first requests of a connection; see package greeting. Since protocol 14.
 	Greeting Method = 230
 	// Spans asks how far apart the keys of recent transactions lie; see package span. Since protocol 13.

@@ -1,0 +1,99 @@
+package node
+
+import (
+	"context"
+	"errors"
+
+	"kvstore/cluster/node/transition"
+	"kvstore/cluster/replica/datadir"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
+	"kvstore/config/profile"
+	"kvstore/storage/vfs"
+)
+
+// Profile connects the configuration of a node to the profile that the ring stores. The functions may be nil.
+type Profile struct {
+	// Own is the profile for which the other options were chosen. A founder stores it. The default is Dynamo.
+	Own profile.Profile
+	// Named is the profile that the configuration names, or None.
+	Named profile.Profile
+	// Admit comes before the node founds or joins a ring. An error ends the node; see Node.Refused.
+	Admit func(profile.Profile) error
+	// Adopt is called for each ring with another profile, before requests go by that ring. It has to set the
+	// levels of that profile; see Node.SetReplication.
+	Adopt func(profile.Profile)
+	// CheckStrict returns the present settings that contradict the profile redis.
+	CheckStrict func() error
+}
+
+func (p *Profile) ensureDefaults() {
+	if p.Own == profile.None {
+		p.Own = profile.Dynamo
+	}
+	if p.Admit == nil {
+		p.Admit = func(profile.Profile) error { return nil }
+	}
+	if p.Adopt == nil {
+		p.Adopt = func(profile.Profile) {}
+	}
+	if p.CheckStrict == nil {
+		p.CheckStrict = func() error { return nil }
+	}
+}
+
+// StoredProfile returns the profile of the ring in a directory. found is false if it has no readable ring; Open deals
+// with damage.
+func StoredProfile(dir string) (p profile.Profile, found bool) {
+	if r, _ := (datadir.Dir{FS: vfs.OS{}, Path: dir}).Ring(); r != nil {
+		return r.Profile, true
+	}
+	return profile.None, false
+}
+
+// foundingProfile returns the profile of a ring that this node founds.
+func (n *Node) foundingProfile() profile.Profile {
+	if n.o.Earlier {
+		return profile.None
+	}
+	return n.o.Profile.Own
+}
+
+// Transition returns the node's part in changes of the profile.
+func (n *Node) Transition() *transition.Keeper { return n.transition }
+
+// openTransition connects package transition to the node.
+func (n *Node) openTransition(data copies) {
+	n.transition = transition.New(transition.Options{
+		Self: n.id.Node, Ring: n.ring.Load, Change: n.Change, Await: n.member.Await, Connected: n.calls.Connected,
+		Ask: func(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
+			return n.calls.Ask(ctx, id, call.Profile, body)
+		},
+		IsFinal: func() bool { return n.AllSpeak(transition.Protocol) },
+		Named:   n.o.Profile.Named, CheckStrict: n.o.Profile.CheckStrict, Compare: n.keeper.Compare, Work: n.work,
+		Drain: func(ctx context.Context, r *ring.Ring) error {
+			if err := n.replica.Drain(ctx, 0, ring.TokenEnd); err != nil {
+				return err
+			}
+			if err := n.state.Unstored.Await(ctx); err != nil {
+				return err
+			}
+			if !data.Clean(r) {
+				return errors.New("hints are pending")
+			}
+			return nil
+		},
+	})
+	n.calls.Handle(call.Profile, n.transition.Serve)
+}
+
+// adoptProfile comes before requests go by a ring. before may be nil.
+func (n *Node) adoptProfile(before, r *ring.Ring) {
+	if before != nil && before.Profile == r.Profile {
+		return
+	}
+	if before != nil {
+		n.log.Info().Stringer("profile", r.Profile).Bool("moving", r.Profile == profile.MovingToRedis).Msg("the ring stores a new profile")
+	}
+	n.o.Profile.Adopt(r.Profile)
+}

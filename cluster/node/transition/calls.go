@@ -1,0 +1,150 @@
+package transition
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
+	"kvstore/config/profile"
+)
+
+// A request is, in big endian:
+//
+//	step 1 | epoch of the caller's ring 8 | partition 2
+//
+// Only stepCompare uses the partition. Only stepSurvey has an answer:
+//
+//	Options.Named 1 | the error of Options.CheckStrict as text
+const (
+	stepSurvey = iota
+	stepDrain
+	stepCompare
+)
+
+func request(step byte, r *ring.Ring, p ring.Partition) []byte {
+	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint64([]byte{step}, uint64(quorum.EpochOf(r))), uint16(p))
+}
+
+// Serve takes a step for another node, once this node has the ring of that one.
+func (k *Keeper) Serve(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+	in := codec.NewReader(body)
+	step, epoch, p := in.Byte(), ring.Epoch(in.Uint64()), ring.Partition(in.Uint16())
+	if in.Failed() {
+		return nil, call.ErrMalformed
+	}
+	r, err := k.o.Await(ctx, from, epoch)
+	switch {
+	case err != nil:
+		return nil, err
+	case step == stepSurvey:
+		answer := []byte{byte(k.o.Named)}
+		if err := k.o.CheckStrict(); err != nil {
+			answer = append(answer, strings.ReplaceAll(err.Error(), "\n", "; ")...)
+		}
+		return answer, nil
+	case step == stepDrain:
+		return nil, k.o.Drain(ctx, r)
+	case step == stepCompare && int(p) < r.Q:
+		return nil, k.compareHere(ctx, r, p)
+	}
+	return nil, call.ErrMalformed
+}
+
+func (k *Keeper) compareHere(ctx context.Context, r *ring.Ring, p ring.Partition) error {
+	for _, id := range r.Replicas(p) {
+		if id == k.o.Self {
+			continue
+		}
+		if err := k.o.Compare(ctx, p, id); err != nil {
+			return fmt.Errorf("compare partition %d with %s: %w", p, r.Member(id).Name, err)
+		}
+	}
+	return nil
+}
+
+// report is what a member says of its configuration.
+type report struct {
+	name      string
+	named     profile.Profile
+	objection string // to the profile redis
+}
+
+type reports []report
+
+// naming returns the sorted names of the members whose configuration names a profile.
+func (rs reports) naming(p profile.Profile) (names []string) {
+	for _, r := range rs {
+		if r.named == p {
+			names = append(names, r.name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// checkStrict returns the first objection to the profile redis.
+func (rs reports) checkStrict() error {
+	if i := slices.IndexFunc(rs, func(r report) bool { return r.objection != "" }); i >= 0 {
+		return fmt.Errorf("%s has %s", rs[i].name, rs[i].objection)
+	}
+	return nil
+}
+
+// survey returns the reports of all members, or an error.
+func (k *Keeper) survey(ctx context.Context, r *ring.Ring) (reports, error) {
+	if err := k.checkConnected(r); err != nil {
+		return nil, err
+	}
+	rs := make(reports, len(present(r)))
+	return rs, eachMember(r, func(i int, m ring.Member) error {
+		answer, err := k.o.Ask(ctx, m.ID, request(stepSurvey, r, 0))
+		if err != nil || len(answer) == 0 {
+			return cmp.Or(err, call.ErrMalformed)
+		}
+		rs[i] = report{m.Name, profile.Profile(answer[0]), string(answer[1:])}
+		return nil
+	})
+}
+
+// drain returns nil once Options.Drain has at all members.
+func (k *Keeper) drain(ctx context.Context, r *ring.Ring) error {
+	return eachMember(r, func(_ int, m ring.Member) error {
+		_, err := k.o.Ask(ctx, m.ID, request(stepDrain, r, 0))
+		return err
+	})
+}
+
+// compare has each member compare its partitions with their other replicas, one partition at a time.
+func (k *Keeper) compare(ctx context.Context, r *ring.Ring) error {
+	return eachMember(r, func(_ int, m ring.Member) error {
+		for p := range ring.Partition(r.Q) {
+			if !r.Holds(p, m.ID) {
+				continue
+			}
+			if _, err := k.o.Ask(ctx, m.ID, request(stepCompare, r, p)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// eachMember calls fn for all present members side by side, and returns the first error.
+func eachMember(r *ring.Ring, fn func(index int, m ring.Member) error) error {
+	members := present(r)
+	errs := make([]error, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		wg.Go(func() { errs[i] = fn(i, m) })
+	}
+	wg.Wait()
+	return cmp.Or(errs...)
+}
