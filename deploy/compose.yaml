@@ -1,4 +1,4 @@
-# Three nodes on one host, at the ports 7001 to 7003. At 7101 to 7103 they appear as a single Redis.
+# Three nodes on one host, at the ports 7001 to 7003. At 7101 to 7103 they appear as a single Redis with any profile.
 # docs/start/installing.md has the commands.
 name: kvstore
 
@@ -14,8 +14,8 @@ x-node: &node
     KVSTORE_SERVER_REQUIREPASS: ${KVSTORE_PASSWORD:?choose a password for clients}
     KVSTORE_CLUSTER_SECRET: ${KVSTORE_SECRET:?create one with head -c 32 /dev/urandom | base64}
     KVSTORE_SERVER_LISTEN_SINGLE: 0.0.0.0:6380
-    KVSTORE_SERVER_SCOPE: ${KVSTORE_SCOPE:-cluster} # node keeps CLIENT and CONFIG SET to the node that gets them
-    KVSTORE_CLUSTER_PROFILE: ${KVSTORE_PROFILE:-dynamo} # choose redis for a new cluster that replaces a Redis
+    KVSTORE_SERVER_SCOPE: ${KVSTORE_SCOPE:-} # empty leaves it to the profile; node keeps CLIENT and CONFIG SET to one node
+    KVSTORE_CLUSTER_PROFILE: ${KVSTORE_PROFILE:-} # empty means that of the cluster, and redis for a new one
     KVSTORE_REPLICATION_MODE: ${KVSTORE_MODE:-} # empty leaves it to the profile
     KVSTORE_CLUSTER_JOIN: n1:7946,n2:7946,n3:7946
 

@@ -69,7 +69,7 @@ kind: StatefulSet
 metadata:
   name: kvstore
   annotations:
-    checksum/pods: e538a0746971c17a325ada382526779eb089c177bb9b041dc03448fcc1cf99a2
+    checksum/pods: ac3afd7aef811030bb300dd34d61f6cb828f4944101de7a116987d9972cf3cda
 spec:
   replicas: 3
   serviceName: kvstore-nodes

@@ -19,6 +19,7 @@ tls:
 
 # The sections of kvstore.toml. The templates add the addresses, the directory and the files of TLS.
 # They give a new release cluster.profile "redis" and server.scope "cluster". An upgrade keeps what the release has.
+# The other profiles are "redis-cluster" and "dynamo". An empty text leaves either setting to the cluster.
 config:
   server:
     drain_timeout: 100s
@@ -28,6 +29,7 @@ config:
     # Lets the StatefulSet shrink again, but never below three nodes.
     remove_after: 5m
   replication:
+    # It matters only to the profile dynamo, which always takes writes with "sloppy".
     mode: strict
   log:
     format: json

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -73,6 +74,8 @@ func testChartValues(t *testing.T, network *lab.Net) {
 		}
 	}
 
+	checkProfilesOfChart(t)
+
 	all := newRelease(t, "shop", render(t, "shop", allValues))
 	pod, c := all.set().at("template.spec"), all.config()
 	checker := all.container("shop-0", pod, pod.list("containers")[0])
@@ -82,12 +85,6 @@ func testChartValues(t *testing.T, network *lab.Net) {
 	job := all.manifest["CronJob/shop-backup"].at("spec.jobTemplate.spec.template")
 	login := job.list("spec.initContainers")[0].list("env")
 	older := render(t, "shop", "image: registry:5000/kvstore:0.4.0")["StatefulSet/shop"]
-	hasProfile := func(values string, flags ...string) bool {
-		return strings.Contains(render(t, "shop", values, flags...)["ConfigMap/shop"].text("data"), "profile")
-	}
-	hasScope := func(values string, flags ...string) bool {
-		return strings.Contains(render(t, "shop", values, flags...)["ConfigMap/shop"].text("data"), "scope")
-	}
 	var alerts any
 	check(t, yaml.Unmarshal([]byte(read(t, "../../deploy/alerts.yml")), &alerts))
 	dashboard := all.manifest["ConfigMap/shop-dashboard"].at("data").value.(map[string]any)["kvstore.json"]
@@ -99,8 +96,6 @@ func testChartValues(t *testing.T, network *lab.Net) {
 		"nodes expect the backups":         strings.Contains(pod.text("containers"), "BACKUP_SCHEDULED") && !strings.Contains(usual.text("spec"), "BACKUP_SCHEDULED"),
 		"0.4.0 gets no newer setting":      !strings.Contains(older.text("spec"), "STOP_WAIT"),
 		"a new release is one Redis":       c.Cluster.Profile == "redis" && c.Server.Scope == "cluster",
-		"other releases keep their scope":  !hasScope("", "--is-upgrade") && !hasScope("image: kvstore:0.5.0") && !hasScope("config: {server: {scope: node}}"),
-		"other releases stay as they are":  !hasProfile("", "--is-upgrade") && !hasProfile("image: kvstore:0.4.0") && !hasProfile("config: {cluster: {profile: dynamo}}"),
 		"config is merged":                 c.Server.StopDelay.Seconds() == 20 && c.Cluster.RemoveAfter > 0 && c.Cluster.Name == "shop",
 		"config restarts the pods":         usual.text("metadata.annotations.checksum/config") != all.set().text("template.metadata.annotations.checksum/config"),
 		"pods have their own machines":     strings.Contains(usual.text("spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution"), "kubernetes.io/hostname"),
@@ -111,9 +106,34 @@ func testChartValues(t *testing.T, network *lab.Net) {
 	})
 }
 
+// checkProfilesOfChart checks the profile and the scope that the file of the pods names.
+func checkProfilesOfChart(t *testing.T) {
+	const dynamo = "config: {cluster: {profile: dynamo}, server: {scope: node}}\n"
+	setting := regexp.MustCompile(`(?m)^(profile|scope) = .*`)
+	for _, c := range []struct{ values, flag, want string }{
+		{"", "", `profile = "redis", scope = "cluster"`}, // also an upgrade by helm template
+		{"", "--is-upgrade", ""},                         // of a release that names neither
+		{dynamo, "", `profile = "dynamo", scope = "node"`},
+		{dynamo, "--is-upgrade", `profile = "dynamo", scope = "node"`},
+		{"config: {cluster: {profile: redis-cluster}}", "", `profile = "redis-cluster", scope = "cluster"`},
+		{`config: {cluster: {profile: ""}, server: {scope: ""}}`, "", ""},
+		{"image: kvstore:0.5.0", "", `profile = "redis"`},
+		{"image: kvstore:0.4.0", "", ""},
+		{dynamo + "image: kvstore:0.5.0", "", `profile = "dynamo"`},
+		{dynamo + "image: kvstore:0.4.0", "", ""},
+	} {
+		data := render(t, "shop", c.values, strings.Fields(c.flag)...)["ConfigMap/shop"].at("data").value.(map[string]any)
+		if got := strings.Join(setting.FindAllString(fmt.Sprint(data["kvstore.toml"]), -1), ", "); got != c.want {
+			t.Errorf("the values %q %s name %q, want %q", c.values, c.flag, got, c.want)
+		}
+	}
+}
+
 func testChartOfOnePod(t *testing.T, network *lab.Net) {
-	r := newRelease(t, "solo", render(t, "solo", "replicas: 1", "--kube-version=1.34"))
-	await(t, "rack=machine0", r.use(network)[0].client("info", "ring")...)
+	r := newRelease(t, "solo", render(t, "solo", "replicas: 1\nconfig: {cluster: {profile: dynamo}}", "--kube-version=1.34"))
+	first := r.use(network)[0]
+	await(t, "rack=machine0", first.client("info", "ring")...)
+	await(t, "profile dynamo", first.exec("kvstore", "status")...)
 	pod := r.set().at("template.spec")
 	second := r.container("solo-1", pod, pod.list("containers")[0])
 	second.args = []string{"config", "check"}

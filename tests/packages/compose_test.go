@@ -17,8 +17,11 @@ import (
 // testCompose runs the services of deploy/compose.yaml, which have only environment variables.
 func testCompose(t *testing.T, network *lab.Net) {
 	text := os.Expand(read(t, "../../deploy/compose.yaml"), func(variable string) string {
+		if _, fallback, has := strings.Cut(variable, ":-"); has {
+			return fallback
+		}
 		name, _, _ := strings.Cut(variable, ":")
-		return map[string]string{"KVSTORE_PASSWORD": password, "KVSTORE_SECRET": secret, "KVSTORE_PROFILE": "redis", "KVSTORE_SCOPE": "cluster"}[name]
+		return map[string]string{"KVSTORE_PASSWORD": password, "KVSTORE_SECRET": secret}[name]
 	})
 	var file struct {
 		Services map[string]struct {
@@ -56,4 +59,5 @@ func testCompose(t *testing.T, network *lab.Net) {
 		return err == nil
 	})
 	await(t, "profile redis: mode=strict", containers[0].exec("kvstore", "status")...)
+	await(t, "server.scope\ncluster", containers[0].client("config", "get", "server.scope")...)
 }

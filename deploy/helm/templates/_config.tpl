@@ -5,6 +5,8 @@
 
 {{/*
 cluster.profile, unless config has it: redis for a new release. An upgrade keeps what the release has.
+The ring of 0.9.0 has no profile, and stores redis only if all pods name it. So the chart goes on naming it, also for
+helm template, which takes every release for a new one.
 */}}
 {{- define "kvstore.profile" -}}
 {{- $live := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name | dig "data" "kvstore.toml" "" -}}
@@ -12,11 +14,11 @@ cluster.profile, unless config has it: redis for a new release. An upgrade keeps
 {{- if and $isRedis (not (include "kvstore.isBefore050" .)) }}redis{{ end -}}
 {{- end }}
 
-{{/* server.scope by the same rule: cluster for a new release. An image before 0.6.0 would refuse the key. */}}
+{{/* server.scope by the same rule: cluster for a new release. In a cluster of 0.9.0 the default stays node. */}}
 {{- define "kvstore.scope" -}}
 {{- $live := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name | dig "data" "kvstore.toml" "" -}}
 {{- $isCluster := or .Release.IsInstall (contains "\nscope = \"cluster\"" $live) -}}
-{{- if and $isCluster (not (regexMatch `:v?0\.[0-5]\.[^/]*$` .Values.image)) }}cluster{{ end -}}
+{{- if and $isCluster (not (include "kvstore.isBefore060" .)) }}cluster{{ end -}}
 {{- end }}
 
 {{/* kvstore.toml: the settings that the other templates rely on, overridden by config. */}}
@@ -52,11 +54,13 @@ cluster.profile, unless config has it: redis for a new release. An upgrade keeps
 {{- end -}}
 {{- $own := dict "server" $server "cluster" $cluster "admin" $admin "storage" (dict "dir" "/data") -}}
 {{- $all := mergeOverwrite $own (deepCopy .Values.config) -}}
-{{- if eq (dig "cluster" "profile" "" $all) "dynamo" -}}
-  {{- /* It is the default, and a pod of 0.4.0 would refuse the key. */ -}}
+{{- /* An empty value names nothing. An old image would refuse the key, and acts as dynamo and node without it. */ -}}
+{{- $profile := dig "cluster" "profile" "" $all -}}
+{{- if or (not $profile) (and (eq $profile "dynamo") (include "kvstore.isBefore050" .)) -}}
   {{- $_ := unset $all.cluster "profile" -}}
 {{- end -}}
-{{- if eq (dig "server" "scope" "" $all) "node" -}}
+{{- $scope := dig "server" "scope" "" $all -}}
+{{- if or (not $scope) (and (eq $scope "node") (include "kvstore.isBefore060" .)) -}}
   {{- $_ := unset $all.server "scope" -}}
 {{- end -}}
 {{- range $section, $settings := $all }}

@@ -31,6 +31,11 @@ volumes:
 {{- if regexMatch `:v?0\.[0-4]\.[^/]*$` .Values.image }}yes{{ end -}}
 {{- end }}
 
+{{/* This is not empty if the tag of the image names a release that lacks server.scope. */}}
+{{- define "kvstore.isBefore060" -}}
+{{- if regexMatch `:v?0\.[0-5]\.[^/]*$` .Values.image }}yes{{ end -}}
+{{- end }}
+
 {{/* The fields that all containers share. It ends with the mounts, to which the caller can add. */}}
 {{- define "kvstore.container" -}}
 image: {{ .Values.image | default (print "kvstore:" .Chart.Version) }}
