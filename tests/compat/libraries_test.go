@@ -23,7 +23,7 @@ import (
 
 var (
 	libraryRow  = regexp.MustCompile("(?m)^\\| (\\S+) \\| (`(?:redis|dynamo)`.*) \\| `(.+)` \\|$")
-	profileCell = regexp.MustCompile("`(redis|dynamo)`(?: with `(--\\S+)`)?")
+	profileCell = regexp.MustCompile("`(redis|redis-cluster|dynamo)`(?: with `(--\\S+)`)?")
 	demoNodeRow = regexp.MustCompile(`(?m)^n\d +(\S+) +\S+ +(\d+) `)
 	sentinelsOf = regexp.MustCompile(`Sentinels of mymaster: (.*)`)
 	demoPort    = regexp.MustCompile(`\b7[02]0[1-3]\b`)
@@ -66,7 +66,8 @@ func TestManualHasARowForEachLibrary(t *testing.T) {
 			caseOf(t, strings.TrimSuffix(filepath.Base(file), ".txt"), profile)
 		}
 	}
-	if cases := libraryCases(t); len(cases) == 0 || len(cases) != 2*len(programs) {
+	caseOf(t, "GLIDE", "redis-cluster") // the only cluster client
+	if cases := libraryCases(t); len(cases) != 2*len(programs)+1 {
 		t.Errorf("the manual has %d cases for %d programs", len(cases), len(programs))
 	}
 }

@@ -19,12 +19,10 @@ import (
 
 var (
 	codeBlock   = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```")
-	demoCommand = regexp.MustCompile("`(?:kvstore|go run \\.) demo((?: --[\\w.]+=\\w+)*)`")
-	prompt      = regexp.MustCompile(`(?m)^127\.0\.0\.1:700([1-3])(?:\(TX\))?> (.*)\n`)
+	demoCommand = regexp.MustCompile("`(?:kvstore|go run \\.) demo((?: --[\\w.]+=[\\w-]+)*)`")
+	prompt      = regexp.MustCompile(`(?m)^127\.0\.0\.1:700([1-3])(?:\[\d+\])?(?:\(TX\))?> (.*)\n`)
 	placeholder = regexp.MustCompile(`<\w+>`)
 )
-
-const redisDemo = " --cluster.profile=redis"
 
 // block is a code block of a page.
 type block struct {
@@ -53,12 +51,8 @@ func blocksOf(t *testing.T, file string) (blocks []block) {
 func TestManual(t *testing.T) {
 	need.Machine(t, "the clients of tests/install")
 	// Not parallel: the level "all" needs nodes that answer promptly.
-	demos := map[string][]*process.Node{ // by the flags in the command
-		"":                                    process.Cluster(t, 3, process.Dynamo, "cluster.partitions=8"),
-		redisDemo:                             process.Cluster(t, 3),
-		redisDemo + " --server.scope=cluster": process.Cluster(t, 3, "server.scope=cluster"),
-	}
-	t.Run("recipes", func(t *testing.T) { runRecipes(t, "recipes.md", 4, demos[redisDemo]) })
+	demos := map[string][]*process.Node{"": process.Cluster(t, 3)} // by the flags in the command
+	t.Run("recipes", func(t *testing.T) { runRecipes(t, "recipes.md", 4, demos[""]) })
 	t.Run("cart", func(t *testing.T) { runRecipes(t, "cart.md", 1, demos[""]) })
 
 	// The pages for operators come last, because they create a user.

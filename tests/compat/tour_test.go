@@ -172,19 +172,32 @@ func wantInOrder(t *testing.T, text string, words ...string) {
 // The first screen of the README shows a write that survives the death of its node.
 func TestFirstScreen(t *testing.T) {
 	need.Redis(t)
+	typeKillsOfReadme(t, 1)
+}
+
+// The README ends its session with a write to database 252 at the last living node.
+func TestLastLivingNode(t *testing.T) {
+	need.Redis(t)
+	typeKillsOfReadme(t, 3)
+}
+
+// typeKillsOfReadme types a block of the README that kills nodes, on a cluster of its own.
+func typeKillsOfReadme(t *testing.T, index int) {
 	program(t, "redis-cli", "Debian's redis-tools")
-	blocks := blocksOf(t, "../../README.md")
-	if blocks[1].language != "console" {
-		t.Fatalf("the second block of the README is no session:\n%s", blocks[1].text)
+	b := blocksOf(t, "../../README.md")[index]
+	if b.language != "console" {
+		t.Fatalf("block %d of the README is no session:\n%s", index, b.text)
 	}
-	nodes := process.Cluster(t, 3, process.Dynamo, "cluster.partitions=8")
-	replace := []string{"PID", strconv.Itoa(nodes[2].Pid())}
+	nodes := process.Cluster(t, 3)
+	var replace []string
 	for i, n := range nodes {
+		replace = append(replace, "PID"+strconv.Itoa(i+1), strconv.Itoa(n.Pid()))
 		replace = append(replace, strconv.Itoa(7001+i), n.Client[strings.LastIndex(n.Client, ":")+1:])
 	}
-	commands, output := splitTranscript(strings.NewReplacer(replace...).Replace(blocks[1].text))
+	replace = append(replace, "PID", strconv.Itoa(nodes[2].Pid()))
+	commands, output := splitTranscript(strings.NewReplacer(replace...).Replace(b.text))
 	// A reader needs a moment for each line. Within it, the other nodes notice the closed connections.
 	if got := shell(t, "kill() { builtin kill \"$@\"; sleep 1; }\n"+commands); !output.MatchString(got) {
-		t.Errorf("the README shows:\n%s\nand the commands print:\n%s", blocks[1].text, got)
+		t.Errorf("the README shows:\n%s\nand the commands print:\n%s", b.text, got)
 	}
 }
