@@ -2,7 +2,6 @@ package operating
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -12,15 +11,50 @@ import (
 	"kvstore/tests/process"
 )
 
-// The steps of the manual change the mode while clients of all nodes write the same keys. No command fails, and each counts once.
+// The command of the manual moves a cluster from dynamo to redis.
 func TestRunningClusterChangesToStrictMode(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/use/profile.md")
-	if err != nil {
-		t.Fatal(err)
+	command := regexp.MustCompile(`(?m)^kvstore (cluster profile .*)`).FindStringSubmatch(projectFile(t, "docs/use/profile.md"))
+	if command == nil {
+		t.Fatal("the manual lacks the command")
 	}
-	change := string(regexp.MustCompile(`CONFIG SET .*replication.mode strict`).Find(page))
+	becomeStrictUnderLoad(t, func(nodes []*process.Node, work func()) {
+		mustRun(t, append(strings.Fields(command[1]), "--yes", "--admin.listen="+nodes[0].Admin)...)
+		for _, n := range nodes {
+			out := ""
+			process.Await(t, func() bool {
+				out = mustRun(t, "status", "--admin.listen="+n.Admin)
+				return strings.Contains(out, "profile redis: mode=strict")
+			}, func() string { return out })
+		}
+		work()
+	})
+}
+
+// A cluster with dynamo changes replication.mode node by node, and status names the nodes that differ.
+func TestModeChangesNodeByNode(t *testing.T) {
+	need.Long(t)
+	t.Parallel()
+	becomeStrictUnderLoad(t, func(nodes []*process.Node, work func()) {
+		for _, n := range nodes {
+			process.Await(t, func() bool { _, err := kvstore(t, "status", "--in-sync", "--admin.listen="+n.Admin); return err == nil },
+				func() string { return n.Name + " is not in sync" })
+		}
+		for i, n := range nodes {
+			process.Dial(t, n.Client).Expect("CONFIG SET replication.mode strict", "OK")
+			work()
+			differ, out := i < len(nodes)-1, ""
+			process.Await(t, func() bool {
+				out = mustRun(t, "status", "--admin.listen="+nodes[0].Admin)
+				return strings.Contains(out, "replication.mode is sloppy at "+nodes[2].Name) == differ
+			}, func() string { return out })
+		}
+	})
+}
+
+// becomeStrictUnderLoad makes a change while clients of all nodes write the same keys. No command fails, and each counts once.
+func becomeStrictUnderLoad(t *testing.T, change func(nodes []*process.Node, work func())) {
 	nodes := process.Cluster(t, 3, smallDynamo...)
 	var writers []*writer
 	for i := range nodes {
@@ -34,19 +68,7 @@ func TestRunningClusterChangesToStrictMode(t *testing.T) {
 		}
 	}
 	work()
-	for _, n := range nodes {
-		process.Await(t, func() bool { _, err := kvstore(t, "status", "--in-sync", "--admin.listen="+n.Admin); return err == nil },
-			func() string { return n.Name + " is not in sync" })
-	}
-	for i, n := range nodes {
-		process.Dial(t, n.Client).Expect(change, "OK")
-		work()
-		differ, out := i < len(nodes)-1, ""
-		process.Await(t, func() bool {
-			out = mustRun(t, "status", "--admin.listen="+nodes[0].Admin)
-			return strings.Contains(out, "replication.mode is sloppy at "+nodes[2].Name) == differ
-		}, func() string { return out })
-	}
+	change(nodes, work)
 	rounds := 0
 	for _, w := range writers {
 		w.stopWithoutErrors()
