@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"kvstore/cluster/node/transition"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -20,8 +21,7 @@ type Profile struct {
 	Named profile.Profile
 	// Admit comes before the node founds or joins a ring. An error ends the node; see Node.Refused.
 	Admit func(profile.Profile) error
-	// Adopt is called for each ring with another profile, before requests go by that ring. It has to set the
-	// levels of that profile; see Node.SetReplication.
+	// Adopt is called for each ring with another profile, before requests go by that ring.
 	Adopt func(profile.Profile)
 	// CheckStrict returns the present settings that contradict the profile redis.
 	CheckStrict func() error
@@ -94,6 +94,9 @@ func (n *Node) adoptProfile(before, r *ring.Ring) {
 	}
 	if before != nil {
 		n.log.Info().Stringer("profile", r.Profile).Bool("moving", r.Profile == profile.MovingToRedis).Msg("the ring stores a new profile")
+	}
+	if r.Profile.IsStrict() {
+		n.SetReplication(op.Levels{Mode: op.Strict})
 	}
 	n.o.Profile.Adopt(r.Profile)
 }

@@ -15,6 +15,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/vclock"
+	"kvstore/storage"
 	"kvstore/tests/need"
 )
 
@@ -51,6 +52,7 @@ type shop struct {
 	*scene
 	random   *rand.Rand
 	levels   []op.Level
+	db       uint8
 	opened   time.Time
 	isClosed bool
 	writes   []*cartWrite
@@ -82,13 +84,23 @@ func (p *shop) upTo(most time.Duration) time.Duration {
 func (p *shop) later(do func()) { p.loop.after(p.upTo(150*time.Millisecond), do) }
 
 func (p *shop) runThroughFaults() {
-	for range 3 {
+	p.strike(3)
+	p.closeAndCheck()
+}
+
+// strike lets nodes die, stall or be cut off some times, and waits until all run again. Where nodes flush each write,
+// they die by a power failure.
+func (p *shop) strike(times int) {
+	for range times {
 		p.runFor(p.upTo(time.Second))
 		some, length := p.random.Perm(len(p.machines))[:1+p.random.IntN(2)], 200*time.Millisecond+p.upTo(3*time.Second)
 		begin, end := p.net.Pause, p.net.Resume
 		switch p.random.IntN(4) {
 		case 0:
 			begin, end = func(m int) { p.machines[m].kill() }, func(m int) { p.machines[m].start() }
+			if p.c.Storage.Fsync == storage.SyncAlways {
+				begin, some = func(m int) { p.machines[m].cutPower() }, p.random.Perm(len(p.machines))[:1+p.random.IntN(len(p.machines))]
+			}
 		case 1:
 			p.split(1<<some[0], length)
 			some = nil
@@ -106,7 +118,6 @@ func (p *shop) runThroughFaults() {
 		p.await(time.Minute, "all nodes to run", func() bool { return !slices.ContainsFunc(p.machines, func(m *machine) bool { return m.up() == nil }) })
 	}
 	p.runFor(time.Second)
-	p.closeAndCheck()
 }
 
 // visit is one step of a shopper. Carts go out of use, so that no later merge hides what a fault has done.
@@ -209,7 +220,7 @@ func (p *shop) closeAndCheck() {
 			continue
 		}
 		if _, isRead := carts[w.cart]; !isRead {
-			_, carts[w.cart] = p.parse(p.request(0, op.Levels{R: op.All}, "vclock|get", w.cart, "vclock", "get", w.cart))
+			_, carts[w.cart] = p.parse(p.requestIn(p.db, 0, op.Levels{R: op.All}, "vclock|get", w.cart, "vclock", "get", w.cart))
 		}
 		p.checkReplaced(w, carts[w.cart])
 		if w.added != "" && !p.removed[w.added] && !slices.Contains(itemsOf(carts[w.cart]), w.added) {
@@ -233,7 +244,7 @@ type shopCall struct {
 func (p *shop) call(name, key string, args []string, then func(redcon.RESP)) {
 	m, level := p.machines[p.random.IntN(len(p.machines))], p.levels[p.random.IntN(len(p.levels))]
 	c := &shopCall{p: p, process: m.process, then: then}
-	c.Request = op.Request{Op: p.ops[name], Proto: 2, Key: []byte(key), Levels: op.Levels{R: level, W: level}, Owner: c}
+	c.Request = op.Request{Op: p.ops[name], Proto: 2, DB: p.db, Key: []byte(key), Levels: op.Levels{R: level, W: level}, Owner: c}
 	for _, arg := range args {
 		c.Args = append(c.Args, []byte(arg))
 	}

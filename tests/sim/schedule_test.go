@@ -94,8 +94,14 @@ func (a *sceneRequest) Complete(*op.Request) { a.s.loop.after(0, func() { a.done
 // request runs a command with several arguments and returns its reply.
 func (s *scene) request(m int, levels op.Levels, name, key string, args ...string) redcon.RESP {
 	s.t.Helper()
+	return s.requestIn(0, m, levels, name, key, args...)
+}
+
+// requestIn is request in a database.
+func (s *scene) requestIn(db uint8, m int, levels op.Levels, name, key string, args ...string) redcon.RESP {
+	s.t.Helper()
 	a := &sceneRequest{s: s}
-	a.req = op.Request{Op: s.ops[name], Proto: 2, Key: []byte(key), Levels: levels, Owner: a}
+	a.req = op.Request{Op: s.ops[name], Proto: 2, DB: db, Key: []byte(key), Levels: levels, Owner: a}
 	for _, arg := range args {
 		a.req.Args = append(a.req.Args, []byte(arg))
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 
+	"golang.org/x/sync/errgroup"
+
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
@@ -58,11 +60,10 @@ func (k *Keeper) Serve(ctx context.Context, from ring.NodeID, body []byte) ([]by
 	return nil, call.ErrMalformed
 }
 
+// compareHere compares this node with the later replicas of a partition. A comparison works in both directions.
 func (k *Keeper) compareHere(ctx context.Context, r *ring.Ring, p ring.Partition) error {
-	for _, id := range r.Replicas(p) {
-		if id == k.o.Self {
-			continue
-		}
+	replicas := r.Replicas(p)
+	for _, id := range replicas[slices.Index(replicas, k.o.Self)+1:] {
 		if err := k.o.Compare(ctx, p, id); err != nil {
 			return fmt.Errorf("compare partition %d with %s: %w", p, r.Member(id).Name, err)
 		}
@@ -122,18 +123,23 @@ func (k *Keeper) drain(ctx context.Context, r *ring.Ring) error {
 	})
 }
 
-// compare has each member compare its partitions with their other replicas, one partition at a time.
+// maxCompared is how many partitions a member compares at a time. Equal replicas cost a round trip, and little work.
+const maxCompared = 8
+
+// compare has each member compare its partitions with their other replicas.
 func (k *Keeper) compare(ctx context.Context, r *ring.Ring) error {
 	return eachMember(r, func(_ int, m ring.Member) error {
+		group, ctx := errgroup.WithContext(ctx)
+		group.SetLimit(maxCompared)
 		for p := range ring.Partition(r.Q) {
-			if !r.Holds(p, m.ID) {
-				continue
-			}
-			if _, err := k.o.Ask(ctx, m.ID, request(stepCompare, r, p)); err != nil {
-				return err
+			if r.Holds(p, m.ID) {
+				group.Go(func() error {
+					_, err := k.o.Ask(ctx, m.ID, request(stepCompare, r, p))
+					return err
+				})
 			}
 		}
-		return nil
+		return group.Wait()
 	})
 }
 
