@@ -59,7 +59,7 @@ func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordin
 	c.batcher.ended.L = &c.batcher.mu
 	c.writeOps.New = func() any { return newWriteOp(c) }
 	c.jobs.New = func() any { return &Job{c: c} }
-	c.aloneWrites.New = func() any { return &aloneWrite{c: c} }
+	c.aloneWrites.New = func() any { return c.newAloneWrite() }
 	c.forwards.New = func() any { return newForwardOp(c) }
 	return c
 }
