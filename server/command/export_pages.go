@@ -48,21 +48,25 @@ func (f *exportFile) write(ctx context.Context) ([]byte, error) {
 	for _, l := range f.c.Env.Scripts.Libraries() {
 		f.part = rdb.AppendLibrary(f.part, []byte(l.Code))
 	}
+	var selected uint8
+	f.part = rdb.AppendDatabase(f.part, 0)
 	for _, db := range f.c.databasesWithData(ctx, ScanQuery{Slots: f.slots, Levels: f.c.levels()}) {
-		f.part = rdb.AppendDatabase(f.part, storagekey.DatabaseNumber(db))
 		for q := (ScanQuery{DB: db, Count: keysPage, Slots: f.slots, Levels: f.c.levels()}); ; {
 			var page ScanPage
 			err := persist(ctx, func() (err error) {
 				page, err = f.c.Env.Cluster.Scan(ctx, q)
 				return err
 			})
+			if len(page.Keys) > 0 && db != selected { // Redis refuses a file that selects a database which it lacks
+				selected, f.part = db, rdb.AppendDatabase(f.part, storagekey.DatabaseNumber(db))
+			}
 			for keys := range slices.Chunk(page.Keys, exportReads) {
 				if err == nil {
 					err = f.writeKeys(ctx, db, keys)
 				}
 			}
 			if err == nil && time.Since(f.sent) > exportSilence { // a scan passes the keys of all databases
-				f.part = rdb.AppendDatabase(f.part, storagekey.DatabaseNumber(db))
+				f.part = rdb.AppendDatabase(f.part, storagekey.DatabaseNumber(selected))
 				err = f.sendPart()
 			}
 			if err != nil {
