@@ -19,7 +19,7 @@ type Profile struct {
 	Own profile.Profile
 	// Named is the profile that the configuration names, or None.
 	Named profile.Profile
-	// Admit comes before the node founds or joins a ring. An error ends the node; see Node.Refused.
+	// Admit comes before the node founds, joins or resumes a ring. Its error is that of Open or of Node.Refused.
 	Admit func(profile.Profile) error
 	// Adopt is called for each ring with another profile, before requests go by that ring.
 	Adopt func(profile.Profile)
@@ -42,13 +42,10 @@ func (p *Profile) ensureDefaults() {
 	}
 }
 
-// StoredProfile returns the profile of the ring in a directory. found is false if it has no readable ring; Open deals
-// with damage.
-func StoredProfile(dir string) (p profile.Profile, found bool) {
-	if r, _ := (datadir.Dir{FS: vfs.OS{}, Path: dir}).Ring(); r != nil {
-		return r.Profile, true
-	}
-	return profile.None, false
+// StoredRing returns the ring in a directory, or nil if it has no readable one. Open deals with damage.
+func StoredRing(dir string) *ring.Ring {
+	r, _ := datadir.Dir{FS: vfs.OS{}, Path: dir}.Ring()
+	return r
 }
 
 // foundingProfile returns the profile of a ring that this node founds.

@@ -89,6 +89,9 @@ func Run(p Process) (err error) {
 	service := systemd{p.Getenv("NOTIFY_SOCKET"), log.Logger}
 	for {
 		n, end, err := startUntil(signals, c.Server.DrainTimeout, log, func() (*node, error) { return startNode(live, read, creds, log) })
+		if errors.Is(err, errOtherDefaults) && end == nil {
+			continue
+		}
 		if err != nil {
 			return explain(c, err)
 		}
