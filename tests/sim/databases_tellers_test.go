@@ -144,6 +144,9 @@ func pairOf(r redcon.RESP) (left, right int) {
 
 // check follows the end of all faults.
 func (c *tellers) check() {
+	if c.failed() { // no further request would be answered
+		return
+	}
 	l, acknowledged := c.listen(0), 0
 	l.do(fmt.Sprint("select ", c.db))
 	l.do("quorum set r all")

@@ -74,6 +74,9 @@ func TestBothKindsOfDatabases(t *testing.T) {
 
 // expectSloppyAlone cuts a node off. It has to write counters of the sloppy database, so none has become strict.
 func (s *scene) expectSloppyAlone(low op.Level, counters []string) {
+	if s.failed() {
+		return
+	}
 	alone := manyKeys{s, s.listen(0)}
 	s.isolate(0)
 	alone.expect("quorum set r "+low.String()+" w "+low.String()+" -> OK", "select 252 -> OK")
