@@ -13,23 +13,22 @@ import (
 var errIncomplete = client.Error("NOQUORUM waiting for a node that is being filled")
 
 // allAnswer returns errIncomplete unless all replicas of each partition answer a read. No member says that another is
-// being filled, so it reads a key of each partition. It leaves the connection at the level all.
+// being filled, so it reads a key of each partition. It leaves the connection at the level all. The reads are not
+// pipelined, because a strict node runs a pipeline as a series, for which a majority answers at any level.
 func allAnswer(c *client.Conn) error {
 	info, err := c.Info("ring")
 	if err != nil {
 		return err
 	}
 	partitions, _ := strconv.Atoi(info["ring_partitions"])
-	var commands client.Commands
-	commands.Begin("QUORUM", 3).Word("SET").Word("R").Word("all")
-	for i, found := 0, map[int]bool{}; len(found) < min(partitions, ring.Slots); i++ {
-		name := []byte("kvstore:export:" + strconv.Itoa(i))
-		if p := int(ring.SlotOf(name)) * partitions / ring.Slots; !found[p] {
+	_, err = c.Do("QUORUM", "SET", "R", "all")
+	for i, found := 0, map[int]bool{}; err == nil && len(found) < min(partitions, ring.Slots); i++ {
+		name := "kvstore:export:" + strconv.Itoa(i)
+		if p := int(ring.SlotOf([]byte(name))) * partitions / ring.Slots; !found[p] {
 			found[p] = true
-			commands.Begin("EXISTS", 1).Arg(name)
+			_, err = c.Do("EXISTS", name)
 		}
 	}
-	err = run(c, &commands)
 	if reply, _ := errors.AsType[client.Error](err); reply.Code() == "NOQUORUM" {
 		return errIncomplete
 	}

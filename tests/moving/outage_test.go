@@ -88,7 +88,7 @@ func TestWayBackInAnOutage(t *testing.T) {
 func TestExportGoesOnBesideANodeThatIsFilled(t *testing.T) {
 	need.Redis(t)
 	t.Parallel()
-	nodes := process.Cluster(t, 3, process.Dynamo, "cluster.partitions=8")
+	nodes := process.Cluster(t, 3, "cluster.partitions=8")
 	s := &scene{T: t, dir: t.TempDir(), source: startRedis(t, "redis-server", ""), node: nodes[0], target: dial(t, nodes[0].Client)}
 	process.BeginLongFill(t, nodes[2])
 	s.followBack()
