@@ -254,12 +254,17 @@ func (c *census) print(out io.Writer) {
 	fmt.Fprintln(table)
 	_ = table.Flush() // the next line fails too
 	fmt.Fprintf(out, "%s, %d with a TTL; libraries of functions: %d\n", counted(c.total, "key"), c.expiring, len(c.libraries))
-	for db := len(c.keys) - 1; db >= storagekey.FirstDatabases; db-- {
-		if len(c.keys[db]) > 0 {
-			fmt.Fprintf(out, "kvstore needs server.databases = %d or more for them\n", db+1)
-			break
-		}
+	if needed := c.databasesBelow(sloppyDatabase); needed > storagekey.FirstDatabases {
+		fmt.Fprintf(out, "kvstore needs server.databases = %d or more for them\n", needed)
 	}
+}
+
+// databasesBelow returns how many databases a server needs for the keys below some database.
+func (c *census) databasesBelow(end int) int {
+	for end > 0 && len(c.keys[end-1]) == 0 {
+		end--
+	}
+	return end
 }
 
 func counted(n int64, noun string) string {

@@ -125,9 +125,13 @@ func (r *toRedis) equalize(_ context.Context, db int, keys []dumped) error {
 // copyTo writes the keys that differ at a master, and reads them back.
 func (r *toRedis) copyTo(redis *tracker, db int, keys []dumped) error {
 	if !redis.dbs.has(db) {
+		why := errNoDatabase
+		if db == sloppyDatabase {
+			why = errNoSloppy
+		}
 		for _, d := range keys {
 			if d.exists() {
-				d.refused = errNoDatabase
+				d.refused = why
 			}
 			r.c.refuse(key{db, string(d.name)}, d.refused)
 		}

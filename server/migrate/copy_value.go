@@ -13,6 +13,7 @@ import (
 
 var (
 	errNoDatabase = errors.New("keys in a database that Redis lacks")
+	errNoSloppy   = fmt.Errorf("%w, unless it has \"databases %d\"", errNoDatabase, sloppyDatabase+1)
 	errLongDump   = errors.New("values above proto-max-bulk-len")
 	errChanged    = errors.New("keys that hold another value after their copy")
 	errUnassigned = errors.New(`streams with released or late entries, which become pending for the consumer "` + stream.Unassigned + `"`)

@@ -12,16 +12,21 @@ import (
 	"strings"
 
 	"kvstore/resp/client"
+	storagekey "kvstore/storage/key"
 )
 
 // mostDatabases bounds the databases that are searched for keys. Beyond it, only those count that INFO names.
 const mostDatabases = 1 << 14
 
+// sloppyDatabase is the database that kvstore has beside those of server.databases, from release 0.10.0 on.
+const sloppyDatabase = storagekey.SloppyNumber
+
 // databases are those of one server that take part in a move.
 type databases struct {
 	Selection
 	count     int  // from 0 on, that the login can select; 0 if one is selected
-	isLimited bool // the login has no right to the next one
+	hasSloppy bool // the login can select sloppyDatabase too, which is beyond count
+	isLimited bool // the login has no right to the next one, or to sloppyDatabase
 }
 
 // openDatabases finds out which databases a connection can select. CONFIG GET would need a right. A server that
@@ -46,15 +51,33 @@ func openDatabases(c *client.Conn, s Selection) (d databases, err error) {
 	case ignoresSelect:
 		d.count = 1
 	default:
-		d.count = max(sort.Search(mostDatabases, func(db int) bool { return refusal(db) != nil }), 1)
-		next, _ := errors.AsType[client.Error](refusal(d.count))
-		d.isLimited = next.Code() == "NOPERM"
+		d.search(refusal)
 	}
 	_ = refusal(0) // as a new connection has it
 	return d, err
 }
 
-func (d databases) has(db int) bool { return d.isOne && db == d.to || db < d.count }
+// search finds the databases that SELECT does not refuse.
+func (d *databases) search(refusal func(db int) error) {
+	d.count = max(1, sort.Search(mostDatabases, func(db int) bool {
+		return refusal(db) != nil || db == sloppyDatabase && refusal(db-1) != nil // that database may follow a gap
+	}))
+	lacksRight := func(err error) bool {
+		reply, _ := errors.AsType[client.Error](err)
+		return reply.Code() == "NOPERM"
+	}
+	if d.isLimited = lacksRight(refusal(d.count)); d.count < sloppyDatabase {
+		why := refusal(sloppyDatabase)
+		d.hasSloppy, d.isLimited = why == nil, d.isLimited || lacksRight(why)
+	}
+}
+
+func (d databases) has(db int) bool {
+	if d.isOne {
+		return db == d.to
+	}
+	return db < d.count || d.hasSloppy && db == sloppyDatabase
+}
 
 func (d databases) all() (dbs []int) {
 	if d.isOne {
@@ -63,11 +86,14 @@ func (d databases) all() (dbs []int) {
 	for db := range d.count {
 		dbs = append(dbs, db)
 	}
+	if d.hasSloppy {
+		dbs = append(dbs, sloppyDatabase)
+	}
 	return dbs
 }
 
 // mayBeSwapped reports whether SWAPDB can change them.
-func (d databases) mayBeSwapped() bool { return d.isOne || d.count > 1 }
+func (d databases) mayBeSwapped() bool { return d.isOne || len(d.all()) > 1 }
 
 // listed returns the numbers of keys that INFO shows, also for the databases that the login lacks.
 func (d databases) listed(c *client.Conn) (map[int]int64, error) {

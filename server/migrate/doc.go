@@ -15,6 +15,10 @@
 // A Selection limits a move to one database. Files, logs and the connections to the origin translate its number, so all
 // other code sees the keys where they will be (selection.go, databases.go).
 //
+// kvstore has database 252 beside those of server.databases, so its numbers can have a gap. With a strict profile it refuses
+// a command or a transaction that uses that database and another one. Import sends the commands of a transaction one by
+// one, and reports a refused command. Move compares the keys of a refused unit, and reports it too.
+//
 // # Commands
 //
 // An append-only file and a replication stream are logs of commands. A log yields units: a command, or

@@ -13,6 +13,7 @@ import (
 
 	"kvstore/resp/client"
 	"kvstore/server/rdb"
+	storagekey "kvstore/storage/key"
 )
 
 // Export writes the keys of a cluster to an RDB file. The file gets its name only once it is whole, and Export then
@@ -67,6 +68,9 @@ func Export(ctx context.Context, from client.Address, path string, selection Sel
 		return err
 	}
 	c.print(out.Text)
+	if needed := c.databasesBelow(len(c.keys)); needed > storagekey.FirstDatabases {
+		fmt.Fprintf(out.Text, "a Redis needs \"databases %d\" or more to load the file\n", needed)
+	}
 	if err := os.Rename(f.Name(), path); err != nil {
 		return err
 	}

@@ -225,6 +225,9 @@ func (in *input) print(out io.Writer) {
 	if in.base != nil {
 		in.census.print(out)
 	}
+	if len(in.keys[sloppyDatabase]) > 0 {
+		fmt.Fprintf(out, "database %d is sloppy with every profile of kvstore; --db %[1]d:N gives its keys another one\n", sloppyDatabase)
+	}
 	if in.commands > 0 || in.base == nil {
 		fmt.Fprintf(out, "%s to replay\n", counted(in.commands, "command"))
 	}

@@ -96,7 +96,7 @@ func warnOfMode(to *session, used []string) string {
 		return ""
 	}
 	return "warning: the source runs transactions or scripts, and kvstore does not report strict mode. When a node fails, they can then take effect " +
-		"in part or twice; set replication.mode = \"strict\" on all nodes\n"
+		"in part or twice; run kvstore cluster profile redis\n"
 }
 
 // warnOfAppearance warns if the target would turn a single server into a cluster.

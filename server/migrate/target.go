@@ -29,12 +29,15 @@ const (
 
 // limits says what a target can hold. The zero value takes all that some kvstore can.
 type limits struct {
-	maxValue  int // 0 if it is unknown
-	databases int // likewise
+	maxValue  int  // 0 if it is unknown
+	databases int  // likewise
+	hasSloppy bool // see databases.hasSloppy
 }
 
 // hasDatabase reports whether keys can go into a database.
-func (l limits) hasDatabase(db int) bool { return db < cmp.Or(l.databases, storagekey.MaxDatabases) }
+func (l limits) hasDatabase(db int) bool {
+	return db < cmp.Or(l.databases, storagekey.MaxDatabases) || l.hasSloppy && db == sloppyDatabase
+}
 
 // refuseDatabase returns the reason for the keys of a database that hasDatabase denies.
 func (l limits) refuseDatabase() error {
@@ -107,7 +110,9 @@ func (t *target) learn(ctx context.Context) error {
 	if t.dbs, err = openDatabases(c, t.dbs.Selection); err != nil {
 		return err
 	}
-	t.databases = slices.Max(t.dbs.all()) + 1
+	if t.databases, t.hasSloppy = t.dbs.count, t.dbs.hasSloppy; t.dbs.isOne {
+		t.databases = t.dbs.to + 1
+	}
 	return c.Each(func(name []byte) { t.commands[string(name)] = true }, "COMMAND", "LIST")
 }
 

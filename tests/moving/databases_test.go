@@ -194,3 +194,95 @@ func TestLoginLacksADatabase(t *testing.T) {
 	source.do("ACL", "SETUSER", "shop", "db=1")
 	s.start("--from", shop, "--scan", "--db", "1:3").expect(t, 0, "compared 1 key\n")
 }
+
+// expectValues checks the key k in some databases. "" stands for no key.
+func expectValues(t testing.TB, c conn, want map[int]string) {
+	t.Helper()
+	for db, value := range want {
+		c.do("SELECT", db)
+		if got := string(c.do("GET", "k").Text); got != value {
+			t.Errorf("k in database %d is %q, want %q", db, got, value)
+		}
+	}
+}
+
+func setValues(c conn, values map[int]string) {
+	for db, value := range values {
+		c.do("SELECT", db)
+		c.do("SET", "k", value)
+	}
+}
+
+func TestFilesKeepTheSloppyDatabase(t *testing.T) {
+	need.Redis(t)
+	t.Parallel()
+	old, node, dir := process.Single(t), process.Single(t), t.TempDir()
+	values, target := map[int]string{0: "strict", 252: "sloppy"}, dial(t, node.Client)
+	setValues(dial(t, old.Client), values)
+	kvstore(t, dir, "export", "dump.rdb", "--from", old.Client).expect(t, 0, "2 keys", `a Redis needs "databases 253"`)
+	expectValues(t, startRedis(t, "redis-server", dir, "--databases", "253").conn, values)
+
+	setValues(target, map[int]string{252: "earlier"})
+	kvstore(t, dir, "import", "dump.rdb", "--to", node.Client).expect(t, 1, "has 1 key", "--replace")
+	imported := kvstore(t, dir, "import", "dump.rdb", "--to", node.Client, "--replace")
+	if imported.expect(t, 0, "equal: 2 keys", "database 252 is sloppy"); strings.Contains(imported.output(), "server.databases") {
+		t.Errorf("the import asks for a setting:\n%s", imported.output())
+	}
+	expectValues(t, target, values)
+}
+
+// With 250 databases, a search for the last one tries 252.
+func TestSloppyDatabaseMovesBetweenClusters(t *testing.T) {
+	need.Redis(t)
+	t.Parallel()
+	for _, count := range []int{16, 250} {
+		t.Run(fmt.Sprint(count), func(t *testing.T) {
+			t.Parallel()
+			old, node := process.Single(t, fmt.Sprint("server.databases=", count)), process.Single(t, fmt.Sprint("server.databases=", count))
+			s, source := &scene{T: t, dir: t.TempDir(), source: &redis{address: old.Client}, node: node, target: dial(t, node.Client)}, dial(t, old.Client)
+			setValues(source, map[int]string{count - 1: "strict", 252: "early"})
+			s.follow()
+			setValues(source, map[int]string{252: "late"})
+			s.finish().expect(t, 0, "safe to switch")
+			expectValues(t, s.target, map[int]string{0: "", count - 1: "strict", 252: "late"})
+		})
+	}
+}
+
+func TestExportNamesTheDatabaseThatRedisLacks(t *testing.T) {
+	need.Redis(t)
+	t.Parallel()
+	node := process.Single(t)
+	s := &scene{T: t, dir: t.TempDir(), source: startRedis(t, "redis-server", ""), node: node, target: dial(t, node.Client)}
+	setValues(s.target, map[int]string{252: "sloppy"})
+	s.export().expect(t, 1, `"databases 253"`, `"k" in database 252`)
+	s.dir, s.source = t.TempDir(), startRedis(t, "redis-server", "", "--databases", "253")
+	s.export().expect(t, 0, "safe to switch")
+	expectValues(t, s.source.conn, map[int]string{252: "sloppy"})
+}
+
+// Redis lets one transaction or command use database 252 and another one.
+func TestWritesAcrossTheLineAreNotDropped(t *testing.T) {
+	need.Redis(t)
+	t.Parallel()
+	const refusal = "cannot use both kinds"
+	source, node := startRedis(t, "redis-server", "", "--databases", "253", "--appendonly", "yes", "--appendfsync", "always"), process.Single(t)
+	s := &scene{T: t, dir: t.TempDir(), source: source, node: node, target: dial(t, node.Client)}
+	imports := func(to *process.Node) *child {
+		return kvstore(t, "", "import", filepath.Join(source.dir, "appendonlydir"), "--to", to.Client)
+	}
+	s.follow()
+	setValues(source.conn, map[int]string{252: "flushed"})
+	source.do("SELECT", 0)
+	source.do("FLUSHALL")
+	source.do("EVAL", "for _, db in ipairs{0, 252, 0, 1} do redis.call('select', db) redis.call('append', 'k', db) end", 0)
+	other := process.Single(t)
+	imports(other).expect(t, 0)
+	expectValues(t, dial(t, other.Client), map[int]string{0: "00", 1: "1", 252: "252"})
+
+	source.do("SELECT", 252)
+	source.do("COPY", "k", "k", "DB", 2)
+	imports(process.Single(t)).expect(t, 1, "COPY", refusal, "incomplete")
+	s.finish().expect(t, 0, "a transaction", "COPY", refusal)
+	expectValues(t, s.target, map[int]string{0: "00", 1: "1", 2: "252", 252: "252"})
+}

@@ -60,11 +60,11 @@ func TestMoveWarnsOfTransactionsOnASloppyTarget(t *testing.T) {
 	need.Redis(t)
 	t.Parallel()
 	source := startRedis(t, firstServer(), "")
-	sloppy, strict := process.Single(t, process.Dynamo), process.Single(t, process.Dynamo, "replication.mode=strict")
+	sloppy, strict := process.Single(t, process.Dynamo), process.Single(t)
 	expect := func(target *process.Node, warns bool) {
 		t.Helper()
 		check := kvstore(t, t.TempDir(), "move", "--check", "--from", source.address, "--to", target.Client)
-		if check.expect(t, 0); strings.Contains(check.output(), "replication.mode") != warns {
+		if check.expect(t, 0); strings.Contains(check.output(), "kvstore cluster profile redis") != warns {
 			t.Errorf("a warning is due: %v; got %s", warns, check.output())
 		}
 	}
