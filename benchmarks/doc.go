@@ -63,7 +63,7 @@
 //     of processor time stands for a machine. -match selects by store and load, as in "^redis .GET".
 //   - ways: what each fast path gains.
 //   - pgo: nothing; it writes the profiles for the compiler.
-//   - strict: three nodes with replication.mode=strict beside three in the default mode.
+//   - strict: three nodes with replication.mode=strict beside three in sloppy mode, all with the profile dynamo.
 //   - programs: the workloads of the next section. redis-benchmark cannot send transactions or subscribe, so the
 //     program is the client.
 //   - filters: Bloom filters beside Kvrocks, and beside SADD.

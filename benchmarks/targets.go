@@ -98,7 +98,7 @@ func (b *bench) startClusters(ctx context.Context, dir string) ([]target, error)
 	return append(targets, kvstoreTarget("kvstore, not routed", kvstore, false), kvstoreTarget("kvstore, routed", kvstore, true)), nil
 }
 
-// startModes starts three nodes in the default mode and three in strict mode, with all clients at one.
+// startModes starts three nodes in sloppy mode and three in strict mode, with all clients at one.
 func (b *bench) startModes(ctx context.Context, dir string) (targets []target, err error) {
 	for _, mode := range []string{"sloppy", "strict"} {
 		k, err := b.startNodes(ctx, b.program, filepath.Join(dir, mode), 3, "replication.mode="+mode)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"kvstore/benchmarks/harness"
 	"kvstore/tests/lab"
 )
 
@@ -46,7 +47,7 @@ func startRegions(ctx context.Context, program, dir string) (_ *regions, err err
 	}
 	for i, planned := range all {
 		n := lab.NewNode(planned.Host, program, dir, fmt.Sprint("n", i+1), all, "node.dc="+[...]string{"east", "west"}[i/perSide],
-			"replication.per_dc=east=3,west=3", "replication.r=local_quorum", "replication.w=local_quorum")
+			harness.Dynamo, "replication.per_dc=east=3,west=3", "replication.r=local_quorum", "replication.w=local_quorum")
 		if err := n.Start(); err != nil {
 			return nil, err
 		}

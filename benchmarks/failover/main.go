@@ -11,7 +11,7 @@
 //
 //	profile           three nodes with cluster.profile = "redis", which lose their leader
 //	tls               the same, and clients use TLS
-//	kvstore           three nodes, N=3 R=2 W=2, all settings at their defaults
+//	kvstore           three nodes, N=3 R=2 W=2, with the profile dynamo
 //	sentinel          a master and two replicas, appendonly, each beside a Sentinel with
 //	                  down-after-milliseconds and failover-timeout of 1 s
 //	redis             three masters and three replicas, appendonly, the default

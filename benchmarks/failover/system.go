@@ -30,7 +30,7 @@ type systemType struct {
 var systems = [...]systemType{
 	{"profile", 5 * time.Second, kvstoreWith(harness.Leader, "cluster.profile=redis")},
 	{"tls", 5 * time.Second, startWithTLS},
-	{"kvstore", 5 * time.Second, kvstoreWith(secondNode)},
+	{"kvstore", 5 * time.Second, kvstoreWith(secondNode, harness.Dynamo)},
 	{"sentinel", 8 * time.Second, startSentinels},
 	{"redis", 35 * time.Second, redisWith(15 * time.Second)},
 	{"redis-1s", 8 * time.Second, redisWith(time.Second)},

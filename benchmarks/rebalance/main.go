@@ -9,7 +9,7 @@
 // Servers are processes on free loopback ports with data in a temporary directory. The systems do
 // the same work in turns:
 //
-//	kvstore           three nodes, N=3 R=2 W=2, all settings at their defaults; each client is
+//	kvstore           three nodes, N=3 R=2 W=2, with the profile dynamo; each client is
 //	                  connected to one of these three, and to the next when that fails
 //	kvstore-routed    the same with clients that route by CLUSTER SLOTS
 //	redis             three masters, appendonly, without replicas; clients route by slot and

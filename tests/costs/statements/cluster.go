@@ -52,7 +52,7 @@ func (c *cluster) start(ctx context.Context, program, mode string) (err error) {
 		gossip, own := addresses[i], addresses[costs.Nodes+3*i:]
 		n := &lab.Node{Client: own[0], Admin: own[1]}
 		n.Name, n.Dir, n.Env = fmt.Sprint("n", i), filepath.Join(c.dir, strconv.Itoa(i)), []string{"GOCOVERDIR=" + c.countsDir()}
-		n.Configure(program, gossip, own[2], "replication.mode="+mode, "server.loops=1", join)
+		n.Configure(program, gossip, own[2], "cluster.profile=dynamo", "replication.mode="+mode, "server.loops=1", join)
 		if err := n.Start(); err != nil {
 			return err
 		}
