@@ -62,9 +62,13 @@ func kvstore() {
 }
 
 // await waits until a server for clients or operators answers at an address. A connection alone is
-// not enough: a node listens on all its ports for a moment before it opens its directory.
+// not enough: a node listens on all its ports for a moment before it opens its directory. With a second
+// argument, it waits until the node is level and kvstore status prints that text.
 func await() {
 	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(5 * time.Millisecond) { // another process's socket reports no event
+		if len(os.Args) > 2 && !isLevelAndSays(os.Args[1], os.Args[2]) {
+			continue
+		}
 		c, err := net.DialTimeout("tcp", os.Args[1], time.Minute)
 		if err != nil {
 			continue
@@ -81,6 +85,13 @@ func await() {
 	}
 	fmt.Fprintln(os.Stderr, "await: no server answers at "+os.Args[1])
 	os.Exit(1)
+}
+
+func isLevelAndSays(address, text string) bool {
+	var said strings.Builder
+	s := &shell{stdout: &said, stderr: io.Discard}
+	return s.main([]string{"status", "--admin.listen=" + address}) == 0 && strings.Contains(said.String(), text) &&
+		s.main([]string{"status", "--level", "--admin.listen=" + address}) == 0
 }
 
 // fakeNode serves admin.listen like a node of a complete cluster, until a signal stops it. With
