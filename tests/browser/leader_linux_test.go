@@ -20,7 +20,7 @@ func startRedis(t *testing.T, network *lab.Net, p *Page) []*lab.Node {
 	for i := range 3 {
 		host, err := network.Add()
 		must(t, err)
-		n := lab.NewNode(host, process.Binary(), t.TempDir(), fmt.Sprint("n", i+1), nodes, "cluster.profile=redis")
+		n := lab.NewNode(host, process.Binary(), t.TempDir(), fmt.Sprint("n", i+1), nodes)
 		must(t, n.Start())
 		t.Cleanup(n.Kill)
 		nodes = append(nodes, n)

@@ -54,7 +54,7 @@ func TestChaos(t *testing.T) {
 	need.Root(t)
 	tr := newTrial(t, defaultRoles(), *duration/4)
 	tr.w.smallDisk = diskNode
-	tr.startCluster(nodeCount, tlsOfOddSeeds(t, tr.seed)...)
+	tr.startCluster(nodeCount, append(tlsOfOddSeeds(t, tr.seed), dynamo)...)
 	faults := plan(tr.seed, *duration/4)
 	tr.runClients(func() { tr.w.runFaults(t.Context(), faults) })
 	tr.verify()

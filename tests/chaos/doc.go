@@ -15,7 +15,7 @@
 //     disks.
 //   - TestChaosGaps takes a sixteenth. It reports how long strict keys are unavailable after kill -9
 //     of one of three nodes, and after its network falls silent.
-//   - TestChaosProfile takes a further sixteenth. Three nodes with cluster.profile = "redis" are killed in
+//   - TestChaosProfile takes a further sixteenth. Three nodes with the default profile are killed in
 //     turn, and then grow to five.
 //   - TestChaosGrowing takes an eighth. A cluster grows one by one from three to six nodes and
 //     shrinks again, while kill -9 strikes the nodes involved.
@@ -81,7 +81,7 @@
 //   - counters: INCR. At the end a counter is at least the number of acknowledged increments. It is
 //     at most that number plus the increments with an unknown outcome.
 //
-// The first three workloads are strict. The others use the default, sloppy mode, in which fallbacks
+// The first three workloads are strict. With the profile dynamo the others are sloppy, so fallbacks
 // answer for nodes that are down. In that mode a DEL that replies 0 may have missed an existing
 // value, and counts as unknown.
 //

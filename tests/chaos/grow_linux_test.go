@@ -19,9 +19,10 @@ func TestChaosGrowing(t *testing.T) {
 		by, kills, keys = 1, 1, stock/10
 	}
 	tr := newTrial(t, defaultRoles(), takes)
-	tr.startCluster(3, slowTransfers()...)
+	settings := append(slowTransfers(), dynamo)
+	tr.startCluster(3, settings...)
 	tr.load(keys)
-	g := &growth{world: tr.w, random: tr.random, common: slowTransfers(), named: 3, counts: map[strike]int{}}
+	g := &growth{world: tr.w, random: tr.random, common: settings, named: 3, counts: map[strike]int{}}
 	begun, rounds := time.Now(), 0
 	tr.runClients(func() {
 		for timeForRound(begun, rounds, takes) {
@@ -54,9 +55,10 @@ func TestChaosGrowing(t *testing.T) {
 // go on while the partitions double.
 func TestChaosProfile(t *testing.T) {
 	need.Root(t)
-	takes, settings := *duration/16, []string{"cluster.profile=redis"}
+	takes := *duration / 16
+	var settings []string
 	if takes >= bigRound {
-		settings = append(settings, slowTransfers()...)
+		settings = slowTransfers()
 	}
 	tr := newTrial(t, defaultRoles(), takes)
 	tr.startCluster(3, settings...)

@@ -25,7 +25,7 @@ func TestChaosPipelines(t *testing.T) {
 // usePipelines uses a new cluster from the start while its nodes are disturbed.
 func usePipelines(t *testing.T, size int, takes time.Duration) {
 	tr := newTrial(t, nil, takes)
-	settings := []string{"server.loops=4", "cluster.partitions=32"} // few partitions move quickly
+	settings := []string{dynamo, "server.loops=4", "cluster.partitions=32"} // few partitions move quickly
 	tr.startCluster(size, settings...)
 	u := &disturbedCluster{growth: &growth{world: tr.w, random: tr.random, common: settings, named: size, counts: map[strike]int{}}, counted: map[string]int{}}
 	c := newPipelineClients(u, tr.seed, strings.Split(*clients, ","))

@@ -23,7 +23,7 @@ func TestChaosGaps(t *testing.T) {
 	need.Root(t)
 	begun, takes := time.Now(), *duration/16
 	tr := newTrial(t, nil, takes)
-	tr.startCluster(3, "replication.mode=strict")
+	tr.startCluster(3, "cluster.partitions=256", "cluster.prefer_primary=false") // each node leads some keys
 	losses, gaps := []kind{kill, isolate}, make(map[kind][]time.Duration)
 	for round := 0; timeForRound(begun, round, takes); round++ {
 		for i, k := range losses {

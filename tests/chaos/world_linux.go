@@ -67,6 +67,9 @@ func (w *world) startNodes(ctx context.Context, nodes int, settings ...string) e
 	return err
 }
 
+// dynamo is the setting of the tests whose workloads or checks are about sloppy writes.
+const dynamo = "cluster.profile=dynamo"
+
 // smallMemory returns settings that keep nodes small, so that they flush and compact.
 func smallMemory() []string {
 	return []string{"storage.memtable_size=4MiB", "storage.cache_size=16MiB"}

@@ -13,9 +13,9 @@ import (
 func TestOutlinesOfLongStrings(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	c := process.Dial(t, process.Single(t, process.Dynamo).Client)
-	for _, mode := range []string{"sloppy", "strict"} {
-		c.Expect("QUORUM SET "+mode, "OK")
+	c := process.Dial(t, process.Single(t).Client)
+	for _, db := range []string{"252", "0"} { // sloppy, and strict
+		c.Expect("SELECT "+db, "OK")
 		c.Expect("SET k "+strings.Repeat("x", 400_000)+" EXAT 4000000000", "OK")
 		for command, reply := range map[string]string{"STRLEN k": "400000", "EXISTS k": "1", "TYPE k": "string", "EXPIRETIME k": "4000000000"} {
 			c.Expect(command, reply)

@@ -64,8 +64,9 @@ func addresses(nodes []*process.Node) []string {
 func TestClientLibraries(t *testing.T) {
 	need.Machine(t, "the clients of tests/install")
 	t.Parallel()
-	alone := process.Single(t, process.Dynamo)
-	three := process.Cluster(t, 3, process.Dynamo)
+	alone := process.Single(t)
+	three := process.Cluster(t, 3, "server.appear=cluster") // it shows one master
+	spread := process.Cluster(t, 3, process.RedisCluster, "cluster.partitions=32")
 	for _, client := range []struct {
 		name    string
 		command func(t *testing.T) []string
@@ -83,7 +84,8 @@ func TestClientLibraries(t *testing.T) {
 			}{
 				{"alone", "single", []string{alone.Client}},
 				{"one-of-three", "single", []string{three[1].Client}},
-				{"cluster", "cluster", addresses(three)},
+				{"one-master", "cluster", addresses(three)},
+				{"cluster", "cluster", addresses(spread)},
 			} {
 				t.Run(topology.name, func(t *testing.T) {
 					args := append(command[1:len(command):len(command)], topology.class, client.name+"-"+topology.name)

@@ -36,7 +36,7 @@ func TestBatchedCommandsMatchRedis(t *testing.T) {
 		SORT l BY nosort LIMIT 100 1500 DESC, SORT z BY nosort LIMIT 1500 -1`, ",") {
 		pipeline = append(pipeline, strings.Fields(line))
 	}
-	conn := connect(t, process.Cluster(t, 2, process.Dynamo)[0].Client)
+	conn := connect(t, process.Cluster(t, 2)[0].Client)
 	want, got := exchange(t, redis, pipeline...), exchange(t, conn, pipeline...)
 	for i, args := range pipeline {
 		if !commands.Equal(args, canonical(args, got[i]), canonical(args, want[i])) {
@@ -66,7 +66,7 @@ func TestLongResultsMatchRedis(t *testing.T) {
 		CLIENT REPLY ON, SORT z ALPHA LIMIT 1900 5, MULTI, ZUNION 2 a z, EXEC`, ",") {
 		pipeline = append(pipeline, strings.Fields(line))
 	}
-	nodes := process.Cluster(t, 2, process.Dynamo)
+	nodes := process.Cluster(t, 2)
 	exchange(t, redis, fill...)
 	exchange(t, connect(t, nodes[0].Client), fill...)
 	want := exchange(t, redis, pipeline...)
@@ -82,7 +82,7 @@ func TestLongResultsMatchRedis(t *testing.T) {
 func TestSetAboveTheLimitOfATransaction(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	conn := connect(t, process.Cluster(t, 1, process.Dynamo)[0].Client)
+	conn := connect(t, process.Cluster(t, 1)[0].Client)
 	padding := strings.Repeat("x", 1<<20)
 	for i := range 129 {
 		if got := exchange(t, conn, []string{"SADD", "large", strconv.Itoa(i) + padding})[0]; got.Text != "1" {

@@ -26,7 +26,7 @@ func TestCollectionsMatchRedis(t *testing.T) {
 			}
 			defer stop()
 			s := comparison{redis: redis}
-			for _, n := range process.Cluster(t, size, process.Dynamo, "server.loops=4") {
+			for _, n := range process.Cluster(t, size, "server.loops=4") {
 				s.nodes = append(s.nodes, connect(t, n.Client))
 			}
 			for i, wrong := 0, 0; i < *stories && wrong < 10; i++ {
@@ -171,7 +171,7 @@ func TestLongRepliesInAPipeline(t *testing.T) {
 		push = append(push, fmt.Sprintf("%0300d", i))
 	}
 	all := []string{"LRANGE", "list", "0", "-1"}
-	for _, n := range process.Cluster(t, 2, process.Dynamo, "replication.n=1") {
+	for _, n := range process.Cluster(t, 2, "cluster.partitions=16", "replication.n=1") {
 		replies := exchange(t, connect(t, n.Client), push, all, []string{"PING"}, all, []string{"DEL", "list"}, all)
 		for _, long := range []lab.Reply{replies[1], replies[3]} {
 			if !slices.EqualFunc(long.Items, push[2:], func(r lab.Reply, item string) bool { return r.Text == item }) {

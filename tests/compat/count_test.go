@@ -27,7 +27,7 @@ func TestCountsOverAllMasters(t *testing.T) {
 	}
 	for _, routing := range []string{"proxy", "redirect"} {
 		t.Run(routing, func(t *testing.T) {
-			settings := []string{process.Dynamo, "server.routing=" + routing, "cluster.partitions=64"}
+			settings := []string{process.RedisCluster, "server.routing=" + routing, "cluster.partitions=64"}
 			nodes := process.Cluster(t, 3, settings...)
 			write := process.Dial(t, nodes[0].Client)
 			for i := range countedKeys {

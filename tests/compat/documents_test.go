@@ -15,13 +15,14 @@ func TestDocumentsOnThreeNodes(t *testing.T) {
 	t.Parallel()
 	nodes := process.Cluster(t, 3)
 	c, other := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
-	for i, mode := range []string{"sloppy", "sloppy", "sloppy", "strict", "strict", "strict"} {
+	for i, db := range []string{"252", "252", "252", "0", "0", "0"} { // sloppy, and strict
 		key, items := fmt.Sprint("doc", i), []int{0, 30_000, 200_000}[i%3]
 		expect := func(c *process.Conn, command, want string) {
 			t.Helper()
 			c.Expect(strings.ReplaceAll(command, "#", key), want)
 		}
-		c.Expect("QUORUM SET "+mode, "OK")
+		c.Expect("SELECT "+db, "OK")
+		other.Expect("SELECT "+db, "OK")
 		expect(c, `JSON.SET # $ {"a":[0`+strings.Repeat(",0", items)+`],"n":1}`, "OK")
 		expect(other, "JSON.GET # $..n", "[1]")
 		c.Send("MULTI", "JSON.NUMINCRBY "+key+" ..n 1", "JSON.MSET "+key+" n 7 none a 1", "EXEC")

@@ -24,7 +24,7 @@ func TestFamiliesMatchRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stop()
-	nodes := process.Cluster(t, 3, process.Dynamo)
+	nodes := process.Cluster(t, 3, process.Dynamo) // both modes, in the databases that Redis has
 	s := comparison{redis: conn}
 	for _, n := range nodes {
 		s.nodes = append(s.nodes, connect(t, n.Client))

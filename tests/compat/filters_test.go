@@ -24,14 +24,14 @@ func TestFiltersOfClientLibraries(t *testing.T) {
 func TestFiltersOnFourNodes(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	nodes := process.Cluster(t, 4, process.Dynamo, "cluster.partitions=8")
+	nodes := process.Cluster(t, 4, "cluster.partitions=8")
 	c, items := process.Dial(t, nodes[0].Client), ""
 	for i := range 1500 {
 		items += " " + strconv.Itoa(i)
 	}
-	for i, mode := range []string{"sloppy", "sloppy", "strict", "strict"} {
+	for i, db := range []string{"252", "252", "0", "0"} { // sloppy, and strict
 		key := "filter" + strconv.Itoa(i)
-		c.Expect("QUORUM SET "+mode, "OK")
+		c.Expect("SELECT "+db, "OK")
 		c.ExpectPrefix("BF.INSERT "+key+" CAPACITY "+[]string{"10", "3000000"}[i%2]+" ITEMS"+items, "[1 1")
 		c.Send("MULTI", "BF.ADD "+key+" a", "BF.EXISTS "+key+" a", "EXEC")
 		c.ExpectNext("OK", "QUEUED", "QUEUED", "[1 1]")
@@ -39,17 +39,19 @@ func TestFiltersOnFourNodes(t *testing.T) {
 		c.Expect("RENAME "+key+" renamed"+key, "OK")
 		c.Do("RESTORE", key, "0", c.Do("DUMP", "renamed"+key))
 		for _, n := range nodes {
-			process.Dial(t, n.Client).Expect("BF.MEXISTS "+key+items+" a b c", "["+strings.Repeat("1 ", 1502)+"0]")
+			other := process.Dial(t, n.Client)
+			other.Expect("SELECT "+db, "OK")
+			other.Expect("BF.MEXISTS "+key+items+" a b c", "["+strings.Repeat("1 ", 1502)+"0]")
 		}
 	}
 	events := process.Dial(t, nodes[2].Client)
 	events.Expect("CONFIG SET notify-keyspace-events Kd", "OK")
 	events.Do("SUBSCRIBE", "__keyspace@0__:k")
-	c.Expect("ACL SETUSER app on nopass ~k %R~filter0 +@bloom", "OK")
+	c.Expect("ACL SETUSER app on nopass ~k %R~filter2 +@bloom", "OK")
 	c.Expect("AUTH app x", "OK")
 	c.Expect("BF.ADD k a", "1")
 	events.ExpectNext("[message __keyspace@0__:k bf.add]")
-	c.Expect("BF.EXISTS filter0 a", "1")
-	c.ExpectPrefix("BF.ADD filter0 a", "-NOPERM")
+	c.Expect("BF.EXISTS filter2 a", "1")
+	c.ExpectPrefix("BF.ADD filter2 a", "-NOPERM")
 	c.ExpectPrefix("DEL k", "-NOPERM")
 }

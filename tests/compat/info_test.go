@@ -41,7 +41,7 @@ func TestFieldsOfInfoMatchRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	theirs.Text = strings.Replace(theirs.Text, "listener1:", "listener0:", 1) // it has a socket, and the node a port
-	c := process.Dial(t, process.Single(t, "server.scope=cluster").Client)
+	c := process.Dial(t, process.Single(t).Client)
 	c.Expect("CONFIG SET maxmemory 16mb maxmemory-policy allkeys-lfu maxmemory-samples 10", "OK")
 	ours := c.Do("INFO")
 	for _, field := range regexp.MustCompile(`\n(\w+):`).FindAllStringSubmatch(theirs.Text+"\n"+strings.Join(newerFields, ":\n")+":", -1) {

@@ -16,7 +16,7 @@ import (
 // uses QUORUM and VCLOCK through the node that has come back.
 func TestNodeKilledUnderLoad(t *testing.T) {
 	// Not parallel: it has short timeouts.
-	nodes := process.Cluster(t, 3, process.Dynamo)
+	nodes := process.Cluster(t, 3, process.RedisCluster, "server.routing=proxy") // plain clients read all keys at each node
 	binary, acknowledged := goredis(t), filepath.Join(t.TempDir(), "acknowledged")
 	l := startLoad(t, "go-redis", append([]string{binary, "workload", acknowledged}, addresses(nodes)...)...)
 

@@ -9,7 +9,7 @@ import (
 	"kvstore/tests/process"
 )
 
-// TestLocks follows the guide on nodes in the default mode.
+// TestLocks follows the guide on nodes with the profile dynamo.
 func TestLocks(t *testing.T) {
 	need.Long(t)
 	t.Parallel()

@@ -195,7 +195,7 @@ func TestClientsWhileTheRingChanges(t *testing.T) {
 }
 
 func ringChanges(t *testing.T, binary, routing string) {
-	settings := []string{process.Dynamo, "server.routing=" + routing, "cluster.partitions=64"}
+	settings := []string{process.RedisCluster, "server.routing=" + routing, "cluster.partitions=64"}
 	nodes := process.Cluster(t, 3, settings...)
 	at := addresses(nodes)
 	var loads []*load

@@ -14,7 +14,7 @@ import (
 func TestCommandsOfOperators(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	nodes := process.Cluster(t, 3, process.Dynamo)
+	nodes := process.Cluster(t, 3, "server.appear=cluster", "server.scope=node") // for CLUSTER, and for what each node counts
 	c := process.Dial(t, nodes[0].Client)
 	contains := func(got, want string) {
 		t.Helper()

@@ -147,7 +147,7 @@ func TestRepliesMatchRedis(t *testing.T) {
 	for _, size := range []int{3, 5} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
 			s := comparison{redis: redis}
-			for _, n := range process.Cluster(t, size, process.Dynamo, "server.loops=4") {
+			for _, n := range process.Cluster(t, size, "server.loops=4") {
 				conn, err := lab.Dial(n.Client, lab.Patience)
 				if err != nil {
 					t.Fatal(err)

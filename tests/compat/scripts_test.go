@@ -40,7 +40,7 @@ func TestScripts(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
-			nodes := process.Cluster(t, size, process.Dynamo, "server.loops=4", "script.time_limit=1h")
+			nodes := process.Cluster(t, size, "server.loops=4", "script.time_limit=1h")
 			t.Run("like Redis", func(t *testing.T) { compareScripts(t, nodes) })
 			t.Run("isolated", func(t *testing.T) { transferByScript(t, nodes) })
 			t.Run("pipeline", func(t *testing.T) { pipelineScripts(t, nodes[0]) })

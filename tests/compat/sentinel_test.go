@@ -44,7 +44,7 @@ func TestSentinelClients(t *testing.T) {
 	var ports []string
 	for i := range 3 {
 		ports = append(ports, process.FreeAddress(t))
-		n := process.New(t, fmt.Sprint("n", i), process.Dynamo, "sentinel.listen="+ports[i], "sentinel.requirepass="+password)
+		n := process.New(t, fmt.Sprint("n", i), "sentinel.listen="+ports[i], "sentinel.requirepass="+password)
 		if i > 0 {
 			n.Settings = append(n.Settings, "cluster.join="+nodes[0].Gossip)
 		}

@@ -131,7 +131,7 @@ func TestStreamsMatchRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stop()
-	nodes, d := process.Cluster(t, 3, process.Dynamo), newStreamDrawer(t, conn)
+	nodes, d := process.Cluster(t, 3), newStreamDrawer(t, conn)
 	s := comparison{redis: conn}
 	for _, n := range nodes {
 		s.nodes = append(s.nodes, connect(t, n.Client))

@@ -3,6 +3,7 @@ package compat
 import (
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 
@@ -57,7 +58,7 @@ func TestRedisCLI(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
-			nodes := process.Cluster(t, size, process.Dynamo)
+			nodes := process.Cluster(t, size, process.RedisCluster, "server.routing=proxy") // for redis-cli with and without --cluster
 			t.Run("session", func(t *testing.T) {
 				var in, want strings.Builder
 				for _, s := range session {
@@ -126,7 +127,7 @@ func TestRedisCLI(t *testing.T) {
 func TestRedirect(t *testing.T) {
 	need.Redis(t)
 	t.Parallel()
-	nodes := process.Cluster(t, 3, process.Dynamo, "server.routing=redirect", "replication.n=1")
+	nodes := process.Cluster(t, 3, process.RedisCluster, "replication.n=1")
 	moved, held := 0, ""
 	for i, n := range nodes {
 		c := process.Dial(t, n.Client)
@@ -169,11 +170,7 @@ func TestRedisBenchmark(t *testing.T) {
 	path := program(t, "redis-benchmark", "Debian's redis-tools")
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
-			nodes := process.Cluster(t, size, process.Dynamo)
-			host, port, err := net.SplitHostPort(nodes[0].Client)
-			if err != nil {
-				t.Fatal(err)
-			}
+			nodes := process.Cluster(t, size)
 			// With 10,000 keys, 800 concurrent MSETs of 10 keys each would write most keys twice at
 			// a time.
 			modes := [][]string{{"-P", "1"}, {"-P", "16"}}
@@ -181,6 +178,13 @@ func TestRedisBenchmark(t *testing.T) {
 				modes = append(modes, []string{"-P", "16", "--cluster"})
 			}
 			for _, mode := range modes {
+				if slices.Contains(mode, "--cluster") {
+					nodes = process.Cluster(t, size, process.RedisCluster)
+				}
+				host, port, err := net.SplitHostPort(nodes[0].Client)
+				if err != nil {
+					t.Fatal(err)
+				}
 				args := append([]string{"-h", host, "-p", port, "-n", "10000", "-r", "100000", "-d", "64", "-t", "set,get,incr,mset", "--csv"}, mode...)
 				out, err := output(t.Context(), "", path, args...)
 				if err != nil {

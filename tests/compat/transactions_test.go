@@ -51,7 +51,7 @@ func TestTransactions(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 4} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
-			nodes := process.Cluster(t, size, process.Dynamo, "server.loops=4")
+			nodes := process.Cluster(t, size, "server.loops=4")
 			t.Run("like Redis", func(t *testing.T) { compareTransactions(t, nodes) })
 			t.Run("opposite order", func(t *testing.T) { claimInOppositeOrder(t, nodes) })
 			t.Run("watch", func(t *testing.T) { countWithWatch(t, nodes) })
@@ -314,7 +314,7 @@ func TestTransactionsWithRedirects(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
 	moved := 0
-	for _, n := range process.Cluster(t, 2, process.Dynamo, "server.routing=redirect", "replication.n=1") {
+	for _, n := range process.Cluster(t, 2, process.RedisCluster, "replication.n=1") {
 		conn := dialNode(t, n)
 		expectLast(t, conn, "WATCH a b", "-CROSSSLOT")
 		expectLast(t, conn, "EVAL return 2 a b", "-CROSSSLOT")

@@ -22,12 +22,12 @@ type setup struct {
 // The builds. The one with invariants has small thresholds, and the release gets large values instead.
 const checked, release = "invariants", "release"
 
-const redisProfile, dynamo, strictDynamo = "redis", "dynamo", "strict"
+const redisProfile, dynamo, redisCluster = "redis", "dynamo", "redis-cluster"
 
 var profiles = map[string][]string{
-	redisProfile: {"cluster.profile=redis"},
+	redisProfile: {},
 	dynamo:       {"cluster.profile=dynamo"},
-	strictDynamo: {"replication.mode=strict", "cluster.partitions=16", "server.ordered_pipelines=true", "cache.evict_strict=true"},
+	redisCluster: {"cluster.profile=redis-cluster", "cluster.partitions=16", "server.routing=proxy"}, // stories follow no redirects
 }
 
 // settings make tables, repairs and the collection of tombstones happen within seconds. A slow script has time to
@@ -102,7 +102,7 @@ var tour = []life{
 // shapes has the clusters that follow the tour. Their number is odd, so each gets both builds in turn.
 var shapes = []setup{
 	{profile: redisProfile, size: 3}, {profile: redisProfile, size: 5}, {profile: redisProfile, size: 1}, {profile: redisProfile, size: 3},
-	{profile: dynamo, size: 4}, {profile: redisProfile, size: 3}, {profile: strictDynamo, size: 4},
+	{profile: dynamo, size: 4}, {profile: redisProfile, size: 3}, {profile: redisCluster, size: 4},
 	{profile: dynamo, size: 1}, {profile: redisProfile, size: 3},
 }
 

@@ -162,8 +162,7 @@ func TestThereAndBack(t *testing.T) {
 	need.Redis(t)
 	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
-		// After a kill, a stream that is not strict can have late entries, which Redis holds in another way.
-		redis, nodes, dir := startRedis(t, program, ""), process.Cluster(t, 3, process.Dynamo, "replication.strict_prefixes=log"), t.TempDir()
+		redis, nodes, dir := startRedis(t, program, ""), process.Cluster(t, 3), t.TempDir()
 		fill(redis.conn)
 		redis.do("EVAL", "for i = 1, ARGV[1] do redis.call('set', 'item' .. i, i) end", 0, sized(100, 10_000))
 		app := newApplication(t, redis.has("hpexpire"))

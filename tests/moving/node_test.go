@@ -28,8 +28,8 @@ func TestBothKindsOfClients(t *testing.T) {
 	t.Parallel()
 	single, nodes := appearance(startRedis(t, "redis-server", "").conn), []*process.Node{}
 	second, port := freeAddress(t)
-	for i, settings := range [][]string{{"server.routing=redirect", "server.listen_single=" + second}, {"server.appear=single"}} {
-		if settings = append(settings, process.Dynamo, "replication.n=1"); i > 0 {
+	for i, settings := range [][]string{{"server.listen_single=" + second}, {"server.appear=single", "server.routing=proxy"}} {
+		if settings = append(settings, process.RedisCluster, "replication.n=1"); i > 0 {
 			settings = append(settings, "cluster.join="+nodes[0].Gossip)
 		}
 		nodes = append(nodes, process.New(t, fmt.Sprint("n", i), settings...).Start())

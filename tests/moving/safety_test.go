@@ -34,7 +34,7 @@ func play(t *testing.T, quick, long scenes, flags ...string) {
 		for name, fn := range some {
 			t.Run(name, func(t *testing.T) {
 				eachServer(t, func(t *testing.T, program string) {
-					node := process.Single(t, "server.appear=single")
+					node := process.Single(t)
 					fn(&scene{T: t, program: program, dir: t.TempDir(), source: startRedis(t, program, "", flags...), node: node, target: dial(t, node.Client)})
 				})
 			})

@@ -41,7 +41,7 @@ func expectOnly(t *testing.T, dir, name string) {
 func TestArchiveOfCluster(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	nodes, value := process.Cluster(t, 3, smallDynamo...), text(300_000)
+	nodes, value := process.Cluster(t, 3), text(300_000)
 	c := process.Dial(t, nodes[0].Client)
 	for i := range 8 {
 		c.Do("SET", fmt.Sprint(i), text(300_000+2*i))

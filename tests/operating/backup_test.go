@@ -82,14 +82,15 @@ func TestRestoreOneNode(t *testing.T) {
 
 // TestRestoreAllNodes backs up all nodes in turn during writes, and deletes their data. From
 // the backups it creates a cluster with another name and other addresses. The new cluster must have
-// all writes from before the first backup, and its ring must accept changes.
+// all writes from before the first backup, and the profile. Its ring must accept changes.
 func TestRestoreAllNodes(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	nodes := process.Cluster(t, 3, smallDynamo...)
+	nodes := process.Cluster(t, 3)
 	w := startWriter(t, nodes)
 	w.awaitWrites(200)
 	before := w.count()
+	writeSiblings(t, nodes[0])
 	var dirs []string
 	for _, n := range nodes {
 		dirs = append(dirs, backUp(t, n))
@@ -101,7 +102,7 @@ func TestRestoreAllNodes(t *testing.T) {
 	}
 	var restored []*process.Node
 	for i, n := range nodes {
-		m := process.New(t, n.Name, process.Dynamo, "cluster.name=again", "cluster.partitions=32")
+		m := process.New(t, n.Name, "cluster.name=again")
 		if i > 0 {
 			m.Settings = append(m.Settings, "cluster.join="+restored[0].Gossip)
 		}
@@ -132,7 +133,9 @@ func TestRestoreAllNodes(t *testing.T) {
 			return !strings.Contains(reply, "NOQUORUM")
 		}, func() string { return n.Name + " answers " + reply })
 		checkKeys(t, n, "QUORUM", before)
+		expectSiblings(t, n)
 	}
+	expectConduct(t, conductOfNew["redis"], restored...)
 	c := process.Dial(t, restored[1].Client)
 	c.Expect("SET after x", "OK")
 	process.Await(t, func() bool {

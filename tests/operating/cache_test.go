@@ -37,7 +37,7 @@ func TestBoundedCache(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
 	const limit, size = 2 << 20, 20_000
-	nodes := process.Cluster(t, 3, process.Dynamo, "server.notify_keyspace_events=Ee", "cluster.partitions=16")
+	nodes := process.Cluster(t, 3, "server.notify_keyspace_events=Ee", "cluster.partitions=16")
 	c, listener, value := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client), strings.Repeat("v", size)
 	listener.Do("SUBSCRIBE", "__keyevent@0__:evicted")
 	c.Expect("CONFIG SET maxmemory 2mb maxmemory-policy volatile-lru", "OK")
@@ -84,13 +84,14 @@ func TestFullCache(t *testing.T) {
 	}
 }
 
-func TestFullCacheOfStrictKeysNamesTheSetting(t *testing.T) {
+func TestFullCacheOfStrictKeysNamesTheProfile(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	c := process.Dial(t, process.Single(t, process.Dynamo, "cache.max_size=100k", "cache.policy=allkeys-lru").Client)
+	n := process.Single(t, process.Dynamo, "cache.max_size=100k", "cache.policy=allkeys-lru")
+	c := process.Dial(t, n.Client)
 	c.Do("QUORUM", "STRICT", "SET", "large", strings.Repeat("v", 100_000))
-	awaitReply(t, c, "SET k 1", "'maxmemory'. Strict keys are evicted only with cache.evict_strict")
-	c.Expect("CONFIG SET cache.evict_strict true", "OK")
+	awaitReply(t, c, "SET k 1", "'maxmemory'. The profile dynamo evicts no strict keys")
+	mustRun(t, "cluster", "profile", "redis", "--yes", "--admin.listen="+n.Admin)
 	awaitReply(t, c, "SET k 1", "OK")
 }
 
@@ -106,7 +107,7 @@ func TestHitRate(t *testing.T) {
 	if *hitRate > 0 {
 		room, requests, size = 5000, int(hitRate.Seconds()*4000), 3
 	}
-	nodes := process.Cluster(t, size, process.Dynamo, fmt.Sprint("cache.max_size=", room*cachedSize), "cache.policy=allkeys-lru")
+	nodes := process.Cluster(t, size, fmt.Sprint("cache.max_size=", room*cachedSize), "cache.policy=allkeys-lru")
 	zipf, trace := rand.NewZipf(rand.New(rand.NewPCG(1, 2)), 1.01, 1, uint64(20*room)), make([]uint64, requests)
 	for i := range trace {
 		trace[i] = zipf.Uint64()

@@ -91,13 +91,13 @@ func TestCrashUnderSystemd(t *testing.T) {
 func TestSingleNodeOnACopy(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	n := process.Single(t, smallDynamo...)
+	n := process.Single(t)
 	n.Stop()
 	if err := errors.Join(os.Rename(n.Data(), n.Data()+".old"), os.CopyFS(n.Data(), os.DirFS(n.Data()+".old"))); err != nil {
 		t.Fatal(err)
 	}
 	const advice = "kvstore cluster recover --force"
-	second := process.New(t, "n2", append(smallDynamo, "cluster.join="+n.Start().Gossip)...)
+	second := process.New(t, "n2", "cluster.join="+n.Start().Gossip)
 	second.Launch()
 	process.Await(t, func() bool { return strings.Contains(second.Output(), advice) }, second.Output)
 	mustRun(t, "cluster", "recover", "--force", "--admin.listen="+n.Admin)

@@ -16,7 +16,7 @@ import (
 func TestDoubleUnderLoad(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	nodes := process.Cluster(t, 4, slices.Concat(smallDynamo, []string{"cluster.partitions=2"})...)
+	nodes := process.Cluster(t, 4, "cluster.partitions=2")
 	awaitMembers(t, nodes)
 	plain := startWriter(t, nodes[:1])
 	strict := startRounds(t, nodes[1:2], func(i int) []exchange {

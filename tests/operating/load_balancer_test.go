@@ -55,7 +55,7 @@ func awaitServers(t *testing.T, address string, want int) {
 	t.Helper()
 	var why string
 	process.Await(t, func() bool {
-		ids := make(map[string]bool)
+		ports := make(map[string]bool)
 		for range 6 {
 			c, err := process.TryDial(t, address)
 			if err != nil {
@@ -67,21 +67,26 @@ func awaitServers(t *testing.T, address string, want int) {
 				why = fmt.Sprint("SET: ", reply, err)
 				return false
 			}
-			id, _ := c.Try("CLUSTER", "MYID")
-			ids[id] = true
+			ports[portOf(c)] = true
 		}
-		why = fmt.Sprintf("clients reach %d nodes, want %d", len(ids), want)
-		return len(ids) == want
+		why = fmt.Sprintf("clients reach %d nodes, want %d", len(ports), want)
+		return len(ports) == want
 	}, func() string { return why })
+}
+
+// portOf tells which node serves a connection.
+func portOf(c *process.Conn) string {
+	port, _ := c.Try("CONFIG", "GET", "port")
+	return port
 }
 
 // The third node can join only through the second, which starts late.
 func TestHAProxySendsClientsToNodesWithARing(t *testing.T) {
 	need.Machine(t, "HAProxy")
 	t.Parallel()
-	first := process.New(t, "n1", process.Dynamo).Start()
-	second := process.New(t, "n2", process.Dynamo, "cluster.join="+first.Gossip)
-	third := process.New(t, "n3", process.Dynamo, "cluster.join="+second.Gossip)
+	first := process.New(t, "n1").Start()
+	second := process.New(t, "n2", "cluster.join="+first.Gossip)
+	third := process.New(t, "n3", "cluster.join="+second.Gossip)
 	third.Launch()
 	var c *process.Conn
 	var err error
@@ -101,11 +106,11 @@ func TestHAProxySendsClientsToNodesWithARing(t *testing.T) {
 func TestHAProxyDrainsANodeThatStops(t *testing.T) {
 	need.Machine(t, "HAProxy")
 	t.Parallel()
-	nodes := process.Cluster(t, 3, append([]string{"server.stop_delay=10m"}, smallDynamo...)...)
-	address, id := startHAProxy(t, nodes), process.Dial(t, nodes[0].Client).Do("CLUSTER", "MYID")
+	nodes := process.Cluster(t, 3, "server.stop_delay=10m")
+	address, port := startHAProxy(t, nodes), portOf(process.Dial(t, nodes[0].Client))
 	awaitServers(t, address, 3)
 	c := process.Dial(t, address)
-	for c.Do("CLUSTER", "MYID") != id {
+	for portOf(c) != port {
 		c = process.Dial(t, address)
 	}
 	nodes[0].Signal(syscall.SIGTERM)
@@ -117,7 +122,7 @@ func TestHAProxyDrainsANodeThatStops(t *testing.T) {
 func TestWayBackNeedsOnlyTheProxy(t *testing.T) {
 	need.Machine(t, "HAProxy")
 	t.Parallel()
-	nodes := process.Cluster(t, 3, append([]string{"server.announce=" + process.FreeAddress(t)}, smallDynamo...)...)
+	nodes := process.Cluster(t, 3, "server.announce="+process.FreeAddress(t))
 	proxy, address, dir := startHAProxy(t, nodes), process.FreeAddress(t), t.TempDir()
 	redis := &lab.Server{Name: "redis-server", Dir: t.TempDir()}
 	if err := redis.RunRedis(t.Context(), address); err != nil {

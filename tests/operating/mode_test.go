@@ -3,6 +3,7 @@ package operating
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -19,7 +20,8 @@ func TestRunningClusterChangesToStrictMode(t *testing.T) {
 	if command == nil {
 		t.Fatal("the manual lacks the command")
 	}
-	becomeStrictUnderLoad(t, func(nodes []*process.Node, work func()) {
+	nodes := process.Cluster(t, 3, smallDynamo...)
+	becomeStrictUnderLoad(t, nodes, func(work func()) {
 		mustRun(t, append(strings.Fields(command[1]), "--yes", "--admin.listen="+nodes[0].Admin)...)
 		for _, n := range nodes {
 			out := ""
@@ -36,7 +38,8 @@ func TestRunningClusterChangesToStrictMode(t *testing.T) {
 func TestModeChangesNodeByNode(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	becomeStrictUnderLoad(t, func(nodes []*process.Node, work func()) {
+	nodes := process.Cluster(t, 3, smallDynamo...)
+	becomeStrictUnderLoad(t, nodes, func(work func()) {
 		for _, n := range nodes {
 			process.Await(t, func() bool { _, err := kvstore(t, "status", "--in-sync", "--admin.listen="+n.Admin); return err == nil },
 				func() string { return n.Name + " is not in sync" })
@@ -53,32 +56,37 @@ func TestModeChangesNodeByNode(t *testing.T) {
 	})
 }
 
-// becomeStrictUnderLoad makes a change while clients of all nodes write the same keys. No command fails, and each counts once.
-func becomeStrictUnderLoad(t *testing.T, change func(nodes []*process.Node, work func())) {
-	nodes := process.Cluster(t, 3, smallDynamo...)
-	var writers []*writer
-	for i := range nodes {
-		writers = append(writers, startRounds(t, nodes[i:i+1], func(round int) []exchange {
-			return []exchange{{"INCR all", ""}, {"MULTI", "OK"}, {"INCR twin", "QUEUED"}, {fmt.Sprint("RPUSH list ", round), "QUEUED"}, {"EXEC", ""}}
-		}))
+// becomeStrictUnderLoad makes a change while clients of all nodes write the same keys, in database 252 and in another one. No
+// command fails, and each counts once.
+func becomeStrictUnderLoad(t *testing.T, nodes []*process.Node, change func(work func())) {
+	t.Helper()
+	writers := map[string][]*writer{}
+	for _, db := range []string{"1", "252"} {
+		for i := range nodes {
+			writers[db] = append(writers[db], startRounds(t, nodes[i:i+1], func(round int) []exchange {
+				own, n := fmt.Sprint("own", i), strconv.Itoa(round)
+				return []exchange{{"SELECT " + db, "OK"}, {"INCR all", ""}, {"SET " + own + " " + n, "OK"}, {"GET " + own, n},
+					{"MULTI", "OK"}, {"INCR twin", "QUEUED"}, {"RPUSH list " + n, "QUEUED"}, {"EXEC", ""}}
+			}))
+		}
 	}
 	work := func() {
-		for _, w := range writers {
-			w.awaitWrites(30)
+		for _, w := range slices.Concat(writers["1"], writers["252"]) {
+			w.awaitWrites(20)
 		}
 	}
 	work()
-	change(nodes, work)
-	rounds := 0
-	for _, w := range writers {
-		w.stopWithoutErrors()
-		rounds += w.count()
-	}
-	for _, n := range nodes {
-		c := process.Dial(t, n.Client)
-		c.Expect("QUORUM LINEARIZABLE", "1")
-		for _, command := range []string{"GET all", "GET twin", "LLEN list"} {
-			c.Expect(command, strconv.Itoa(rounds))
+	change(work)
+	for db, ofDB := range writers {
+		rounds := 0
+		for _, w := range ofDB {
+			w.stopWithoutErrors()
+			rounds += w.count()
+		}
+		for _, n := range nodes {
+			c, count := process.Dial(t, n.Client), strconv.Itoa(rounds)
+			expectAll(t, c, []exchange{{"SELECT " + db, "OK"}, {"GET all", count}, {"GET twin", count}, {"LLEN list", count}})
 		}
 	}
+	expectConduct(t, conductOfMoved, nodes...)
 }

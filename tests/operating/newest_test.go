@@ -56,8 +56,8 @@ type generations struct {
 }
 
 func (g *generations) add() *process.Node {
-	n := process.New(g.t, fmt.Sprint("n", len(g.nodes)+1), slices.Concat(smallDynamo,
-		[]string{"server.scope=cluster", "cluster.secret=b2xkIHNlY3JldCBvZiAxNg=="})...)
+	n := process.New(g.t, fmt.Sprint("n", len(g.nodes)+1),
+		"server.scope=cluster", "cluster.secret=b2xkIHNlY3JldCBvZiAxNg==") // an older release has another scope by default
 	n.Settings = append(n.Settings, "config="+filepath.Join(n.Dir, "kvstore.toml"))
 	if g.nodes = append(g.nodes, n); len(g.nodes) > 1 {
 		n.Settings = append(n.Settings, "cluster.join="+g.nodes[0].Gossip)
@@ -240,7 +240,7 @@ func TestPasswordFileReplacesAStoredPassword(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
 	file := writeText(t, filepath.Join(t.TempDir(), "password"), "first\n")
-	n := process.Single(t, slices.Concat(oneServer, []string{"server.requirepass_file=" + file})...)
+	n := process.Single(t, "server.requirepass_file="+file)
 	rotate := func(from, to string) {
 		writeText(t, file, to+"\n")
 		n.Signal(syscall.SIGHUP)
@@ -265,7 +265,7 @@ func TestFileOfUsersKeepsThePassword(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			file := writeText(t, filepath.Join(t.TempDir(), "users.acl"), "")
-			n := process.Single(t, slices.Concat(oneServer, []string{"server.users_file=" + file, "server.requirepass=first"})...)
+			n := process.Single(t, "server.users_file="+file, "server.requirepass=first")
 			restartWith := func(password string) {
 				n.Stop()
 				n.Settings = slices.DeleteFunc(n.Settings, func(s string) bool { return strings.HasPrefix(s, "server.requirepass=") })

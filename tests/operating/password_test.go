@@ -81,7 +81,7 @@ func TestAdminPortWithOnlyAPassword(t *testing.T) {
 // expectKeptOut checks that a node with these settings does not get into the cluster of a member.
 func expectKeptOut(t *testing.T, member *process.Node, settings ...string) {
 	t.Helper()
-	n := process.New(t, "stranger", slices.Concat(smallDynamo, settings, []string{"cluster.join=" + member.Gossip})...)
+	n := process.New(t, "stranger", slices.Concat(settings, []string{"cluster.join=" + member.Gossip})...)
 	n.Launch()
 	defer n.Kill()
 	const refusal = "has no password in common"
@@ -97,7 +97,7 @@ func TestNodesNeedThePassword(t *testing.T) {
 	var nodes []*process.Node
 	var seeds []string
 	for _, name := range []string{"n1", "n2", "n3"} {
-		n := process.New(t, name, smallDynamo...)
+		n := process.New(t, name)
 		nodes, seeds = append(nodes, n), append(seeds, n.Gossip)
 	}
 	for i, n := range nodes {
@@ -131,7 +131,7 @@ func TestLaterPasswordKeepsNodesOut(t *testing.T) {
 	for _, command := range []string{"CONFIG SET requirepass p", "ACL SETUSER default >p"} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel()
-			nodes := process.Cluster(t, 3, smallDynamo...)
+			nodes := process.Cluster(t, 3)
 			nodes[2].Kill()
 			c := process.Dial(t, nodes[0].Client)
 			c.Expect(command, "OK")

@@ -31,7 +31,7 @@ func awaitResponse(t *testing.T, n *process.Node, path, want string) {
 func TestNodesStayReadyWhileSomeKeysLackAQuorum(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	nodes := process.Cluster(t, 3, append([]string{"replication.mode=strict", "replication.n=1"}, smallDynamo...)...)
+	nodes := process.Cluster(t, 3, "replication.n=1", "cluster.partitions=32")
 	nodes[2].Kill()
 	awaitStatus(t, nodes[0], "partitions take no writes")
 	awaitResponse(t, nodes[0], "/readyz", "200 ready")
@@ -78,7 +78,7 @@ func TestANodeThatIsFilledHoldsUpTheNextStop(t *testing.T) {
 func TestAPlanMendsARackThatHoldsAQuorum(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	nodes := process.Cluster(t, 4, process.Dynamo, "cluster.partitions=8")
+	nodes := process.Cluster(t, 4, "cluster.partitions=8")
 	for i, rack := range []string{"a", "b"} {
 		nodes[i].Stop()
 		nodes[i].Settings = append(nodes[i].Settings, "node.rack="+rack)

@@ -21,7 +21,7 @@ func writeText(t *testing.T, path, text string) string {
 
 // withRedisConf prepares a node that reads a redis.conf, and joins the first of some others.
 func withRedisConf(t *testing.T, text string, others ...*process.Node) *process.Node {
-	n := process.New(t, fmt.Sprint("n", len(others)), smallDynamo...)
+	n := process.New(t, fmt.Sprint("n", len(others)))
 	n.Settings = append([]string{"config=" + writeText(t, filepath.Join(n.Dir, "redis.conf"), text)}, n.Settings...)
 	if len(others) > 0 {
 		n.Settings = append(n.Settings, "cluster.join="+others[0].Gossip)

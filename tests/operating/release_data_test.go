@@ -66,11 +66,14 @@ func eachOlderRelease(t *testing.T, test func(t *testing.T, released string, c c
 func TestUpgradeFromACrashOfThePreviousRelease(t *testing.T) {
 	need.Machine(t, "the git history")
 	t.Parallel()
-	for profile, partitions := range partitionsOf {
-		c := contents()[previous].and(nil, nil, "cluster.profile="+profile, "cluster.partitions="+partitions)
+	for profile, conduct := range conductOfUpgraded {
+		c := contents()[previous].and(nil, conduct, asReleased(profile)...)
 		n := c.newNode(t)
 		c.storeAndCrash(t, n, buildReleased(t, previous))
 		c.opensWhole(t, n)
+		destroy(t, n)
+		mustRun(t, "restore", filepath.Join(n.Dir, "backup"), "--all=monday", "--storage.dir="+n.Data())
+		expectAll(t, process.Dial(t, n.Start().Client), c.reads)
 	}
 }
 
@@ -129,7 +132,7 @@ func runTar(t *testing.T, action, released, dir string, members ...string) {
 }
 
 func (c content) newNode(t *testing.T) *process.Node {
-	return process.New(t, "single", slices.Concat(smallDynamo, c.settings)...)
+	return process.New(t, "single", slices.Concat(fewPartitions, c.settings)...)
 }
 
 // storeAndCrash has a program store the content, make a backup beside its directory, write once more, and crash.

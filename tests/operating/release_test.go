@@ -22,7 +22,7 @@ func startReleased(t *testing.T, released string, settings ...string) []*process
 func startProgram(t *testing.T, program string, settings ...string) (nodes []*process.Node) {
 	t.Helper()
 	for _, name := range []string{"n1", "n2", "n3"} {
-		n := process.New(t, name, slices.Concat(smallDynamo, patient, settings)...)
+		n := process.New(t, name, slices.Concat(fewPartitions, patient, settings)...)
 		n.Program = program
 		if len(nodes) > 0 {
 			n.Settings = append(n.Settings, "cluster.join="+nodes[0].Gossip)
@@ -84,18 +84,52 @@ func readAllTypes(i int) []exchange {
 // after the start, which fails a backup at that moment.
 var partitionsOf = map[string]string{"dynamo": "32", "redis": "auto"}
 
+// asReleased returns the settings that give a cluster of the previous release a profile. Its default is dynamo.
+func asReleased(profile string) []string {
+	settings := []string{"cluster.partitions=" + partitionsOf[profile]}
+	if profile != "dynamo" {
+		settings = append(settings, "cluster.profile="+profile)
+	}
+	return settings
+}
+
 // TestUpgradeFromThePreviousRelease upgrades a cluster node by node under clients, which may see only
 // closed connections. In the mixed cluster, all nodes must serve what either version has written. A node can
-// go back until the upgrade is final.
+// go back until the upgrade is final. The cluster behaves as before, until the operator moves it to the profile redis.
 func TestUpgradeFromThePreviousRelease(t *testing.T) {
 	need.Machine(t, "the git history")
 	t.Parallel()
-	for profile, partitions := range partitionsOf {
+	for profile := range partitionsOf {
 		t.Run(profile, func(t *testing.T) {
 			t.Parallel()
-			upgradeUnderClients(t, profile, startReleased(t, previous, "cluster.profile="+profile, "cluster.partitions="+partitions, allDatabases))
+			nodes := startReleased(t, previous, append(asReleased(profile), allDatabases)...)
+			expectConduct(t, conductOfUpgraded[profile], nodes...)
+			upgradeUnderClients(t, profile, nodes)
+			restartWithoutProfile(t, profile, nodes)
+			if profile == "dynamo" {
+				expectLoneWrites(t, nodes, map[int]bool{0: true})
+				expectOutput(t, nodes[0], "status", "kvstore cluster profile redis")
+				becomeStrictUnderLoad(t, nodes, func(work func()) {
+					expectOutput(t, nodes[1], "cluster profile redis --yes", "profile: done")
+					work()
+				})
+			}
+			expectLoneWrites(t, nodes, map[int]bool{0: false, 252: true})
 		})
 	}
+}
+
+// restartWithoutProfile shows that the ring of a final upgrade has the profile.
+func restartWithoutProfile(t *testing.T, profile string, nodes []*process.Node) {
+	for _, n := range nodes {
+		n.Kill()
+	}
+	for _, n := range nodes {
+		n.Program, n.Settings = "", withoutProfile(n.Settings)
+		n.Launch()
+	}
+	awaitLevel(t, nodes)
+	expectConduct(t, conductOfUpgraded[profile], nodes...)
 }
 
 func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
@@ -119,6 +153,7 @@ func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 		useSeveralKeys(t, n)
 		awaitLevel(t, nodes)
 		progress()
+		expectConduct(t, conductOfUpgraded[profile], nodes...)
 		useExtendedTypes(t, n)
 		expectAll(t, process.Dial(t, n.Client), slices.Concat(format6Reads, format9Reads, format6Writes, format9Writes))
 	}
@@ -140,6 +175,7 @@ func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 		}
 	}
 	expectOutput(t, nodes[1], "status", "can go back to the previous release until kvstore cluster finalize")
+	expectOutput(t, nodes[1], "cluster profile redis --yes", "nothing was changed: the upgrade is not final: run kvstore cluster finalize first")
 	expectOutput(t, nodes[1], "cluster prefer n2 --yes", "prefer: done")
 	restart(nodes[0], program)
 	expectOutput(t, nodes[1], "cluster finalize", "nothing was changed: n1 runs the previous release")
@@ -189,7 +225,7 @@ func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
 		useSeveralKeys(t, n)
 	}
 	restart := func(n *process.Node, program string) { t.Helper(); n.Stop(); start(n, program) }
-	expectRefusal := func(n *process.Node, reason string) {
+	expectRefused := func(n *process.Node, reason string) {
 		t.Helper()
 		n.Program = ""
 		if err := n.TryStart(); err == nil || !regexp.MustCompile(reason).MatchString(n.Output()) {
@@ -197,14 +233,14 @@ func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
 		}
 	}
 	nodes[0].Stop()
-	expectRefusal(nodes[0], "runs at n2, n3; upgrade all nodes to 0.9.0 first")
+	expectRefused(nodes[0], "runs at n2, n3; upgrade all nodes to 0.9.0 first")
 	start(nodes[0], oldest) // the directory is as it was
 	restart(nodes[0], old)
 	restart(nodes[1], old)
 	nodes[0].Stop()
-	expectRefusal(nodes[0], "runs at n3;")
-	joiner := process.New(t, "n4", slices.Concat(smallDynamo, []string{"cluster.join=" + nodes[1].Gossip})...)
-	expectRefusal(joiner, "runs at n3;|node n3: .* run releases that have one in common") // it asks any member
+	expectRefused(nodes[0], "runs at n3;")
+	joiner := process.New(t, "n4", slices.Concat(fewPartitions, []string{"cluster.join=" + nodes[1].Gossip})...)
+	expectRefused(joiner, "runs at n3;|node n3: .* run releases that have one in common") // it asks any member
 	start(nodes[0], old)
 	restart(nodes[2], old)
 	expectOutput(t, nodes[1], "status", "the upgrade is not final")
@@ -246,7 +282,7 @@ var (
 	format4Reads  = []exchange{{"JSON.GET document", "[1,2]"}}
 )
 
-const allDatabases = "server.databases=253"
+const allDatabases = "server.databases=252"
 
 // These commands store and read the records of directory format 6. They need allDatabases.
 var (

@@ -125,7 +125,7 @@ func TestRepositoryInADirectory(t *testing.T) {
 func TestBackupBesideANodeThatIsFilled(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	nodes := process.Cluster(t, 3, smallDynamo...)
+	nodes := process.Cluster(t, 3)
 	process.BeginLongFill(t, nodes[2])
 	if b := upload(t, nodes[2], t.TempDir()).Backup; fmt.Sprint(b.Nodes, b.Absent, b.Minority) != "[n1 n2] [n3] false" {
 		t.Errorf("in the repository: %+v", b)

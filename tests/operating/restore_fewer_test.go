@@ -18,7 +18,7 @@ func TestRestoreOntoFewerMachines(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
 	const keys = 300
-	settings := smallDynamo
+	settings := []string{"cluster.partitions=32"}
 	old := process.Cluster(t, 6, settings...)
 	c := process.Dial(t, old[0].Client)
 	for i := range keys {
@@ -80,7 +80,8 @@ func TestRestoreOntoFewerMachines(t *testing.T) {
 	}
 }
 
-// A partition whose only replica is started empty answers no reads, until the operator gives up its keys.
+// A partition whose only replica is started empty answers no reads, until the operator gives up its keys. Dynamo
+// refuses each read at once, where a strict node first waits for a leader.
 func TestRestoreWithAnEmptyNode(t *testing.T) {
 	need.Long(t)
 	t.Parallel()

@@ -38,7 +38,7 @@ func awaitMembers(t *testing.T, nodes []*process.Node) map[string]string {
 func TestScaleUpAndDown(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	settings := slices.Concat(smallDynamo, []string{"cluster.remove_after=1s", "server.drain_timeout=2m"})
+	settings := []string{"cluster.remove_after=1s", "server.drain_timeout=2m"}
 	nodes := process.Cluster(t, 3, settings...)
 	for _, name := range []string{"n4", "n5"} {
 		nodes = append(nodes, process.New(t, name, slices.Concat(settings, []string{"cluster.join=" + nodes[1].Gossip})...))

@@ -10,9 +10,6 @@ import (
 	"kvstore/tests/process"
 )
 
-// oneServer are the settings of a cluster behind a load balancer.
-var oneServer = []string{"server.scope=cluster"}
-
 // redirected returns a client of one node whose invalidations go to a listener at another.
 func redirected(t *testing.T, from, to *process.Node, options string) (reader, listener *process.Conn) {
 	t.Helper()
@@ -63,11 +60,11 @@ func checkIDs(t *testing.T, here, there *process.Node) {
 func TestAnIDNamesItsClientAtEveryNode(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	nodes := process.Cluster(t, 3)
+	nodes := process.Cluster(t, 3, "server.scope=node")
 	checkIDs(t, nodes[0], nodes[1])
 	c, former := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[2].Client).Do("CLIENT", "ID")
 	if list := c.Do("CLIENT", "LIST"); strings.Contains(list, former) {
-		t.Errorf("with the default scope, the list has a client of another node: %s", list)
+		t.Errorf("with the scope node, the list has a client of another node: %s", list)
 	}
 
 	_, listener := redirected(t, nodes[2], nodes[1], "")
@@ -114,7 +111,7 @@ func checkClientsOf(t *testing.T, nodes []*process.Node, user string) {
 func TestClientCoversTheCluster(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	nodes := process.Cluster(t, 3, oneServer...)
+	nodes := process.Cluster(t, 3)
 	pipe(t, process.Dial(t, nodes[0].Client), "ACL SETUSER well on nopass ~* +@all", "ACL SETUSER hung on nopass ~* +@all", "ACL SETUSER dead on nopass ~* +@all")
 	checkClientsOf(t, nodes, "well")
 	nodes[2].Signal(syscall.SIGSTOP)

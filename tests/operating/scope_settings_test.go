@@ -19,7 +19,7 @@ func TestConfigSetCoversTheCluster(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
 	const policy, events = "maxmemory-policy", "notify-keyspace-events"
-	settings := append([]string{"cache.policy=allkeys-lru", "server.notify_keyspace_events=KA"}, oneServer...)
+	settings := []string{"cache.policy=allkeys-lru", "server.notify_keyspace_events=KA"}
 	nodes := process.Cluster(t, 3, settings...)
 	restart := func(n *process.Node, changed ...string) {
 		n.Kill()
@@ -63,7 +63,7 @@ func TestConfigSetCoversTheCluster(t *testing.T) {
 func TestOverrideEndsOnceAllHaveConfiguredIt(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	nodes := process.Cluster(t, 2, oneServer...)
+	nodes := process.Cluster(t, 2)
 	restart := func(n *process.Node, timeout string) {
 		n.Kill()
 		n.Settings = slices.Concat(n.Settings, []string{"server.timeout=" + timeout})
@@ -82,7 +82,7 @@ func TestOverrideEndsOnceAllHaveConfiguredIt(t *testing.T) {
 func TestRequirepassCoversTheCluster(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	nodes := process.Cluster(t, 3, oneServer...)
+	nodes := process.Cluster(t, 3)
 	first, second := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
 	second.Do("PING")
 	nodes[2].Kill()

@@ -31,20 +31,25 @@ func awaitRemedy(t *testing.T, n *process.Node) {
 func TestEmptyNodesThatHaveRunAloneFormOneCluster(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	var nodes []*process.Node
-	for _, name := range []string{"n1", "n2", "n3"} {
-		n := process.New(t, name, "cluster.profile=dynamo").Start()
-		n.Kill()
-		n.Settings = append(n.Settings, "cluster.profile=redis", "cluster.name=shop")
-		nodes = append(nodes, n)
+	for profile, settings := range map[string][]string{"redis": nil, "redis-cluster": {process.RedisCluster}} {
+		t.Run(profile, func(t *testing.T) {
+			t.Parallel()
+			var nodes []*process.Node
+			for _, name := range []string{"n1", "n2", "n3"} {
+				n := process.New(t, name, process.Dynamo).Start()
+				n.Kill()
+				n.Settings = slices.Concat(settings, []string{"cluster.name=shop"})
+				nodes = append(nodes, n)
+			}
+			nameEachOther(nodes[:2]...)
+			nodes[2].Settings = append(nodes[2].Settings, "cluster.join="+nodes[0].Gossip)
+			nodes[0].Launch()
+			nodes[2].Launch()
+			nodes[1].Start()
+			process.AwaitAll(t, nodes)
+			expectConduct(t, conductOfNew[profile], nodes...)
+		})
 	}
-	nameEachOther(nodes[:2]...)
-	nodes[2].Settings = append(nodes[2].Settings, "cluster.join="+nodes[0].Gossip)
-	for _, n := range nodes {
-		n.Launch()
-	}
-	process.AwaitAll(t, nodes)
-	awaitStatus(t, nodes[0], "partitions=auto")
 }
 
 func TestLoneNodeWithDataDoesNotServeAgainstItsSeeds(t *testing.T) {
@@ -112,14 +117,22 @@ func TestNewSeedWithAWrongSettingStopsNoLoneNode(t *testing.T) {
 	}
 }
 
-func TestStatusNamesTheProfileOfASeed(t *testing.T) {
+func TestFoundersWithDifferentProfilesFoundNothing(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	a, b := process.New(t, "n1"), process.New(t, "n2", "cluster.profile=dynamo")
-	nameEachOther(a, b)
-	a.Launch()
-	b.Launch()
-	awaitStatus(t, a, "the seed "+b.Gossip+" begins no cluster")
-	awaitStatus(t, a, "there, as with the profile dynamo")
-	awaitStatus(t, b, "there, as with the profile redis")
+	for _, other := range []string{"dynamo", "redis-cluster"} {
+		t.Run(other, func(t *testing.T) {
+			t.Parallel()
+			a, b := process.New(t, "n1", fewPartitions...), process.New(t, "n2", "cluster.profile="+other, fewPartitions[0])
+			nameEachOther(a, b)
+			a.Launch()
+			b.Launch()
+			awaitStatus(t, a, "the seed "+b.Gossip+" begins no cluster")
+			awaitStatus(t, a, "cluster.profile is "+other+" there and redis here: set the same one on all nodes")
+			awaitStatus(t, b, "cluster.profile is redis there and "+other+" here")
+			b.Kill()
+			b.Settings = b.Settings[1:]
+			process.AwaitAll(t, []*process.Node{a, b.Start()})
+		})
+	}
 }

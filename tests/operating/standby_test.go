@@ -1,7 +1,6 @@
 package operating
 
 import (
-	"slices"
 	"testing"
 
 	"kvstore/tests/need"
@@ -12,8 +11,8 @@ import (
 func TestDeadStandbyCountsInNoMajority(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	nodes := process.Cluster(t, 3, oneServer...)
-	standby := process.New(t, "n4", slices.Concat(oneServer, []string{"cluster.auto_join=false", "cluster.join=" + nodes[0].Gossip})...).Start()
+	nodes := process.Cluster(t, 3)
+	standby := process.New(t, "n4", "cluster.auto_join=false", "cluster.join="+nodes[0].Gossip).Start()
 	awaitStatus(t, nodes[0], "waits without data")
 	standby.Stop()
 	awaitLevel(t, nodes)

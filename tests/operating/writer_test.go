@@ -12,8 +12,11 @@ import (
 
 func TestMain(m *testing.M) { process.Main(m) }
 
-// smallDynamo are the settings of a cluster with the profile dynamo, in which a change of the ring is soon done.
-var smallDynamo = []string{process.Dynamo, "cluster.partitions=32"}
+// With these settings a change of the ring is soon done. fewPartitions names no profile, as for an older release.
+var (
+	fewPartitions = []string{"cluster.partitions=32"}
+	smallDynamo   = []string{process.Dynamo, fewPartitions[0]}
+)
 
 // writer writes unique keys one after another, and counts the acknowledged ones.
 type writer struct {

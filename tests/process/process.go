@@ -75,20 +75,11 @@ var build = sync.OnceValue(func() string {
 	return path
 })
 
-// Dynamo is the setting by which a test names the profile dynamo. Without it a node has the default profile. The timeouts
-// are those of production in both.
-const Dynamo = "cluster.profile=dynamo"
-
-// withProfile returns the settings for a program. The default of an older release is Dynamo, and early ones know no profiles.
-func withProfile(settings []string, isOlder bool) []string {
-	switch {
-	case !isOlder:
-		return settings
-	case slices.Contains(settings, Dynamo):
-		return slices.DeleteFunc(slices.Clone(settings), func(s string) bool { return s == Dynamo })
-	}
-	return append([]string{"cluster.profile=redis"}, settings...)
-}
+// These settings name a profile. Without one, a new cluster has the profile redis, or dynamo if an older release founds it.
+const (
+	Dynamo       = "cluster.profile=dynamo"
+	RedisCluster = "cluster.profile=redis-cluster"
+)
 
 // Node is a kvstore process. Its addresses stay the same after a restart.
 type Node struct {
@@ -136,7 +127,7 @@ func (n *Node) updateLab() {
 // launch starts the process.
 func (n *Node) launch() error {
 	n.updateLab()
-	n.lab.Configure(cmp.Or(n.Program, Binary()), n.Gossip, n.RPC, withProfile(n.Settings, n.Program != "")...)
+	n.lab.Configure(cmp.Or(n.Program, Binary()), n.Gossip, n.RPC, n.Settings...)
 	n.lab.Command = slices.Concat(n.under, n.lab.Command)
 	return n.lab.Start()
 }

@@ -41,9 +41,9 @@ func sendsTo(n *process.Node, name string) bool {
 func TestKilledNodeReturnsAtNewAddresses(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	nodes := process.Cluster(t, 3, process.Dynamo)
+	nodes := process.Cluster(t, 3, process.RedisCluster)
 	killed := nodes[2]
-	elsewhere := process.New(t, killed.Name, process.Dynamo, "cluster.join="+nodes[0].Gossip, "storage.dir="+killed.Data())
+	elsewhere := process.New(t, killed.Name, "cluster.join="+nodes[0].Gossip, "storage.dir="+killed.Data())
 	killed.Kill()
 	elsewhere.Start()
 	began := time.Now()

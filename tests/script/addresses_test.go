@@ -55,7 +55,7 @@ func TestAnnouncedAddresses(t *testing.T) {
 	var nodes []*process.Node
 	var published []*atomic.Int64
 	for _, name := range []string{"n1", "n2"} {
-		n := process.New(t, name, process.Dynamo, "replication.n=1", "server.routing=redirect")
+		n := process.New(t, name, process.RedisCluster, "replication.n=1")
 		everywhere := func(addr string) string { return strings.Replace(addr, "127.0.0.1", "0.0.0.0", 1) }
 		rpc, count := forward(t, n.RPC)
 		published = append(published, count)

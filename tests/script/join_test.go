@@ -97,7 +97,8 @@ func secretSetting(text string) string {
 func TestRejectedJoins(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	right := []string{process.Dynamo, "cluster.name=red", "cluster.partitions=16", secretSetting("s")}
+	// With the profile redis and a fixed number of partitions, the ring changes by itself after the start.
+	right := []string{process.RedisCluster, "server.routing=proxy", "cluster.name=red", "cluster.partitions=16", secretSetting("s")}
 	nodes := process.Cluster(t, 3, right...)
 	c := process.Dial(t, nodes[0].Client)
 	c.Expect("SET k v", "OK")

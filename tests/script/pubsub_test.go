@@ -13,6 +13,7 @@ import (
 )
 
 // clusterOfFour starts nodes with several event loops. Of four nodes, one is no replica of each key.
+// With dynamo each node is a primary, and events come in both modes.
 func clusterOfFour(t *testing.T) []*process.Node {
 	return process.Cluster(t, 4, process.Dynamo, "server.loops=4")
 }

@@ -64,7 +64,8 @@ def scenario(c, cluster, prefix):
         for i in range(PIPELINED):
             p.get(key(f"many:{i}"))
         want("a pipeline of GET", p.execute(), [b"%d" % i for i in range(PIPELINED)])
-    found = set(c.scan_iter(match=key("many:*"), count=100))
+    everywhere = {"target_nodes": RedisCluster.ALL_NODES} if cluster else {}  # see counting.py
+    found = set(c.scan_iter(match=key("many:*"), count=100, **everywhere))
     want("the keys of SCAN", found, {key(f"many:{i}").encode() for i in range(PIPELINED)})
 
     number = key("number")
