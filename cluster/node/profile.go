@@ -3,10 +3,14 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
+	"sync"
+	"time"
 
 	"kvstore/cluster/node/transition"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 	"kvstore/config/profile"
@@ -48,6 +52,14 @@ func StoredRing(dir string) *ring.Ring {
 	return r
 }
 
+// admitStoredProfile comes before the start changes the directory. openDirectory deals with a damaged ring.
+func (n *Node) admitStoredProfile() error {
+	if r, _ := n.dir.Ring(); r != nil {
+		return n.o.Profile.Admit(r.Profile)
+	}
+	return nil
+}
+
 // foundingProfile returns the profile of a ring that this node founds.
 func (n *Node) foundingProfile() profile.Profile {
 	if n.o.Earlier {
@@ -60,7 +72,8 @@ func (n *Node) foundingProfile() profile.Profile {
 func (n *Node) Transition() *transition.Keeper { return n.transition }
 
 // openTransition connects package transition to the node.
-func (n *Node) openTransition(data copies) {
+func (n *Node) openTransition(store engine.Store) {
+	firstDrain := sync.OnceValue(time.Now) // the node has the first ring of the move by then
 	n.transition = transition.New(transition.Options{
 		Self: n.id.Node, Ring: n.ring.Load, Change: n.Change, Await: n.member.Await, Connected: n.calls.Connected,
 		Ask: func(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
@@ -68,20 +81,26 @@ func (n *Node) openTransition(data copies) {
 		},
 		IsFinal: func() bool { return n.AllSpeak(transition.Protocol) },
 		Named:   n.o.Profile.Named, CheckStrict: n.o.Profile.CheckStrict, Compare: n.keeper.Compare, Work: n.work,
-		Drain: func(ctx context.Context, r *ring.Ring) error {
-			if err := n.replica.Drain(ctx, 0, ring.TokenEnd); err != nil {
-				return err
-			}
-			if err := n.state.Unstored.Await(ctx); err != nil {
-				return err
-			}
-			if !data.Clean(r) {
-				return errors.New("hints are pending")
-			}
-			return nil
-		},
+		Drain: func(ctx context.Context, r *ring.Ring) error { return n.drainSloppyWrites(ctx, store, r, firstDrain()) },
 	})
 	n.calls.Handle(call.Profile, n.transition.Serve)
+}
+
+// drainSloppyWrites implements transition.Options.Drain. Hints at replicas may stay: they hold no value, so a comparison
+// brings what they stand for. Between data centres under load they never end.
+func (n *Node) drainSloppyWrites(ctx context.Context, store engine.Store, r *ring.Ring, raisedSince time.Time) error {
+	if err := n.replica.Drain(ctx, 0, ring.TokenEnd); err != nil {
+		return fmt.Errorf("wait for earlier writes: %w", err)
+	}
+	if n.state.Unstored.HasRunUpTo(raisedSince) {
+		return errors.New("a transaction or script from before the move has not ended yet")
+	}
+	for p := range ring.Partition(r.Q) {
+		if holdsForeign(store, r, p, n.id.Node) {
+			return errors.New("it is a fallback, and has not handed all its hints over yet")
+		}
+	}
+	return nil
 }
 
 // adoptProfile comes before requests go by a ring. before may be nil.

@@ -48,6 +48,19 @@ func (s *scene) isMovedFor(length time.Duration) func() bool {
 	}
 }
 
+// awaitMove waits until tellers can rely on the profile redis, or logs what the move waits for.
+func (s *scene) awaitMove(c *tellers) {
+	// The branch of a transaction whose node has died can last for a minute, and the move waits for it.
+	if s.await(90*time.Second, "the end of the move", c.isStrict) {
+		return
+	}
+	for _, m := range s.machines {
+		if node := m.up(); node != nil {
+			s.t.Logf("%s: %s", m.name(), node.Transition().Status())
+		}
+	}
+}
+
 // TestMoveToRedis moves a cluster while its nodes die, stall and are cut off. Its clients write at low levels, so
 // fallbacks and single replicas have writes that the first strict ones could overrule.
 func TestMoveToRedis(t *testing.T) {
@@ -60,7 +73,7 @@ func TestMoveToRedis(t *testing.T) {
 		carts.strike(1)
 		s.loop.after(carts.upTo(2*time.Second), func() { s.beginMove(s.c.Seed) })
 		carts.strike(3)
-		s.await(time.Minute, "the end of the move", moved.isStrict)
+		s.awaitMove(moved)
 		carts.strike(1)
 		moved.isClosed = true
 		carts.closeAndCheck()
@@ -78,7 +91,7 @@ func TestMoveFailsNoRequest(t *testing.T) {
 		}
 		s.runFor(time.Second)
 		s.beginMove(s.c.Seed)
-		s.await(time.Minute, "the end of the move", all[1].isStrict)
+		s.awaitMove(all[1])
 		s.runFor(time.Second)
 		all[0].isClosed, all[1].isClosed = true, true
 		s.runFor(time.Second)

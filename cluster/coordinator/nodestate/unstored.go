@@ -1,12 +1,9 @@
 package nodestate
 
 import (
-	"context"
-	"maps"
 	"sync"
 	"time"
 
-	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/ring"
 )
 
@@ -58,26 +55,14 @@ func (u *Unstored) hasOld(r *ring.Ring, p ring.Partition) bool {
 	return false
 }
 
-// Await waits until the present runs have ended.
-func (u *Unstored) Await(ctx context.Context) error {
-	u.mu.Lock()
-	present := maps.Clone(u.runs)
-	u.mu.Unlock()
-	for run, was := range present {
-		for u.has(run, was) {
-			select {
-			case <-ctx.Done():
-				return ctx.Err()
-			case <-time.After(inflight.Tick):
-			}
-		}
-	}
-	return nil
-}
-
-// has reports whether a run is still there. A later one may have the same name.
-func (u *Unstored) has(run any, was unstoredRun) bool {
+// HasRunUpTo reports whether a run has begun at a time or earlier.
+func (u *Unstored) HasRunUpTo(at time.Time) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.runs[run] == was
+	for _, run := range u.runs {
+		if !run.began.After(at) {
+			return true
+		}
+	}
+	return false
 }

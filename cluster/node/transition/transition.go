@@ -11,7 +11,7 @@
 // key may become strict while an acknowledged write is only at a fallback, or at a minority. The move takes two rings:
 //
 //	MovingToRedis   by this ring a write outside the sloppy database needs a majority of the replicas themselves
-//	drain           each member has adopted it, has ended its earlier writes, and keeps nothing for other nodes
+//	drain           each member has adopted it, has ended its earlier writes, and holds nothing as a fallback
 //	compare         all replicas of each partition exchange what they lack
 //	MovedToRedis    is chosen only as the next ring
 //
@@ -59,7 +59,7 @@ type Options struct {
 	Named profile.Profile
 	// CheckStrict returns the settings of this node that contradict the profile redis.
 	CheckStrict func() error
-	// Drain returns nil once the writes of earlier rings have ended here, and their replicas have what this node kept for them.
+	// Drain returns nil once the writes of earlier rings have ended here, and this node holds nothing as a fallback.
 	Drain func(context.Context, *ring.Ring) error
 	// Compare has this node and another replica of a partition exchange what they lack.
 	Compare func(ctx context.Context, p ring.Partition, with ring.NodeID) error
@@ -250,7 +250,7 @@ func (k *Keeper) Status() string {
 	case r.Profile == profile.Dynamo:
 		return "all databases are sloppy; to make all but database 252 strict, as locks and job queues need: kvstore cluster profile redis"
 	case r.Profile == profile.MovingToRedis:
-		return "the move to the profile redis goes on by itself: " + k.waitsFor(r, "the members deliver their hints, and compare their replicas")
+		return "the move to the profile redis goes on by itself: " + k.waitsFor(r, "fallbacks deliver their hints, and the replicas are compared")
 	case !r.Profile.Admits(k.o.Named):
 		return fmt.Sprintf("the configuration of this node names the profile %v: remove cluster.profile there, or its next start is refused", k.o.Named)
 	}
