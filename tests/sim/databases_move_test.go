@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/cluster/liveness"
 	"kvstore/cluster/op"
 	stored "kvstore/config/profile"
 	"kvstore/storage/key"
@@ -86,7 +87,8 @@ func TestMoveFailsNoRequest(t *testing.T) {
 	need.MoreSeeds(t)
 	eachShape(t, withDynamo, func(s *scene, low, high op.Level) {
 		all := []*tellers{newTellers(s, key.SloppyNumber, never, low.String(), high.String()), newTellers(s, 0, s.isMovedFor(time.Second), low.String(), high.String())}
-		for i := 0; i < 20 && s.c.Centres == 0; i++ { // two regions would take the leads from each other for seconds
+		all[0].patience, all[1].patience = liveness.Limit, liveness.Limit // contended transactions across regions take seconds
+		for i := 0; i < 20 && s.c.Centres == 0; i++ {                     // two regions would take the leads from each other for seconds
 			all[1].connect()
 		}
 		s.runFor(time.Second)
@@ -94,7 +96,7 @@ func TestMoveFailsNoRequest(t *testing.T) {
 		s.awaitMove(all[1])
 		s.runFor(time.Second)
 		all[0].isClosed, all[1].isClosed = true, true
-		s.runFor(time.Second)
+		s.runFor(liveness.Limit)
 		s.converge()
 		for _, c := range all {
 			if c.check(); len(c.failures) > 0 {

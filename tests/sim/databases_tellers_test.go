@@ -22,6 +22,7 @@ type tellers struct {
 	db       int
 	levels   []string
 	opened   time.Time
+	patience time.Duration // for a reply
 	isStrict func() bool
 	isClosed bool
 	accounts map[string]*account
@@ -38,12 +39,9 @@ type account struct {
 
 type tally struct{ sent, acknowledged int }
 
-// tellerPatience is how long a teller waits for a reply.
-const tellerPatience = 5 * time.Second
-
 func newTellers(s *scene, db int, isStrict func() bool, levels ...string) *tellers {
 	c := &tellers{scene: s, random: rand.New(rand.NewPCG(s.c.Seed, uint64(300+db))), db: db, levels: levels, opened: time.Now(),
-		isStrict: isStrict, accounts: map[string]*account{}}
+		patience: 5 * time.Second, isStrict: isStrict, accounts: map[string]*account{}}
 	for range 4 {
 		c.connect()
 	}
@@ -89,7 +87,7 @@ func (t *teller) send(commands []string, then func(redcon.RESP)) {
 		t.later(t.connect)
 		return
 	}
-	t.loop.after(tellerPatience, func() { fail("no reply") })
+	t.loop.after(t.patience, func() { fail("no reply") })
 	for i, command := range commands {
 		t.l.send(command, func(r redcon.RESP) {
 			switch {

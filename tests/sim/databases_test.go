@@ -18,7 +18,7 @@ import (
 	"kvstore/tests/need"
 )
 
-var databaseSeeds = flag.Uint64("databases", 3, "how many seeds TestBothKindsOfDatabases and TestMoveToRedis run")
+var databaseSeeds = flag.Uint64("databases", 3, "how many seeds the tests of the sloppy database and of the move to redis run")
 
 func always() bool { return true }
 func never() bool  { return false }
