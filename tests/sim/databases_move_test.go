@@ -8,6 +8,7 @@ import (
 
 	"kvstore/cluster/liveness"
 	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
 	stored "kvstore/config/profile"
 	"kvstore/storage/key"
 	"kvstore/tests/need"
@@ -112,7 +113,10 @@ func TestMoveComparesTheReplicas(t *testing.T) {
 	inSeriesScene(t, func(c *Config) { withDynamo(c); c.Machines, c.Members, c.HintBytes = 3, 3, 1 }, func(s manyKeys) {
 		alone := manyKeys{s.scene, s.listen(2)}
 		s.isolate(2)
-		alone.expect(times(20, 0, "quorum call one one incr visits:# -> 1")...)
+		alone.expect(times(200, 0, "quorum call one one incr visits:# -> 1")...)
+		for _, m := range s.machines {
+			m.up().SetRepair(time.Hour, time.Hour, 1000) // or the usual repair is faster than the move
+		}
 		s.beginMove(0)
 		s.runFor(time.Second)
 		if !s.allHave(stored.Dynamo) {
@@ -121,6 +125,25 @@ func TestMoveComparesTheReplicas(t *testing.T) {
 		s.heal()
 		s.await(time.Minute, "the end of the move", s.isMovedFor(0))
 		s.machines[2].kill()
-		s.expect(times(20, 0, "incr visits:# -> 2")...)
+		s.expect(times(200, 0, "incr visits:# -> 2")...)
+	})
+}
+
+// While a move waits, a write that no majority of the replicas can get is refused. The second ring could follow at any
+// moment, and the first strict write would overrule it.
+func TestMoveRefusesWhatStrictWritesWouldOverrule(t *testing.T) {
+	inSeriesScene(t, func(c *Config) { withDynamo(c); c.Machines, c.Members = 5, 5 }, func(s manyKeys) {
+		replicas := s.preferenceList("{k}")
+		s.machines[replicas[0]].kill()
+		s.change(replicas[2], "begin the move", func(r *ring.Ring) (*ring.Ring, error) { return ring.SetProfile(r, stored.MovingToRedis) })
+		last := manyKeys{s.scene, s.listen(replicas[2])}
+		last.expect("quorum call - one incr {k}a -> 1")
+		s.machines[replicas[1]].kill()
+		s.runFor(6 * time.Second)
+		for _, level := range []string{"one", "quorum"} {
+			last.expect("select 0 -> OK", "quorum set w "+level+" -> OK", "set {k}a 5 -> NOQUORUM", "incr {k}a -> NOQUORUM",
+				"multi -> OK", "incr {k}a -> QUEUED", "incr {k}b -> QUEUED", "exec -> NOQUORUM", "get {k}a -> 1",
+				"select 252 -> OK", "set {k}a 5 -> OK", "incr {k}a -> 6")
+		}
 	})
 }
