@@ -132,7 +132,7 @@ func TestMoveComparesTheReplicas(t *testing.T) {
 // While a move waits, a write that no majority of the replicas can get is refused. The second ring could follow at any
 // moment, and the first strict write would overrule it.
 func TestMoveRefusesWhatStrictWritesWouldOverrule(t *testing.T) {
-	inSeriesScene(t, func(c *Config) { withDynamo(c); c.Machines, c.Members = 5, 5 }, func(s manyKeys) {
+	inSeriesScene(t, func(c *Config) { withDynamo(c); c.Machines, c.Members, c.HintBytes = 5, 5, 0 }, func(s manyKeys) {
 		replicas := s.preferenceList("{k}")
 		s.machines[replicas[0]].kill()
 		s.change(replicas[2], "begin the move", func(r *ring.Ring) (*ring.Ring, error) { return ring.SetProfile(r, stored.MovingToRedis) })
