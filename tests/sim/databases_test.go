@@ -125,7 +125,7 @@ func TestSloppyDatabaseInTwoRegions(t *testing.T) {
 	})
 }
 
-// A node that is cut off with a full cache must keep an expired key of the sloppy database, whose TTL the others renew.
+// A majority with a full cache must keep an expired key of the sloppy database, whose TTL a node behind a cut has renewed.
 func TestFullCacheKeepsWhatOthersRenew(t *testing.T) {
 	need.Long(t)
 	inSeriesScene(t, func(c *Config) {
@@ -135,7 +135,7 @@ func TestFullCacheKeepsWhatOthersRenew(t *testing.T) {
 	}, func(s manyKeys) {
 		alone := manyKeys{s.scene, s.listen(2)}
 		s.expect(times(50, 0, "set kept:# "+strings.Repeat("v", cacheBytes/80)+" -> OK")...)
-		s.expect("select 252 -> OK", "quorum call - all set cart apples ex 8 -> OK")
+		s.expect("select 252 -> OK", "quorum call - all set cart "+strings.Repeat("apples,", 100)+" ex 8 -> OK") // a short value would stay
 		s.isolate(2)
 		alone.expect("select 252 -> OK", "quorum call one one expire cart 9000 -> 1")
 		s.runFor(time.Minute)
