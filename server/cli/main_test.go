@@ -62,11 +62,11 @@ func kvstore() {
 }
 
 // await waits until a server for clients or operators answers at an address. A connection alone is
-// not enough: a node listens on all its ports for a moment before it opens its directory. With a second
-// argument, it waits until the node is level and kvstore status prints that text.
+// not enough: a node listens on all its ports for a moment before it opens its directory. With a text
+// and a subcommand after the address, it also repeats that subcommand until it prints the text.
 func await() {
 	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(5 * time.Millisecond) { // another process's socket reports no event
-		if len(os.Args) > 2 && !isLevelAndSays(os.Args[1], os.Args[2]) {
+		if len(os.Args) > 2 && !prints(os.Args[2], append(os.Args[3:], "--admin.listen="+os.Args[1])) {
 			continue
 		}
 		c, err := net.DialTimeout("tcp", os.Args[1], time.Minute)
@@ -87,11 +87,10 @@ func await() {
 	os.Exit(1)
 }
 
-func isLevelAndSays(address, text string) bool {
+func prints(text string, args []string) bool {
 	var said strings.Builder
-	s := &shell{stdout: &said, stderr: io.Discard}
-	return s.main([]string{"status", "--admin.listen=" + address}) == 0 && strings.Contains(said.String(), text) &&
-		s.main([]string{"status", "--level", "--admin.listen=" + address}) == 0
+	(&shell{stdin: os.Stdin, stdout: &said, stderr: &said}).main(args)
+	return strings.Contains(said.String(), text)
 }
 
 // fakeNode serves admin.listen like a node of a complete cluster, until a signal stops it. With

@@ -95,6 +95,12 @@ func expectLoneWrites(t *testing.T, nodes []*process.Node, takes map[int]bool) {
 			awaitReply(t, c, "SET lone x", "NOQUORUM")
 		}
 	}
+}
+
+// expectLoneSloppyWrite is expectLoneWrites for a cluster with the profile dynamo, which is whole again afterwards.
+func expectLoneSloppyWrite(t *testing.T, nodes []*process.Node) {
+	t.Helper()
+	expectLoneWrites(t, nodes, map[int]bool{0: true})
 	for _, n := range nodes[1:] {
 		n.Launch()
 	}

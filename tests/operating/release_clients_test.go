@@ -40,7 +40,7 @@ func TestScansAndDatabasesThroughAnUpgrade(t *testing.T) {
 		awaitLevel(t, nodes)
 	}
 	upgrade(nodes[0])
-	expectLoneWrites(t, nodes, map[int]bool{0: true}) // the default of this program does not reach the cluster
+	expectLoneSloppyWrite(t, nodes) // the default of this program does not reach the cluster
 	c, old := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
 	members := []string{"SADD", "large"}
 	for i := range size {

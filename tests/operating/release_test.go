@@ -107,7 +107,7 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 			upgradeUnderClients(t, profile, nodes)
 			restartWithoutProfile(t, profile, nodes)
 			if profile == "dynamo" {
-				expectLoneWrites(t, nodes, map[int]bool{0: true})
+				expectLoneSloppyWrite(t, nodes)
 				expectOutput(t, nodes[0], "status", "kvstore cluster profile redis")
 				becomeStrictUnderLoad(t, nodes, func(work func()) {
 					expectOutput(t, nodes[1], "cluster profile redis --yes", "profile: done")
