@@ -135,12 +135,12 @@ func TestFullCacheKeepsWhatOthersRenew(t *testing.T) {
 	}, func(s manyKeys) {
 		alone := manyKeys{s.scene, s.listen(2)}
 		s.expect(times(50, 0, "set kept:# "+strings.Repeat("v", cacheBytes/80)+" -> OK")...)
-		s.expect("select 252 -> OK", "quorum call - all set cart "+strings.Repeat("apples,", 100)+" ex 8 -> OK") // a short value would stay
+		s.expect("select 252 -> OK", "quorum set w all -> OK", "hset cart apples "+strings.Repeat("1", 700)+" -> 1", "expire cart 8 -> 1")
 		s.isolate(2)
 		alone.expect("select 252 -> OK", "quorum call one one expire cart 9000 -> 1")
 		s.runFor(time.Minute)
 		s.heal()
 		s.converge()
-		s.expect("quorum call all - get cart -> apples")
+		s.expect("quorum call all - hlen cart -> 1")
 	})
 }
