@@ -56,6 +56,20 @@ func (l *Live) Subscribe(key string, notify func(*Config)) {
 	notify(l.Config())
 }
 
+// Scope returns a function that ends all later calls of Subscribe and Prepare. A node that starts again in its process
+// would otherwise keep its predecessor in memory, and go on configuring it.
+func (l *Live) Scope() (end func()) {
+	l.setMu.Lock()
+	defer l.setMu.Unlock()
+	subscribers, preparers := len(l.subscribers), len(l.preparers)
+	return func() {
+		l.setMu.Lock()
+		defer l.setMu.Unlock()
+		l.subscribers = slices.Delete(l.subscribers, subscribers, len(l.subscribers))
+		l.preparers = slices.Delete(l.preparers, preparers, len(l.preparers))
+	}
+}
+
 // Get returns all keys that match a glob pattern, with their values, in the order of Fields. It
 // masks secrets that are not Readable.
 func (l *Live) Get(pattern string) [][2]string {

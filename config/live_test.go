@@ -66,3 +66,14 @@ func TestLiveGet(t *testing.T) {
 		}
 	}
 }
+
+func TestScopeEndsLaterSubscriptions(t *testing.T) {
+	live, seen := NewLive(Default()), ""
+	live.Subscribe("log.level", func(*Config) { seen += "earlier " })
+	end := live.Scope()
+	live.Subscribe("log.level", func(*Config) { seen += "later " })
+	end()
+	if _, err := live.Set([][2]string{{"log.level", "debug"}}); err != nil || seen != "earlier later earlier " {
+		t.Errorf("%v, and the subscribers were called in the order %q", err, seen)
+	}
+}

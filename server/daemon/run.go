@@ -87,7 +87,7 @@ func Run(p Process) (err error) {
 	}
 	suggestImport(c, log.Logger)
 	service := systemd{p.Getenv("NOTIFY_SOCKET"), log.Logger}
-	for {
+	for forgetNode := live.Scope(); ; forgetNode() {
 		n, end, err := startUntil(signals, c.Server.DrainTimeout, log, func() (*node, error) { return startNode(live, read, creds, log) })
 		if errors.Is(err, errOtherDefaults) && end == nil {
 			continue
