@@ -50,8 +50,8 @@ func (f *exportFile) write(ctx context.Context) ([]byte, error) {
 	}
 	var selected uint8
 	f.part = rdb.AppendDatabase(f.part, 0)
-	for _, db := range f.c.databasesWithData(ctx, ScanQuery{Slots: f.slots, Levels: f.c.levels()}) {
-		for q := (ScanQuery{DB: db, Count: keysPage, Slots: f.slots, Levels: f.c.levels()}); ; {
+	for _, db := range f.c.databasesWithData(ctx, ScanQuery{Slots: f.slots, Levels: f.levels()}) {
+		for q := (ScanQuery{DB: db, Count: keysPage, Slots: f.slots, Levels: f.levels()}); ; {
 			var page ScanPage
 			err := persist(ctx, func() (err error) {
 				page, err = f.c.Env.Cluster.Scan(ctx, q)
@@ -79,6 +79,9 @@ func (f *exportFile) write(ctx context.Context) ([]byte, error) {
 	}
 	return f.sum.End(f.part), nil
 }
+
+// levels returns those of the client in a strict database. In the sloppy one, fallbacks would answer for all databases.
+func (f *exportFile) levels() op.Levels { return f.c.Env.LevelsIn(0, f.c.levels()) }
 
 // persist repeats a read while it fails.
 func persist(ctx context.Context, read func() error) error {
@@ -182,7 +185,7 @@ func (f *exportFile) writeLarge(ctx context.Context, db uint8, key []byte, dump 
 	}
 	var r *op.Request
 	if err := persist(ctx, func() error {
-		r = &op.Request{Op: read, DB: db, Key: key, Args: args, Proto: 2, Levels: f.c.levels(), Paged: true}
+		r = &op.Request{Op: read, DB: db, Key: key, Args: args, Proto: 2, Levels: f.levels(), Paged: true}
 		return f.c.Env.Cluster.Do(ctx, r)
 	}); err != nil {
 		return err
