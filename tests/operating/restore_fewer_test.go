@@ -18,7 +18,7 @@ func TestRestoreOntoFewerMachines(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
 	const keys = 300
-	settings := []string{"cluster.partitions=32"}
+	settings := []string{process.RedisCluster, "server.routing=proxy", "cluster.partitions=32"} // see partitionsOf
 	old := process.Cluster(t, 6, settings...)
 	c := process.Dial(t, old[0].Client)
 	for i := range keys {

@@ -80,7 +80,7 @@ func backUp(t *testing.T, n *process.Node) (u admin.Upload) {
 // and so is that restore.
 func TestBackUpPruneAndRestore(t *testing.T) {
 	seaweed, client := startSeaweed(t)
-	nodes := process.Cluster(t, 3, "cluster.partitions=32", fmt.Sprint("server.memory_budget=", budget>>20, "MiB"),
+	nodes := process.Cluster(t, 3, fmt.Sprint("server.memory_budget=", budget>>20, "MiB"),
 		"backup.s3_access_key="+accessKey, "backup.s3_secret_key="+secretKey)
 	values := make(data, *megabytes*1e6/valueSize)
 	values.write(t, nodes[0], rand.Perm(len(values)))
