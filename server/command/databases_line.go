@@ -61,6 +61,7 @@ func (e *Env) crossesLine(s *Session, inScript bool, cmd *Command, args [][]byte
 	note := func(db uint8, _ []byte) { crosses = crosses || (db == key.Sloppy) != (s.DB == key.Sloppy) }
 	switch {
 	case cmd.Has(Executes) && s.InMulti:
+		crosses = s.Multi.crossesLine // it may have been queued before a move
 		s.Multi.watches.eachWatched(note)
 	case cmd.Databases == nil, !cmd.CheckArity(len(args)), cmd.Has(Selects) && !s.InMulti && !inScript:
 		return false
@@ -70,6 +71,9 @@ func (e *Env) crossesLine(s *Session, inScript bool, cmd *Command, args [][]byte
 				note(db, nil)
 			}
 		}
+	}
+	if crosses && s.InMulti {
+		s.Multi.crossesLine = true
 	}
 	return crosses && e.profile().HasSloppyDatabase()
 }

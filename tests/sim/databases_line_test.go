@@ -2,6 +2,7 @@ package sim
 
 import (
 	"testing"
+	"time"
 
 	"github.com/tidwall/redcon"
 )
@@ -38,6 +39,15 @@ func TestNothingCrossesTheLine(t *testing.T) {
 func TestDynamoHasNoLine(t *testing.T) {
 	inSeriesScene(t, onThreeWith(withDynamo), func(s manyKeys) {
 		s.expect("set cart apples -> OK", "move cart 252 -> 1", "select 252 -> OK", "quorum strict get cart -> apples")
+	})
+}
+
+func TestTransactionFromBeforeAMoveCannotCrossTheLine(t *testing.T) {
+	inSeriesScene(t, onThreeWith(withDynamo), func(s manyKeys) {
+		s.expect("multi -> OK", "set a 1 -> QUEUED", "select 252 -> QUEUED", "set b 1 -> QUEUED")
+		s.beginMove(0)
+		s.await(time.Minute, "the end of the move", s.isMovedFor(0))
+		s.expect("exec -> EXECABORT", "dbsize -> 0", "select 252 -> OK", "dbsize -> 0")
 	})
 }
 
