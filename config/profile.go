@@ -164,6 +164,7 @@ func (l *Live) Adopt(stored profile.Profile) (needsRestart bool) {
 	var changed []string
 	if next.Profile() != before.Profile() {
 		changed = append(changed, profileKey)
+		needsRestart = next.Profile() == profile.RedisCluster || before.Profile() == profile.RedisCluster // it redirects in its own way
 	}
 	for _, key := range ProfileKeys() {
 		if f, _ := lookup(key); next.Text(key) != before.Text(key) {

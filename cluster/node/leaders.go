@@ -21,6 +21,17 @@ func (n *Node) Ranked(r *ring.Ring, p ring.Partition) []uint16 {
 	return r.ReplicaIndexes(p)
 }
 
+// Master returns the first replica by Ranked that this node can reach, or 0. It takes no lock.
+func (n *Node) Master(r *ring.Ring, p ring.Partition) ring.NodeID {
+	v := n.state.View()
+	for _, i := range n.Ranked(r, p) {
+		if id := r.Members[i].ID; id == n.id.Node || n.state.PeerIn(v, id).Reach() > quorum.Down {
+			return id
+		}
+	}
+	return 0
+}
+
 // RanksLast reports whether Ranked puts a member behind the others, unless it leads: it is degraded, or being filled.
 func (n *Node) RanksLast(id ring.NodeID) bool {
 	peer := n.state.PeerOf(id)

@@ -16,6 +16,8 @@ type Subscriber interface {
 	// Encode returns a message in the form that Deliver takes. All subscribers of a topic share the
 	// result of one of them.
 	Encode(channel, payload []byte) []byte
+	// Wants reports whether the subscriber takes a message. It must take no lock.
+	Wants(channel, payload []byte) bool
 	Deliver(encoded []byte)
 	// Missed reports that a message may be lost. The subscriber must lose its connection.
 	Missed()
@@ -86,7 +88,7 @@ func (h *Hub) deliverTo(t *topic, channel, payload []byte, date time.Time) {
 	}
 	encoded, delivered := t.subscriptions[0].to.Encode(channel, payload), uint64(0)
 	for _, s := range t.subscriptions {
-		if s.isOwed(date) {
+		if s.isOwed(date) && s.to.Wants(channel, payload) {
 			s.to.Deliver(encoded)
 			delivered++
 		}

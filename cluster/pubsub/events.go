@@ -1,6 +1,7 @@
 package pubsub
 
 import (
+	"bytes"
 	"strconv"
 	"strings"
 
@@ -72,6 +73,18 @@ func (h *Hub) ReportsMisses() bool { return Events(h.events.Load())&misses != 0 
 // Missed publishes that a client has read a key that does not exist.
 func (h *Hub) Missed(db uint8, key []byte) { h.publishEvent(db, key, "keymiss") }
 
+// The beginnings of the channels of keyspace events. The database and "__:" follow.
+const keyspaceChannels, keyeventChannels = "__keyspace@", "__keyevent@"
+
+// KeyOfEvent returns the key that a message is about, if it is a keyspace event.
+func KeyOfEvent(channel, payload []byte) (key []byte, isEvent bool) {
+	if bytes.HasPrefix(channel, []byte(keyspaceChannels)) {
+		_, key, isEvent = bytes.Cut(channel, []byte("__:"))
+		return key, isEvent
+	}
+	return payload, bytes.HasPrefix(channel, []byte(keyeventChannels))
+}
+
 func (h *Hub) publishEvent(db uint8, key []byte, event string) {
 	channel := func(space string, name []byte) []byte {
 		b := append(make([]byte, 0, 16+len(name)), space...)
@@ -79,9 +92,9 @@ func (h *Hub) publishEvent(db uint8, key []byte, event string) {
 	}
 	e := Events(h.events.Load())
 	if e&byKey != 0 {
-		h.Publish(Channel, channel("__keyspace@", key), []byte(event))
+		h.Publish(Channel, channel(keyspaceChannels, key), []byte(event))
 	}
 	if e&byEvent != 0 {
-		h.Publish(Channel, channel("__keyevent@", []byte(event)), key)
+		h.Publish(Channel, channel(keyeventChannels, []byte(event)), key)
 	}
 }

@@ -137,6 +137,7 @@ type recorder struct{ got []string }
 func (r *recorder) Encode(channel, payload []byte) []byte {
 	return slices.Concat(channel, []byte(" "), payload)
 }
+func (*recorder) Wants(_, _ []byte) bool          { return true }
 func (r *recorder) Deliver(b []byte)              { r.got = append(r.got, string(b)) }
 func (r *recorder) Changed(key []byte, by uint64) { r.Deliver(fmt.Appendf(nil, "%s by %d", key, by)) }
 func (r *recorder) Read(key []byte, by uint64)    { r.Deliver(fmt.Appendf(nil, "%d reads %s", by, key)) }

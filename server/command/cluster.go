@@ -163,16 +163,12 @@ func (c *Ctx) parseSlot(word []byte, complaint string) (int, bool) {
 	return int(slot), ok
 }
 
-func oneSlot(slot int) []ring.SlotRange {
-	return []ring.SlotRange{{First: ring.Slot(slot), Last: ring.Slot(slot)}}
-}
-
 func runCountKeysInSlot(ctx context.Context, c *Ctx) {
 	slot, ok := c.parseSlot(c.Args[2], "ERR Invalid slot")
 	if !ok {
 		return
 	}
-	n, err := c.Env.Cluster.Count(ctx, ScanQuery{Slots: oneSlot(slot), Levels: c.levels()})
+	n, err := c.Env.Cluster.Count(ctx, ScanQuery{Slots: c.ownSlot(slot), Levels: c.levels()})
 	if err != nil {
 		c.Err = err
 		return
@@ -201,7 +197,7 @@ func runGetKeysInSlot(ctx context.Context, c *Ctx) {
 	want := int(min(limit, maxKeysInSlot))
 	var body []byte
 	n := 0
-	for q := (ScanQuery{DB: c.Session.DB, Slots: oneSlot(slot), Levels: c.levels()}); n < want; {
+	for q := (ScanQuery{DB: c.Session.DB, Slots: c.ownSlot(slot), Levels: c.levels()}); n < want; {
 		q.Count = want - n
 		page, err := c.Env.Cluster.Scan(ctx, q)
 		if err != nil {

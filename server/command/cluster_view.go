@@ -12,18 +12,20 @@ import (
 //
 // Every node is a master, because each accepts any command for any key. The slots of a partition
 // are listed under the replica that Topology.Ranked puts first. The other holders
-// follow as replicas. A node that writes at a local level names only those of its data centre, if one of them serves.
+// follow as replicas, except where the node is a shard: clients would take those masters for replicas.
+// A node that writes at a local level names only those of its data centre, if one of them serves.
 //
 // A node that stalls keeps its slots. Otherwise clients would move their connections back and forth,
 // although any other node can serve them meanwhile. A dead node loses its slots, as in Redis.
 // Otherwise clients without another way to find the data would have to wait until the node is back
 // or removed.
 type clusterView struct {
-	nodes    []viewNode
-	ranges   []heldRange
-	assigned int // slots that have holders
-	served   int // slots with a live holder
-	epoch    ring.Epoch
+	nodes       []viewNode
+	ranges      []heldRange
+	assigned    int // slots that have holders
+	served      int // slots with a live holder
+	epoch       ring.Epoch
+	onlyMasters bool // ranges have one holder
 }
 
 // heldRange is a range of slots with the same holders. holders are indexes of nodes; the soft
@@ -88,6 +90,7 @@ func (c *Ctx) viewOf(cutOff bool) *clusterView {
 		n.setAddress(m, local, c.Env.Info.Port)
 		v.nodes = append(v.nodes, n)
 	}
+	v.onlyMasters = c.isShard()
 	v.setRanges(c.Env.Cluster, r, cutOff)
 	return v
 }
@@ -126,7 +129,9 @@ func (v *clusterView) setRanges(t Topology, r *ring.Ring, cutOff bool) {
 		} else {
 			continue
 		}
-		v.assigned += slots
+		if v.assigned += slots; v.onlyMasters {
+			holders = holders[:1]
+		}
 		primary := &v.nodes[holders[0]]
 		primary.slots = joinRange(primary.slots, ring.SlotRange{First: first, Last: last})
 		if n := len(v.ranges); n > 0 && v.ranges[n-1].Last+1 == first && slices.Equal(v.ranges[n-1].holders, holders) {

@@ -99,7 +99,7 @@ func runFunctionLoad(ctx context.Context, c *Ctx) {
 	l, err := c.Env.Scripts.NewLibrary(ctx, c.Args[len(c.Args)-1])
 	if err == nil {
 		err = c.Env.Scripts.ChangeLibraries(ctx, func(all map[string]*lua.Library) error {
-			if all[l.Name] != nil && len(options) == 0 {
+			if c.clashes(all[l.Name], l) && len(options) == 0 {
 				return lua.Failure("ERR Library '" + l.Name + "' already exists")
 			}
 			all[l.Name] = l
@@ -111,6 +111,12 @@ func runFunctionLoad(ctx context.Context, c *Ctx) {
 	}
 }
 
+// clashes reports whether a stored library, which may be nil, is in the way of a new one. All masters share their libraries,
+// so the others have the same one already when a cluster client comes to them.
+func (c *Ctx) clashes(stored, l *lua.Library) bool {
+	return stored != nil && !(c.isShard() && stored.Code == l.Code)
+}
+
 // changeLibraries replies OK once the change is stored.
 func (c *Ctx) changeLibraries(ctx context.Context, edit func(all map[string]*lua.Library) error) {
 	if c.accepts(c.Env.Scripts.ChangeLibraries(ctx, edit)) {
@@ -120,7 +126,8 @@ func (c *Ctx) changeLibraries(ctx context.Context, edit func(all map[string]*lua
 
 func runFunctionDelete(ctx context.Context, c *Ctx) {
 	c.changeLibraries(ctx, func(all map[string]*lua.Library) error {
-		if all[string(c.Args[2])] == nil {
+		isDone := c.isShard() && c.Env.Scripts.WasDeleted(string(c.Args[2])) // at another master; see clashes
+		if all[string(c.Args[2])] == nil && !isDone {
 			return lua.Failure("ERR Library not found")
 		}
 		delete(all, string(c.Args[2]))
@@ -176,7 +183,7 @@ func runFunctionRestore(ctx context.Context, c *Ctx) {
 			clear(all)
 		}
 		for _, l := range restored {
-			if all[l.Name] != nil && policy != replaces {
+			if c.clashes(all[l.Name], l) && policy != replaces {
 				return lua.Failure("ERR Library " + l.Name + " already exists")
 			}
 			all[l.Name] = l

@@ -21,6 +21,11 @@ type fakeLibraries struct {
 func (f *fakeLibraries) Digest() uint64            { return f.changes }
 func (f *fakeLibraries) Values() map[string]string { return maps.Clone(f.values) }
 
+func (f *fakeLibraries) WasDeleted(name string) bool {
+	value, has := f.values[name]
+	return has && value == ""
+}
+
 func (f *fakeLibraries) Change(_ context.Context, edit func(func(string) string) (map[string]string, error)) error {
 	changed, err := edit(func(name string) string { return f.values[name] })
 	maps.Copy(f.values, changed)

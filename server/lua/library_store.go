@@ -12,6 +12,8 @@ type Store interface {
 	// Digest changes with the values. It is quick.
 	Digest() uint64
 	Values() map[string]string
+	// WasDeleted reports whether the last change of a name has deleted its value.
+	WasDeleted(name string) bool
 	// Change stores the values that edit returns. edit runs again if another change of one of them came first.
 	Change(ctx context.Context, edit func(current func(name string) string) (map[string]string, error)) error
 }
@@ -64,6 +66,11 @@ func (e *Engine) Function(name []byte) *Function {
 // Libraries returns all libraries by name.
 func (e *Engine) Libraries() []*Library {
 	return slices.SortedFunc(maps.Values(e.catalog().libraries), func(a, b *Library) int { return strings.Compare(a.Name, b.Name) })
+}
+
+// WasDeleted reports whether a library has existed, and does not any more.
+func (e *Engine) WasDeleted(name string) bool {
+	return e.options.Libraries != nil && e.options.Libraries.WasDeleted(name)
 }
 
 // ChangeLibraries lets edit change the libraries by name, and stores the result on all nodes. edit may run

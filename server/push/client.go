@@ -10,6 +10,9 @@ import (
 
 // Client is the subscriptions, the tracking and the inbox of one connection.
 type Client struct {
+	// HearsOf limits the keyspace events to some keys, unless it is nil. It takes no lock, and is set before the first subscription.
+	HearsOf func(key []byte) bool
+
 	broker *Broker
 	id     uint64
 	wake   func()

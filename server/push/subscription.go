@@ -31,6 +31,15 @@ func (s *subscription) Encode(channel, payload []byte) []byte {
 	return resp.AppendBulk(resp.AppendBulk(b, channel), payload)
 }
 
+// Wants implements pubsub.Subscriber.
+func (s *subscription) Wants(channel, payload []byte) bool {
+	if s.client.HearsOf == nil {
+		return true
+	}
+	key, isEvent := pubsub.KeyOfEvent(channel, payload)
+	return !isEvent || s.client.HearsOf(key)
+}
+
 // Deliver implements pubsub.Subscriber.
 func (s *subscription) Deliver(encoded []byte) { s.client.put(item{data: encoded, from: s}) }
 

@@ -112,6 +112,12 @@ func (r *Registry) Values() map[string]string {
 	return values
 }
 
+// WasDeleted reports whether the last change of a name has deleted its value.
+func (r *Registry) WasDeleted(name string) bool {
+	e, has := r.state.Load().entries[name]
+	return has && e.value == ""
+}
+
 // Watch calls fn with all values now, and then with each change, one call at a time.
 func (r *Registry) Watch(fn func([]Update)) {
 	r.storing <- struct{}{}

@@ -1,0 +1,84 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
+	"kvstore/config/profile"
+)
+
+// A client of Redis Cluster sends some commands to every master, and adds up what they do. So with the profile
+// redis-cluster a node acts as the master of a shard: only for the slots under which CLUSTER SLOTS lists it.
+
+// IsShard reports whether a session sees its node as the master of a shard.
+func (e *Env) IsShard(s *Session) bool {
+	return e.Redirects && !s.Single && e.profile() == profile.RedisCluster
+}
+
+func (c *Ctx) isShard() bool { return c.Env.IsShard(c.Session) }
+
+// ownSlot returns a slot as a list, which is empty if it belongs to another shard.
+func (c *Ctx) ownSlot(slot int) []ring.SlotRange {
+	one := ring.SlotRange{First: ring.Slot(slot), Last: ring.Slot(slot)}
+	has := func(r ring.SlotRange) bool { return r.First <= one.First && one.Last <= r.Last }
+	if c.isShard() && !slices.ContainsFunc(c.slots(), has) {
+		return nil
+	}
+	return []ring.SlotRange{one}
+}
+
+const textShardFlush = "ERR a master flushes its slots key by key, which a transaction cannot do: flush outside of MULTI"
+
+// flushesShard reports whether a flush has to spare the keys of other masters.
+func (c *Ctx) flushesShard() bool {
+	return c.isShard() && !slices.Equal(c.slots(), ring.AllSlots())
+}
+
+// opFlushKey deletes a key as a flush does, without a keyspace event.
+var opFlushKey = &op.Op{Name: "flush-key", Write: true, Repeats: op.Always, Outline: true, Protocol: 17, Run: func(c *op.Call) {
+	if c.Exists {
+		c.Delete()
+	}
+}}
+
+// flushShard is Topology.FlushDB for the slots of this master. A horizon holds for a whole database, so it deletes the keys.
+func (c *Ctx) flushShard(ctx context.Context, db int) error {
+	slots, dbs := c.slots(), []uint8{uint8(db)}
+	if len(slots) == 0 {
+		return nil
+	}
+	if db < 0 {
+		dbs = c.databasesWithData(ctx, ScanQuery{Slots: slots, Levels: c.Env.LevelsIn(0, c.levels())})
+	}
+	for _, db := range dbs {
+		for q := (ScanQuery{DB: db, Count: keysPage, Slots: slots, Levels: c.Env.LevelsIn(db, c.levels())}); ; {
+			page, err := c.Env.Cluster.Scan(ctx, q)
+			if err == nil {
+				err = c.flushKeys(ctx, db, page.Keys, q.Levels)
+			}
+			if err != nil {
+				return fmt.Errorf("%w; the flush may have deleted some keys: repeat it", err)
+			}
+			if q.Cursor = page.Cursor; q.Cursor == 0 {
+				break
+			}
+		}
+	}
+	return nil
+}
+
+func (c *Ctx) flushKeys(ctx context.Context, db uint8, keys [][]byte, levels op.Levels) error {
+	errs, args := make([]error, len(keys)), [][]byte{[]byte(opFlushKey.Name)}
+	var wg sync.WaitGroup
+	for i, key := range keys {
+		r := &op.Request{Op: opFlushKey, DB: db, Key: key, Args: args, Proto: 2, Levels: levels, Client: c.Session.ID, IsCounted: true}
+		wg.Go(func() { errs[i] = c.Env.Cluster.Do(ctx, r) })
+	}
+	wg.Wait()
+	return cmp.Or(errs...)
+}
