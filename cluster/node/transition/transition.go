@@ -248,7 +248,7 @@ func (k *Keeper) Status() string {
 	case r.Profile == profile.None && k.o.IsFinal():
 		return "the ring stores no profile yet, so each node goes by its own: " + k.waitsFor(r, "kvstore cluster profile redis says why")
 	case r.Profile == profile.Dynamo:
-		return "all databases are sloppy; to make all but database 252 strict, as locks and job queues need: kvstore cluster profile redis"
+		return "the profile is dynamo; to make all but database 252 strict, as locks and job queues need: kvstore cluster profile redis"
 	case r.Profile == profile.MovingToRedis:
 		return "the move to the profile redis goes on by itself: " + k.waitsFor(r, "fallbacks deliver their hints, and the replicas are compared")
 	case !r.Profile.Admits(k.o.Named):
