@@ -114,7 +114,7 @@ func runFunctionLoad(ctx context.Context, c *Ctx) {
 // clashes reports whether a stored library, which may be nil, is in the way of a new one. All masters share their libraries,
 // so the others have the same one already when a cluster client comes to them.
 func (c *Ctx) clashes(stored, l *lua.Library) bool {
-	return stored != nil && !(c.isShard() && stored.Code == l.Code)
+	return stored != nil && !(c.sharesSlots() && stored.Code == l.Code)
 }
 
 // changeLibraries replies OK once the change is stored.
@@ -126,7 +126,7 @@ func (c *Ctx) changeLibraries(ctx context.Context, edit func(all map[string]*lua
 
 func runFunctionDelete(ctx context.Context, c *Ctx) {
 	c.changeLibraries(ctx, func(all map[string]*lua.Library) error {
-		isDone := c.isShard() && c.Env.Scripts.WasDeleted(string(c.Args[2])) // at another master; see clashes
+		isDone := c.sharesSlots() && c.Env.Scripts.WasDeleted(string(c.Args[2])) // at another master; see clashes
 		if all[string(c.Args[2])] == nil && !isDone {
 			return lua.Failure("ERR Library not found")
 		}

@@ -35,7 +35,7 @@ func (e *Env) guard(s *Session, script *scriptHost, cmd *Command, args [][]byte)
 	if e.crossesLine(s, script != nil, cmd, args) {
 		return Verdict{Refusal: redcon.AppendError(nil, textCrossesLine), Voids: true}
 	}
-	if s.InMulti && cmd.Has(Flushes) && (&Ctx{Session: s, Env: e}).flushesShard() {
+	if s.InMulti && cmd.Has(Flushes) && (&Ctx{Session: s, Env: e}).sharesSlots() {
 		return Verdict{Refusal: redcon.AppendError(nil, textShardFlush)}
 	}
 	if !e.Cache.IsActive() || cmd.Rewrite != nil {

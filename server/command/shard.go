@@ -3,6 +3,7 @@ package command
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -34,8 +35,8 @@ func (c *Ctx) ownSlot(slot int) []ring.SlotRange {
 
 const textShardFlush = "ERR a master flushes its slots key by key, which a transaction cannot do: flush outside of MULTI"
 
-// flushesShard reports whether a flush has to spare the keys of other masters.
-func (c *Ctx) flushesShard() bool {
+// sharesSlots reports whether the node is a shard beside other masters.
+func (c *Ctx) sharesSlots() bool {
 	return c.isShard() && !slices.Equal(c.slots(), ring.AllSlots())
 }
 
@@ -46,9 +47,25 @@ var opFlushKey = &op.Op{Name: "flush-key", Write: true, Repeats: op.Always, Outl
 	}
 }}
 
-// flushShard is Topology.FlushDB for the slots of this master. A horizon holds for a whole database, so it deletes the keys.
+// errSlotsMoved is not TRYAGAIN, on which a client would repeat the flush at this master only.
+var errSlotsMoved = errors.New("slots have changed their masters during the flush, so keys may be left: reload the slots, and flush all masters again")
+
+// flushShard is Topology.FlushDB for the slots of this master. A client flushes the masters in turn, and would miss a slot
+// that moves to one that is done. So every master checks all slots, and not only its own.
 func (c *Ctx) flushShard(ctx context.Context, db int) error {
-	slots, dbs := c.slots(), []uint8{uint8(db)}
+	before := c.clusterView()
+	if err := c.flushSlots(ctx, db, c.slots()); err != nil {
+		return fmt.Errorf("%w; the flush may have deleted some keys: repeat it", err)
+	}
+	if !slices.EqualFunc(before.nodes, c.clusterView().nodes, func(a, b viewNode) bool { return slices.Equal(a.slots, b.slots) }) {
+		return errSlotsMoved
+	}
+	return nil
+}
+
+// flushSlots deletes the keys one by one, because a horizon holds for a whole database.
+func (c *Ctx) flushSlots(ctx context.Context, db int, slots []ring.SlotRange) error {
+	dbs := []uint8{uint8(db)}
 	if len(slots) == 0 {
 		return nil
 	}
@@ -62,7 +79,7 @@ func (c *Ctx) flushShard(ctx context.Context, db int) error {
 				err = c.flushKeys(ctx, db, page.Keys, q.Levels)
 			}
 			if err != nil {
-				return fmt.Errorf("%w; the flush may have deleted some keys: repeat it", err)
+				return err
 			}
 			if q.Cursor = page.Cursor; q.Cursor == 0 {
 				break

@@ -1,0 +1,39 @@
+package command
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"kvstore/cluster/ring"
+	"kvstore/config/profile"
+)
+
+// changing is a cluster of the profile redis-cluster in which something happens during a scan.
+type changing struct {
+	*fakeCluster
+	meanwhile func()
+}
+
+func (c changing) Ring() *ring.Ring {
+	r, _ := ring.SetProfile(c.fakeCluster.Ring(), profile.RedisCluster) // no error without local primaries
+	return r
+}
+
+func (c changing) Scan(context.Context, ScanQuery) (ScanPage, error) {
+	c.meanwhile()
+	return ScanPage{}, nil
+}
+
+func TestFlushOfAShardFailsIfSlotsMove(t *testing.T) {
+	f := newFamily(t, 3)
+	third := &f.cluster.nodes[2]
+	f.env.Cluster, f.env.Redirects = changing{f.cluster, func() { third.State = stateAlive }}, true
+	third.State = stateDead
+	if reply := f.do("flushdb"); !strings.Contains(reply, "ERR "+errSlotsMoved.Error()) {
+		t.Errorf("while a master returns: %q", reply)
+	}
+	if reply := f.do("flushdb"); !strings.Contains(reply, "OK") {
+		t.Errorf("after that: %q", reply)
+	}
+}
