@@ -108,3 +108,22 @@ func TestLateWriteRestoresNoCollectedVersion(t *testing.T) {
 		}
 	})
 }
+
+// A fallback that once was a replica still has a horizon. It keeps an object whole all the same: without its old values
+// the context would not tell the replica which others of that age the write has replaced.
+func TestFallbackKeepsValuesFromBeforeItsFormerHorizon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tc, list := newFiveNodes(t, op.Sloppy, "k")
+		tc.deliverUntil(list[1].submit("set", "k", "old"))
+		tc.deliverAll()
+		fallback := list[3]
+		fallback.node.Options.Replica.SetDeathHorizon(0, ring.Slots-1, list[0].node.Options.Clock.Last())
+		time.Sleep(time.Second)
+		tc.takeDown(list[0])
+		tc.deliverUntil(list[1].submit("beside", "k", "new"))
+		tc.deliverAll()
+		if got := slices.Sorted(slices.Values(fallback.values("k"))); !slices.Equal(got, []string{"new", "old"}) {
+			t.Errorf("the fallback holds %q", got)
+		}
+	})
+}

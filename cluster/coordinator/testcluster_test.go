@@ -116,7 +116,11 @@ func testOps() map[string]*op.Op {
 	incr := &op.Op{Name: "incr", Write: true, Run: func(c *op.Call) { c.Add(1) }, After: func(c *op.Call) {
 		c.Out = append(c.Out, c.Object.Value(c.Now, nil).Data...)
 	}}
-	return map[string]*op.Op{"set": set, "setnx": setnx, "setxx": setxx, "get": get, "append": add, "incr": incr}
+	beside := &op.Op{Name: "beside", Write: true, Depends: op.Never, HasContext: true, Run: func(c *op.Call) {
+		c.Put(c.Args[2], 0)
+		c.WithContext(&vclock.Context{})
+	}}
+	return map[string]*op.Op{"beside": beside, "set": set, "setnx": setnx, "setxx": setxx, "get": get, "append": add, "incr": incr}
 }
 
 // newTestCluster starts n nodes that are all replicas of every key. All partitions are settled. Up
