@@ -325,6 +325,7 @@ func (w *World) restore(s Strike, m *machine) {
 		m.disk.Kill()
 		m.endAfterPowerLoss()
 		m.insertDisk(disk)
+		m.hasOldImage = true
 		if s.Draw%2 == 0 {
 			w.isolatePartly(m, s)
 		}

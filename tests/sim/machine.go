@@ -61,7 +61,7 @@ type machine struct {
 	damagedFiles bool  // files that are read only at a start may be damaged
 	hasRotted    bool  // a fault has ever damaged one of its files
 	previousDisk image // the previous disk; its disk field is nil if there was none
-	hasOldImage  bool  // a ruin has put it back
+	hasOldImage  bool  // a fault has put it back
 
 	moveRate int64 // of its next process, for fills and moves, in bytes a second; 0 is the default
 }
