@@ -29,9 +29,12 @@ func TestCountsOverAllMasters(t *testing.T) {
 		t.Run(routing, func(t *testing.T) {
 			settings := []string{process.RedisCluster, "server.routing=" + routing, "cluster.partitions=64"}
 			nodes := process.Cluster(t, 3, settings...)
-			write := process.Dial(t, nodes[0].Client)
+			var writes strings.Builder
 			for i := range countedKeys {
-				write.Expect(fmt.Sprintf("SET counted:%d x", i), "OK")
+				fmt.Fprintf(&writes, "SET counted:%d x\n", i)
+			}
+			if got := cli(t, nodes[0], writes.String(), "-c"); strings.Count(got, "OK") != countedKeys {
+				t.Fatalf("not all keys were written:\n%s", got)
 			}
 			check := func(when string, masters int) {
 				t.Helper()
