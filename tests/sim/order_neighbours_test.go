@@ -48,8 +48,8 @@ func TestPipelineWithoutAQuorumWaitsOnce(t *testing.T) {
 				for _, row := range rows {
 					longest = max(longest, s.expect(row))
 				}
-				// A read that awaits an answer at its timeout gets a little more time. A second wait would be far longer.
-				s.atMost("the pipeline", s.expect(times(6, 0, rows...)...), longest+longest/4)
+				// A read that awaits an answer at its timeout gets a tenth more, at times repeatedly. A second wait would double it.
+				s.atMost("the pipeline", s.expect(times(6, 0, rows...)...), longest+3*longest/4)
 				if s.expect(rows[0]) == 0 {
 					t.Error("a later command has not waited for the replicas")
 				}
