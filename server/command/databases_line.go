@@ -80,7 +80,8 @@ func (e *Env) crossesLine(s *Session, inScript bool, cmd *Command, args [][]byte
 
 // ExplainRaised names the sloppy database in the error of a write whose client has asked for less than a majority.
 func (e *Env) ExplainRaised(r *op.Request) error {
-	if r.Levels.Raised && r.Op != nil && r.Op.Write && errors.Is(r.Err, op.ErrNoQuorum) && e.profile().IsStrict() {
+	isRaisedWrite := r.Levels.Raised && r.Op != nil && r.Op.Write
+	if isRaisedWrite && errors.Is(r.Err, op.ErrNoQuorum) && e.profile().IsStrict() {
 		return explained{r.Err, "a write needs a majority in every database but 252"}
 	}
 	return r.Err

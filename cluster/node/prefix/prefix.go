@@ -115,7 +115,8 @@ func (s *Set) combine(r *ring.Ring) (inForce, agreed op.StrictKeys, others []str
 		agreed.All = agreed.All && has.All
 		agreed.Prefixes = slices.DeleteFunc(agreed.Prefixes, func(p string) bool { return !slices.Contains(has.Prefixes, p) })
 		more := slices.DeleteFunc(has.Prefixes, func(p string) bool { return slices.Contains(own.Prefixes, p) })
-		if len(more) > 0 || has.All && !own.All && r.Profile == profile.None {
+		isStricter := has.All && !own.All && r.Profile == profile.None // a stored profile decides the mode for all
+		if len(more) > 0 || isStricter {
 			others = append(others, m.Name)
 		}
 		inForce.Prefixes, inForce.All = append(inForce.Prefixes, more...), inForce.All || has.All
