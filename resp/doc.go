@@ -24,10 +24,8 @@
 //
 // So one write to the log covers all clients of the turn, and no reply is sent before the commit.
 //
-// If the commit takes longer (fsync on every write), EndTurn returns false. The loop then seals the
-// touched sessions and flushes them after the commit. Meanwhile it runs further turns, and the
-// replies of those share the next commit. A session may also delay replies to a later turn with
-// Conn.Hold, if more replies to the same packet are due.
+// A session may keep replies back for a later turn: while they wait for a flush of the log, or with Conn.Hold
+// if more replies to the same packet are due.
 //
 // # Concurrency
 //

@@ -3,7 +3,6 @@ package resp
 import (
 	"bytes"
 	"cmp"
-	"fmt"
 	"io"
 	"net"
 	"os"
@@ -355,12 +354,8 @@ func (c *loopConn) seal() {
 	}
 }
 
-func (c *loopConn) flush(err error) {
+func (c *loopConn) flush() {
 	if c.closed {
-		return
-	}
-	if err != nil {
-		c.end(fmt.Errorf("commit: %w", err))
 		return
 	}
 	c.session.Flush()

@@ -3,7 +3,6 @@ package resp
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"sync"
@@ -344,12 +343,8 @@ func (c *portableConn) seal() {
 	}
 }
 
-func (c *portableConn) flush(err error) {
-	switch {
-	case c.closed:
-	case err != nil:
-		c.end(fmt.Errorf("commit: %w", err))
-	default:
+func (c *portableConn) flush() {
+	if !c.closed {
 		c.session.Flush()
 		c.lastFlushed = c.closing && !c.touched
 		c.wakeWriter()

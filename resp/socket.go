@@ -64,12 +64,8 @@ type Events interface {
 	Refuse(from net.Addr) (text string)
 	// Open returns the session of a new connection. It runs on the connection's event loop.
 	Open(c Conn) Session
-	// EndTurn commits the writes of a turn and sends its messages to other nodes. It reports
-	// whether the replies may be sent now. Otherwise OnCommitted registers fn, which is called
-	// after the commit. OnCommitted returns true, and does not call fn, if the commit has finished
-	// meanwhile.
-	EndTurn() (committed bool)
-	OnCommitted(fn func(error)) (committed bool)
+	// EndTurn commits the writes of a turn and sends its messages to other nodes.
+	EndTurn()
 }
 
 // Work is a task for the event loop of a connection.

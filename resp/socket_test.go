@@ -32,7 +32,6 @@ type echo struct {
 	waiters  []func(error) // guarded by mu
 	waited   chan struct{} // a token for each waiter
 	full     atomic.Bool
-	uncommit atomic.Bool
 	turns    atomic.Int64
 	watches  bool // the sockets notice that a connection has closed even while it is paused
 	sessions chan *echoSession
@@ -42,7 +41,7 @@ type echo struct {
 }
 
 func newEcho() *echo {
-	return &echo{sessions: make(chan *echoSession, 100), ended: make(chan error, 100), waited: make(chan struct{}, 100)}
+	return &echo{sessions: make(chan *echoSession, 100), ended: make(chan error, 100)}
 }
 
 func (e *echo) Refuse(net.Addr) string {
@@ -58,28 +57,7 @@ func (e *echo) Open(c Conn) Session {
 	return s
 }
 
-func (e *echo) EndTurn() bool {
-	e.turns.Add(1)
-	return !e.uncommit.Load()
-}
-
-func (e *echo) OnCommitted(fn func(error)) bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.waiters = append(e.waiters, fn)
-	e.waited <- struct{}{}
-	return false
-}
-
-func (e *echo) commit(err error) {
-	e.mu.Lock()
-	waiters := e.waiters
-	e.waiters = nil
-	e.mu.Unlock()
-	for _, fn := range waiters {
-		fn(err)
-	}
-}
+func (e *echo) EndTurn() { e.turns.Add(1) }
 
 type echoSession struct {
 	echo     *echo
@@ -328,31 +306,6 @@ func TestResume(t *testing.T) {
 		s := <-e.sessions
 		s.conn.Post(workFunc(s.conn.Resume))
 		ask(t, c, "again", "again")
-	})
-}
-
-func TestRepliesWaitForTheCommit(t *testing.T) {
-	contract(t, func(t *testing.T, e *echo, dial func() net.Conn) {
-		c := dial()
-		ask(t, c, "before", "before")
-		e.uncommit.Store(true)
-		io.WriteString(c, "x")
-		<-e.waited
-		s := <-e.sessions
-		flushed := make(chan bool)
-		s.conn.Post(workFunc(func() { flushed <- s.sealed == 0 }))
-		if <-flushed {
-			t.Fatal("a reply was sent before the commit")
-		}
-		e.commit(nil)
-		ask(t, c, "", "x")
-		io.WriteString(c, "y")
-		<-e.waited
-		e.commit(errors.New("disk gone"))
-		expectClosed(t, c)
-		if err := <-e.ended; err == nil || !strings.Contains(err.Error(), "disk gone") {
-			t.Errorf("closed because of %v", err)
-		}
 	})
 }
 

@@ -3,14 +3,12 @@ package resp
 import (
 	"sync"
 	"sync/atomic"
-
-	"kvstore/storage/invariant"
 )
 
 // endpoint is a client connection, as far as a turn deals with it.
 type endpoint interface {
 	seal()
-	flush(err error) // a non-nil err means that the commit failed, so nothing may be sent
+	flush()
 }
 
 // turn collects the work of one iteration of an event loop and ends it in a fixed order: commit the
@@ -26,10 +24,9 @@ type turn struct {
 	mu     sync.Mutex
 	posted []Work // guarded by mu
 
-	running    []Work     // the posted work that run executes; swaps its storage with posted
-	touched    []endpoint // connections to seal when the turn ends
-	sealed     []endpoint // connections whose replies wait for the commit
-	committing bool       // sealed is not empty and OnCommitted will call committed
+	running []Work     // the posted work that run executes; swaps its storage with posted
+	touched []endpoint // connections to seal when the turn ends
+	sealed  []endpoint // those that are being flushed; swaps its storage with touched
 }
 
 // post queues work. Any goroutine may call it. All work that is posted before the loop wakes up
@@ -52,33 +49,26 @@ func (t *turn) schedule() {
 func (t *turn) run() {
 	t.scheduled.Store(false)
 	t.runPosted()
-	committed := t.end()
-	if t.committing || len(t.touched) == 0 {
-		return // touched connections wait for the next commit, together with those of later turns
-	}
+	t.end()
 	for _, e := range t.touched {
 		e.seal()
 	}
 	t.touched, t.sealed = t.sealed[:0], t.touched
-	if committed || t.events.OnCommitted(t.committed) {
-		t.flushSealed(nil)
-		return
+	for i, e := range t.sealed {
+		t.sealed[i] = nil
+		e.flush()
 	}
-	t.committing = true
 }
 
 // end commits the log and sends the messages to other nodes. One EndTurn of the server covers
 // clients and streams.
-func (t *turn) end() (committed bool) {
+func (t *turn) end() {
 	streamed := t.openBatch
-	t.openBatch = nil
-	if t.events != nil {
-		return t.events.EndTurn()
-	}
-	if streamed != nil {
+	if t.openBatch = nil; t.events != nil {
+		t.events.EndTurn()
+	} else if streamed != nil {
 		streamed.EndBatch()
 	}
-	return true
 }
 
 // runPosted executes the posted work.
@@ -90,28 +80,4 @@ func (t *turn) runPosted() {
 		t.running[i] = nil
 		w.Run()
 	}
-}
-
-// flushSealed flushes the sealed replies, or closes their connections if err is not nil.
-func (t *turn) flushSealed(err error) {
-	invariant.Check(!t.committing, "resp: a reply precedes its commit")
-	for i, e := range t.sealed {
-		t.sealed[i] = nil
-		e.flush(err)
-	}
-	t.sealed = t.sealed[:0]
-}
-
-// committed is the callback for Events.OnCommitted. It runs on any goroutine.
-func (t *turn) committed(err error) { t.post(&commitWork{t, err}) }
-
-// commitWork delivers the result of a commit to the loop.
-type commitWork struct {
-	turn *turn
-	err  error
-}
-
-func (w *commitWork) Run() {
-	w.turn.committing = false
-	w.turn.flushSealed(w.err)
 }

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"time"
 
+	"kvstore/cluster/flush"
 	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/replica/hold"
@@ -64,8 +65,10 @@ type hubOwner interface{ Hub() *pubsub.Hub }
 // locator tells whether this node is a replica of a key.
 type locator interface{ HasCopy(ring.Token) bool }
 
-// logWatcher tells which replies a failed commit concerns.
+// logWatcher lets replies wait for the disk, and tells which of them a failed commit concerns.
 type logWatcher interface {
+	Flusher() *flush.Flusher
+	AfterQuorum() flush.Position
 	LogFrom() uint64
 	Withholds(logFrom uint64) bool
 }

@@ -3,9 +3,9 @@ package server
 import (
 	"context"
 	"iter"
-	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/flush"
 	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/replica/hold"
@@ -44,14 +44,11 @@ func nodeOf(c command.Cluster) (n Node, hasTransactions bool) {
 		flusher: partOf[flusher](c, none), hubOwner: partOf[hubOwner](c, none), locator: partOf[locator](c, none),
 		pauseCounter: partOf[pauseCounter](c, none), previewer: partOf[previewer](c, none),
 		transactor: partOf[transactor](c, none), withdrawer: partOf[withdrawer](c, none),
+		logWatcher: partOf[logWatcher](c, none),
 	}
 	if p.batchReporter, _ = c.(batchReporter); p.batchReporter == nil {
 		single := &singleCompletions{Cluster: p.Cluster, end: func() {}}
 		p.Cluster, p.batchReporter = single, single
-	}
-	if p.logWatcher, _ = c.(logWatcher); p.logWatcher == nil {
-		failures := &failedCommits{Cluster: p.Cluster}
-		p.Cluster, p.logWatcher = failures, failures
 	}
 	_, hasTransactions = c.(transactor)
 	return p, hasTransactions
@@ -88,6 +85,10 @@ func (*neutral) SetPrograms(op.Programs)                                {}
 func (*neutral) Rest(op.Ticket) op.Pages                                { return nil }
 func (*neutral) CountKey(uint8, []byte, bool)                           {}
 func (*neutral) LevelsFor(_ uint8, _ []byte, asked op.Levels) op.Levels { return asked }
+func (*neutral) Flusher() *flush.Flusher                                { return nil }
+func (*neutral) AfterQuorum() flush.Position                            { return flush.None }
+func (*neutral) LogFrom() uint64                                        { return 0 }
+func (*neutral) Withholds(uint64) bool                                  { return false }
 func (*neutral) WithdrawGivenUp()                                       {}
 
 func (*neutral) AskClients(context.Context, []byte) iter.Seq2[ring.NodeID, []byte] {
@@ -107,9 +108,9 @@ func (c *singleCompletions) Submit(r *op.Request) {
 	c.Cluster.Submit(r)
 }
 
-func (c *singleCompletions) EndTurn() bool {
-	defer c.end()
-	return c.Cluster.EndTurn()
+func (c *singleCompletions) EndTurn() {
+	c.Cluster.EndTurn()
+	c.end()
 }
 
 // singleCompletion owns a request until that is complete.
@@ -122,22 +123,4 @@ func (c *singleCompletion) Complete(r *op.Request) {
 	r.Owner = c.owner
 	c.owner.Complete(r)
 	c.end()
-}
-
-// failedCommits is a logWatcher for which a failed commit concerns all work that began before it.
-type failedCommits struct {
-	command.Cluster
-	count atomic.Uint64
-}
-
-func (c *failedCommits) LogFrom() uint64               { return c.count.Load() }
-func (c *failedCommits) Withholds(logFrom uint64) bool { return logFrom < c.count.Load() }
-
-func (c *failedCommits) OnCommitted(fn func(error)) bool {
-	return c.Cluster.OnCommitted(func(err error) {
-		if err != nil {
-			c.count.Add(1)
-		}
-		fn(err)
-	})
 }

@@ -34,6 +34,7 @@ type slot struct {
 	noReply    bool  // the client wants no reply (CLIENT REPLY)
 	endsPacket bool  // the last command of its packet
 	subscribes bool  // see subscriptionSlot
+	isPush     bool  // reply has messages, which may tell of writes
 	extended   int32 // further commands whose replies are in reply
 	command    running
 	reply      *buffer // of a Local command, or an error

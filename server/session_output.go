@@ -6,14 +6,14 @@ import "kvstore/resp"
 const maxHeldReplies = 16 << 10
 
 // output holds the replies that are in order and not yet passed to the connection. At the end of a
-// turn they are sealed, and after the commit of its writes they are sent.
+// turn they are sealed, and then they are sent.
 type output struct {
 	pools *pools
 
 	buf       *buffer // nil if empty
 	sealed    int     // buf[:sealed] may be sent
 	packetEnd int     // buf[:packetEnd] completes the replies to a packet
-	held      int     // number of bytes behind sealed that wait for the other replies to their packet
+	held      int     // number of bytes behind sealed that wait for the other replies to their packet, or for the disk
 	sent      uint64  // all bytes of the connection
 	isBroken  bool    // replies no longer reach the client
 }
@@ -60,7 +60,10 @@ func (o *output) canHold() bool {
 }
 
 // hold keeps those replies back until the next seal.
-func (o *output) hold() { o.sealed, o.held = o.packetEnd, o.sealed-o.packetEnd }
+func (o *output) hold() { o.holdFrom(o.packetEnd) }
+
+// holdFrom keeps the bytes from an offset on back until the next seal.
+func (o *output) holdFrom(offset int) { o.sealed, o.held = offset, o.len()-offset }
 
 // send passes the sealed replies to the connection. It reports whether more have come since seal.
 func (o *output) send(c resp.Conn) (hasMore bool) {

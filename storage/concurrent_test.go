@@ -187,9 +187,7 @@ func TestGroupCommit(t *testing.T) {
 		if _, err := db.Set(fmt.Appendf(nil, "k%d", i), nil); err != nil {
 			t.Fatal(err)
 		}
-		if ok, err := db.CommitAsync(func(err error) { results <- err }); ok || err != nil {
-			t.Fatalf("commit %d: %v, %v", i, ok, err)
-		}
+		db.SyncTo(db.Appended(), func(err error) { results <- err })
 		if i == 0 {
 			<-held
 		}
@@ -206,8 +204,10 @@ func TestGroupCommit(t *testing.T) {
 	if err := db.Commit(); err != nil {
 		t.Fatal(err)
 	}
-	if ok, err := db.CommitAsync(nil); !ok || err != nil {
-		t.Errorf("nothing is pending: %v, %v", ok, err)
+	flushed := db.Appended()
+	fill(t, db, 2, 1)
+	if db.SyncTo(flushed, func(err error) { results <- err }); <-results != nil || syncs.Load() != 2 {
+		t.Errorf("a wait for what the disk has causes flush %d", syncs.Load())
 	}
 	if err := db.Close(); err != nil {
 		t.Fatal(err)

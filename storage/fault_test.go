@@ -103,11 +103,9 @@ func TestFailedSync(t *testing.T) {
 		t.Fatalf("Set after a failed sync: %v", err)
 	}
 	asked := make(chan error, 1)
-	if ok, err := db.CommitAsync(func(err error) { asked <- err }); ok || err != nil {
-		t.Fatalf("CommitAsync: %v, %v", ok, err)
-	}
+	db.SyncTo(db.Appended(), func(err error) { asked <- err })
 	if err := <-asked; !errors.Is(err, ErrReadOnly) {
-		t.Fatalf("CommitAsync after a failed sync: %v", err)
+		t.Fatalf("SyncTo after a failed sync: %v", err)
 	}
 	if v, found, err := db.Get(nil, []byte("key00003")); !found || err != nil || string(v) != "value3" {
 		t.Fatalf("Get after a failed sync: %q, %v, %v", v, found, err)

@@ -28,6 +28,6 @@ func TestCommitMustCoverItsWrites(t *testing.T) {
 	d.log.mu = newIOMutex()
 	d.visible.Store(1)
 	invarianttest.ExpectPanic(t, "storage: a commit ends before the log has its writes", func() { _ = d.Commit() })
-	must(t, d.enqueue(1, func(error) {}))
-	invarianttest.ExpectPanic(t, "storage: a commit ends before the disk has its writes", d.serveCommits)
+	d.SyncTo(1, func(error) {})
+	invarianttest.ExpectPanic(t, "storage: a commit ends before the disk has its writes", func() { d.serveCommits(false) })
 }

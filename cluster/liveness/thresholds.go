@@ -64,8 +64,6 @@ const (
 	SlowWrite = 250 * time.Millisecond
 	// SlowFlush is the same for a flush that none waits for. A disk that takes longer falls behind.
 	SlowFlush = 2 * time.Second
-	// HangsAfter is how long a write waits for the disk before its node answers no ping.
-	HangsAfter = 500 * time.Millisecond
 )
 
 // The verdict "degraded"; see package health.
@@ -122,7 +120,6 @@ const (
 	_ = uint64(SupportFor - LongLostAfter - 10*IdleStep) // idle pings renew long support while it still covers a lease
 	_ = uint64(Allowance - 2*PingEvery)                  // a wait that gets on is looked at again before it ends
 	_ = uint64(Limit - 2*LongLostAfter)                  // a request outlasts a verdict and its retry
-	_ = uint64(LostAfter - SlowWrite)                    // a disk is reported before it makes its node lost
 	_ = uint64(SlowAnswers*QuickEvery - LostAfter)       // one silence without a verdict makes no node slow
 	_ = uint64(QuickFor - Window*QuickEvery)             // one late answer starts enough pings for an opinion
 	_ = uint64(LeastHold - LongLostAfter)                // support is withdrawn once for each verdict

@@ -269,7 +269,7 @@ func TestAPromiseThatTheLogRefusesCostsTheVote(t *testing.T) {
 	// Other work of the node may meet the full disk first, and then the promise is not even made.
 	soon(t, "a promise that only the memory has", func() bool {
 		disk.SetCapacity(disk.Used())
-		if refused.Raise(refused.Promised()+1) == nil && !n.EndTurn() {
+		if refused.Raise(refused.Promised()+1) == nil && n.commits.Commit() != nil {
 			return true
 		}
 		disk.SetCapacity(1 << 40)

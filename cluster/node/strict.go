@@ -110,12 +110,15 @@ func (n *Node) serveLate(_ context.Context, _ ring.NodeID, body []byte) ([]byte,
 	return binary.BigEndian.AppendUint64(nil, uint64(n.strict.table.At(p).LateFrom())), nil
 }
 
-// Ask uses only nodes that requests may use. Before that, either disk may turn out to be an old one.
+// Ask uses only nodes that requests may use. Before that, either disk may turn out to be an old one. A vote
+// waits for two flushes, so Ask waits while the voter is heard.
 func (h termHost) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
 	if h.ReachOf(id) < quorum.Slow {
 		return nil, call.ErrLost
 	}
-	return h.n.calls.Ask(ctx, id, call.Terms, body)
+	untilLost, stop := h.UntilLost(ctx, id)
+	defer stop()
+	return h.n.calls.Ask(untilLost, id, call.Terms, body)
 }
 
 // campaigns implements nodestate.Campaigns.

@@ -20,6 +20,8 @@ type View struct {
 	Serial uint32 // number of the view at this node
 	// Leaving says that the node is about to stop. It refuses writes that other nodes forward.
 	Leaving bool
+	// HasSoleCopies says that some partition has only one replica.
+	HasSoleCopies bool
 	// LogFrom is the wire.Message.LogFrom of a request that begins with this view.
 	LogFrom    uint64
 	Ring       *ring.Ring
@@ -67,6 +69,7 @@ func NewView(before *View, r *ring.Ring, self ring.NodeID, starting *atomic.Bool
 		v.Local[p] = -1
 		v.Lists[p] = r.ReplicaIndexes(ring.Partition(p))
 		v.Placements[p] = v.placementOf(v.Lists[p])
+		v.HasSoleCopies = v.HasSoleCopies || len(v.Lists[p]) == 1
 		for i, id := range r.Replicas(ring.Partition(p)) {
 			if i == 0 {
 				v.Firsts[p] = id

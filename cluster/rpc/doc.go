@@ -5,7 +5,7 @@
 // A node sends to a peer only over connections that it has dialed itself, one for each Class. It
 // receives from the peer over the connections that the peer has dialed. So two connections never
 // compete. Messages of one class from one node to another arrive in the order of their Send, at
-// most once, and whole. On a dialed connection only Pongs come back.
+// most once, and whole, unless one of them waits for the disk. On a dialed connection only Pongs come back.
 //
 // A peer is up (PeerUp, Connected, Send accepted) while two foreground connections exist: this
 // node's connection to the peer, and the peer's connection to this node. Then requests and answers
@@ -22,7 +22,7 @@
 //
 // Send encodes the message into the peer's pending packets under a short lock; the message may be
 // reused at once. Flush is called at the end of a turn. It takes the pending packets of every peer,
-// calls Options.BeforeFlush once (the commit of the log), and writes each peer's packets with one
+// calls Options.BeforeFlush once (the write of the log), and writes each peer's packets with one
 // non-blocking system call. If the socket is full, a goroutine of the connection writes the rest;
 // until then flushes only mark that there is more. A flush that finds another one at work on the
 // same peer leaves its messages to that one. So concurrent flushes neither wait nor reorder.
@@ -38,6 +38,9 @@
 // write before it sends a message about it, no peer hears of a write that is not in the log. When
 // BeforeFlush fails, Options.Withholds says which messages might be about such a write. Their
 // connections are closed, with all pending messages.
+//
+// A message whose position is beyond Options.Passed waits for the disk, and later messages pass it (link_held.go).
+// The first Flush after that wait sends it.
 //
 // On the receiving side, one goroutine per connection reads up to a megabyte at once. It passes
 // each message to Handler.Receive, and then calls Handler.EndBatch, which ends the turn. With
@@ -66,7 +69,7 @@
 // after Transport.Ping. An idle bulk connection gets none. A Ping without a Pong for Options.Silence
 // closes its connection, and the one of that class which the peer has dialed. Shortly before that,
 // Send refuses a Write or Branch with ErrUnreachable. Options.Starved prolongs this timeout and that of handshakes.
-// A Pong has the report of its node (Options.Report). A node whose messages wait for a hung disk sends none (Options.Hangs).
+// A Pong has the report of its node (Options.Report). Neither waits for a flush of the log.
 //
 // # Distance
 //

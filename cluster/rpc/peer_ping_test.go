@@ -32,35 +32,6 @@ func TestOverdueAnswerIsPingedFromBothSides(t *testing.T) {
 	})
 }
 
-func TestPongsWaitWhileTheNodeHangs(t *testing.T) {
-	var a, b rpctest.Recorder
-	var hangs atomic.Bool
-	var withheld, reports atomic.Int64
-	one := start(t, 1, &a, func(o *rpc.Options) {
-		o.Silence, o.Reported = time.Minute, func(_ ring.NodeID, _ time.Duration, report []byte) {
-			if string(report) == "well" {
-				reports.Add(1)
-			}
-		}
-	})
-	two := start(t, 2, &b, func(o *rpc.Options) {
-		o.Report, o.Hangs = func() []byte { return []byte("well") }, func() bool { return hangs.Load() && withheld.Add(1) > 0 }
-	})
-	acquaint(one, two)
-	await(t, "a report", func() bool { return one.Connected(2) && reports.Load() > 0 })
-	hangs.Store(true)
-	await(t, "silence despite pings", func() bool {
-		one.Ping(2)
-		return withheld.Load() > 3 && one.Silent(2) > time.Second/2
-	})
-	hangs.Store(false)
-	one.Ping(2)
-	await(t, "an answer to every ping", func() bool { return one.Silent(2) == 0 })
-	if lost := a.Events("down"); len(lost) > 0 {
-		t.Errorf("the connection was lost: %v", lost)
-	}
-}
-
 func TestPingsOfIdleConnections(t *testing.T) {
 	o := rpc.Options{}
 	o.EnsureDefaults()

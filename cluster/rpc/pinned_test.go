@@ -33,7 +33,7 @@ func TestPinned020Reasons(t *testing.T) {
 
 func TestPinned020Pong(t *testing.T) {
 	transport := &Transport{o: Options{Silence: time.Minute, Uptime: func() time.Duration { return time.Hour }, Epoch: func() ring.Epoch { return 6 }}}
-	transport.o.Hangs, transport.o.Report = func() bool { return false }, func() []byte { return []byte("not asked for") }
+	transport.o.Report = func() []byte { return []byte("not asked for") }
 	transport.o.Support = func(ring.NodeID) liveness.Support { return 0 } // package wire pins the bits of support
 	dialer, acceptor := net.Pipe()
 	go func() {

@@ -35,6 +35,7 @@ type Transport struct {
 	peers         atomic.Pointer[map[ring.NodeID]*peer]
 	links         atomic.Pointer[[]*link]
 	dirty         dirtyLinks
+	holding       atomic.Int64 // messages that wait for the disk; 0 if no link has any
 	stateChanges  stateQueue
 	largeHandlers chan struct{} // a token for each goroutine of receiveLarge
 
@@ -165,8 +166,9 @@ func (t *Transport) Traffic(id ring.NodeID) (sent uint64, queued int64) {
 }
 
 // Flush writes all messages that were sent before the call, or leaves them to a goroutine that
-// already writes to the same peer.
+// already writes to the same peer. Messages that wait for the disk stay.
 func (t *Transport) Flush() {
+	t.releaseHeld()
 	var few [16]*link
 	claimed := few[:0]
 	for next := t.dirty.take(); next != nil; {

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/flush"
 	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/resp"
@@ -66,14 +67,14 @@ func (f *fakeSession) IsClosed() bool       { return f.closed }
 func (f *fakeSession) BeginClosing()        { f.closing = true }
 func (f *fakeSession) Drop()                { f.hasEnded = true; f.client.Abandon() }
 
-func (f *fakeSession) Reply(_ *command.Command, _ [][]byte, reply []byte, _ time.Duration, _ bool) {
+func (f *fakeSession) Reply(_ *command.Command, _ [][]byte, reply []byte, _ flush.Position, _ time.Duration, _ bool) {
 	if !f.closed {
 		f.replies += string(reply)
 	}
 }
 
 func (f *fakeSession) Submit(r *op.Request)          { f.requests = append(f.requests, r) }
-func (f *fakeSession) EndTurn() bool                 { return true }
+func (f *fakeSession) EndTurn()                      {}
 func (f *fakeSession) Replication() (int, op.Levels) { return 3, op.Levels{Mode: op.Strict} }
 
 func (f *fakeSession) Do(_ context.Context, r *op.Request) error {

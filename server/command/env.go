@@ -110,12 +110,8 @@ type Cluster interface {
 type Keyspace interface {
 	// Submit starts a request and never blocks; see op.Request.
 	Submit(r *op.Request)
-	// EndTurn commits the writes of a turn and sends its messages to other nodes. It reports
-	// whether the replies may be sent. With fsync=always they must wait for OnCommitted.
-	EndTurn() (committed bool)
-	// OnCommitted reports whether all writes so far may be acknowledged. Otherwise it calls fn
-	// once, as soon as they may.
-	OnCommitted(fn func(error)) bool
+	// EndTurn commits the writes of a turn and sends its messages to other nodes.
+	EndTurn()
 	// Do runs a request, waits for it and its commit, and returns the request's Err. It ignores
 	// Owner.
 	Do(ctx context.Context, r *op.Request) error

@@ -222,7 +222,7 @@ func both(t *testing.T, resp2, resp3 string) {
 	}
 }
 
-func (*fakeCluster) EndTurn() bool { return true }
+func (*fakeCluster) EndTurn() {}
 
 func (*fakeClients) OldestRequest() time.Duration { return 0 }
 func (*fakeClients) Census() Census               { return Census{} }

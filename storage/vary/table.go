@@ -27,7 +27,7 @@ const (
 	Grouped                         // the transactions that share a run
 	BusyKey                         // the unacknowledged transactions that make a key busy
 	SmallEffects                    // the bytes of effects that commit without a goroutine and without a turn
-	EarlyEffects                    // the bytes of effects that travel with their journal
+	BriefEffects                    // the bytes of effects for which no client waits
 	JournalWrites                   // the writes of one journal under way
 	RidingReply                     // the bytes of a reply that travels with the effects
 	Riders                          // the partitions whose writes carry the answer of a branch
@@ -74,7 +74,7 @@ var thresholds = [...]struct {
 	Grouped:        {"Grouped", 2},
 	BusyKey:        {"BusyKey", 1},
 	SmallEffects:   {"SmallEffects", 16},
-	EarlyEffects:   {"EarlyEffects", 150},
+	BriefEffects:   {"BriefEffects", 150},
 	JournalWrites:  {"JournalWrites", 1},
 	RidingReply:    {"RidingReply", 36},
 	Riders:         {"Riders", 1},

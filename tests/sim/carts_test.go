@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -14,6 +13,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock"
 	"kvstore/storage"
 	"kvstore/tests/need"
@@ -260,12 +260,11 @@ func (p *shop) call(name, key string, args []string, then func(redcon.RESP)) {
 
 // Complete implements op.Completer. The reply follows the commit.
 func (c *shopCall) Complete(*op.Request) {
-	c.p.loop.after(0, func() {
-		answer := func(err error) { c.p.loop.after(0, func() { c.end(cmp.Or(err, c.Err)) }) }
-		if c.process.killed || c.process.node == nil {
+	c.p.afterFlush(c.process, &c.Request, wire.LogStart, func(err error) {
+		if err != nil {
 			c.end(op.ErrTimeout)
-		} else if c.process.node.OnCommitted(answer) {
-			answer(nil)
+		} else {
+			c.end(c.Err)
 		}
 	})
 }

@@ -64,6 +64,8 @@ type Config struct {
 	// MaxUnderWay is the server's option of that name. TableWrite is how long each write to a table takes.
 	MaxUnderWay int
 	TableWrite  time.Duration
+	// FlushTime bounds the time of a flush of the log. Each machine has a speed of its own.
+	FlushTime time.Duration
 	// StrictPrefixes is the setting of that name.
 	StrictPrefixes []string
 }

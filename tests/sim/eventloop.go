@@ -25,24 +25,18 @@ type eventLoops struct {
 type eventLoop struct {
 	loops *eventLoops
 	wake  chan struct{} // holds one token after work was posted; sent by post, never closed
-	end   func() bool   // ends a turn and reports whether replies may be sent; used only by run
-	later func(func(error)) bool
+	end   func()        // ends a turn; used only by run
 
 	mu     sync.Mutex
 	posted []func() // guarded by mu
 
 	touched []*socket // sockets to seal at the end of the turn
-	sealed  []*socket // sockets whose replies wait for the log
-	waiting bool      // sealed is not empty, and the log will call committed
 }
 
 // startLoops starts n event loops that handle messages from the peers of a transport.
 func (w *World) startLoops(t *Transport, cpu *processor, n int, seed uint64) {
 	l := &eventLoops{quit: t.gone, cpu: cpu, rand: rand.New(rand.NewPCG(w.c.Seed, seed))}
-	end := func() bool {
-		t.o.Handler.EndBatch()
-		return true
-	}
+	end := func() { t.o.Handler.EndBatch() }
 	for range n {
 		e := &eventLoop{loops: l, wake: make(chan struct{}, 1), end: end}
 		l.all = append(l.all, e)
@@ -54,7 +48,7 @@ func (w *World) startLoops(t *Transport, cpu *processor, n int, seed uint64) {
 // serve makes the loops end their turns as those of a server do.
 func (l *eventLoops) serve(events resp.Events) {
 	for _, e := range l.all {
-		e.post(func() { e.end, e.later = events.EndTurn, events.OnCommitted })
+		e.post(func() { e.end = events.EndTurn })
 	}
 }
 
@@ -101,19 +95,15 @@ func (e *eventLoop) run() {
 func (e *eventLoop) turn() {
 	e.work()
 	e.work()
-	committed := e.end()
-	if e.waiting || len(e.touched) == 0 {
-		return // the touched sockets join the next group
-	}
+	e.end()
 	for _, s := range e.touched {
 		s.seal()
 	}
-	e.touched, e.sealed = e.sealed[:0], e.touched
-	if committed || e.later(e.committed) {
-		e.release(nil)
-		return
+	sealed := e.touched
+	e.touched = nil
+	for _, s := range sealed {
+		s.flush()
 	}
-	e.waiting = true
 }
 
 func (e *eventLoop) work() {
@@ -128,22 +118,6 @@ func (e *eventLoop) work() {
 		do()
 		e.loops.cpu.await()
 	}
-}
-
-// committed is called by the log, on any goroutine.
-func (e *eventLoop) committed(err error) {
-	e.post(func() {
-		e.waiting = false
-		e.release(err)
-	})
-}
-
-// release sends the sealed replies.
-func (e *eventLoop) release(err error) {
-	for _, s := range e.sealed {
-		s.flush(err)
-	}
-	e.sealed = e.sealed[:0]
 }
 
 // handle passes a batch of messages to the loop that reads from the peer.

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"errors"
 	"io"
 	"net"
 	"sync/atomic"
@@ -85,16 +84,12 @@ func (s *socket) seal() {
 	}
 }
 
-func (s *socket) flush(err error) {
-	switch {
-	case s.closed:
-	case err != nil:
-		s.end(errors.New("commit failed"))
-	default:
-		s.session.Flush()
-		if s.closing && !s.touched {
-			s.end(nil)
-		}
+func (s *socket) flush() {
+	if s.closed {
+		return
+	}
+	if s.session.Flush(); s.closing && !s.touched {
+		s.end(nil)
 	}
 }
 

@@ -103,6 +103,10 @@ const (
 	DeviceOutage
 	// RotBesideFill damages tables while another machine is being filled.
 	RotBesideFill
+	// SlowFlush makes the flushes of one log slow, or those of all.
+	SlowFlush
+	// Blackout cuts the power of all machines. It needs fsync=always.
+	Blackout
 	faults
 )
 
@@ -112,7 +116,7 @@ func (f Fault) String() string {
 		"split", "one way", "isolate", "between", "pause", "kill", "kill mid turn", "kill mid write", "power", "power mid write", "loss beside restart",
 		"restart", "slow", "cut", "full disk", "clock ahead", "clock behind", "bit rot", "restore image", "delete data", "replace disk", "return disk", "bit rot in log", "bit rot in manifest",
 		"join", "decommission", "remove", "take over", "change weight", "abort", "pause transfers", "concurrent plans", "kill planner", "kill during transfer", "commit", "isolate data centre", "kill data centre", "lost majority", "replication", "ruin", "last replica",
-		"bit rot in values", "bad sector", "outage of a device", "bit rot beside a fill",
+		"bit rot in values", "bad sector", "outage of a device", "bit rot beside a fill", "slow flush", "blackout",
 	}[f]
 }
 
@@ -159,6 +163,10 @@ func (w *World) strike(s Strike) {
 		if w.mayLose(m, true) && m.flipBit(s.Fault, s.Draw) {
 			m.lostData = true
 		}
+	case SlowFlush:
+		w.slowFlushes(s)
+	case Blackout:
+		w.blackOut(s)
 	case DeviceOutage:
 		w.failDevice(s, m)
 	case RotBesideFill:

@@ -42,7 +42,7 @@ var illnesses = []illness{
 	}},
 	{"clock behind", []health.Cause{health.Clock}, 0, wrongClock(-2 * time.Second)},
 	{"clock ahead", []health.Cause{health.Clock}, 0, wrongClock(2 * time.Second)},
-	{"hung disk that writes wait for", []health.Cause{health.HungDisk}, storage.SyncAlways, slowSyncs(time.Hour)},
+	{"hung disk that writes wait for", []health.Cause{health.Disk}, storage.SyncAlways, slowSyncs(time.Hour)},
 	{"hung disk", []health.Cause{health.Disk}, 0, slowSyncs(time.Hour)},
 	{"slow disk", []health.Cause{health.Disk}, storage.SyncAlways, slowSyncs(60 * time.Millisecond)},
 	{"throttled", []health.Cause{health.Processor, health.Link}, 0, func(s *scene, m *machine) {

@@ -39,8 +39,18 @@ const addScript = "for _, k in ipairs(KEYS) do redis.call('set', k, (redis.call(
 
 // playJournalScene runs a schedule, ends its faults, and checks that each transaction is whole.
 func playJournalScene(t *testing.T, seed uint64, without term.Rule, schedule func(*journalScene)) *journalScene {
+	c := journalSceneConfig(seed)
+	c.Without = without
+	return playJournalSceneOf(t, c, schedule)
+}
+
+func journalSceneConfig(seed uint64) Config {
 	c := sceneConfig(seed)
-	c.Machines, c.Partitions, c.Timeout, c.Unrecorded, c.Without = 3, 8, 2*time.Second, true, without
+	c.Machines, c.Partitions, c.Timeout, c.Unrecorded = 3, 8, 2*time.Second, true
+	return c
+}
+
+func playJournalSceneOf(t *testing.T, c Config, schedule func(*journalScene)) *journalScene {
 	s := new(journalScene)
 	inBubble(t, c, func(_ *testing.T, c Config) {
 		s.strictRun = &strictRun{World: newWorld(c)}

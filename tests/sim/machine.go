@@ -34,6 +34,7 @@ type machine struct {
 	emptyDisks atomic.Uint64            // how many its nodes have found; see nextID
 	offset     atomic.Int64             // see skew
 	slowSyncs  atomic.Pointer[slowness] // nil while the disk has never been ill
+	slowLog    atomic.Pointer[slowness] // of the flushes of the log alone
 	slowWork   atomic.Int64             // the time that long work on a collection takes between two yields
 	stepped    atomic.Int64             // is added to the skew; see ClockStep
 	clockNoted time.Time                // see noteClock

@@ -101,8 +101,6 @@ type session struct {
 	told    [2]bool         // this end was told that the session is over, or need not be told
 	pinger  [2]*ping.Pinger // of an end that is up
 	carried [2]time.Time    // when the last bytes that carry has taken from this end arrive
-	// unanswered has the times of the pings that an end has got while it hung.
-	unanswered [2][]time.Time
 }
 
 func newNetwork(l *loop, seed uint64) *Network {

@@ -60,18 +60,12 @@ func (n *Network) answerPing(s *session, end int, sent time.Time, asked ping.Act
 	if p := s.pinger[end]; p != nil && asked == ping.PingAndAsk {
 		p.Want(time.Now(), ping.Once)
 	}
-	if s.unanswered[end] = append(s.unanswered[end], sent); t.o.Hangs() {
-		return
-	}
 	answer := pong{uptime: t.o.Uptime(), support: t.o.Support(other.id)}
 	if t.o.Report != nil {
 		answer.report = t.o.Report()
 	}
-	for _, sent := range s.unanswered[end] {
-		n.traffic.count(sending{machine: t.machine, kind: wire.Pong})
-		n.carry(s, end, sent, func() { n.takePong(s, 1-end, time.Since(sent), answer) })
-	}
-	s.unanswered[end] = nil
+	n.traffic.count(sending{machine: t.machine, kind: wire.Pong})
+	n.carry(s, end, sent, func() { n.takePong(s, 1-end, time.Since(sent), answer) })
 }
 
 // pong is what the answer to a ping says.

@@ -324,7 +324,7 @@ func FromSeed(seed uint64) Config {
 	if isLarge(seed) {
 		p = p.enlarged()
 	}
-	c := p.config(seed)
+	c := p.withFlushes(seed).config(seed)
 	pauses := c.Scenario == (repeatingClients{})
 	if pauses && seed/uint64(len(all))%4 == 3 {
 		c = leavingProfile().config(seed)
@@ -347,6 +347,14 @@ func FromSeed(seed uint64) Config {
 	c.varyDamage(rand.New(rand.NewPCG(seed, 21)))
 	c.mayPrefer()
 	return c
+}
+
+// withFlushes returns the profile with the disks of a seed.
+func (p profile) withFlushes(seed uint64) profile {
+	return profile{p.name, func(c *Config, r *rand.Rand) {
+		p.change(c, r)
+		c.mayFlushAlways(rand.New(rand.NewPCG(seed, 22)))
+	}}
 }
 
 // config draws a configuration of the profile.

@@ -9,8 +9,8 @@ import (
 	"kvstore/cluster/rpc/wire"
 )
 
-// The message of a journal needs the effects of a run in its record and as entries, and the replies in its links and as
-// riders. It has each of them once, and names their place the second time:
+// The message of a journal needs the replies in its links and as riders. It has each of them once, and names their place
+// the second time. Release 0.9.0 does the same for early effects, which are in the record too:
 //
 //	span          offset ‖ size
 //	its entry     the flag inList ‖ 0 ‖ no key ‖ the span of further entries in the list
@@ -32,12 +32,6 @@ func readSpan(r *codec.Reader, whole []byte) []byte {
 		return nil
 	}
 	return whole[at : at+size : at+size]
-}
-
-// AppendEntriesAt adds an entry to a list that stands for the entries at a place in it.
-func AppendEntriesAt(list []byte, s Span) []byte {
-	var span [2 * binary.MaxVarintLen64]byte
-	return AppendEntry(list, inList, replica.Key{}, s.append(span[:0]))
 }
 
 // Entries reads a list of entries, and those that its spans name.

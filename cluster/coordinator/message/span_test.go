@@ -22,10 +22,10 @@ func TestSpanStandsForItsEntries(t *testing.T) {
 		"half an entry":  {span: Span{len(list) - len(effects), len(effects) - 1}},
 		"nothing":        {span: Span{0, 0}},
 		"beyond the end": {span: Span{len(list), 100}},
-		"itself":         {span: Span{len(list), len(AppendEntriesAt(nil, Span{}))}},
+		"itself":         {span: Span{len(list), len(appendEntriesAt(nil, Span{}))}},
 	} {
 		var got []string
-		entries := EntriesIn(entry(AppendEntriesAt(list, row.span), "last", nil))
+		entries := EntriesIn(entry(appendEntriesAt(list, row.span), "last", nil))
 		for entries.More() {
 			_, key, _ := entries.Read()
 			got = append(got, string(key.Name))
@@ -42,4 +42,9 @@ func TestRepliesComeFromTheListOrTheLinks(t *testing.T) {
 	if len(got) != 2 || string(got[7]) != "own" || string(got[8]) != "nks" {
 		t.Errorf("the replies are %v", got)
 	}
+}
+
+// appendEntriesAt adds an entry with a span to a list, as release 0.9.0 does for early effects.
+func appendEntriesAt(list []byte, s Span) []byte {
+	return AppendEntry(list, inList, replica.Key{}, s.append(nil))
 }

@@ -150,7 +150,7 @@ func (p *repetition) Resume(why inflight.Reason) {
 // Complete implements op.Completer: the client gets the outcome of the last attempt.
 func (p *repetition) Complete(last *op.Request) {
 	r := p.request
-	r.Out, r.Err, r.More = last.Out, last.Err, last.More
+	r.Out, r.Err, r.More, r.Needs = last.Out, last.Err, last.More, last.Needs
 	r.Found, r.Examined, r.Recovered = last.Found, last.Examined, last.Recovered
 	if r.Sight != nil {
 		*r.Sight = op.Sight{} // no later attempt has seen the moment of Submit

@@ -15,12 +15,11 @@ type Coordinator struct {
 	doubted quorum.PerPartition[atomic.Uint64] // the latest term in which a strict write has failed
 	unacked unacked
 	unsent  unsentLinks
-	flushes flushWatches
 }
 
 // New returns the coordinator of a node's replications.
 func New(node *nodestate.Node) *Coordinator {
-	return &Coordinator{node: node, flushes: flushWatches{byID: make(map[uint64]*flushWatch)}}
+	return &Coordinator{node: node}
 }
 
 // IsReplicating reports whether any replication waits for acknowledgements.

@@ -10,7 +10,7 @@
 //
 // One goroutine at a time uses a Runner, and a Replication that has not started.
 //
-// A list of entries can also wait for the disks of its quorum; see flush.go.
+// A copy that has to be flushed counts only then, also the local one; see flush.go.
 //
 // # Data centres
 //

@@ -81,7 +81,6 @@ func (r *Replication) recount(v *quorum.View) error {
 	}
 	defer r.c.node.Waiters.Remove(r.id) // a node that asks for the lead meanwhile must find the write
 	r.id, r.payload.Replies = 0, nil
-	r.payload.Object, r.payload.Early = r.payload.Object[:len(r.payload.Object)-r.payload.Early], 0 // one replica may not complete a majority any more
 	r.to.Follow(v)
 	r.recounts, r.relays, r.takesFallbacks = true, 0, false
 	r.behind, r.refusing, r.outdated = 0, 0, false

@@ -7,6 +7,7 @@ import (
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/reads"
 	"kvstore/cluster/coordinator/writes"
+	"kvstore/cluster/flush"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/storage/invariant"
@@ -79,7 +80,8 @@ func (c *Coordinator) Submit(v *quorum.View, req *op.Request) bool {
 func (c *Coordinator) Run(programs op.Programs, args [][]byte, levels op.Levels, readOnly bool, out []byte) (_ []byte, ok bool) {
 	r := c.newRun(program{programs: programs, args: args, levels: levels, isOpen: true, readOnly: readOnly})
 	defer r.release()
-	return r.runAndWait(out)
+	out, ok = r.runAndWait(out)
+	return out, ok && c.node.Options.Flusher.Wait(r.needs()) == nil
 }
 
 func (c *Coordinator) newRun(p program) *run {
@@ -115,7 +117,16 @@ func (r *run) finish(isConfirmed bool) {
 		return
 	}
 	defer r.release()
-	req.Err = nil
+	req.Err, req.Needs = nil, r.needs()
 	req.Track.End()
 	req.Owner.Complete(req)
+}
+
+// needs returns the position behind the last write of the keys that the run has read.
+func (r *run) needs() flush.Position {
+	at := flush.None
+	for i := range r.keys {
+		at = max(at, r.c.node.Options.Flusher.Of(uint64(r.keys[i].Token)))
+	}
+	return at
 }

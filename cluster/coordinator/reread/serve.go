@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 
 	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/flush"
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
@@ -84,6 +85,10 @@ func (r *copyReader) appendMoment(out []byte, since replica.Moment) []byte {
 func (r *copyReader) reply(to ring.NodeID, question *wire.Message, body []byte, err error) {
 	if r.answer = (wire.Message{Kind: wire.WriteReply, ID: question.ID, Body: body}); err != nil {
 		r.answer.Status, r.answer.Body = wire.Failed, body[:0]
+	}
+	r.answer.Needs = flush.None
+	for _, k := range r.versions {
+		r.answer.Needs = max(r.answer.Needs, r.c.node.Options.Flusher.Of(uint64(k.Token)))
 	}
 	r.group.Unlock()
 	_ = r.c.node.Send(to, r.v, &r.answer) // the other node notices a lost connection

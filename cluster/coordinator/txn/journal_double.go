@@ -61,5 +61,6 @@ func (j *openJournal) confirmEmpty(prepared ring.Epoch) error {
 	if !isEmpty {
 		return message.ErrUndecided
 	}
-	return j.confirmNow(j.c.mustFlush(term.FlushCarry, 2*j.of))
+	isDurable := j.c.mustFlush(term.FlushCarry, true)
+	return j.c.await(func(then committer) { j.confirm(confirmation{isDurable: isDurable, then: then.committed}) })
 }

@@ -119,7 +119,6 @@ func (c *Coordinator) AwaitJournals(id uint64) error {
 // duringLull waits for a condition, for as long as a lull lasts.
 func (c *Coordinator) duringLull(id uint64, holds func(*lull) bool) error {
 	for l := c.lulls.present.Load(); c.lulls.isOn() && l.id == id; l = c.lulls.present.Load() {
-		c.node.Options.Flusher.Hurry()
 		done := holds(l)
 		if c.node.Options.EndTurn(); done {
 			return nil

@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/reads"
 	"kvstore/cluster/coordinator/repeat"
+	"kvstore/cluster/flush"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -109,6 +110,7 @@ func (c *Coordinator) runQuery(ctx context.Context, r *op.Request, q *wire.Messa
 	if r.Err = err; err == op.ErrChanging && (strict || op.Mode(q.Mode) == op.Strict) { // no replica leads
 		r.Err = op.ErrNoQuorum
 	}
+	r.Needs = flush.None // answerQuery has waited
 	c.node.Metrics.Count(r.Err)
 	r.Owner.Complete(r)
 }

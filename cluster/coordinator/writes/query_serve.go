@@ -190,5 +190,8 @@ func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message, ou
 	}
 	err = r.view.Check(call.Do(operation))
 	r.copy, a.Body = call.Opened(), call.Out
+	if flusher := c.node.Options.Flusher; err == nil {
+		err = flusher.Wait(flusher.Of(uint64(q.Token)))
+	}
 	return a, err
 }

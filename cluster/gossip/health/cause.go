@@ -17,12 +17,11 @@ const (
 	Processor
 	Unsteady // its connections stall or break repeatedly
 	Clock
-	HungDisk
 )
 
 // String returns a word for labels and logs.
 func (c Cause) String() string {
-	names := [...]string{"none", "link", "disk", "processor", "unsteady", "clock", "hung_disk"}
+	names := [...]string{"none", "link", "disk", "processor", "unsteady", "clock"}
 	if int(c) < len(names) {
 		return names[c]
 	}

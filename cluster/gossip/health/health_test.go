@@ -290,17 +290,6 @@ func TestAnswerWithoutAReportMakesNoOutlier(t *testing.T) {
 	})
 }
 
-func TestSilenceAfterALongCommitIsAHungDisk(t *testing.T) {
-	inWard(t, three, func(t *testing.T, w *ward) {
-		w.reports[3] = Report{Disk: liveness.HangsAfter - liveness.QuickEvery}
-		w.pass(liveness.QuickEvery)
-		w.lose(3)
-		if got, want := w.monitors[1].Findings(), []Finding{{Node: 3, Cause: HungDisk}}; !slices.Equal(got, want) {
-			t.Errorf("%v, want %v", got, want)
-		}
-	})
-}
-
 func TestSkew(t *testing.T) {
 	const ms, unchanged = time.Millisecond, time.Hour
 	now := time.UnixMilli(1e12)

@@ -14,7 +14,7 @@ func TestPinned040Messages(t *testing.T) {
 	released := report[:len(report)-3] // without the fields of protocol 15
 	p.Check("report", released)
 	p.Check("opinions", opinions{1: {cause: 1, isFresh: true}, 2: {cause: 2}}.encode())
-	p.Check("causes", fmt.Appendf(nil, "%d", []Cause{Link, Disk, Processor, Unsteady, Clock, HungDisk}))
+	p.Check("causes", fmt.Appendf(nil, "%d", []Cause{Link, Disk, Processor, Unsteady, Clock}))
 }
 
 func TestPinned080Report(t *testing.T) {

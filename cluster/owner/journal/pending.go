@@ -35,7 +35,6 @@ type pendingEffect struct {
 	run      ID
 	journal  ring.Token
 	noted    time.Time
-	isSpread bool      // its run has several partitions
 	orphaned time.Time // when Expire first missed its entry
 }
 
@@ -87,7 +86,7 @@ func (p *Pending) NoteJournal(journal ring.Token, entries []Entry, each func(eff
 		if runs = append(runs, e.ID); !slices.Contains(p.runs[journal], e.ID) {
 			now := time.Now()
 			each(e.Effects, func(t ring.Token, at Stamp) {
-				p.add(t, pendingEffect{Stamp: at, run: e.ID, journal: journal, noted: now, isSpread: len(e.Partitions) > 1})
+				p.add(t, pendingEffect{Stamp: at, run: e.ID, journal: journal, noted: now})
 			})
 		}
 	}
@@ -118,15 +117,15 @@ func (p *Pending) NoteRecord(t ring.Token, at Stamp) {
 }
 
 // Watch returns a function that reports whether the replica still lacks an effect that it lacks now. An effect counts
-// while the journal has it, and up to an age, which is another one if its run has several partitions.
-func (p *Pending) Watch(maxAge, maxSpreadAge time.Duration) (lacks func() bool) {
-	watched := p.youngRuns(maxAge, maxSpreadAge)
+// while the journal has it, and up to an age.
+func (p *Pending) Watch(maxAge time.Duration) (lacks func() bool) {
+	watched := p.youngRuns(maxAge)
 	return func() bool {
-		return len(watched) > 0 && slices.ContainsFunc(p.youngRuns(maxAge, maxSpreadAge), func(id ID) bool { return slices.Contains(watched, id) })
+		return len(watched) > 0 && slices.ContainsFunc(p.youngRuns(maxAge), func(id ID) bool { return slices.Contains(watched, id) })
 	}
 }
 
-func (p *Pending) youngRuns(maxAge, maxSpreadAge time.Duration) (runs []ID) {
+func (p *Pending) youngRuns(maxAge time.Duration) (runs []ID) {
 	if p.keys.Load() == 0 {
 		return nil
 	}
@@ -137,8 +136,7 @@ func (p *Pending) youngRuns(maxAge, maxSpreadAge time.Duration) (runs []ID) {
 		s := &p.shards[i]
 		s.mu.Lock()
 		for _, e := range s.effects {
-			age := now.Sub(e.noted)
-			isYoung := age < maxAge || e.isSpread && age < maxSpreadAge
+			isYoung := now.Sub(e.noted) < maxAge
 			if isYoung && !slices.Contains(runs, e.run) && slices.Contains(p.runs[e.journal], e.run) {
 				runs = append(runs, e.run)
 			}

@@ -25,7 +25,7 @@ type Host interface {
 	ChangedSince(p ring.Partition, epoch ring.Epoch) bool
 	// NewerRing says that another node has a newer ring.
 	NewerRing(id ring.NodeID, epoch ring.Epoch)
-	// Ask brings a request to Keeper.Serve of another node.
+	// Ask brings a request to Keeper.Serve of another node. It fails once that node is lost.
 	Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error)
 
 	// Lead returns how often the node got or lost the lead of a partition, and whether it has it.
@@ -56,12 +56,13 @@ const (
 
 // Keeper gets the terms that a node's operations wait for, sweeps them, and regains lost votes.
 type Keeper struct {
-	self  ring.NodeID
-	table *Table
-	host  Host
-	clock *hlc.Clock
-	work  *work.Group
-	log   zerolog.Logger
+	self     ring.NodeID
+	table    *Table
+	host     Host
+	clock    *hlc.Clock
+	work     *work.Group
+	log      zerolog.Logger
+	refusals zerolog.Logger // log, for what each attempt would repeat
 
 	mu        sync.Mutex
 	waiters   map[ring.Partition][]uint64 // guarded by mu; of partitions that are wanted or being asked for
@@ -71,7 +72,10 @@ type Keeper struct {
 
 // NewKeeper returns a keeper whose goroutines belong to a group.
 func NewKeeper(t *Table, h Host, clock *hlc.Clock, g *work.Group, log zerolog.Logger) *Keeper {
-	return &Keeper{self: t.o.Self, table: t, host: h, clock: clock, work: g, log: log, waiters: make(map[ring.Partition][]uint64)}
+	return &Keeper{
+		self: t.o.Self, table: t, host: h, clock: clock, work: g, waiters: make(map[ring.Partition][]uint64),
+		log: log, refusals: log.Sample(&zerolog.BurstSampler{Burst: 1, Period: seldom}),
+	}
 }
 
 // Start begins the background work. Promises have a loop of their own, because records can take long.

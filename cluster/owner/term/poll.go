@@ -140,9 +140,6 @@ func (p *poll) carried() bool {
 	return agrees(p.own) && p.count(func(id ring.NodeID) bool { return agrees(p.answers[id]) }) >= p.majority()
 }
 
-// pollWithin bounds the wait for nodes that are connected and do not answer.
-const pollWithin = time.Second
-
 // ask puts questions to this node, and then to the others in one call each. It returns when every poll
 // has enough answers, or no more will come.
 func (k *Keeper) ask(r *ring.Ring, polls []*poll, enough func(*poll) bool) {
@@ -165,28 +162,33 @@ func (k *Keeper) ask(r *ring.Ring, polls []*poll, enough func(*poll) bool) {
 	type reply struct {
 		from    ring.NodeID
 		answers []answer
-		wall    int64
 	}
-	replies, sent := make(chan reply, len(byNode)), time.Now()
+	replies := make(chan reply, len(byNode))
 	for id, asked := range byNode {
 		questions := questionsOf(asked)
-		if !k.work.TryGo(func() {
-			answers, wall := k.askNode(r, id, questions)
-			replies <- reply{id, answers, wall}
-		}) {
+		if !k.work.TryGo(func() { replies <- reply{id, k.askNode(r, id, questions)} }) {
 			return
 		}
 	}
 	for left := len(byNode); left > 0 && slices.ContainsFunc(polls, func(p *poll) bool { return !enough(p) }); left-- {
 		got := <-replies
-		received := time.Now()
 		for i, a := range got.answers {
 			p := byNode[got.from][i]
-			if p.differs = p.differs || !a.Valid; a.Valid && (p.tenure == nil || p.tenure.agrees(got.wall, sent, received)) {
+			if p.differs = p.differs || !a.Valid; a.Valid && k.agrees(got.from, p.tenure) {
 				p.answers[got.from] = a
 			}
 		}
 	}
+}
+
+// agrees reports whether the clock of a voter is known to be close to that of a tenure, which may be nil. The hybrid clock
+// cannot tell: it does not go back with the clock of the machine. Neither can the round trip of a vote, which has flushes.
+func (k *Keeper) agrees(voter ring.NodeID, t *Tenure) bool {
+	agrees := t == nil || k.table.o.Clocks.Agrees(voter, t.wall, t.began)
+	if !agrees {
+		k.refusals.Warn().Stringer("node", voter).Msg("a vote does not count, because the two clocks are not known to agree")
+	}
+	return agrees
 }
 
 func questionsOf(polls []*poll) (questions []question) {
@@ -196,22 +198,21 @@ func questionsOf(polls []*poll) (questions []question) {
 	return questions
 }
 
-// askNode returns the answers of one node, or nil, and the time at which it gave them by its clock.
-func (k *Keeper) askNode(r *ring.Ring, id ring.NodeID, questions []question) (answers []answer, wall int64) {
-	ctx, cancel := context.WithTimeout(k.work.Context(), pollWithin)
-	defer cancel()
+// askNode returns the answers of one node, or nil.
+func (k *Keeper) askNode(r *ring.Ring, id ring.NodeID, questions []question) []answer {
 	sent := time.Now()
-	body, err := k.host.Ask(ctx, id, encode(encode(nil, k.header(r)), questions))
+	body, err := k.host.Ask(k.work.Context(), id, encode(encode(nil, k.header(r)), questions))
 	if err != nil {
-		return nil, 0
+		k.log.Debug().Stringer("node", id).Err(err).Msg("a node has given no vote")
+		return nil
 	}
 	h, answers, err := decode[answer](body)
 	if err != nil || len(answers) != len(questions) || k.hear(r, id, h) != nil {
-		return nil, 0
+		return nil
 	}
 	k.table.o.Clocks.Measure(id, h.Wall, sent)
 	for i, q := range questions {
 		answers[i].Valid = answers[i].Valid && !k.changed(q.Partition, h.Epoch)
 	}
-	return answers, h.Wall
+	return answers
 }

@@ -28,7 +28,7 @@ type TableOptions struct {
 	Self        ring.NodeID
 	Incarnation func() uint64 // does not change from the first ring on
 	Store       Store
-	// Synced says that this process flushes the log before each message.
+	// Synced says that this process flushes the log before each answer.
 	Synced bool
 	// Original says that the directory is no copy and was not emptied. It may have lost the end of its log.
 	Original bool

@@ -67,14 +67,6 @@ func (t *Table) Doubt(own *Tenure, token ring.Token, deadline int64, isInherited
 	return max(t.o.Clocks.Margin(own.wall, own.began, listOf(r, r.PartitionOf(token)).replicas)-passed, 0)
 }
 
-// agrees reports whether the clock of the tenure is close to that of another node, which showed wall at
-// an unknown moment between two times. The hybrid clock cannot tell: it does not go back with the
-// clock of the machine.
-func (t *Tenure) agrees(wall int64, from, to time.Time) bool {
-	shown := time.Duration(wall - t.wall)
-	return shown-from.Sub(t.began) <= hlc.DefaultMaxAhead && to.Sub(t.began)-shown <= hlc.DefaultMaxAhead
-}
-
 // Tenure returns the tenure under which this node may begin operations, or nil if it needs
 // Keeper.Want. lead counts how often the node got or lost the lead.
 func (s *State) Tenure(lead uint32) *Tenure {

@@ -303,7 +303,7 @@ func classOf(m *wire.Message) rpc.Class {
 }
 
 func (c *Calls) message(method Method, body []byte) wire.Message {
-	return wire.Message{Kind: wire.Control, Method: uint8(method), Body: body, Now: int64(c.o.Clock.Last()), Epoch: c.epoch(), LogFrom: c.logFrom()}
+	return wire.Message{Kind: wire.Control, Method: uint8(method), Body: body, Now: int64(c.o.Clock.Last()), Epoch: c.epoch(), LogFrom: c.logFrom(), Needs: method.requestNeeds()}
 }
 
 func (c *Calls) logFrom() uint64 {
@@ -346,7 +346,7 @@ func (c *Calls) Lost(id ring.NodeID) {
 
 // Receive serves a call of another node on a goroutine of its own.
 func (c *Calls) Receive(from ring.NodeID, m *wire.Message) {
-	reply := wire.Message{Kind: wire.ControlReply, ID: m.ID, Method: m.Method, LogFrom: c.logFrom()}
+	reply := wire.Message{Kind: wire.ControlReply, ID: m.ID, Method: m.Method, LogFrom: c.logFrom(), Needs: Method(m.Method).answerNeeds()}
 	if err := c.o.Clock.Observe(hlc.Timestamp(m.Now)); err != nil {
 		reply.Status, reply.Body = wire.Refused, []byte(clockRefusal+err.Error())
 		c.refuse(from, &reply)

@@ -1,5 +1,7 @@
 package call
 
+import "kvstore/cluster/flush"
+
 // Method names a service that nodes offer each other. Its value travels between nodes of several
 // releases, so it never changes and is never used again.
 type Method uint8
@@ -149,3 +151,22 @@ const (
 	// Sideline finds and disconnects the member that blocks a full cache; see package sideline. Since protocol 13.
 	Sideline Method = 210
 )
+
+// requestNeeds returns the position for which a call waits; see package flush. Most calls may rest on anything that the
+// caller has stored. Those of reads do not, and neither do those that tell of a node whose disk may hang.
+func (m Method) requestNeeds() flush.Position {
+	switch m {
+	case Scan, Count, Scripts, Lead:
+		return flush.None
+	}
+	return m.answerNeeds()
+}
+
+// answerNeeds is requestNeeds for the answer. The handler of a Query waits for its key.
+func (m Method) answerNeeds() flush.Position {
+	switch m {
+	case Query, Election, Opinions, Watch, Owed, Stranded, Pressure, Hot, Vitals, Clients:
+		return flush.None
+	}
+	return flush.All
+}

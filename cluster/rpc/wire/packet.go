@@ -61,15 +61,26 @@ func (b *Builder) Add(m *Message) {
 
 // AddBound is Add for a caller that has computed Bound(m) already.
 func (b *Builder) AddBound(m *Message, bound int) {
+	b.makeRoom(bound)
+	b.buf = Append(b.buf, m)
+	b.prefetchNext()
+}
+
+// AddEncoded is Add for the result of Append.
+func (b *Builder) AddEncoded(message []byte) {
+	b.makeRoom(len(message))
+	b.buf = pieces.Append(b.buf, message)
+}
+
+// makeRoom counts a message, and begins a packet for it if necessary.
+func (b *Builder) makeRoom(bound int) {
 	if size := len(b.buf) - b.open; size > PacketHeader && size+bound > PacketTarget {
 		b.seal()
 	}
 	if len(b.buf) == b.open {
 		b.buf = append(b.buf, 0, 0, 0, 0, 0, 0, 0, 0)
 	}
-	b.buf = Append(b.buf, m)
 	b.count++
-	b.prefetchNext()
 }
 
 // prefetchNext prefetches the memory for the next message. The buffer is large, and another core

@@ -144,17 +144,20 @@ func (g *Gauge) Poll(wall int64, now time.Time, within time.Duration) (against [
 	return against, others
 }
 
-// NoteCandidate takes the clock of a node that asks for a term now. own is the clock of this node.
+// NoteCandidate takes the clock of a node that asks for a term now. own is the clock of this node. The request may have
+// waited for a flush, so only pings can show that a clock is too far behind.
 func (g *Gauge) NoteCandidate(id ring.NodeID, wall, own int64) {
-	if time.Duration(wall-own).Abs() > hlc.DefaultMaxAhead {
-		return // it will not count the promise of this node
-	}
 	g.mu.Lock()
-	p := g.peerOf(id)
-	p.askedAt = time.Now()
-	p.candidate = min(p.candidate, g.origin(wall, p.askedAt))
-	g.mu.Unlock()
-	g.ping(id)
+	p, now := g.peerOf(id), time.Now()
+	slowest, shown := g.origin(own, now)-hlc.DefaultMaxAhead, g.origin(wall, now)
+	// Any other candidate will not count the promise of this node.
+	mayCount := max(shown, p.most) >= slowest && time.Duration(wall-own) <= hlc.DefaultMaxAhead
+	if mayCount {
+		p.askedAt, p.candidate = now, min(p.candidate, max(shown, slowest))
+	}
+	if g.mu.Unlock(); mayCount {
+		g.ping(id)
+	}
 }
 
 // NoteTenure takes the clock by which this node leads from a moment on.
