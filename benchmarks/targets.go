@@ -38,7 +38,7 @@ type topology func(ctx context.Context, dir string) ([]target, error)
 
 // startNodes starts a cluster of kvstore. Its nodes sync their logs as often as Redis does.
 func (b *bench) startNodes(ctx context.Context, program, dir string, count int, settings ...string) (*harness.Kvstore, error) {
-	return harness.StartDistant(ctx, program, dir, count, b.delay, append([]string{"storage.fsync=everysec"}, settings...)...)
+	return harness.StartDistant(ctx, program, dir, count, b.delay, settings...)
 }
 
 func redisTarget(name string, r *harness.Redis) target {

@@ -47,7 +47,7 @@ func startRegions(ctx context.Context, program, dir string) (_ *regions, err err
 	}
 	for i, planned := range all {
 		n := lab.NewNode(planned.Host, program, dir, fmt.Sprint("n", i+1), all, "node.dc="+[...]string{"east", "west"}[i/perSide],
-			harness.Dynamo, "replication.per_dc=east=3,west=3", "replication.r=local_quorum", "replication.w=local_quorum")
+			harness.Dynamo, harness.EverySecond, "replication.per_dc=east=3,west=3", "replication.r=local_quorum", "replication.w=local_quorum")
 		if err := n.Start(); err != nil {
 			return nil, err
 		}

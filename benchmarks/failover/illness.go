@@ -135,7 +135,7 @@ func (w *ward) start(ctx context.Context, program, dir, mode string, needsDisk b
 	if w.network, err = lab.New(); err != nil {
 		return err
 	}
-	settings := []string{harness.Dynamo, "replication.mode=" + mode}
+	settings := []string{harness.Dynamo, harness.EverySecond, "replication.mode=" + mode}
 	if needsDisk {
 		if w.disk, err = mountDisk(filepath.Join(dir, "n3")); err != nil {
 			return err

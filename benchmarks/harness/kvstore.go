@@ -27,6 +27,9 @@ import (
 // Dynamo is the setting that names the profile dynamo.
 const Dynamo = "cluster.profile=dynamo"
 
+// EverySecond is the setting with which a node flushes its log as often as the Redis of StartRedis.
+const EverySecond = "storage.fsync=everysec"
+
 // Kvstore is a cluster of kvstore nodes on the loopback interface.
 type Kvstore struct {
 	Nodes []*lab.Node
@@ -40,8 +43,8 @@ type Kvstore struct {
 }
 
 // StartKvstore starts a new cluster and returns when every node sees all of them. program is the
-// executable file, and a setting is "section.key=value". The nodes have the profile dynamo unless a
-// setting names another one, so programs with different defaults measure the same.
+// executable file, and a setting is "section.key=value". The nodes have Dynamo and EverySecond
+// unless a setting overrides them, so programs with different defaults measure the same.
 func StartKvstore(ctx context.Context, program, dir string, count int, settings ...string) (*Kvstore, error) {
 	return StartDistant(ctx, program, dir, count, 0, settings...)
 }
@@ -76,7 +79,7 @@ func (k *Kvstore) Add(count int) error {
 		n := &lab.Node{Client: at[0], Admin: at[1]}
 		n.Name, n.Host = fmt.Sprintf("n%d", len(k.Nodes)+1), &lab.Host{}
 		n.Dir = filepath.Join(k.dir, n.Name)
-		own := []string{Dynamo}
+		own := []string{Dynamo, EverySecond}
 		if k.join == "" {
 			k.join = at[2]
 		} else {

@@ -20,7 +20,7 @@ import (
 const askWithin = 5 * time.Second
 
 // Redis is one redis-server, or the servers of a Redis Cluster. They sync their logs every second,
-// as kvstore does by default, and write no snapshots.
+// as kvstore does with EverySecond, and write no snapshots.
 type Redis struct {
 	Servers   []*lab.Server
 	Addresses []string // of the servers, in the same order
