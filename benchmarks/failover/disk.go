@@ -4,12 +4,11 @@ package main
 
 import (
 	"errors"
-	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"syscall"
+
+	"kvstore/benchmarks/harness"
 )
 
 // disk is a file system whose device can hang. The device is a file on a second file system, which is frozen then.
@@ -29,13 +28,7 @@ func mountDisk(dir string) (*disk, error) {
 }
 
 func (d *disk) mount(image, dir, size string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	if err := command("mkfs.ext4", "-q", image, size); err != nil {
-		return err
-	}
-	if err := command("mount", "-o", "loop,noinit_itable", image, dir); err != nil {
+	if err := harness.MountImage(image, dir, size); err != nil {
 		return err
 	}
 	d.mounts = append(d.mounts, dir)
@@ -43,7 +36,7 @@ func (d *disk) mount(image, dir, size string) error {
 }
 
 func (d *disk) hang() error {
-	err := command("fsfreeze", "--freeze", d.mounts[0])
+	err := harness.Command("fsfreeze", "--freeze", d.mounts[0])
 	d.hangs = err == nil
 	return err
 }
@@ -53,7 +46,7 @@ func (d *disk) resume() error {
 		return nil
 	}
 	d.hangs = false
-	return command("fsfreeze", "--unfreeze", d.mounts[0])
+	return harness.Command("fsfreeze", "--unfreeze", d.mounts[0])
 }
 
 func (d *disk) unmount() (err error) {
@@ -64,11 +57,4 @@ func (d *disk) unmount() (err error) {
 		err = errors.Join(err, syscall.Unmount(dir, syscall.MNT_DETACH))
 	}
 	return err
-}
-
-func command(name string, args ...string) error {
-	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w: %s", name, err, out)
-	}
-	return nil
 }
