@@ -5,76 +5,17 @@ package main
 import (
 	"context"
 	"fmt"
-	"math"
-	"math/rand/v2"
 	"path/filepath"
-	"strconv"
 	"time"
 
 	"kvstore/benchmarks/harness"
 	"kvstore/resp"
-	"kvstore/tests/lab"
 )
 
-// This file has a workload in the manner of a web application: cached pages, sessions in hashes, and one counter.
+// zoneDelay makes a round trip of a millisecond or two, as between the zones of a cloud.
+const zoneDelay = 500 * time.Microsecond
 
-const (
-	// zoneDelay makes a round trip of a millisecond or two, as between the zones of a cloud.
-	zoneDelay = 500 * time.Microsecond
-	// applicationKeys is the number of pages, and of sessions. The pages fill several memtables.
-	applicationKeys           = 50_000
-	smallestPage, largestPage = 100, 50_000
-	sessionFields             = 8
-	// zipfExponent is about as near to Zipf's 1 as rand.Zipf allows.
-	zipfExponent = 1.01
-	// applicationTTL outlasts a run, so that slow servers have as many keys as fast ones.
-	applicationTTL = "3600"
-)
-
-var applicationStage = stage{load: loadApplication, workloads: []workload{{"application", 16}}}
-
-// pageSize returns the bytes of a page, whatever its popularity. The median is about 500, and the mean 4,000.
-func pageSize(n int) int {
-	share := float64(harness.Mix(uint64(n))) / math.MaxUint64
-	return int(smallestPage * math.Pow(largestPage/smallestPage, share*share))
-}
-
-func pageKey(n int) string    { return "page:" + strconv.Itoa(n) }
-func sessionKey(n int) string { return "session:" + strconv.Itoa(n) }
-
-func someText(size int) string { return noiseText()[rand.IntN(len(noiseText())-size):][:size] }
-
-func setPage(n int) []string {
-	return []string{"SET", pageKey(n), someText(pageSize(n)), "EX", applicationTTL}
-}
-
-func setSession(n int, fields ...int) []string {
-	command := []string{"HSET", sessionKey(n)}
-	for _, field := range fields {
-		command = append(command, "field"+strconv.Itoa(field), someText(smallestPage))
-	}
-	return command
-}
-
-// applicationMix returns a function that draws the commands of one client.
-func applicationMix(keys int) func() []string {
-	popular := rand.NewZipf(rand.New(rand.NewPCG(rand.Uint64(), 0)), zipfExponent, 1, uint64(keys-1))
-	return func() []string {
-		switch n, percent := int(popular.Uint64()), rand.IntN(100); {
-		case percent < 60:
-			return []string{"GET", pageKey(n)}
-		case percent < 70:
-			return setPage(n)
-		case percent < 85:
-			return []string{"HGETALL", sessionKey(n)}
-		case percent < 92:
-			return setSession(n, rand.IntN(sessionFields))
-		case percent < 95:
-			return []string{"EXPIRE", sessionKey(n), applicationTTL}
-		}
-		return []string{"INCR", "visits"}
-	}
-}
+var applicationStage = stage{load: harness.LoadApplication, workloads: []workload{{"application", 16}}}
 
 // mixedFiller is program.filler for commands that are drawn one by one.
 func mixedFiller(pipeline int, draw func() []string) func([]byte) []byte {
@@ -86,23 +27,14 @@ func mixedFiller(pipeline int, draw func() []string) func([]byte) []byte {
 	}
 }
 
-// loadApplication writes every page and session.
-func loadApplication(ctx context.Context, address string, keys int) error {
-	all, fields := harness.Numbers(0, keys, 1), harness.Numbers(0, sessionFields, 1)
-	if err := harness.Send(ctx, address, all, setPage); err != nil {
-		return err
-	}
-	return harness.Send(ctx, address, all, func(n int) []string { return setSession(n, fields...) })
-}
-
 // application compares stores with three copies in three zones.
 func (b *bench) application(ctx context.Context) error {
 	defer func(o options) { b.options = o }(b.options)
 	if b.delay == 0 {
 		b.delay = zoneDelay
 	}
-	if b.keys = applicationKeys / 10; !b.short {
-		b.keys, b.runTime = applicationKeys, 3*time.Second
+	if b.keys = harness.ApplicationKeys / 10; !b.short {
+		b.keys, b.runTime = harness.ApplicationKeys, 3*time.Second
 	}
 	if b.leavesOut(applicationStage.workloads[0]) {
 		return nil
@@ -121,7 +53,7 @@ func (b *bench) application(ctx context.Context) error {
 
 // startZones starts Redis and Kvrocks with two replicas each, three nodes of each profile, and four of the profile redis.
 func (b *bench) startZones(ctx context.Context, dir string) ([]target, error) {
-	redis, err := b.startPeer(ctx, "redis, WAIT 1", startWithoutRewrites, filepath.Join(dir, "redis"), 3)
+	redis, err := b.startPeer(ctx, "redis, WAIT 1", harness.StartWithoutRewrites, filepath.Join(dir, "redis"), 3)
 	if err != nil {
 		return nil, err
 	}
@@ -156,12 +88,6 @@ func (b *bench) startZones(ctx context.Context, dir string) ([]target, error) {
 
 // atLeader names the one target of kvstore whose clients do not use all nodes.
 const atLeader = "the same, clients at the leader"
-
-// startWithoutRewrites starts a Redis that never rewrites its log. One rewrite would outweigh all rounds, which write
-// only a small part of the data.
-func startWithoutRewrites(ctx context.Context, dir string, args ...string) (*lab.Server, string, error) {
-	return harness.StartOneRedis(ctx, dir, append(args, "--auto-aof-rewrite-percentage", "0")...)
-}
 
 // variant returns a further target with the same servers.
 func (t target) variant(name string) target {

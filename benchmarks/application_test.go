@@ -3,10 +3,10 @@
 package main
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
+	"kvstore/benchmarks/harness"
 	"kvstore/benchmarks/harness/harnesstest"
 	"kvstore/benchmarks/publish/publishtest"
 )
@@ -14,7 +14,7 @@ import (
 func TestApplicationUsesPopularKeysThatExist(t *testing.T) {
 	const keys, pipelines = 200, 250
 	s, w := harnesstest.Serve(t, nil), applicationStage.workloads[0]
-	if err := loadApplication(t.Context(), s.Address, keys); err != nil {
+	if err := harness.LoadApplication(t.Context(), s.Address, keys); err != nil {
 		t.Fatal(err)
 	}
 	loaded, exists := s.Commands(), map[string]bool{}
@@ -40,18 +40,8 @@ func TestApplicationUsesPopularKeysThatExist(t *testing.T) {
 	if counts["WAIT"] != pipelines {
 		t.Errorf("%d of %d pipelines have WAIT", counts["WAIT"], pipelines)
 	}
-	if first, tenth := counts[pageKey(0)], counts[pageKey(9)]; first < 4*tenth || tenth == 0 {
+	if first, tenth := counts["page:0"], counts["page:9"]; first < 4*tenth || tenth == 0 {
 		t.Errorf("the first page is used %d times, and the tenth %d times", first, tenth)
-	}
-}
-
-func TestPageSizesSpanTheirRange(t *testing.T) {
-	var sizes []int
-	for n := range applicationKeys {
-		sizes = append(sizes, pageSize(n))
-	}
-	if least, most := slices.Min(sizes), slices.Max(sizes); least != 100 || most < 49_000 || most > 50_000 {
-		t.Errorf("pages have %d to %d bytes", least, most)
 	}
 }
 

@@ -61,7 +61,7 @@ func capacityLoads() []capacityLoad {
 		{"`MGET` of 16 keys", 25, 1, mget},
 		{"`SET`", 100, 1, set},
 		{"`SET -P 16`", 25, 16, set},
-		{"the application", 32, 16, applicationMix(capacityPages)},
+		{"the application", 32, 16, harness.ApplicationMix(capacityPages)},
 	}
 }
 

@@ -80,7 +80,7 @@ func (f *fleet) fill() error {
 		data = append(data, setKey(n))
 	}
 	for n := range capacityPages {
-		data = append(data, setPage(n), setSession(n, harness.Numbers(0, sessionFields, 1)...))
+		data = append(data, harness.SetPage(n), harness.SetWholeSession(n))
 	}
 	var (
 		parcels = f.pack(slices.Collect(slices.Chunk(data, pipeline)))

@@ -11,9 +11,6 @@ import (
 
 // This file has the peers that keep as many copies as kvstore.
 
-// awaitReplica follows the writes of a client of Redis, which then knows that two servers have them.
-var awaitReplica = []string{"WAIT", "1", "0"}
-
 // contender is a target that is not started yet.
 type contender struct {
 	name   string

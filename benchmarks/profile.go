@@ -28,7 +28,7 @@ var compilerWorkloads = []workload{
 
 // profileForCompiler saves the profiles of which cpu.pgo is made: of one node, and of three with each cluster profile.
 func (b *bench) profileForCompiler(ctx context.Context) error {
-	b.keys = applicationKeys
+	b.keys = harness.ApplicationKeys
 	targets, err := b.addNodes(ctx, nil, b.dir, "one node", 1)
 	if err == nil {
 		targets, err = b.addNodes(ctx, targets, b.dir, "three nodes", 3)
@@ -46,7 +46,7 @@ func (b *bench) profileForCompiler(ctx context.Context) error {
 }
 
 func (b *bench) profileWorkloads(ctx context.Context, t target) error {
-	if err := loadApplication(ctx, t.address, b.keys); err != nil {
+	if err := harness.LoadApplication(ctx, t.address, b.keys); err != nil {
 		return err
 	}
 	for _, w := range slices.DeleteFunc(slices.Clone(compilerWorkloads), b.leavesOut) {

@@ -33,7 +33,7 @@ type program struct {
 	// packets says after how many round trips a client sends the same bytes again; 0 for never. It then leaves the
 	// processors to the server.
 	packets int
-	// writes says that each round trip ends with awaitReplica at a target that asks for it.
+	// writes says that each round trip ends with harness.AwaitReplica at a target that asks for it.
 	writes bool
 	// mix replaces request if the operations differ. It returns a function that draws a command.
 	mix func(keys int) func() []string
@@ -54,7 +54,7 @@ var (
 		"lock, unlock": {script: unlockScript, replies: 2,
 			request: request("SET", "lock:"+keyDigits, "token", "NX", "PX", "30000") + evalsha(unlockScript, "lock:"+keyDigits, "token")},
 		"rate limiter":   {script: limiterScript, replies: 1, request: evalsha(limiterScript, "rate:"+keyDigits, "60000")},
-		"application":    {replies: 1, writes: true, mix: applicationMix},
+		"application":    {replies: 1, writes: true, mix: harness.ApplicationMix},
 		"MULTI 10 SETs":  multi(10),
 		"write":          {replies: 1, writes: true, keys: 100_000, request: request("SET", "key:"+keyDigits, payload)},
 		"read":           {replies: 1, keys: 100_000, request: request("GET", "key:"+keyDigits)},
@@ -104,8 +104,6 @@ func programStages() (list []stage) {
 
 // noise stands for a value of that size which differs in each operation, and does not compress well.
 func noise(size int) string { return strings.Repeat("~", size) }
-
-var noiseText = sync.OnceValue(func() string { return harness.Value(0, 0, 16<<20) })
 
 func request(args ...string) string { return string(resp.AppendBulkArray(nil, args...)) }
 
@@ -191,8 +189,8 @@ func (p program) filler(pipeline, keys int) func([]byte) []byte {
 				batch = append(append(batch, number...), part...)
 			}
 			if noiseAt >= 0 {
-				from := rand.IntN(len(noiseText()) - noiseSize)
-				copy(batch[len(batch)-len(p.request)+noiseAt:], noiseText()[from:from+noiseSize])
+				from := rand.IntN(len(harness.Noise()) - noiseSize)
+				copy(batch[len(batch)-len(p.request)+noiseAt:], harness.Noise()[from:from+noiseSize])
 			}
 		}
 		return batch
@@ -210,7 +208,7 @@ func (p program) send(c connection, pipeline, keys int, took []time.Duration) er
 		packet := &packets[i%len(packets)]
 		if p.packets == 0 || i < p.packets {
 			if *packet = fill((*packet)[:0]); p.writes {
-				*packet = append(*packet, request(awaitReplica...)...)
+				*packet = append(*packet, request(harness.AwaitReplica...)...)
 			}
 		}
 		began := time.Now()

@@ -100,7 +100,7 @@ func backgroundWork(ctx context.Context, t target) (counts [2]float64) {
 func longValue(n int) string {
 	const least, most = 1 << 10, 4 << 10
 	x := harness.Mix(uint64(n))
-	return noiseText()[x%uint64(len(noiseText())-most):][:least+x>>40%(most-least)]
+	return harness.Noise()[x%uint64(len(harness.Noise())-most):][:least+x>>40%(most-least)]
 }
 
 // percentiles returns p50, p99 and p99.9 of latencies in the order of their requests. Each is the median of the
@@ -151,7 +151,7 @@ func (l steadyRate) send(ctx context.Context, client int, began time.Time, took 
 		if rand.IntN(100) >= l.writes {
 			packet = lab.AppendCommand(packet[:0], "GET", key)
 		} else if packet = lab.AppendCommand(packet[:0], "SET", key, longValue(rand.Int())); l.waits {
-			packet, replies = lab.AppendCommand(packet, awaitReplica...), 2
+			packet, replies = lab.AppendCommand(packet, harness.AwaitReplica...), 2
 		}
 		due := began.Add(time.Duration(i) * time.Second / tailRate)
 		time.Sleep(time.Until(due))

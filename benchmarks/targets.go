@@ -24,7 +24,7 @@ type target struct {
 	spread        bool // the clients of a program use all nodes in turn
 	unpipelined   bool // they send one command at a time, whatever the workload
 	secure        bool // clients use TLS
-	waits         bool // they follow their writes by awaitReplica
+	waits         bool // they follow their writes by harness.AwaitReplica
 	defaultValues bool // values have the 3 bytes of redis-benchmark instead of valueSize
 }
 

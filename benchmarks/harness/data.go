@@ -1,6 +1,9 @@
 package harness
 
-import "fmt"
+import (
+	"fmt"
+	"sync"
+)
 
 // Key returns the key that redis-benchmark makes of n.
 func Key(n int) string { return fmt.Sprintf("key:%012d", n) }
@@ -32,3 +35,6 @@ func Value(n int, version uint32, size int) string {
 	}
 	return string(value[:size])
 }
+
+// Noise returns 16 MiB of text that does not compress well. Workloads cut their values from it.
+var Noise = sync.OnceValue(func() string { return Value(0, 0, 16<<20) })

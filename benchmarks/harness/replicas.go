@@ -26,6 +26,15 @@ func StartOneRedis(ctx context.Context, dir string, args ...string) (*lab.Server
 	return r.Servers[0], r.Addresses[0], nil
 }
 
+// StartWithoutRewrites starts a Redis that never rewrites its log. One rewrite would outweigh all rounds, which write
+// only a small part of the data.
+func StartWithoutRewrites(ctx context.Context, dir string, args ...string) (*lab.Server, string, error) {
+	return StartOneRedis(ctx, dir, append(args, "--auto-aof-rewrite-percentage", "0")...)
+}
+
+// AwaitReplica follows the writes of a client of Redis, which then knows that two servers have them.
+var AwaitReplica = []string{"WAIT", "1", "0"}
+
 // Replicated is a master of Redis or Kvrocks with its replicas.
 type Replicated struct {
 	Servers []*lab.Server // the master is the first
