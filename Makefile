@@ -23,7 +23,7 @@ PROFILE := benchmarks/cpu.pgo
 # With PGO=off, the program and the packages are built without it.
 export PGO ?= $(PROFILE)
 
-.PHONY: build cross package test test-times test-all test-rest test-sim test-release test-arm64 test-engines test-alerts test-packages test-helm test-kubernetes manifests test-libraries test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos differ soak test-large fuzz lint costs bench bench-results bench-scale bench-big bench-datacenters bench-spike bench-moving bench-once profile cover cover-ways check help
+.PHONY: build cross package test test-times test-all test-rest test-sim test-release test-arm64 test-engines test-alerts test-packages test-helm test-kubernetes manifests test-libraries test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos differ soak test-large fuzz lint costs bench bench-results bench-scale bench-big bench-datacenters bench-durable bench-spike bench-moving bench-once profile cover cover-ways check help
 
 build: ## build ./kvstore, optimised by a profile
 	go build -pgo=$(PGO) -o kvstore .
@@ -80,8 +80,8 @@ test-arm64: ## run the program for arm64 under qemu: the demo, its directories, 
 	tests/install
 	tests/arm64
 
-test-engines: ## check the module that measures the engine beside others
-	cd benchmarks/engine; go vet ./...; go test -vet=off -run . ./...
+test-engines: ## check the modules that measure the engine and durable writes beside others
+	for module in engine durable; do go -C benchmarks/$$module vet ./...; go -C benchmarks/$$module test -vet=off -run . ./...; done
 
 test-alerts: ## check deploy/alerts.yml against made-up series, with promtool
 	tests/install
@@ -191,6 +191,12 @@ bench-big: ## measure GB=4 of data a node in a tenth as much memory, beside Kvro
 
 bench-datacenters: ## measure two data centres on a slow, lossy and cut link; FLAGS=-publish writes the table; needs root
 	go run ./benchmarks/datacenters $(FLAGS)
+
+# etcd is built from its makers' module, because Debian and conda-forge have only its old line 3.4.
+bench-durable: ## measure flushed writes beside Redis, Kvrocks and etcd on slow and quick disks; FLAGS=-publish writes the tables; needs root and micromamba
+	redis=$$(tests/conda redis-server=8.8 redis-server); kvrocks=$$(tests/conda kvrocks=2.14 kvrocks); dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; \
+	ln -s "$$redis" "$$kvrocks" "$$dir"; go -C benchmarks/durable build -o "$$dir/etcd" go.etcd.io/etcd/server/v3; \
+	go -C benchmarks/durable build -o "$$dir/durable" .; PATH=$$dir:$$PATH "$$dir/durable" $(FLAGS)
 
 bench-spike: ## measure what is served before, during and after a spike; FLAGS=-publish writes the table; needs root
 	go run ./benchmarks/spike $(FLAGS)
