@@ -78,7 +78,7 @@
 //     and ZPOPMIN with -r, which take it very long.
 //   - loops: one node with one, two and four event loops. Sixteen clients repeat packets of 1,000 commands with
 //     3-byte values, which leaves the processors to the node.
-//   - tls, client, fsync: SET and GET with TLS; with one client; SET with storage.fsync = "always".
+//   - tls, client: SET and GET with TLS; with one client.
 //   - hot: the operations that one key serves in a round trip, on three nodes that are 10 ms apart, in both modes.
 //   - pipeline: 100,000 commands on one connection, SET and GET in turns, without waiting for replies.
 //   - large: the CPU time of RENAME, COPY, LTRIM and XTRIM of a million elements on three nodes, as a share of that

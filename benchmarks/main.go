@@ -19,7 +19,7 @@ import (
 )
 
 // allParts are the values of -only.
-const allParts = "headline, types, one, three, copies, application, tail, strict, programs, jobs, bullmq, json, filters, batches, loops, tls, client, fsync, hot, pipeline, suite, steady, large, memory, overload, scale, capacity, ways, pgo"
+const allParts = "headline, types, one, three, copies, application, tail, strict, programs, jobs, bullmq, json, filters, batches, loops, tls, client, hot, pipeline, suite, steady, large, memory, overload, scale, capacity, ways, pgo"
 
 // roundsOf returns the number of rounds for a value of -only.
 func roundsOf(part string) int {
@@ -138,11 +138,11 @@ func (o options) parts() []string {
 	case o.publish:
 		return publishedParts
 	case o.memory:
-		return []string{"one", "three", "programs", "jobs", "json", "loops", "tls", "client", "fsync", "suite", "memory"}
+		return []string{"one", "three", "programs", "jobs", "json", "loops", "tls", "client", "suite", "memory"}
 	case o.against != "":
 		return []string{"one", "three"}
 	}
-	return []string{"one", "three", "programs", "jobs", "json", "loops", "tls", "client", "fsync", "suite"}
+	return []string{"one", "three", "programs", "jobs", "json", "loops", "tls", "client", "suite"}
 }
 
 func run(ctx context.Context, args []string, out, progress io.Writer) error {
@@ -226,7 +226,7 @@ func (b *bench) all(ctx context.Context) (err error) {
 			err = b.filters(ctx)
 		case part == "batches":
 			err = b.filterBatches(ctx)
-		case part == "loops", part == "tls", part == "client", part == "fsync":
+		case part == "loops", part == "tls", part == "client":
 			err = b.setups(ctx, part)
 		case part == "hot":
 			err = b.hotKeys(ctx)

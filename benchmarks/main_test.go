@@ -16,10 +16,10 @@ func TestParse(t *testing.T) {
 		parts  string
 		err    string
 	}{
-		{"", 5, "one three programs jobs json loops tls client fsync suite", ""},
-		{"-short", 2, "one three programs jobs json loops tls client fsync suite", ""},
-		{"-short -rounds 4", 4, "one three programs jobs json loops tls client fsync suite", ""},
-		{"-memory", 5, "one three programs jobs json loops tls client fsync suite memory", ""},
+		{"", 5, "one three programs jobs json loops tls client suite", ""},
+		{"-short", 2, "one three programs jobs json loops tls client suite", ""},
+		{"-short -rounds 4", 4, "one three programs jobs json loops tls client suite", ""},
+		{"-memory", 5, "one three programs jobs json loops tls client suite memory", ""},
 		{"-only memory", 5, "memory", ""},
 		{"-only three -memory", 5, "three", ""},
 		{"-only two", 0, "", `-only = "two": allowed are ` + allParts},

@@ -14,7 +14,7 @@ import (
 
 // This file has the parts that change one thing about the servers or their clients.
 
-// setups measures several loops, TLS, one client, and a sync for each write.
+// setups measures several loops, TLS, and one client.
 func (b *bench) setups(ctx context.Context, part string) error {
 	setThenGet := []stage{{workloads: []workload{{"SET", 1}, {"GET", 1}}}}
 	defer func(keys int) { b.keys = keys }(b.keys)
@@ -25,8 +25,6 @@ func (b *bench) setups(ctx context.Context, part string) error {
 		return b.partOf(ctx, "event loops", b.startLoops, []stage{{workloads: []workload{{"SET, long packets", 1000}, {"GET, long packets", 1000}, {"HSET, 16 hashes", 1000}}}})
 	case "client":
 		return b.partOf(ctx, "one client", withClients(1, b.startSizes), setThenGet)
-	case "fsync":
-		return b.partOf(ctx, "fsync always", b.startSyncing, []stage{{workloads: []workload{{"SET", 1}}}})
 	}
 	if err := b.partOf(ctx, "TLS, one node", b.startSecurePair, setThenGet); err != nil {
 		return err
@@ -64,19 +62,6 @@ func (b *bench) startLoops(ctx context.Context, dir string) (targets []target, e
 		targets[len(targets)-1].clients = 16
 	}
 	return targets, nil
-}
-
-// startSyncing starts servers that sync their logs before each reply.
-func (b *bench) startSyncing(ctx context.Context, dir string) ([]target, error) {
-	redis, err := harness.StartRedis(ctx, dir, "--appendfsync", "always")
-	if err != nil {
-		return nil, err
-	}
-	targets, err := b.addNodes(ctx, []target{redisTarget("redis", redis)}, dir, "kvstore", 1, "storage.fsync=always")
-	if err != nil {
-		return targets, err
-	}
-	return b.addNodes(ctx, targets, dir, "kvstore, three nodes", 3, "storage.fsync=always")
 }
 
 // startSecurePair starts one redis-server and one node with TLS.
