@@ -205,7 +205,9 @@ func TestGroupCommit(t *testing.T) {
 		t.Fatal(err)
 	}
 	flushed := db.Appended()
-	fill(t, db, 2, 1)
+	if _, err := db.Set([]byte("later"), nil); err != nil {
+		t.Fatal(err)
+	}
 	if db.SyncTo(flushed, func(err error) { results <- err }); <-results != nil || syncs.Load() != 2 {
 		t.Errorf("a wait for what the disk has causes flush %d", syncs.Load())
 	}

@@ -59,8 +59,6 @@ type Options struct {
 	// FS is the file system. The default is that of the operating system.
 	FS    vfs.FS
 	Fsync SyncPolicy
-	// UnreadSpace is a space of system keys that concern no read of a user key, or 0; see DB.LastWrite.
-	UnreadSpace byte
 	// Compression is the compression of table blocks: "s2" (default), "zstd" or "none". Level 0 is
 	// never compressed.
 	Compression string

@@ -59,8 +59,8 @@ func isUnstored(err error) bool {
 // flushHere flushes databases at this node, also if it returns errUnstored.
 func (k *Keyspace) flushHere(first, last uint8, at hlc.Timestamp) error {
 	// Two flushes at once must not leave the earlier horizon on disk.
-	k.flushing.Lock()
-	defer k.flushing.Unlock()
+	k.flushing <- struct{}{}
+	defer func() { <-k.flushing }()
 	var dbs []uint8
 	for db := first; db <= last; db++ {
 		if k.o.Replica.Horizon(db) < at {
@@ -107,8 +107,8 @@ func (k *Keyspace) saveHorizon(db uint8, at hlc.Timestamp) error {
 
 // SaveHorizons stores the horizons again, after damage or errUnstored.
 func (k *Keyspace) SaveHorizons() error {
-	k.flushing.Lock()
-	defer k.flushing.Unlock()
+	k.flushing <- struct{}{}
+	defer func() { <-k.flushing }()
 	for db := range uint8(replica.Databases) {
 		if at := k.o.Replica.Horizon(db); at != 0 {
 			if err := k.saveHorizon(db, at); err != nil {

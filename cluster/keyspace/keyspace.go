@@ -35,7 +35,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -107,7 +106,7 @@ type Keyspace struct {
 	o     Options
 	scans chan struct{} // holds a token for each running scan
 
-	flushing   sync.Mutex    // held while a horizon is stored
+	flushing   chan struct{} // holds a token while a horizon is stored; no mutex, because that waits for the disk
 	purges     atomic.Int32  // the flushes whose records are still to be removed
 	unpurged   atomic.Bool   // the node has started with flushed records
 	miscounted atomic.Bool   // a flush has cleared the counts of keys that it has not deleted
@@ -122,7 +121,7 @@ type Keyspace struct {
 
 // New returns a Keyspace and registers its handlers.
 func New(o Options) *Keyspace {
-	k := &Keyspace{o: o, counting: make(chan struct{}, 1), scans: make(chan struct{}, min(max(budget.Room()/roomPerScan, 1), maxScans))}
+	k := &Keyspace{o: o, flushing: make(chan struct{}, 1), counting: make(chan struct{}, 1), scans: make(chan struct{}, min(max(budget.Room()/roomPerScan, 1), maxScans))}
 	o.Replica.OnRepaired(k.noteRepaired)
 	o.Calls.Handle(call.Scan, k.afterEffects(k.serveScan))
 	o.Calls.Handle(call.Count, k.afterEffects(k.serveCount))

@@ -111,7 +111,7 @@ func (n *Node) serveLate(_ context.Context, _ ring.NodeID, body []byte) ([]byte,
 }
 
 // Ask uses only nodes that requests may use. Before that, either disk may turn out to be an old one. A vote
-// waits for two flushes, so Ask waits while the voter is heard.
+// waits for a flush, so Ask waits while the voter is heard.
 func (h termHost) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
 	if h.ReachOf(id) < quorum.Slow {
 		return nil, call.ErrLost

@@ -15,7 +15,7 @@ import (
 
 // lossScene has three machines that keep no hints, and a key that the checks of histories leave alone.
 func lossScene(t *testing.T, act func(s *scene, order []int)) {
-	runScene(t, func(c *Config) { c.HintBytes, c.Keys[0].Check = 1, Kept }, func(s *scene) { act(s, s.preferenceList("{k}")) })
+	runScene(t, func(c *Config) { flushEverySecond(c); c.HintBytes, c.Keys[0].Check = 1, Kept }, func(s *scene) { act(s, s.preferenceList("{k}")) })
 }
 
 // leaveOneCopy runs write while the machine missed is stopped. The machine lost then loses that write by a fault.

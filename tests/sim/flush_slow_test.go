@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -19,6 +20,9 @@ func slowLogs(each time.Duration, machines ...*machine) {
 		m.slowLog.Store(&slowness{each, time.Now().Add(time.Hour)})
 	}
 }
+
+// flushEverySecond is for scenes that lose writes with the power, or need a log that takes no space ahead.
+func flushEverySecond(c *Config) { c.Storage.Fsync, c.FlushTime = storage.SyncEverySecond, 0 }
 
 // inDurableScene runs act on a cluster with the default settings, and gives it the leader of the key x.
 func inDurableScene(t *testing.T, nodes int, act func(s *scene, leader *machine)) {
@@ -44,8 +48,15 @@ func TestSlowFlushesOnlyMakeRequestsSlow(t *testing.T) {
 					if now := s.termsBegun(); now != terms {
 						t.Errorf("%d terms have begun", now-terms)
 					}
+					for _, command := range []string{"get x", "dbsize", "scan 0", "keys *", "rpush l 1", "blpop l 1", "rename x y", "flushdb", "flushall"} {
+						s.countAtEach(s.machines[:1], 6*flush, 1)
+						s.listen(leader.index).send("incr n", func(redcon.RESP) {})
+						if reply := s.listen(s.machinesBut(leader)[0].index).do(command); reply.Type == redcon.Error {
+							t.Errorf("%s: %s", command, reply.String())
+						}
+					}
 					leader.kill()
-					s.countAtEach(s.machinesBut(leader), min(20*flush, liveness.Limit), 1)
+					s.countAtEach(s.machinesBut(leader), 30*flush, 1)
 					s.countAtEach(s.machinesBut(leader), 6*flush, 2)
 				})
 			})
@@ -60,16 +71,17 @@ func (s *scene) termsBegun() (terms uint64) {
 	return terms
 }
 
-// countAtEach has a client of each machine write for some rounds, each within a time.
+// countAtEach has a client of each machine write for some rounds, each within a time. Only the limit of a request
+// may end one.
 func (s *scene) countAtEach(machines []*machine, within time.Duration, rounds int) {
 	for range rounds {
-		waiting := 0
+		waiting, began := 0, time.Now()
 		for _, m := range machines {
 			for _, command := range []string{"incr x", fmt.Sprint("mset {x}a", m.index, " 1 {x}b", m.index, " 1")} {
 				waiting++
 				s.listen(m.index).send(command, func(reply redcon.RESP) {
-					if waiting--; reply.Type == redcon.Error {
-						s.t.Errorf("%s at %s: %s", command, m.name(), reply.String())
+					if waiting--; reply.Type == redcon.Error && time.Since(began) < liveness.Limit {
+						s.t.Errorf("%s at %s after %v: %s", command, m.name(), time.Since(began), reply.String())
 					}
 				})
 			}
@@ -80,17 +92,18 @@ func (s *scene) countAtEach(machines []*machine, within time.Duration, rounds in
 	}
 }
 
-// timeOf returns the longest time of a command among some attempts, each right after the last.
-func (s *scene) timeOf(m *machine, command string) (longest time.Duration) {
-	l := s.listen(m.index)
-	for range 4 {
+// timeOf returns the median time of a command that is repeated at once. Any one attempt may meet a flush of the background.
+func (s *scene) timeOf(m *machine, command string) time.Duration {
+	l, times := s.listen(m.index), make([]time.Duration, 5)
+	for i := range times {
 		began := time.Now()
 		if reply := l.do(command); reply.Type == redcon.Error {
 			s.t.Errorf("%s at %s: %s", command, m.name(), reply.String())
 		}
-		longest = max(longest, time.Since(began))
+		times[i] = time.Since(began)
 	}
-	return longest
+	slices.Sort(times)
+	return times[len(times)/2]
 }
 
 // loneWrites stay within one partition.

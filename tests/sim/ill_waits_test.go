@@ -258,7 +258,7 @@ func TestWaitsBesideATroubledNode(t *testing.T) {
 func TestFullNodeLetsOthersTakeItsLeads(t *testing.T) {
 	for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
 		t.Run(fmt.Sprint(mode), func(t *testing.T) {
-			runScene(t, func(c *Config) { withListeners(c); c.Mode, c.Timeout = mode, 0 }, func(s *scene) {
+			runScene(t, func(c *Config) { withListeners(c); flushEverySecond(c); c.Mode, c.Timeout = mode, 0 }, func(s *scene) {
 				s.awaitSettled()
 				order := s.preferenceList("n")
 				full, client := s.machines[order[0]], s.listen(order[1])

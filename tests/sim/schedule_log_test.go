@@ -11,7 +11,7 @@ import (
 
 // A comparison of the replicas finds the record that the log has refused.
 func TestComparisonFetchesNoFailedWrite(t *testing.T) {
-	runScene(t, func(c *Config) { c.Keys[0].Check, c.Period = Kept, 5*time.Second }, func(s *scene) {
+	runScene(t, func(c *Config) { flushEverySecond(c); c.Keys[0].Check, c.Period = Kept, 5*time.Second }, func(s *scene) {
 		order := s.preferenceList("k")
 		first := s.set(order[0], ones, Acknowledged)
 		s.runFor(time.Second)
@@ -32,6 +32,7 @@ func TestStalledTurnAcknowledgesNoFailedWrite(t *testing.T) {
 	runScene(t, func(c *Config) {
 		c.Machines, c.Members, c.N, c.Earlier, c.Preferred = 1, 1, 1, nil, nil
 		c.Mode, c.Pipeliners, c.Loops, c.Unrecorded = op.Sloppy, 1, 2, true
+		flushEverySecond(c)
 	}, func(s *scene) {
 		m, writer, reader, isClosed := s.machines[0], s.listen(0), s.listen(0), false
 		reader.do("set logged 1")

@@ -435,7 +435,7 @@ func (s *scene) scan(m *machine, cursor uint64, count int) (page cluster.ScanPag
 // its log. The node must not send that write to other replicas later, when reads continue. After a
 // restart it would not know of the write.
 func TestFullDiskSendsNoFailedWrite(t *testing.T) {
-	runScene(t, func(c *Config) { c.Keys[0].Check = Kept }, func(s *scene) {
+	runScene(t, func(c *Config) { flushEverySecond(c); c.Keys[0].Check = Kept }, func(s *scene) {
 		order := s.preferenceList("k")
 		first := s.set(order[0], quorums, Acknowledged)
 		s.runFor(time.Second) // all replicas have it

@@ -291,8 +291,17 @@ func (k *keyCase) expire() {
 		if w.state != done && (stops || w.overdue) {
 			k.giveUp(w)
 		}
-		w.overdue = time.Since(w.since) > max(w.lost.Levels.Timeout, w.lost.Request.Patience)
+		w.overdue = time.Since(w.since) > k.timeFor(w)
 	}
+}
+
+// timeFor returns how long the case works on a write. That is up to its limit while slow work gets on.
+func (k *keyCase) timeFor(w *write) time.Duration {
+	usual := max(w.lost.Levels.Timeout, w.lost.Request.Patience)
+	if k.c.node.GetsOn(time.Now()) {
+		return max(usual, w.lost.Levels.Limit)
+	}
+	return usual
 }
 
 func (k *keyCase) giveUp(w *write) {

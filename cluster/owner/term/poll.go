@@ -170,6 +170,7 @@ func (k *Keeper) ask(r *ring.Ring, polls []*poll, enough func(*poll) bool) {
 			return
 		}
 	}
+	k.flushOwn(polls)
 	for left := len(byNode); left > 0 && slices.ContainsFunc(polls, func(p *poll) bool { return !enough(p) }); left-- {
 		got := <-replies
 		for i, a := range got.answers {
@@ -178,6 +179,17 @@ func (k *Keeper) ask(r *ring.Ring, polls []*poll, enough func(*poll) bool) {
 				p.answers[got.from] = a
 			}
 		}
+	}
+}
+
+// flushOwn lets the answers of this node wait for its disk, like those of the others.
+func (k *Keeper) flushOwn(polls []*poll) {
+	if !k.table.o.Synced || k.table.o.Store.Sync() == nil {
+		return
+	}
+	for _, p := range polls {
+		p.own = answer{}
+		delete(p.answers, k.self)
 	}
 }
 

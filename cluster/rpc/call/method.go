@@ -153,19 +153,23 @@ const (
 )
 
 // requestNeeds returns the position for which a call waits; see package flush. Most calls may rest on anything that the
-// caller has stored. Those of reads do not, and neither do those that tell of a node whose disk may hang.
+// caller has stored. Those of reads do not, and neither do those that tell of a node whose disk may hang. A
+// candidate flushes its own promise while the voters flush theirs.
 func (m Method) requestNeeds() flush.Position {
 	switch m {
-	case Scan, Count, Scripts, Lead:
+	case Scan, Count, Flush, Lead, Terms:
 		return flush.None
 	}
 	return m.answerNeeds()
 }
 
-// answerNeeds is requestNeeds for the answer. The handler of a Query waits for its key.
+// answerNeeds is requestNeeds for the answer. These calls tell of nothing in the log, except a Query,
+// whose handler waits for its key.
 func (m Method) answerNeeds() flush.Position {
 	switch m {
-	case Query, Election, Opinions, Watch, Owed, Stranded, Pressure, Hot, Vitals, Clients:
+	case Query, Links, Waive, Hold, Unhold, Scripts,
+		Election, Opinions, Watch, Owed, Stranded, Pressure, Parting, Reaches, Greet, Ring,
+		Hot, Vitals, Clients, Report, Spans, Configured, Configuration:
 		return flush.None
 	}
 	return flush.All
