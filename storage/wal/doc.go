@@ -26,7 +26,7 @@
 //	crc.....  tag.....  05000000  01000000  0700000000000000  0500000000000000  0101016162
 //
 // Zeros may follow the last record. Writer.Extend moves the end of the file ahead in steps, so that
-// a sync after a record has no new size to write. Zeros up to the end of the file end the log.
+// a sync after a record has no metadata to write. Zeros up to the end of the file end the log.
 // Closing the Writer truncates them.
 //
 // # Torn and damaged
