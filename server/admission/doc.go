@@ -32,6 +32,9 @@
 // A node under a limit of processor time answers late, however little it is asked. A smaller window would only leave it
 // idle. So periods are longer while pings are slow.
 //
+// A write that waits for a slow disk is not late either: a smaller window would only let fewer writes share each flush.
+// So a period follows the present time of a flush. The bounds of the window do not, because load lengthens flushes.
+//
 // A pipeline that runs step by step takes many round trips, even between idle nodes. A smaller window would not
 // shorten it, and would leave each message alone in its packet. So each step that ends Postpones the later ones. They
 // keep their room in the window, and are late only if a step is. While clients give up, the whole time counts.

@@ -353,3 +353,38 @@ func TestSlowNodeAmongQuickOnesGetsNoEndlessWork(t *testing.T) {
 		slow = nil
 	}
 }
+
+func TestDisksThatSlowDownLeaveTheWindowOpen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const quick, slow, flushesInSeries = time.Millisecond, 50 * time.Millisecond, 4
+		began := time.Now()
+		flush := func() time.Duration {
+			if time.Since(began) < time.Second {
+				return quick
+			}
+			return slow
+		}
+		b := &backend{delay: flushesInSeries * quick, step: time.Millisecond / 4}
+		b.gate = NewLane(most, func() RoundTrip { return RoundTrip{Least: flush()} }).Common()
+		var before int
+		time.AfterFunc(time.Second, func() {
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			b.delay, before = flushesInSeries*slow, len(b.times)
+		})
+		b.load(100, 16, 11*time.Second)
+		if rate := (len(b.times) - before) / 10; rate < 3000 {
+			t.Errorf("%d commands end in a second, of 4000 that the backend can take", rate)
+		}
+	})
+}
+
+func TestSlowFlushesUnderLoadWidenNoBounds(t *testing.T) {
+	w := window{most: most}
+	w.reset(0)
+	w.wanted = true
+	w.endPeriod(RoundTrip{Least: 50 * time.Millisecond})
+	if _, _, largest := w.bounds(); largest != most {
+		t.Errorf("the window may grow to %d, want %d", largest, most)
+	}
+}
