@@ -11,7 +11,7 @@ import (
 // Do runs a task: immediately if memory has the object, otherwise later.
 func (r *Replica) Do(t Task) {
 	size := sizeOf(t)
-	if err := ReserveWrite(size); err != nil {
+	if err := r.reserve(size); err != nil {
 		t.Done(err)
 		return
 	}
@@ -26,6 +26,17 @@ func (r *Replica) Resume(t Task) {
 	} else {
 		r.do(t, size, 0)
 	}
+}
+
+// reserve reserves the memory for a new task. A task that has to wait for the store copies its value.
+func (r *Replica) reserve(size int) error {
+	if size < budget.Small || size > large || !r.mustWait() {
+		return ReserveWrite(size)
+	}
+	if err := budget.TryReserve(size); err != nil {
+		return fmt.Errorf("%w: %w", ErrBusy, err)
+	}
+	return nil
 }
 
 // ReserveWrite reserves the memory for storing so many bytes, if they are many. It may sleep for a moment.

@@ -3,6 +3,8 @@ package replica
 import (
 	"sync/atomic"
 	"time"
+
+	"kvstore/storage/budget"
 )
 
 // Throttler is a Store that sometimes delays writes. The delayed tasks wait here, without a key's
@@ -82,7 +84,7 @@ func (r *Replica) mustWait() bool {
 // at their bound.
 func (r *Replica) Crowded() bool {
 	q := &r.throttle
-	return q.stalled.Load() && q.count.Load() > 0 || r.waiting.Load() >= maxWaiting || r.held.Load() >= maxWaitingBytes
+	return q.stalled.Load() && q.count.Load() > 0 || r.waiting.Load() >= maxWaiting || r.held.Load() >= mostHeld()
 }
 
 // OnProgress sets a function that is called while tasks or readers get on that have waited for long. It must not block.
@@ -176,8 +178,7 @@ func (r *Replica) enter(size int) bool {
 		r.waiting.Add(-1)
 		return false
 	}
-	held, most := r.heldOf(size)
-	if held.Add(int64(size)) > most && size > 0 {
+	if bytes := heldBy(size); r.held.Add(bytes) > mostHeld() && bytes > 0 {
 		r.leave(size)
 		return false
 	}
@@ -187,14 +188,16 @@ func (r *Replica) enter(size int) bool {
 // leave reverses enter.
 func (r *Replica) leave(size int) {
 	r.waiting.Add(-1)
-	held, _ := r.heldOf(size)
-	held.Add(-int64(size))
+	r.held.Add(-heldBy(size))
 }
 
-// heldOf returns the counter of a task's bytes, and its bound.
-func (r *Replica) heldOf(size int) (held *atomic.Int64, most int64) {
+// heldBy returns the bytes that a waiting task of a size adds to Replica.held.
+func heldBy(size int) int64 {
 	if size > large {
-		return &r.heldLarge, maxLargeBytes
+		return 0
 	}
-	return &r.held, maxWaitingBytes
+	return int64(size)
 }
+
+// mostHeld returns the bound of Replica.held.
+func mostHeld() int64 { return budget.Room() / waitingShare }

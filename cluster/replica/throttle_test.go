@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage/budget"
 )
 
 // slowDisk is a disk that delays writes while owed is not 0.
@@ -114,7 +116,10 @@ type sized struct {
 
 func (s *sized) Size() int { return s.size }
 
-func TestWaitingTasksAreBoundedInBytes(t *testing.T) {
+func TestWaitingTasksKeepToTheirShareOfTheBudget(t *testing.T) {
+	const room = 512 << 20
+	budget.Set(func() int64 { return room })
+	defer budget.Set(nil)
 	d := newDisk()
 	r := New(d, Options{Workers: 1})
 	defer r.Close()
@@ -136,7 +141,7 @@ func TestWaitingTasksAreBoundedInBytes(t *testing.T) {
 	for _, c := range []struct {
 		size    int
 		refused bool
-	}{{maxLargeBytes, false}, {large + 1, true}, {large, false}} {
+	}{{room / waitingShare, false}, {large + 1, false}, {room, true}, {large, false}} {
 		if got := do(c.size); got != c.refused {
 			t.Errorf("%d bytes: refused %v", c.size, got)
 		}
@@ -144,7 +149,7 @@ func TestWaitingTasksAreBoundedInBytes(t *testing.T) {
 	if r.Crowded() {
 		t.Error("crowded because of large tasks")
 	}
-	for range maxWaitingBytes/large - 1 {
+	for range room/waitingShare/large - 1 {
 		if do(large) {
 			t.Fatal("refused too early")
 		}
@@ -157,8 +162,36 @@ func TestWaitingTasksAreBoundedInBytes(t *testing.T) {
 	}
 	release()
 	wg.Wait()
-	if r.held.Load() != 0 || r.heldLarge.Load() != 0 || r.waiting.Load() != 0 || r.Crowded() {
+	if r.held.Load() != 0 || r.waiting.Load() != 0 || r.Crowded() {
 		t.Errorf("afterwards %d bytes, %d tasks", r.held.Load(), r.waiting.Load())
+	}
+}
+
+func TestTasksThatWaitForTheStoreReserveTheirBytes(t *testing.T) {
+	const room = 4 * large
+	taken := make([]byte, room)
+	defer runtime.KeepAlive(taken)
+	budget.Set(func() int64 { return room })
+	defer budget.Set(nil)
+	d := &slowDisk{disk: newDisk()}
+	r := New(d, Options{Workers: 1})
+	defer r.Close()
+	do := func(size int) error {
+		result := make(chan error, 1)
+		r.Do(&sized{change{key: named("k", 5), at: 1, text: "1", done: func(err error) { result <- err }}, size})
+		d.owed.Store(0)
+		return <-result
+	}
+	if err := do(budget.Small); err != nil {
+		t.Errorf("a task that does not wait: %v", err)
+	}
+	d.owed.Store(int64(time.Millisecond))
+	if err := do(budget.Small); !errors.Is(err, ErrBusy) || !errors.Is(err, budget.ErrShort) {
+		t.Errorf("a task that waits while no memory is left: %v", err)
+	}
+	d.owed.Store(int64(time.Millisecond))
+	if err := do(budget.Small - 1); err != nil {
+		t.Errorf("a small task that waits: %v", err)
 	}
 }
 
