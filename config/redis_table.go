@@ -61,9 +61,11 @@ func lacking() map[string]refusal {
 // ignored are the directives of Redis 6 to 8.10 and Valkey 9.1 that have no meaning here: persistence,
 // replication, encodings and tuning. None of them restricts access. lacking comes first.
 //
+// appendfsync is ignored because every stock file has everysec, which would weaken storage.fsync without anyone's choice.
+//
 // A final * stands for any text. Only families that govern no data have one, because it also hides a misspelt name.
 var ignored = strings.Fields(`
-	save appendonly appendfilename appenddirname dbfilename aof-disable-auto-gc aof-load-broken aof-load-broken-max-size
+	save appendonly appendfsync appendfilename appenddirname dbfilename aof-disable-auto-gc aof-load-broken aof-load-broken-max-size
 	aof-load-corrupt-tail-max-size aof-load-truncated aof-rewrite-cpulist aof-rewrite-incremental-fsync aof-timestamp-enabled
 	aof-use-rdb-preamble aof_rewrite_cpulist auto-aof-rewrite-min-size auto-aof-rewrite-percentage no-appendfsync-on-rewrite
 	rdb-del-sync-files rdb-key-save-delay rdb-save-incremental-fsync rdb-version-check rdbchecksum rdbcompression

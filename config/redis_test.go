@@ -51,7 +51,7 @@ func TestDirectives(t *testing.T) {
 		{`requirepass "a\"\x41#'"`, "", `server.requirepass=a"A#'`},
 		{`requirepass 'a\'\n'`, "", `server.requirepass=a'\n`},
 		{"requirepass old", "--requirepass --new.one", "server.requirepass=--new.one"},
-		{"timeout 300\nappendfsync no\nloglevel warning\nproto-max-bulk-len 1m", "", "server.timeout=5m storage.fsync=never log.level=warn server.max_value=1000000B"},
+		{"timeout 300\nloglevel warning\nproto-max-bulk-len 1m", "", "server.timeout=5m log.level=warn server.max_value=1000000B"},
 		{"dir /var/r\nlogfile r.log\nunixsocket /s\nunixsocketperm 770", "", "storage.dir=/var/r/kvstore-data log.file=/var/r/r.log server.unixsocket=/s server.unixsocket_mode=770"},
 		{"daemonize yes\nmaxmemory 1gb\nreplicaof no one\ninclude none/*.conf", "--daemonize no", "server.appear=single"},
 		{"maxmemory 1GB\nmaxmemory-policy volatile-lru", "", "cache.max_size=1GiB"},
@@ -81,6 +81,27 @@ func TestDirectives(t *testing.T) {
 	}
 }
 
+func TestOnlyItsOwnSettingWeakensDurability(t *testing.T) {
+	for _, only := range []string{"yes", "no"} {
+		for _, fsync := range []string{"always", "everysec", "no"} {
+			file := "appendonly " + only + "\nappendfsync " + fsync
+			for want, own := range map[string][]Setting{"always": nil, "never": {{"storage.fsync", "never", "file"}}} {
+				c, err := fromRedis(t, file, "--appendfsync "+fsync, own...)
+				if err != nil {
+					t.Fatalf("%q: %v", file, err)
+				}
+				if c.Storage.Fsync != want {
+					t.Errorf("%q with %v: storage.fsync is %s, want %s", file, own, c.Storage.Fsync, want)
+				}
+			}
+			r, err := FromRedis([]Directive{{"appendonly", []string{only}, "redis.conf:1"}, {"appendfsync", []string{fsync}, "redis.conf:2"}}, nil)
+			if got := strings.Join(r.Ignored, " "); err != nil || got != "appendonly appendfsync" {
+				t.Errorf("%q: %q are listed as ignored, %v", file, got, err)
+			}
+		}
+	}
+}
+
 func TestRefusedDirectives(t *testing.T) {
 	for file, want := range map[string]string{
 		"\nreplicaof h 1":               "replicaof h 1 (redis.conf:2)|kvstore move",
@@ -90,7 +111,7 @@ func TestRefusedDirectives(t *testing.T) {
 		"maxmemory 1GB\nmaxmemory-policy volatile-mru": "redis.conf:2|cache.policy", "maxmemory 1.5gb": "such as 100mb",
 		"maxmemory-policy allkeys-lur": "cache.policy", "maxmemory-databases 0 1": "one value", "client-output-buffer-limit pubsub 1": "redis.conf:1",
 		"requirepas hunter2": "requirepas (redis.conf:1): unknown directive", "requirepass hunter2 # note": "one value", "requirepass \"hunter2": "redis.conf:1: a quote",
-		"port many": "server.listen", "maxclients 0": "redis.conf:1|server.maxclients", "appendfsync often": "storage.fsync",
+		"port many": "server.listen", "maxclients 0": "redis.conf:1|server.maxclients",
 		"user u >hunter2\nuser u": "redis.conf:2", "include redis.conf": "each other", "\ninclude absent": "redis.conf:2: include absent",
 		withTLS: "certificates of clients|tls-ca-cert-file", withTLS + "tls-auth-clients yes": "redis.conf:5", withTLS + "tls-auth-clients often": "redis.conf:5",
 		withTLS + "tls-auth-clients no\ntls-protocols TLSv1.1": "redis.conf:6", withTLS + "tls-auth-clients no\nport 6380": "server.listen_plain",

@@ -32,7 +32,6 @@ func translations() map[string]translation {
 		"databases":               {"server.databases", nil},
 		"aclfile":                 {"server.users_file", nil},
 		"dir":                     {"storage.dir", storageDir},
-		"appendfsync":             {"storage.fsync", oneOf("always", "always", "everysec", "everysec", "no", "never")},
 		"maxclients":              {"server.maxclients", nil},
 		"maxmemory":               {"cache.max_size", fromMemory(math.MaxInt64)},
 		"maxmemory-policy":        {"cache.policy", func(value string) (string, error) { return EvictionPolicy(value), nil }},

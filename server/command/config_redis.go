@@ -63,7 +63,7 @@ func redisSettings() []redisOption {
 		view("slowlog-log-slower-than", microsOf),
 		view("lua-time-limit", millisOf),
 		view("busy-reply-threshold", millisOf),
-		view("appendfsync", fsyncName),
+		{name: "appendfsync", get: func(c *Ctx) string { return fsyncName(c.ownSetting("storage.fsync")) }},
 		view("loglevel", func(ours string) string {
 			return map[string]string{"debug": "debug", "info": "notice", "warn": "warning", "error": "nothing"}[ours]
 		}),

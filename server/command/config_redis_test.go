@@ -103,3 +103,13 @@ func compareMeanings(t *testing.T, f *family, base *config.Config, name string) 
 		t.Errorf("no value of this test changes %s", name)
 	}
 }
+
+func TestClientsCannotWeakenDurability(t *testing.T) {
+	f := newFamily(t, 1)
+	f.env.Config = config.NewLive(config.Default())
+	f.script(`
+		config set appendfsync everysec => +OK
+		config set appendonly no appendfsync no => +OK
+		config get appendfsync appendonly => *4 $11 appendfsync $6 always $10 appendonly $3 yes
+		waitaof 1 0 0 => *2 :1 :0`)
+}

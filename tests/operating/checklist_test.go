@@ -34,7 +34,7 @@ func startProduction(t *testing.T) *production {
 	var join []string
 	for i := range 3 {
 		cert, key := p.authority.Issue()
-		n := process.New(t, fmt.Sprint("n", i+1), fmt.Sprint("node.rack=rack", i), "server.memory_budget=1GiB", "storage.fsync=always",
+		n := process.New(t, fmt.Sprint("n", i+1), fmt.Sprint("node.rack=rack", i), "server.memory_budget=1GiB",
 			"server.requirepass=PASSWORD", "cluster.secret=c2l4dGVlbiBieXRlcy4uLg==", "server.tls_cert="+cert, "server.tls_key="+key,
 			"cluster.tls_cert="+cert, "cluster.tls_key="+key, "cluster.tls_ca="+p.authority.File)
 		for _, s := range regexp.MustCompile("`([a-z._]+) = \"?(\\w+)\"?`").FindAllStringSubmatch(projectFile(t, "docs/start/production.md"), -1) {

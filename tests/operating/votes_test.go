@@ -14,7 +14,7 @@ import (
 func TestAMissingVoteIsNamed(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	nodes := process.Cluster(t, 3, "cluster.partitions=8")
+	nodes := process.Cluster(t, 3, "cluster.partitions=8", "storage.fsync=everysec") // with always, a node keeps its vote
 	c := process.Dial(t, nodes[1].Client)
 	awaitReply(t, c, "SET k kept", "OK")
 	nodes[2].Stop()
