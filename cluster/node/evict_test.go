@@ -1,10 +1,16 @@
 package node
 
 import (
+	"fmt"
+	"strings"
+	"sync"
 	"testing"
+	"time"
 
+	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/op"
 	"kvstore/cluster/vclock"
+	"kvstore/storage"
 	"kvstore/storage/vfs"
 )
 
@@ -59,6 +65,49 @@ func TestSizeOfTheData(t *testing.T) {
 		want(t, n, fullValue)
 		soon(t, "the flush", func() bool { return n.keyspace.Flush(t.Context(), -1) == nil })
 		want(t, n, -1)
+	})
+}
+
+// The evictor chooses further keys while evictions wait for a flush.
+func TestEvictionsShareAFlush(t *testing.T) {
+	t.Parallel()
+	const keys, size = 2000, 1000
+	var flushes sync.RWMutex // the test holds it to stop the flushes of the log
+	awaitTest := func(o vfs.Op, name string) error {
+		if o == vfs.OpSync && strings.HasSuffix(name, ".log") {
+			flushes.RLock()
+			defer flushes.RUnlock()
+		}
+		return nil
+	}
+	put := &op.Op{Name: "put", Write: true, Depends: op.Never, Run: func(c *op.Call) { c.Put(make([]byte, size), 0) }}
+	durable := func(o *Options) {
+		o.Ops["put"], o.Storage.Fsync = put, storage.SyncAlways
+		o.Storage.FS = &vfs.Faulty{FS: vfs.NewMem(), Inject: awaitTest}
+	}
+	first := openAlone(t, durable)
+	nodes := []*Node{first, openBeside(t, first, durable)}
+	soon(t, "one ring", func() bool { return nodes[1].ring.Epoch() == first.ring.Epoch() && len(first.Ring().Transfers) == 0 })
+	held := func() int64 { return first.Cache().Stats().Bytes + nodes[1].Cache().Stats().Bytes }
+	// A busy machine can end a walk early, so the test makes several attempts.
+	soon(t, "half of the keys to go within one flush", func() bool {
+		for i := range keys {
+			if first.Do(t.Context(), &op.Request{Op: put, Key: fmt.Append(nil, i), Levels: op.Levels{W: op.All}}) != nil {
+				return false
+			}
+		}
+		before := held()
+		flushes.Lock()
+		defer flushes.Unlock()
+		for _, n := range nodes {
+			n.Cache().SetLimit(evict.Limit{Bytes: before / 4, Policy: evict.AllKeysLRU})
+			defer n.Cache().SetLimit(evict.Limit{})
+		}
+		// An eviction shows only at the node that has run it until a flush ends.
+		for end := time.Now().Add(time.Second); before-held() < keys/2*size && time.Now().Before(end); {
+			time.Sleep(10 * time.Millisecond)
+		}
+		return before-held() >= keys/2*size
 	})
 }
 

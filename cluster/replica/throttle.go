@@ -57,7 +57,7 @@ func (r *Replica) startThrottle() {
 	if q.store == nil {
 		return
 	}
-	q.jobs = make(chan *job, maxWaiting)
+	q.jobs = make(chan *job, MaxWaiting)
 	for range throttleWorkers {
 		r.wg.Go(r.runDelayed)
 	}
@@ -84,7 +84,7 @@ func (r *Replica) mustWait() bool {
 // at their bound.
 func (r *Replica) Crowded() bool {
 	q := &r.throttle
-	return q.stalled.Load() && q.count.Load() > 0 || r.waiting.Load() >= maxWaiting || r.held.Load() >= mostHeld()
+	return q.stalled.Load() && q.count.Load() > 0 || r.waiting.Load() >= MaxWaiting || r.held.Load() >= mostHeld()
 }
 
 // OnProgress sets a function that is called while tasks or readers get on that have waited for long. It must not block.
@@ -174,7 +174,7 @@ func (r *Replica) awaitStoreSince(began time.Time) {
 
 // enter counts a waiting task and its bytes. It returns false when too many wait.
 func (r *Replica) enter(size int) bool {
-	if r.waiting.Add(1) > maxWaiting {
+	if r.waiting.Add(1) > MaxWaiting {
 		r.waiting.Add(-1)
 		return false
 	}

@@ -25,8 +25,8 @@ func TestWaitingTasksAreBounded(t *testing.T) {
 	release := sync.OnceFunc(d.chill())
 	defer release()
 	var wg sync.WaitGroup
-	wg.Add(maxWaiting)
-	for i := range maxWaiting {
+	wg.Add(MaxWaiting)
+	for i := range MaxWaiting {
 		r.Do(&change{key: name(i), at: hlc.Timestamp(i), text: "1", done: func(err error) {
 			if err != nil {
 				t.Error(err)
@@ -44,8 +44,8 @@ func TestWaitingTasksAreBounded(t *testing.T) {
 	}
 	release()
 	wg.Wait()
-	if got := value(r, name(1)); len(got) != 1+maxWaiting/keys {
-		t.Errorf("%d tasks of %d ran on a key", len(got)-1, maxWaiting/keys)
+	if got := value(r, name(1)); len(got) != 1+MaxWaiting/keys {
+		t.Errorf("%d tasks of %d ran on a key", len(got)-1, MaxWaiting/keys)
 	}
 	if err := apply(t, r, name(0), 1, "!"); err != nil || r.waiting.Load() != 0 {
 		t.Errorf("afterwards: %v, %d wait", err, r.waiting.Load())

@@ -14,7 +14,8 @@
 //  2. Above 90 % of the limit it is pressed, until it is below 85 %. Each soft primary of its partitions
 //     then evicts its share of the excess, once for each report (gauge.go, evictor.go).
 //  3. A hand walks the tokens of these partitions, which is a random order of keys. Of each 64 keys it takes
-//     at most the quarter that was used longest ago, expired values first (hand.go).
+//     at most the quarter that was used longest ago, expired values first (hand.go). It goes on while
+//     the evictions of earlier keys wait for the disks, until they cover the share (evictions.go).
 //  4. A use is a write, or a command that names the key. Nodes send the tokens of these keys to the soft
 //     primary with their reports (uses.go). Losing them costs only hits.
 //  5. At 100 %, writes that add data wait. If the node gets no emptier, they are refused (Admit).

@@ -1,6 +1,7 @@
 package evict
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -120,7 +121,11 @@ func (e *Evictor) drop(r *ring.Ring, p ring.Partition, keys []replica.Key) error
 	if e.wouldEvict() || e.isCrowded() && e.mayDropEarly(r) {
 		var early []replica.Key
 		early, keys = e.splitProtected(r, keys)
-		if err := e.atEvictionLevel(r, func(l op.Levels) error { return e.submitDrops(early, l) }); err != nil || len(keys) == 0 {
+		err := e.submitDrops(early, configuredLevel)
+		if e.needsQuorum(r, err) {
+			err = e.submitDrops(early, quorumLevel)
+		}
+		if err != nil || len(keys) == 0 {
 			return err
 		}
 	}
@@ -172,7 +177,7 @@ func (e *Evictor) submitDrops(keys []replica.Key, levels op.Levels) error {
 			q := &requests[i]
 			q.Op, q.DB, q.Key, q.Args, q.Levels = e.o.Ops[dropName], k.DB, k.Name, args, levels
 		}
-		if err := e.submit(requests); err != nil {
+		if err := cmp.Or(e.submit(requests).wait(), e.o.Work.Err()); err != nil {
 			return err
 		}
 		var left []replica.Key

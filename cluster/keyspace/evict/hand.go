@@ -3,11 +3,9 @@ package evict
 import (
 	"bytes"
 	"cmp"
-	"errors"
 	"slices"
 	"time"
 
-	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
@@ -18,6 +16,8 @@ const (
 	sampleKeys, takeOneOf = 64, 4
 	// sampleBytes ends a sample of at least minSample keys early, because the hand may have to read their values.
 	sampleBytes, minSample = 16 << 20, 8
+	// batchKeys is about the number of evictions that share a write of the log and a packet to each replica.
+	batchKeys = 128
 	// usualOver is about the number of samples that make up hand.usualAge.
 	usualOver = 32
 	// maxWalk bounds the work between looks at the reports.
@@ -52,30 +52,38 @@ type candidate struct {
 // evict evicts about so many bytes in the partitions that have a policy. It reports whether it has found any key.
 func (e *Evictor) evict(r *ring.Ring, policies []Policy, want int64) (found bool) {
 	defer e.collectTombstones(policies)
-	for began := time.Now(); want > 0 && time.Since(began) < maxWalk; {
+	v := evictions{evictor: e, ring: r, taken: map[ring.Token]bool{}}
+	for began := time.Now(); want > 0 && time.Since(began) < maxWalk && v.err == nil; {
 		var chosen []candidate
-		for isLast := false; want > 0 && len(chosen) < maxInFlight && !isLast; {
-			var sample []candidate
-			sample, isLast = e.sample(r, policies, chosen, began)
-			for _, c := range e.hand.take(sample, e.o.Now().UnixMilli()) {
-				if want > 0 {
-					chosen, want = append(chosen, c), want-c.frees
-				}
-			}
+		if chosen, want = e.choose(r, policies, want, v.taken, began); len(chosen) == 0 {
+			break
 		}
-		protected := e.Protected() // it may have grown during the walk
-		chosen = slices.DeleteFunc(chosen, func(c candidate) bool { return protected.Has(c.key.DB) })
-		if len(chosen) == 0 {
-			return found
-		}
-		err := e.atEvictionLevel(r, func(l op.Levels) error { return e.submitEvictions(chosen, l) })
-		if e.o.Work.Jobs.NoteOnDemand("eviction", err); err != nil {
-			e.o.Logger.Debug().Err(err).Msg("keys cannot be evicted yet")
-			return true
-		}
+		v.begin(chosen)
 		found = true
 	}
-	return found
+	if !found {
+		return false
+	}
+	err := v.finish()
+	if e.o.Work.Jobs.NoteOnDemand("eviction", err); err != nil {
+		e.o.Logger.Debug().Err(err).Msg("keys cannot be evicted yet")
+	}
+	return true
+}
+
+// choose returns the keys of the next batch, and the bytes that must go after them. It adds the keys to taken.
+func (e *Evictor) choose(r *ring.Ring, policies []Policy, want int64, taken map[ring.Token]bool, began time.Time) (chosen []candidate, left int64) {
+	for isLast := false; want > 0 && len(chosen) < batchKeys && !isLast; {
+		var sample []candidate
+		sample, isLast = e.sample(r, policies, taken, began)
+		for _, c := range e.hand.take(sample, e.o.Now().UnixMilli()) {
+			if want > 0 {
+				chosen, want, taken[c.key.Token] = append(chosen, c), want-c.frees, true
+			}
+		}
+	}
+	protected := e.Protected() // it may have grown during the walk
+	return slices.DeleteFunc(chosen, func(c candidate) bool { return protected.Has(c.key.DB) }), want
 }
 
 // take returns the keys of a sample to evict: expired values, and the oldest quarter as far as it has the
@@ -105,9 +113,9 @@ func (e *Evictor) isOverdue(walked time.Duration, sampled, chosen int) bool {
 	return walked >= maxWalk && (sampled >= minSample || isUrgent)
 }
 
-// sample returns the next candidates that are not chosen yet. isLast says that there are no further ones, or that the
+// sample returns the next candidates that are not taken yet. isLast says that there are no further ones, or that the
 // walk is overdue.
-func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate, began time.Time) (sample []candidate, isLast bool) {
+func (e *Evictor) sample(r *ring.Ring, policies []Policy, taken map[ring.Token]bool, began time.Time) (sample []candidate, isLast bool) {
 	h, u, now := &e.hand, e.uses.Load(), e.o.Now().UnixMilli()
 	if u == nil {
 		return nil, true // the limit was lifted
@@ -129,7 +137,7 @@ func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate, be
 		}
 		err := e.o.Replica.EachHead(from, end, func(k *replica.Head) bool {
 			if heads++; heads%headsPerLook == 0 {
-				isLast = e.isOverdue(time.Since(began), len(sample), len(chosen))
+				isLast = e.isOverdue(time.Since(began), len(sample), len(taken))
 			}
 			if isLast || isComplete() {
 				h.next = k.Key.Token
@@ -143,7 +151,7 @@ func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate, be
 			case e.o.Requests.State().HasStrictPrefix(k.Key.Name): // a key from before its prefix has no strict record
 			case k.Strict && !e.own().Strict:
 				spared = true
-			case !slices.ContainsFunc(chosen, func(c candidate) bool { return c.key.Token == k.Key.Token }):
+			case !taken[k.Key.Token]:
 				sample, size = append(sample, candidateOf(k, u, now)), size+k.Bytes
 			}
 			return true
@@ -171,36 +179,6 @@ func candidateOf(k *replica.Head, u *uses, now int64) candidate {
 		c.lastUse = max(k.Newest.Time.Millis(), u.last(k.Key.Token, now))
 	}
 	return c
-}
-
-// atEvictionLevel has writes submitted at the configured level. Below a majority they read more replicas than a
-// quorum, and one of those may be down. They are repeated at a quorum then.
-func (e *Evictor) atEvictionLevel(r *ring.Ring, submit func(op.Levels) error) error {
-	err := submit(op.Levels{Mode: op.Sloppy}) // strict mode would make the key strict
-	if errors.Is(err, op.ErrNoQuorum) && !e.o.Requests.State().Defaults().W.IsMajority(r.EffectiveN()) {
-		err = submit(op.Levels{W: op.Quorum, Mode: op.Sloppy})
-	}
-	return err
-}
-
-func (e *Evictor) submitEvictions(chosen []candidate, levels op.Levels) error {
-	requests := make([]op.Request, len(chosen))
-	for i, c := range chosen {
-		q := &requests[i]
-		q.Op, q.DB, q.Key, q.Args = e.o.Ops[evictName], c.key.DB, c.key.Name, [][]byte{[]byte(evictName), appendDot(nil, c.newest)}
-		if c.strict {
-			q.Args = append(q.Args, []byte("strict"))
-		}
-		q.Levels = levels
-	}
-	err := e.submit(requests)
-	for i, c := range chosen {
-		if q := &requests[i]; q.Err == nil && string(q.Out) == evicted {
-			e.evicted.Add(1)
-			e.o.OnEvicted(c.key, c.newest)
-		}
-	}
-	return err
 }
 
 // collectTombstones has the tombstones collected if they take the place of many keys.

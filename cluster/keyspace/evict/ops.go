@@ -1,10 +1,8 @@
 package evict
 
 import (
-	"cmp"
 	"encoding/binary"
 	"slices"
-	"sync"
 	"time"
 
 	"kvstore/cluster/op"
@@ -65,34 +63,4 @@ func runEvict(c *op.Call) {
 
 func appendDot(b []byte, d vclock.Dot) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(d.Node)), uint64(d.Time))
-}
-
-// maxInFlight bounds the writes that wait for other nodes, so that those of clients find room.
-const maxInFlight = 128
-
-// completions counts the requests in flight.
-type completions struct{ sync.WaitGroup }
-
-// Complete implements op.Completer.
-func (c *completions) Complete(*op.Request) { c.Done() }
-
-// submit runs requests and waits for them. It stops after a batch with an error, and returns that.
-func (e *Evictor) submit(requests []op.Request) (err error) {
-	var running completions
-	for batch := range slices.Chunk(requests, maxInFlight) {
-		running.Add(len(batch))
-		for i := range batch {
-			batch[i].Owner, batch[i].Proto = &running, 2
-			e.o.Requests.Submit(&batch[i])
-		}
-		e.o.EndTurn()
-		running.Wait()
-		for i := range batch {
-			err = cmp.Or(err, batch[i].Err)
-		}
-		if err = cmp.Or(err, e.o.Work.Err()); err != nil {
-			return err
-		}
-	}
-	return nil
 }
