@@ -320,7 +320,7 @@ func (f *follower) loadSnapshot(s *session, found losses) error {
 	if err := f.purge(s, -1); err != nil {
 		return err
 	}
-	err = s.load(from, c.libraries, func(b batch) { f.show(func(s *Status) { s.Keys += int64(len(b.values)) }) })
+	err = s.load(from, len(f.from.shards), c.libraries, func(b batch) { f.show(func(s *Status) { s.Keys += int64(len(b.values)) }) })
 	if err != nil {
 		return err
 	}

@@ -80,7 +80,7 @@ func (in *input) loadAndCompare(s *session, out Output) error {
 		return nil
 	}
 	bar := out.bar("writing", in.total)
-	if err := bar.end(s.load(*in.base, in.libraries, func(b batch) { bar.add(len(b.values)) })); err != nil {
+	if err := bar.end(s.load(*in.base, 1, in.libraries, func(b batch) { bar.add(len(b.values)) })); err != nil {
 		return err
 	}
 	bar = out.bar("comparing", in.total)

@@ -93,7 +93,7 @@ func (in *input) replay(s *session, empty bool, out Output) error {
 func (in *input) attempt(s *session, p *postponement, out Output) error {
 	if in.base != nil {
 		bar := out.bar("writing", in.total)
-		if err := bar.end(s.load(*in.base, in.libraries, func(b batch) {
+		if err := bar.end(s.load(*in.base, 1, in.libraries, func(b batch) {
 			for i := range b.values {
 				b.values[i].mapDeadlines(p.of(b.values[i].name))
 			}

@@ -2,13 +2,17 @@ package migrate
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"kvstore/cluster/ring"
 	"kvstore/server/rdb"
@@ -110,5 +114,35 @@ func TestBatchesHaveEachKeyOnceInTheOrderOfTokens(t *testing.T) {
 	calls := 0
 	if err := from.batches(func(batch) bool { calls++; return false }); err != nil || calls != 1 {
 		t.Errorf("%d batches after the first was refused, %v", calls-1, err)
+	}
+}
+
+func TestLoadKeepsBatchesUnderWay(t *testing.T) {
+	for name, c := range map[string]struct{ keys, size, loads, want int }{
+		"short values": {2 * loadConnections * batchKeys, 1, 1, loadConnections},
+		"long values":  {6 * loadConnections, loadBatchBytes / 4, 1, loadConnections},
+		"huge values":  {3, windowBytes, 1, 2},
+		"many masters": {2 * loadConnections * batchKeys, 1, 100, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
+			file, text := rdb.AppendDatabase([]byte("REDIS0009"), 0), make([]byte, c.size)
+			for i := range c.keys {
+				file = rdb.AppendString(rdb.AppendKey(file, rdb.String, fmt.Append(nil, "k", i), 0), text)
+			}
+			file = new(rdb.Output).End(file)
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				var underWay atomic.Int64
+				go func() { // ends with ctx, before it connects
+					from := snapshot{file: bytes.NewReader(file), size: int64(len(file))}
+					_ = new(target).session(ctx).load(from, c.loads, nil, func(batch) { underWay.Add(1); <-ctx.Done() })
+				}()
+				if synctest.Wait(); underWay.Load() != int64(c.want) {
+					t.Errorf("%d batches are under way, want %d", underWay.Load(), c.want)
+				}
+			})
+		})
 	}
 }

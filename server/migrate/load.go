@@ -18,6 +18,7 @@ import (
 type batch struct {
 	db     int
 	values []value
+	size   int64
 }
 
 // The bounds of a window: the keys that are sorted together.
@@ -25,6 +26,17 @@ const (
 	windowKeys  = 1 << 16
 	windowBytes = 16 << 20
 )
+
+// A node commits only a short series of a connection's commands with each flush of its log. So a load uses many
+// connections, which share the flushes. Each has one batch under way.
+const (
+	loadConnections = 32
+	loadBatchBytes  = windowBytes / loadConnections
+)
+
+// busyConnections returns the number of connections that suffice while requests wait for no flush. Two keep one event
+// loop busy.
+func busyConnections() int { return min(max(2, runtime.GOMAXPROCS(0)/2), 8) }
 
 // window collects values of one database. A node stores keys in the order of their tokens, and takes and
 // finds them much faster in that order.
@@ -50,10 +62,10 @@ func (w *window) add(db int, v *value) {
 func (w *window) drain(yield func(batch) bool) bool {
 	slices.Sort(w.order)
 	for order := w.order; len(order) > 0; {
-		b := batch{w.db, make([]value, 0, min(len(order), batchKeys))}
-		for size := int64(0); len(b.values) < cap(b.values) && size <= batchBytes; order = order[1:] {
+		b := batch{db: w.db, values: make([]value, 0, min(len(order), batchKeys))}
+		for ; len(b.values) < cap(b.values) && b.size <= loadBatchBytes; order = order[1:] {
 			v := &w.values[order[0]%windowKeys]
-			b.values, size = append(b.values, *v), size+v.size()
+			b.values, b.size = append(b.values, *v), b.size+v.size()
 		}
 		if !yield(b) {
 			return false
@@ -108,13 +120,15 @@ func (s snapshot) batches(yield func(batch) bool) error {
 	return nil
 }
 
-// eachBatch calls fn for all batches of a snapshot, on several connections.
-func (t *target) eachBatch(ctx context.Context, from snapshot, fn func(*session, batch) error) error {
+// eachBatch calls fn for all batches of a snapshot, on some connections. A batch of long values takes the places
+// of several connections, which bounds the memory at both ends.
+func (t *target) eachBatch(ctx context.Context, from snapshot, connections int, fn func(*session, batch) error) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var workers sync.WaitGroup
-	batches := make(chan batch)
-	for range min(max(2, runtime.GOMAXPROCS(0)/2), 8) { // two keep one event loop busy
+	batches, places := make(chan batch), make(chan struct{}, connections)
+	placesOf := func(b batch) int64 { return max(min(b.size/loadBatchBytes, int64(connections/busyConnections())), 1) }
+	for range connections {
 		workers.Go(func() {
 			s := t.session(ctx)
 			defer s.close()
@@ -123,10 +137,20 @@ func (t *target) eachBatch(ctx context.Context, from snapshot, fn func(*session,
 					fail(err)
 					return
 				}
+				for range placesOf(b) {
+					<-places
+				}
 			}
 		})
 	}
 	err := from.batches(func(b batch) bool {
+		for range placesOf(b) {
+			select {
+			case places <- struct{}{}:
+			case <-ctx.Done():
+				return false
+			}
+		}
 		select {
 		case batches <- b:
 			return true
@@ -141,14 +165,15 @@ func (t *target) eachBatch(ctx context.Context, from snapshot, fn func(*session,
 	return context.Cause(ctx)
 }
 
-// load writes the keys of a snapshot and its libraries. prepare sees each batch first.
-func (s *session) load(from snapshot, libraries []library, prepare func(batch)) error {
+// load writes the keys of a snapshot and its libraries. prepare sees each batch first. loads is the number of
+// snapshots that are loaded side by side.
+func (s *session) load(from snapshot, loads int, libraries []library, prepare func(batch)) error {
 	for _, l := range libraries {
 		if _, err := s.do(loadLibrary(l)...); err != nil {
 			return fmt.Errorf("load the library %s: %w", l, err)
 		}
 	}
-	return s.eachBatch(s.ctx, from, func(s *session, b batch) error {
+	return s.eachBatch(s.ctx, from, max(loadConnections/loads, busyConnections()), func(s *session, b batch) error {
 		prepare(b)
 		return s.put(b.db, b.values)
 	})
@@ -159,7 +184,7 @@ func (s *session) load(from snapshot, libraries []library, prepare func(batch)) 
 func (s *session) compare(from snapshot, bar *bar) error {
 	var mu sync.Mutex
 	var wrong examples
-	err := s.eachBatch(s.ctx, from, func(s *session, b batch) error {
+	err := s.eachBatch(s.ctx, from, busyConnections(), func(s *session, b batch) error {
 		defer bar.add(len(b.values))
 		differing := func() error {
 			return s.retry(func(c *client.Conn) error {
