@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -27,6 +28,7 @@ type production struct {
 	nodes     []*process.Node
 	authority *process.Authority
 	proxy     string
+	proxyLog  string // the name of a file
 }
 
 func startProduction(t *testing.T) *production {
@@ -53,7 +55,13 @@ func startProduction(t *testing.T) *production {
 	}
 	process.AwaitAll(t, p.nodes)
 	withTLS := regexp.MustCompile("`(check-ssl ca-file) ").FindStringSubmatch(projectFile(t, "docs/use/clients.md"))
-	p.proxy = startHAProxy(t, p.nodes, withTLS[1], p.authority.File)
+	p.proxyLog = filepath.Join(t.TempDir(), "haproxy.log")
+	log, err := os.Create(p.proxyLog)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { log.Close() })
+	p.proxy = startHAProxyWithLog(t, io.MultiWriter(t.Output(), log), p.nodes, withTLS[1], p.authority.File)
 	p.awaitReply("default", "PASSWORD", "PING", "PONG")
 	return p
 }
@@ -77,6 +85,17 @@ func (p *production) awaitReply(user, password, command, want string) {
 	host, port, _ := net.SplitHostPort(p.proxy)
 	login := []string{"--tls", "--cacert", p.authority.File, "-h", host, "-p", port, "--user", user, "--pass", password}
 	p.await(want, "redis-cli", append(login, strings.Fields(command)...)...)
+}
+
+// awaitActiveServers waits until the latest verdict of the proxy leaves it so many servers.
+func (p *production) awaitActiveServers(want int) {
+	p.t.Helper()
+	verdict := regexp.MustCompile(`(\d+) active and`)
+	process.Await(p.t, func() bool {
+		log, _ := os.ReadFile(p.proxyLog)
+		all := verdict.FindAllSubmatch(log, -1)
+		return len(all) > 0 && string(all[len(all)-1][1]) == fmt.Sprint(want)
+	}, func() string { return fmt.Sprintf("the proxy does not get to %d active servers", want) })
 }
 
 func (p *production) leader() *process.Node {
@@ -146,6 +165,9 @@ func TestTheChecklistWorksAsAWhole(t *testing.T) {
 	for _, n := range p.nodes {
 		destroy(t, n)
 	}
+	// The check of a starting node fails only after two seconds. If the proxy still counted that node as up, it would
+	// close the node's sessions then, although the node serves again.
+	p.awaitActiveServers(0)
 	for _, n := range p.nodes {
 		mustRun(t, "restore", archive, "--all=trial", "--cluster.name=copy", "--node.name="+n.Name, "--storage.dir="+n.Data())
 		n.Settings = append(n.Settings, "cluster.name=copy")
@@ -154,6 +176,7 @@ func TestTheChecklistWorksAsAWhole(t *testing.T) {
 	p.awaitReply("jobs", "JOBS-PASSWORD", "-n 1 TYPE bull:mail:completed", "zset")
 
 	p.await("in sync", process.Binary(), "status", "--in-sync", "--admin.listen="+leader.Admin)
+	p.awaitActiveServers(len(p.nodes))
 	terminal := p.openTerminal()
 	terminal.typePage("docs/operate/monitoring.md")
 	terminal.typePage("docs/start/moving.md")

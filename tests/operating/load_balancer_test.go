@@ -3,6 +3,7 @@ package operating
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +20,11 @@ import (
 // startHAProxy runs the example of the manual in front of three nodes, and returns its address. options are added
 // to those of each server.
 func startHAProxy(t *testing.T, nodes []*process.Node, options ...string) string {
+	t.Helper()
+	return startHAProxyWithLog(t, t.Output(), nodes, options...)
+}
+
+func startHAProxyWithLog(t *testing.T, log io.Writer, nodes []*process.Node, options ...string) string {
 	t.Helper()
 	_, example, _ := strings.Cut(projectFile(t, "docs/use/clients.md"), "```haproxy\n")
 	example, _, _ = strings.Cut(example, "```")
@@ -42,7 +48,7 @@ func startHAProxy(t *testing.T, nodes []*process.Node, options ...string) string
 	}
 	program, _ := exec.LookPath("haproxy") // Debian's is not in the path of ordinary users
 	cmd := exec.CommandContext(t.Context(), cmp.Or(program, "/usr/sbin/haproxy"), "-db", "-n", "100", "-f", file)
-	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
+	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
 		t.Fatalf("%v; tests/install installs it", err)
 	}
