@@ -3,7 +3,6 @@ package member
 import (
 	"encoding/binary"
 	"fmt"
-	"sync"
 	"time"
 
 	"kvstore/cluster/gossip"
@@ -29,7 +28,7 @@ const spaceIncarnation = 0x47
 type fence struct {
 	*shared
 
-	mu sync.Mutex // held while an incarnation is made durable
+	mu chan struct{} // holds a token while the fence is locked; no mutex, because save waits for the disk
 	// met are the incarnations that this process has let in. Guarded by mu.
 	met map[ring.NodeID]rpc.Life
 	// promised are the members whose place this node has agreed to give to another incarnation.
@@ -44,13 +43,17 @@ type fence struct {
 const knowAfter = 3 * time.Second
 
 func newFence(s *shared) *fence {
-	return &fence{shared: s, met: make(map[ring.NodeID]rpc.Life), promised: make(map[ring.NodeID]bool), unmet: make(map[ring.NodeID]gossip.Meta)}
+	return &fence{shared: s, mu: make(chan struct{}, 1), met: make(map[ring.NodeID]rpc.Life),
+		promised: make(map[ring.NodeID]bool), unmet: make(map[ring.NodeID]gossip.Meta)}
 }
+
+func (f *fence) lock()   { f.mu <- struct{}{} }
+func (f *fence) unlock() { <-f.mu }
 
 // admit lets an incarnation of a member in, or says why not.
 func (f *fence) admit(id ring.NodeID, l rpc.Life) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.lock()
+	defer f.unlock()
 	known, found := f.last(id)
 	earlier := l.Since < known.Since || l.Since == known.Since && l.Incarnation < known.Incarnation
 	switch {
@@ -79,8 +82,8 @@ func (f *fence) follow(before, r *ring.Ring) {
 	if before == nil {
 		return
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.lock()
+	defer f.unlock()
 	for i := range r.Members {
 		m := &r.Members[i]
 		was := before.Member(m.ID)
@@ -109,16 +112,16 @@ func (f *fence) mayLive(id ring.NodeID) bool {
 // mayReplace reports whether another node may take the place of a member: the member is known to be
 // dead.
 func (f *fence) mayReplace(id ring.NodeID) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.lock()
+	defer f.unlock()
 	return !f.mayLive(id) && f.o.Reach.State(id) == gossip.Dead
 }
 
 // promise lets the next incarnation of a member in, whatever this node knows of the last one. It
 // returns when that began, 0 when it is not known.
 func (f *fence) promise(id ring.NodeID) (since uint64) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.lock()
+	defer f.unlock()
 	f.promised[id] = true
 	l, _ := f.last(id)
 	return l.Since
@@ -127,8 +130,8 @@ func (f *fence) promise(id ring.NodeID) (since uint64) {
 // refuses reports whether gossip speaks of another incarnation than the one that is connected: of
 // an old disk or a copy, which is not where the member is.
 func (f *fence) refuses(m gossip.Meta) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.lock()
+	defer f.unlock()
 	l, met := f.met[m.NodeID]
 	if !met || l.Incarnation == m.Incarnation || !f.calls.Connected(m.NodeID) {
 		return false
@@ -139,15 +142,15 @@ func (f *fence) refuses(m gossip.Meta) bool {
 
 // keep keeps what gossip says of an incarnation until that is let in.
 func (f *fence) keep(m gossip.Meta) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.lock()
+	defer f.unlock()
 	f.unmet[m.NodeID] = m
 }
 
 // kept returns what gossip has said of an incarnation before it was let in.
 func (f *fence) kept(id ring.NodeID, incarnation uint64) (m gossip.Meta, found bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.lock()
+	defer f.unlock()
 	m, found = f.unmet[id]
 	delete(f.unmet, id)
 	return m, found && m.Incarnation == incarnation
@@ -155,8 +158,8 @@ func (f *fence) kept(id ring.NodeID, incarnation uint64) (m gossip.Meta, found b
 
 // incarnation returns the incarnation in which another member is connected.
 func (f *fence) incarnation(id ring.NodeID) (incarnation uint64, known bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.lock()
+	defer f.unlock()
 	l, known := f.met[id]
 	return l.Incarnation, known
 }
