@@ -19,10 +19,10 @@
 //
 // A session with new replies calls Conn.Touch. The loop ends the turn in this order:
 //
-//  1. Events.EndTurn commits the log and sends the messages to other nodes.
+//  1. Events.EndTurn writes the log and sends the messages to other nodes.
 //  2. Session.Flush of each touched session sends its replies.
 //
-// So one write to the log covers all clients of the turn, and no reply is sent before the commit.
+// So one write to the log covers all clients of the turn, and no reply is sent before that write.
 //
 // A session may keep replies back for a later turn: while they wait for a flush of the log, or with Conn.Hold
 // if more replies to the same packet are due.

@@ -5,7 +5,8 @@
 // A node sends to a peer only over connections that it has dialed itself, one for each Class. It
 // receives from the peer over the connections that the peer has dialed. So two connections never
 // compete. Messages of one class from one node to another arrive in the order of their Send, at
-// most once, and whole, unless one of them waits for the disk. On a dialed connection only Pongs come back.
+// most once, and whole. Only a message that waits for the disk can be overtaken. On a dialed
+// connection only Pongs come back.
 //
 // A peer is up (PeerUp, Connected, Send accepted) while two foreground connections exist: this
 // node's connection to the peer, and the peer's connection to this node. Then requests and answers

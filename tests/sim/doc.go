@@ -60,6 +60,7 @@
 //   - Processes are paused, stopped or killed: between any two disk operations, in the middle of a
 //     turn, or by a power failure. After that, each unsynced page may be present or lost.
 //   - A machine loses its power or its volume while another one is restarted (faults_lost_writes.go).
+//   - The flushes of one log or of all are slow, and all machines lose their power together (faults_flushes.go).
 //   - Disks are full, have bad sectors under tables, or flipped bits in tables, value tables, logs
 //     and manifests. A disk is replaced by an
 //     older image or by an empty one, and the replaced disk may return.

@@ -6,7 +6,8 @@
 // # The life of a read
 //
 // At a replica, most reads run on the local copy, and one Sync for each peer and turn validates them
-// (sync.go). All other reads ask about their key.
+// (sync.go). A read waits for a flush only if its key's class has an unflushed write (sync_flush.go).
+// All other reads ask about their key.
 //
 // The coordinator reads the local copy if it has one, asks as many more replicas as R needs, and merges
 // the answers. A replica that holds what the coordinator holds answers Same, and sends no object. When

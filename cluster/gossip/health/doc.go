@@ -3,7 +3,7 @@
 //
 //	illness                             found by                          consequence
 //	its clock is wrong                  each peer, by a Report            it is down for that peer
-//	its disk hangs                      the node, which answers no ping   it is silent, like a paused process
+//	its disk hangs                      most of its judges, by a Report   it is an outlier for all nodes
 //	its link, disk or processor is slow most of its judges                it is an outlier for all nodes
 //	it stalls or restarts repeatedly    most of its judges                it is an outlier for all nodes
 //

@@ -21,9 +21,9 @@
 //
 // The node of the program may see a majority before the leader does, if its own copy completes it. It then goes on.
 //
-// With one partition and at most three replicas, any replica that accepts the entry completes a majority.
-// So it stores the effects in the same batch, and the leader stores them after the first acknowledgement. A
-// replica that has forwarded the transaction also gets the reply, and gives it to its client at once.
+// With one partition, a replica that has forwarded the transaction gets the reply with the entry. It answers its
+// client once its copy and the leader's are a majority. No replica stores effects with the entry: after a power
+// failure its copy may be the only one, which decides nothing. The effects follow the vote, and share the next flush.
 //
 // # Failures
 //
@@ -37,10 +37,11 @@
 // # A power failure
 //
 // Each node keeps a prefix of its log, and recovery takes the newest record of all replicas. That keeps a run on one
-// partition whole. With fsync=everysec, a run on several needs three rules. In each, the leader and a majority flush:
+// partition whole. A run on several needs three rules, which fsync=always keeps for each message. With everysec, the
+// messages of such a run ask for the flush; see package flush. In each rule, a majority flushes:
 //
 //   - a vote, before it counts. Their logs then also have the records that the run has read.
-//   - the effects, before their entry is stripped or any entry is dropped. This waits for the periodic flush.
+//   - the effects, before their entry is stripped or any entry is dropped.
 //   - a carried journal, before its new leader uses it. So an entry that it lacks never returns, and an abort is final.
 //
 // A branch that refuses to vote has no entry, so that abort needs no flush.

@@ -25,9 +25,10 @@
 //
 // # Replicas that do not vote
 //
-// A replica may lose promises and records: with the power, with its disk, or by damage. A node that
-// enters a list has never had them. Role has the steps by which both come to vote. That holds for
-// partitions without strict keys too, because reads of the default mode prefer replicas that vote.
+// A replica may lose promises and records: with its disk, by damage, or with the power unless it has
+// fsync=always. A node that enters a list has never had them. Role has the steps by which both come to
+// vote. That holds for partitions without strict keys too, because reads of the default mode prefer
+// replicas that vote.
 //
 // All methods may be called concurrently.
 package term

@@ -17,8 +17,9 @@ func (k *Keeper) others(p *poll, least Role) []ring.NodeID {
 	})
 }
 
-// unanimous reports whether all nodes have answered that may have led, and are not removed. They have
-// all that is left, because a leader stores promises and records before it sends them.
+// unanimous reports whether all nodes have answered that may have led, and are not removed. Together they
+// have all promises and records that are left. A leader alone may not: it sends a record before its flush, so
+// after a power failure only a follower may have that record.
 func unanimous(r *ring.Ring, p *poll) bool {
 	return !slices.ContainsFunc(p.writers(), func(id ring.NodeID) bool {
 		m := r.Member(id)

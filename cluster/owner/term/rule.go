@@ -10,7 +10,7 @@ const (
 	Holder                   // a replica promises a term to one node
 	Collect                  // a leader begins with the newest record of a majority that has promised its term
 	Order                    // records are ordered by term first, then by time
-	Majority                 // a write is answered once a majority has stored it
+	Majority                 // a write is answered once a majority has stored it, with fsync=always on its disks
 	Carry                    // a leader writes a record in its own term before a reply tells of it, unless a majority vouches for it
 	Confirm                  // a reply without an effect waits until a majority confirms the leader's record
 	Fresh                    // a confirmation counts only if it was asked for after the operation began
@@ -51,8 +51,8 @@ const (
 	Behind // a write does not run again after a later one of its pipeline
 	Hide   // in the default mode, a second attempt hides the first
 
-	// The rules of package journal against a power failure, for runs on several partitions:
-	FlushVote    // a vote counts once the leader and a majority have flushed it
+	// The rules of package journal against a power failure, for runs on several partitions with fsync=everysec:
+	FlushVote    // a vote counts once a majority has flushed it
 	FlushEffects // an entry is stripped or dropped only after its effects are flushed likewise
 	FlushCarry   // a new leader has the journal flushed likewise before it uses it
 
