@@ -84,6 +84,9 @@ func edits() []edit {
 		once("runtime/proc.go", "func runqget(pp *p) (gp *g, inheritTime bool) {", "$0 if replay.on && runqempty(pp) { return replayGet(), false };"),
 		// A mutex changes its order after 1 ms of real time.
 		once("runtime/sema.go", "func internal_sync_nanotime() int64 {", "$0 if replayed() { return getg().bubble.now };"),
+		// Simulated time would stand still while a goroutine waits for a mutex whose holder waits for a slow disk.
+		once("runtime/runtime2.go", "var isIdleInSynctest = [len(waitReasonStrings)]bool{",
+			"$0 waitReasonSyncMutexLock: true, waitReasonSyncRWMutexLock: true, waitReasonSyncRWMutexRLock: true,"),
 		// A context cancels its children in the order of a map, which depends on their addresses.
 		once("context/context.go", "children map[canceler]struct{}", "born int; children map[canceler]int"),
 		once("context/context.go", "make(map[canceler]struct{})", "make(map[canceler]int)"),
