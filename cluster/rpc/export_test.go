@@ -39,3 +39,6 @@ func Pending(t *Transport, id ring.NodeID) int {
 	defer l.mu.Unlock()
 	return l.pending.Count()
 }
+
+// Held returns the number of messages that wait for the disk.
+func Held(t *Transport) int64 { return t.holding.Load() }
