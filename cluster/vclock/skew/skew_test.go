@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 const ms = time.Millisecond
@@ -66,6 +67,80 @@ func TestMargin(t *testing.T) {
 			}
 			pong(g, 2, 0, 0)
 			if got := g.Margin(wall, began, replicas); got != c.want {
+				t.Errorf("%s: %v, want %v", name, got, c.want)
+			}
+		})
+	}
+}
+
+// A request for a term may have waited for a flush, so its clock may seem far behind.
+func TestNoteCandidate(t *testing.T) {
+	const most, unmeasured, ignored = hlc.DefaultMaxAhead, none, none
+	for name, c := range map[string]struct{ measured, shows, want time.Duration }{
+		"equal":                       {0, 0, 0},
+		"behind":                      {0, -300 * ms, -300 * ms},
+		"ahead at the limit":          {0, most, most},
+		"too far ahead":               {0, most + 1, ignored},
+		"late":                        {0, -time.Minute, -most},
+		"late, and never measured":    {unmeasured, -time.Minute, -most},
+		"late, and at the limit":      {-most, -time.Minute, -most},
+		"too far behind by its pings": {-most - 1, -time.Minute, ignored},
+		"corrected since its pings":   {-time.Minute, -300 * ms, -300 * ms},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			isPinged := false
+			g := New(1, func(id ring.NodeID) { isPinged = id == 3 })
+			if c.measured != unmeasured {
+				pong(g, 3, c.measured, 0)
+			}
+			g.NoteCandidate(3, shown(c.shows), shown(0))
+			got := ignored
+			if slowest := g.Slowest(time.Now()); slowest != 0 {
+				got = time.Duration(slowest - shown(0))
+			}
+			if got != c.want || isPinged != (c.want != ignored) {
+				t.Errorf("%s: the clock counts as %v ahead, want %v; pinged: %v", name, got, c.want, isPinged)
+			}
+		})
+	}
+}
+
+func TestPingTakesTheFlushOutOfALateRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := New(1, func(ring.NodeID) {})
+		pong(g, 3, -100*ms, 0)
+		wall := shown(-100 * ms)
+		time.Sleep(5 * time.Second)
+		g.NoteCandidate(3, wall, shown(0))
+		pong(g, 3, -100*ms, 0)
+		if got := time.Duration(g.Slowest(time.Now()) - shown(0)); got != -100*ms {
+			t.Errorf("the slowest leader is %v ahead, want %v", got, -100*ms)
+		}
+	})
+}
+
+// A vote may wait long for a flush, so Agrees compares with the moment at which the poll began.
+func TestAgrees(t *testing.T) {
+	const most = hlc.DefaultMaxAhead
+	for name, c := range map[string]struct {
+		before func(*Gauge)
+		want   bool
+	}{
+		"never measured":      {func(*Gauge) {}, false},
+		"only a candidate":    {func(g *Gauge) { g.NoteCandidate(3, shown(0), shown(0)) }, false},
+		"ahead at the limit":  {func(g *Gauge) { pong(g, 3, most, 0) }, true},
+		"too far ahead":       {func(g *Gauge) { pong(g, 3, most+1, 0) }, false},
+		"behind at the limit": {func(g *Gauge) { pong(g, 3, -most, 0) }, true},
+		"too far behind":      {func(g *Gauge) { pong(g, 3, -most-1, 0) }, false},
+		"one late answer":     {func(g *Gauge) { pong(g, 3, 0, time.Minute) }, false},
+		"ahead, and as late":  {func(g *Gauge) { pong(g, 3, time.Minute, time.Minute) }, false},
+		"a quick answer, too": {func(g *Gauge) { pong(g, 3, 0, ms); pong(g, 3, 0, time.Minute) }, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g, wall, began := New(1, func(ring.NodeID) {}), shown(0), time.Now()
+			time.Sleep(time.Minute)
+			c.before(g)
+			if got := g.Agrees(3, wall, began); got != c.want {
 				t.Errorf("%s: %v, want %v", name, got, c.want)
 			}
 		})
