@@ -116,3 +116,12 @@ func TestPinned090Messages(t *testing.T) {
 		p.Check("support "+name, Append(nil, &pong))
 	}
 }
+
+// Needs and LogFrom are not sent.
+func TestPinned0100Messages(t *testing.T) {
+	p := pinned.Open(t)
+	p.Check("unflushed object", Append(nil, &Message{Kind: Replicate, Flags: Unflushed, ID: 300, Key: []byte("key"), Object: []byte("object")}))
+	p.Check("vouched", Append(nil, &Message{Kind: ReplicateAck, Status: Vouched, ID: 300}))
+	p.Check("second answer to a sync", Append(nil, &Message{Kind: SyncReply, Status: Flushed, ID: 300, Needs: 7, LogFrom: 5}))
+	p.Check("protocol that vouches", fmt.Append(nil, VouchProtocol))
+}
