@@ -58,6 +58,9 @@ func (t *turn) run() {
 		t.sealed[i] = nil
 		e.flush()
 	}
+	if len(t.touched) > 0 { // a session has ended after its held replies
+		t.schedule()
+	}
 }
 
 // end commits the log and sends the messages to other nodes. One EndTurn of the server covers

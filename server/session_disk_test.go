@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -160,5 +161,24 @@ func TestFlushWakesTheConnection(t *testing.T) {
 		c.send(cmd("SET", "a", "1"))
 		(<-f.log.flushes)(nil)
 		c.expect("+OK\r\n")
+	})
+}
+
+// No other connection makes the loop run.
+func TestConnectionClosesAfterItsHeldReplies(t *testing.T) {
+	both(t, func(t *testing.T, o Options) {
+		f := withLog()
+		s := serve(t, f, o)
+		runFlusher(t, s)
+		for in, want := range map[string]string{cmd("QUIT"): "+OK\r\n+OK\r\n", "": "+OK\r\n"} {
+			c := dial(t, s)
+			if c.send(cmd("SET", "a", "1") + in); in == "" {
+				c.Conn.(*net.TCPConn).CloseWrite()
+			}
+			(<-f.log.flushes)(nil)
+			if got := c.expectClosed(); string(got) != want {
+				t.Errorf("got %q before the end, want %q", got, want)
+			}
+		}
 	})
 }

@@ -168,8 +168,9 @@ func (f *Flusher) Run(quit <-chan struct{}, endTurn func()) {
 		}
 		var failure error
 		if ended, failure = f.takeEnded(ended[:0]); failure != nil {
+			refused := f.Now() // first, so that the log notes all of it
 			f.log.NoteRefused(failure)
-			f.refused.Store(uint64(f.Now()))
+			f.refused.Store(uint64(refused))
 		}
 		for _, w := range ended {
 			if f.Has(w.at) {

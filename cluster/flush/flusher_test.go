@@ -271,3 +271,31 @@ func TestDelayCountsOnlyWhileWaitsAreRecent(t *testing.T) {
 		expect("later", 0)
 	})
 }
+
+// writesAfterRefusal appends an operation just after NoteRefused has noted the last one.
+type writesAfterRefusal struct {
+	*scene
+	noted uint64
+}
+
+func (l *writesAfterRefusal) NoteRefused(error) {
+	l.noted = l.Appended()
+	l.locked(func() { l.appended++ })
+}
+
+func TestOnlyNotedOperationsPassARefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, quit := &scene{t: t, lastWrites: map[uint64]uint64{}}, make(chan struct{})
+		defer close(quit)
+		log := &writesAfterRefusal{scene: s}
+		s.Flusher = New(log, true)
+		go s.Run(quit, func() {
+			if s.Passed() > behind(log.noted) {
+				t.Errorf("operation %d passes, but the refusal ends at %d", s.Passed().operation(), log.noted)
+			}
+		})
+		s.Want(s.write(0), Urgent)
+		s.EndTurn()
+		s.endFlush(0, errDisk)
+	})
+}

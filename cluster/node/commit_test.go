@@ -1,10 +1,14 @@
 package node
 
 import (
+	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/flush"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
 )
@@ -44,4 +48,34 @@ func TestEachRefusedWriteFailsItsTurn(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestFailedSyncWithholdsAVoteOfEverysec(t *testing.T) {
+	var fails atomic.Bool
+	db, err := storage.Open("/db", storage.Options{Fsync: storage.SyncEverySecond, FS: &vfs.Faulty{FS: vfs.NewMem(), Inject: func(op vfs.Op, _ string) error {
+		if op == vfs.OpSync && fails.Load() {
+			return errors.New("the disk fails")
+		}
+		return nil
+	}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	var c *committer
+	leaves := make(chan bool, 8)
+	c = newCommitter(db, storage.SyncEverySecond, func() {
+		if at := c.flusher.Now(); c.flusher.Passed() >= at && !c.flusher.Has(at) {
+			leaves <- c.beforeSending() == nil || !c.withholds(wire.LogStart)
+		}
+	}, func(storage.LSN) {})
+	defer c.stop()
+	if _, err := db.Set([]byte("journal"), nil); err != nil {
+		t.Fatal(err)
+	}
+	fails.Store(true)
+	c.flusher.Want(c.flusher.Now(), flush.Urgent)
+	if c.EndTurn(); <-leaves {
+		t.Error("an acknowledgement that needs the disk leaves after its sync has failed")
+	}
 }

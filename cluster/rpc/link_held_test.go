@@ -169,3 +169,18 @@ func TestHeldMessageOfARefusedWriteClosesItsConnection(t *testing.T) {
 	h.own.Await(t, "a new connection", func() bool { return len(h.own.Events("up")) == 2 })
 	h.expect()
 }
+
+func TestPingsPassALinkFullOfHeldMessages(t *testing.T) {
+	h := newHolder(t, func(o *rpc.Options) {
+		o.PingEvery, o.PingsAlways = 10*time.Millisecond, func() bool { return true }
+		o.MaxPendingBytes, o.Silence = 64<<10, time.Second
+	})
+	for h.Send(2, rpc.Foreground, heldAck()) == nil {
+	}
+	time.Sleep(3 * time.Second)
+	if down := h.own.Events("down"); len(down) > 0 {
+		t.Errorf("the healthy peer was lost: %v", down)
+	}
+}
+
+func heldAck() *wire.Message { return &wire.Message{Kind: wire.ReplicateAck, ID: 1, Needs: 5} }
