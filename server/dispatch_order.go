@@ -58,7 +58,7 @@ func (s *session) mayBeginSeries(cmd *command.Command, levels op.Levels) bool {
 	if s.pipeline.pending > 0 {
 		return false
 	}
-	hasRoom := !vary.Series.IsSkipped() && s.parser.rest > 0 && s.sizeOf(cmd) <= vary.SeriesBytes.Or(maxSeriesBytes)/2
+	hasRoom := !vary.Series.IsSkipped() && s.parser.rest > 0 && s.server.fitsSeries(2*s.sizeOf(cmd))
 	gains := s.hasAwaitedOrder || s.server.hub.HasPeers() // a single node answers most commands at once
 	return hasRoom && levels == s.levels() && gains
 }
