@@ -122,7 +122,7 @@ func TestColdKeysAreReadAtTheSameTime(t *testing.T) {
 	})
 }
 
-// Each follower gets an entry with its effect. It gets the entry again only if a small transaction would have to wait.
+// While an entry is on its way, a follower gets it again only if a small transaction would have to wait.
 func TestJournalRepeatsALargeEntryOnlyForASmallOne(t *testing.T) {
 	for size, want := range map[int]int{1: 4, 8 << 10: 2} {
 		inProfileScene(t, func(s *txnScene) {
@@ -130,9 +130,11 @@ func TestJournalRepeatsALargeEntryOnlyForASmallOne(t *testing.T) {
 			value, copies := strings.Repeat("v", 8<<10), 0
 			s.a.onSend = func(m *wire.Message) error { copies += strings.Count(string(m.Object), value); return nil }
 			s.run(s.a, "set first "+value+"; set second x")
-			if s.expect(s.run(s.a, "set third x; set fourth "+strings.Repeat("x", size)), "OK,OK,"); copies != want {
+			second := s.run(s.a, "set third x; set fourth "+strings.Repeat("x", size))
+			if copies != want {
 				t.Errorf("%d copies before %d bytes, want %d", copies, size, want)
 			}
+			s.expect(second, "OK,OK,")
 		})
 	}
 }

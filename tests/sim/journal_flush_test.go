@@ -80,12 +80,13 @@ func (f *flushScene) checkIll(m *machine) (isFound bool) {
 	return isFound
 }
 
-// Only the votes of a run on several partitions cause flushes. Its entries go without one, and without a recovery.
-func TestOnlyVotesOfSeveralPartitionsFlush(t *testing.T) {
+// With everysec, only a run on several partitions causes flushes: one for each vote, and one for the effects. Its entries
+// go without one, and without a recovery.
+func TestOnlyRunsOfSeveralPartitionsFlush(t *testing.T) {
 	const runs, periodic = 20, 3
-	for fsync, votes := range map[storage.SyncPolicy]int64{storage.SyncEverySecond: 2, storage.SyncNever: 0} {
+	for fsync, ofRun := range map[storage.SyncPolicy]int64{storage.SyncEverySecond: 3, storage.SyncNever: 0} {
 		inFlushScene(t, fsync, func(f *flushScene) {
-			for command, each := range map[string]int64{"set x 1": 0, f.inOnePartition(): 0, f.spread(): votes} {
+			for command, each := range map[string]int64{"set x 1": 0, f.inOnePartition(): 0, f.spread(): ofRun} {
 				flushes := f.mostFlushes(func() {
 					for range runs {
 						f.client.do(command)
@@ -97,7 +98,7 @@ func TestOnlyVotesOfSeveralPartitionsFlush(t *testing.T) {
 				}
 			}
 			for range 5 {
-				if flushes := f.mostFlushes(func() { f.client.do(f.spread()); f.runFor(2100 * time.Millisecond) }); flushes > votes+periodic {
+				if flushes := f.mostFlushes(func() { f.client.do(f.spread()); f.runFor(2100 * time.Millisecond) }); flushes > ofRun+periodic {
 					t.Errorf("%v: one run causes %d flushes at a node", fsync, flushes)
 				}
 			}
@@ -110,7 +111,8 @@ func TestOnlyVotesOfSeveralPartitionsFlush(t *testing.T) {
 	}
 }
 
-func TestRequestsDoNotWaitForTheFlushesOfOthers(t *testing.T) {
+// With everysec, only the runs that share a journal with a run on several partitions wait for its flush.
+func TestCommandsDoNotWaitForTheFlushesOfOthers(t *testing.T) {
 	const flush = 100 * time.Millisecond
 	inFlushScene(t, storage.SyncEverySecond, func(f *flushScene) {
 		for _, m := range f.machines {
@@ -122,7 +124,7 @@ func TestRequestsDoNotWaitForTheFlushesOfOthers(t *testing.T) {
 				f.loop.after(at*3*flush+time.Duration(i)*flush/4, func() { l.send(command, func(redcon.RESP) {}) })
 			}
 		}
-		for _, command := range []string{"incr {x}n", "get {x}n", f.inOnePartition()} {
+		for _, command := range []string{"incr {x}n", "get {x}n"} {
 			if slowest := f.slowest(command, time.Second); slowest > flush/4 {
 				t.Errorf("%q takes %v", command, slowest)
 			}

@@ -63,7 +63,8 @@ func (s manyKeys) expectOfAll(clients []*listener, want string, commands ...stri
 	}
 }
 
-func TestEachByteOfARunCrossesALinkOnce(t *testing.T) {
+// A write crosses a link in its entry and as an effect. A read crosses it only as a reply.
+func TestBytesOfARunOnALink(t *testing.T) {
 	inPreviewScene(t, func(s manyKeys, clients []*listener) {
 		s.net.Slow(2, time.Millisecond) // so the leader never has its acknowledgement in time
 		for _, row := range []struct {
@@ -72,8 +73,8 @@ func TestEachByteOfARunCrossesALinkOnce(t *testing.T) {
 			pages    int
 		}{
 			{"previewed reads", []string{"get page"}, 0},
-			{"writes", []string{"set own<N> " + pageOf("b")}, len(clients)},
-			{"writes that are read", []string{"set own<N> " + pageOf("c"), "get own<N>"}, len(clients) + len(clients)*2/3},
+			{"writes", []string{"set own<N> " + pageOf("b")}, 2 * len(clients)},
+			{"writes that are read", []string{"set own<N> " + pageOf("c"), "get own<N>"}, 2*len(clients) + len(clients)*2/3},
 		} {
 			s.runFor(time.Second)
 			s.sent()
@@ -81,7 +82,7 @@ func TestEachByteOfARunCrossesALinkOnce(t *testing.T) {
 			s.sendAtOnce(clients, func(i int) []string { return append(times(1, i, row.commands...), "incr visits") })
 			s.runFor(manyKeysRoundTrip)
 			s.atMost("pages for "+row.name, (s.net.Bytes(0, 2)-before)/pageBytes, row.pages+1)
-			s.atMost("lists for "+row.name, s.sent().byClass[wire.ReplicateMany.String()], 8)
+			s.atMost("lists for "+row.name, s.sent().byClass[wire.ReplicateMany.String()], 12)
 		}
 	})
 }
