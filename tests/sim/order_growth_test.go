@@ -15,7 +15,10 @@ import (
 // inGrownScene runs a test on machines with the profile redis, whose partitions have leaders and journals. Their
 // pipelines are transactions.
 func inGrownScene(t *testing.T, machines int, act func(s manyKeys)) {
-	inSeriesScene(t, func(c *Config) { c.Machines, c.Members, c.Redis, c.StrictOnly = machines, machines, true, true }, func(s manyKeys) {
+	inSeriesScene(t, func(c *Config) {
+		c.Machines, c.Members, c.Redis, c.StrictOnly = machines, machines, true, true
+		c.Storage.MemtableSize = 8 << 20 // so that followers can preview
+	}, func(s manyKeys) {
 		for _, m := range s.machines {
 			m.process.frontend.server.SetPipelineTransactions(true)
 		}
