@@ -4,7 +4,7 @@
 // and 9.6). Package term has the vote itself, and makes any choice safe. This package makes the choice last:
 //
 //  1. The leader is the node to which the highest term is promised. Every message names both, and a new leader
-//     tells all members.
+//     tells all members. A replica that loses its leader tells the other replicas whom it has followed.
 //  2. A follower that hears the leader starts no election, and refuses pre-votes. It redirects requests.
 //  3. Only a leader that is lost (package liveness) starts a pre-vote, and only while a request waits. So an idle
 //     partition needs no heartbeats.

@@ -97,7 +97,7 @@ func TestOwnWordOutweighsHearsay(t *testing.T) {
 	s := newScript(t, 2, 1)
 	s.on(from(4, Status, 5, 3), "follows 1")
 	s.on(from(3, Status, 5, 3), "follows 3")
-	s.on(from(3, Status, 5, 0), "follows 0")
+	s.on(from(3, Status, 5, 0), "follows 0, Status to 1, Status to 3")
 	s.on(from(4, Status, 5, 2), "follows 0")
 	s.on(from(4, Status, 5, 1), "follows 1")
 }
@@ -125,6 +125,7 @@ func TestPreVoteNeedsALostLeaderAndARequest(t *testing.T) {
 	s.contacts[1], s.IsWanted = liveness.Quiet, true
 	s.after(0, "follows 1, Inquiry to 1")
 	s.contacts[1], s.IsWanted = liveness.Lost, false
+	s.after(0, "follows 1, Status to 1, Status to 3")
 	s.after(time.Hour, "follows 1")
 	s.IsWanted = true
 	s.after(0, "pre-candidate, PreVote to 1, PreVote to 3")
@@ -152,11 +153,21 @@ func TestSuccessorNeedsNoPreVote(t *testing.T) {
 }
 
 func TestOnlyARunningReplicaCampaigns(t *testing.T) {
+	tells := map[ring.NodeID]string{2: ", Status to 1, Status to 3"}
 	for self, health := range map[ring.NodeID]Health{2: Stopping, 4: Well} {
 		s := newScript(t, self, 1)
 		s.Health, s.IsWanted = health, true
-		s.on(from(1, TimeoutNow, 5, self), "follows 0")
+		s.on(from(1, TimeoutNow, 5, self), "follows 0"+tells[self])
 	}
+}
+
+// Node 2 dies after it has won the vote of node 1, and before node 3 has heard of that.
+func TestIdleReplicasAgreeOnALostLeader(t *testing.T) {
+	voter, other := newScript(t, 1, 2), newScript(t, 3, 1)
+	voter.Promised, voter.contacts[2], other.contacts[2] = 6, liveness.Lost, liveness.Lost
+	voter.after(0, "follows 2, Status to 2, Status to 3")
+	other.on(from(1, Status, 6, 2), "follows 2, Status to 1, Status to 2")
+	voter.on(from(3, Status, 6, 2), "follows 2")
 }
 
 func TestLoserWaitsByItsRank(t *testing.T) {
