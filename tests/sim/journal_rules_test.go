@@ -111,14 +111,14 @@ var journalScenes = map[term.Rule]func(s *journalScene){
 
 // readHalf has a transaction change x, and keeps its effect from a key of b. After a fault it reads both keys at a
 // machine.
-func readHalf(s *journalScene, key string, at int, fault func()) {
+func readHalf(s *journalScene, key string, at int, fault func(), call ...string) {
 	s.hold(func(_ int, m *wire.Message) bool { return isMethod(m, methodCommit, methodJournal) })
 	s.command(s.a, "mset", s.x, "11", key, "11")
 	s.runFor(noticed)
 	fault()
 	first := s.command(at, "get", s.x)
 	s.finish(first)
-	second := s.command(at, "get", key)
+	second := s.command(at, append(call, "get", key)...)
 	s.runFor(noticed)
 	s.deliver()
 	if s.finish(second); first.Reply != second.Reply || first.Outcome != Acknowledged {
@@ -131,6 +131,9 @@ func TestReadsSeeNoHalfTransaction(t *testing.T) {
 	for name, schedule := range map[string]func(*journalScene){
 		"at the leader": func(s *journalScene) { readHalf(s, s.y, s.b, func() {}) },
 		"of a new key":  func(s *journalScene) { readHalf(s, "{"+s.y+"}new", s.a, func() {}) },
+		"at local_quorum": func(s *journalScene) {
+			readHalf(s, s.y, s.c, func() {}, "quorum", "call", "local_quorum", "-")
+		},
 		"after the leader has died": func(s *journalScene) {
 			readHalf(s, "{"+s.y+"}new", s.c, func() { s.kill(s.b) })
 		},

@@ -1,8 +1,12 @@
 package reads
 
 import (
+	"math/bits"
+
 	"kvstore/cluster/coordinator/judge"
+	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/vclock"
 )
 
@@ -30,10 +34,15 @@ func (o *readOp) promise() judge.Promise {
 	switch {
 	case o.linearizable:
 		return judge.Linearizable
-	case o.levels.R.IsMajority(o.v.Placements[o.partition].N):
+	case meetsEachMajority(o.levels.R, &o.v.Placements[o.partition]):
 		return judge.Committed
 	}
 	return judge.SomeValue
+}
+
+// meetsEachMajority reports whether a read at a level sees each write that a quorum has acknowledged.
+func meetsEachMajority(l op.Level, place *quorum.Placement) bool {
+	return 2*l.Count(place.N, bits.OnesCount64(place.Local)) >= place.N
 }
 
 // note keeps the doubts about the record of a replica that counts. A read on behalf of a write needs no word of
