@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"kvstore/cluster/liveness"
 	"kvstore/cluster/vclock/hlc"
 )
 
@@ -11,18 +12,26 @@ import (
 const clockPoll = 5 * time.Millisecond
 
 // WaitForClock turns hlc.ErrReserving into a *Wait, so that a write outlasts a pause of the disk like one that the store
-// delays. It returns other errors unchanged, and this one too once the disk has stood still for stalledAfter.
+// delays. It returns other errors unchanged, and this one too once the wait has lasted for clockPatience.
 func (r *Replica) WaitForClock(clock *hlc.Clock, err error) error {
-	if !errors.Is(err, hlc.ErrReserving) || clock.Late() >= stalledAfter {
+	if !errors.Is(err, hlc.ErrReserving) || clock.Late() >= r.clockPatience() {
 		return err
 	}
 	return &Wait{isLong: true, prepare: func() error {
-		for late := clock.Late(); 0 < late && late < stalledAfter; late = clock.Late() {
+		for late := clock.Late(); 0 < late && late < r.clockPatience(); late = clock.Late() {
 			r.noteProgress(time.Now().Add(-late))
 			time.Sleep(clockPoll)
 		}
 		return nil
 	}}
+}
+
+// clockPatience returns how long a write waits for the clock. A refusal helps only if other disks are quicker.
+func (r *Replica) clockPatience() time.Duration {
+	if r.isDegraded != nil && r.isDegraded() {
+		return stalledAfter
+	}
+	return liveness.Limit
 }
 
 // AwaitTimestamp is Clock.After for a caller that may block, and holds no lock.

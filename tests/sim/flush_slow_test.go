@@ -64,6 +64,28 @@ func TestSlowFlushesOnlyMakeRequestsSlow(t *testing.T) {
 	}
 }
 
+// The bound of a clock runs out when the disk slows down at once. A write then waits for the next one.
+func TestWritesOutlastASlowBoundOfTheClock(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		inDurableScene(t, nodes, func(s *scene, leader *machine) {
+			for _, m := range s.machines {
+				m.slowSyncs.Store(&slowness{2500 * time.Millisecond, time.Now().Add(12 * time.Second)})
+			}
+			for at := range time.Duration(20) {
+				l := s.listen(leader.index)
+				s.loop.after(at*300*time.Millisecond, func() {
+					l.post(func(r redcon.RESP) {
+						if r.Type == redcon.Error {
+							t.Errorf("%d nodes: %s", nodes, r.String())
+						}
+					}, []string{"SELECT", "252"}, []string{"SET", fmt.Sprint("cart", at), "1"})
+				})
+			}
+			s.runFor(liveness.Limit)
+		})
+	}
+}
+
 func (s *scene) termsBegun() (terms uint64) {
 	for _, m := range s.machines {
 		terms += m.up().Terms().Begun.Load()
