@@ -28,9 +28,6 @@ func TestMain(m *testing.M) {
 
 // echo is a server that sends its input back. A few words have special effects.
 type echo struct {
-	mu       sync.Mutex
-	waiters  []func(error) // guarded by mu
-	waited   chan struct{} // a token for each waiter
 	full     atomic.Bool
 	turns    atomic.Int64
 	watches  bool // the sockets notice that a connection has closed even while it is paused

@@ -188,7 +188,7 @@ func TestLazyWaitsFlushByTheTimeOfTheFirst(t *testing.T) {
 		s.Want(s.write(0), Lazy)
 		s.EndTurn()
 		s.expectFlushes()
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		s.expectFlushes(2)
 		s.Await(s.write(0), Lazy, s, 2)
 		s.endFlush(2, nil)
