@@ -26,12 +26,12 @@ func (r *Replica) WaitForClock(clock *hlc.Clock, err error) error {
 	}}
 }
 
-// clockPatience returns how long a write waits for the clock. A refusal helps only if other disks are quicker.
+// clockPatience returns how long a write waits for the clock.
 func (r *Replica) clockPatience() time.Duration {
-	if r.isDegraded != nil && r.isDegraded() {
-		return stalledAfter
+	if r.waitsForDisk != nil && r.waitsForDisk() {
+		return liveness.Limit
 	}
-	return liveness.Limit
+	return stalledAfter
 }
 
 // AwaitTimestamp is Clock.After for a caller that may block, and holds no lock.

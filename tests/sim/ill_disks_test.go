@@ -40,7 +40,7 @@ func TestWritesWaitForAPauseOfAllDisks(t *testing.T) {
 	}
 }
 
-// The wait is bounded: clients hear of disks that stand still, and that nothing was written.
+// With everysec the wait is short: clients hear of disks that stand still, and that nothing was written.
 func TestWritesAreRefusedWhileAllDisksHang(t *testing.T) {
 	wardScene(t, *fromSeed, ward{wardSize(*fromSeed), "dynamo", op.Sloppy}, 0, func(s *scene, m *machine) {
 		l := s.listen(m.index)
