@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/gossip"
+	"kvstore/cluster/liveness"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 )
@@ -121,17 +122,23 @@ func (m *Member) updatePeers() {
 	_ = m.ring.Hold(func() error { m.rpc.SetPeers(m.addresses.peers(m.ring.Load(), m.self)); return nil })
 }
 
-// Isolate closes the connections to all members for some time, unless they are closed already. Gossip goes on. The
-// time ends early if it finds a node dead, because quorums may then need this one. The node has a ring.
-func (m *Member) Isolate(d time.Duration) {
+// Isolate closes the connections to all members while a condition holds, unless they are closed already. Gossip goes on.
+// That ends early if it finds a node dead, because quorums may then need this one. The node has a ring.
+func (m *Member) Isolate(while func() bool) {
 	m.work.TryGo(func() {
-		ctx, end := context.WithTimeout(m.work.Context(), d)
+		ctx, end := context.WithCancel(m.work.Context())
 		defer end()
 		if !m.addresses.endIsolation.CompareAndSwap(nil, &end) {
 			return
 		}
 		m.updatePeers()
-		if <-ctx.Done(); m.work.Err() == nil {
+		for ctx.Err() == nil && while() {
+			select {
+			case <-ctx.Done():
+			case <-time.After(liveness.PingEvery):
+			}
+		}
+		if m.work.Err() == nil {
 			m.addresses.endIsolation.Store(nil)
 			m.updatePeers()
 		}

@@ -2,7 +2,6 @@ package member
 
 import (
 	"testing"
-	"time"
 
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
@@ -13,7 +12,7 @@ func TestIsolationEndsWhenAnotherMemberDies(t *testing.T) {
 	n := openAlone(t)
 	must(t, n.adopt(withAnother(t, n)))
 	hasPeers := func() bool { return n.addresses.peers(n.View.Load(), 0) != nil }
-	n.Isolate(time.Hour)
+	n.Isolate(func() bool { return true })
 	soon(t, "the isolation", func() bool { return !hasPeers() })
 	gossipEvents{n.Member}.Dead(n.ID.Node + 1)
 	soon(t, "its end", hasPeers)

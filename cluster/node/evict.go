@@ -46,7 +46,8 @@ func (n *Node) openSideline() (appeal func()) {
 		Disconnect: func() {
 			d := merkle.LastWriteWithin(len(n.ring.Load().Members)) + sidelinedFor
 			n.log.Warn().Stringer("for", d).Msg("the disk or a link of this node keeps the cache from freeing room; disconnecting from all members")
-			n.member.Isolate(d)
+			end := time.Now().Add(d)
+			n.member.Isolate(func() bool { return time.Now().Before(end) })
 		},
 	})
 	return func() {

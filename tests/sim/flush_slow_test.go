@@ -86,6 +86,27 @@ func TestWritesOutlastASlowBoundOfTheClock(t *testing.T) {
 	}
 }
 
+// Commands that ask all members do without one whose disk alone stands still. That member returns with its disk.
+func TestAHungDiskHoldsUpNoCount(t *testing.T) {
+	const hang = 20 * time.Second
+	inDurableScene(t, 3, func(s *scene, leader *machine) {
+		hung, l := s.machinesBut(leader)[0], s.listen(leader.index)
+		hung.slowLog.Store(&slowness{hang, time.Now().Add(hang)})
+		l.do("incr x")
+		s.runFor(2 * liveness.CloseAfter)
+		for _, command := range []string{"dbsize", "keys *", "flushall", "set x 7"} {
+			began := time.Now()
+			if reply := l.do(command); reply.Type == redcon.Error || time.Since(began) > liveness.CloseAfter {
+				t.Errorf("%s replies %s after %v", command, reply.String(), time.Since(began))
+			}
+		}
+		s.runFor(hang)
+		if got := s.listen(hung.index).do("get x").String(); got != "7" {
+			t.Errorf("afterwards its client reads %q", got)
+		}
+	})
+}
+
 func (s *scene) termsBegun() (terms uint64) {
 	for _, m := range s.machines {
 		terms += m.up().Terms().Begun.Load()
