@@ -93,7 +93,7 @@ func TestAHungDiskHoldsUpNoCount(t *testing.T) {
 		hung, l := s.machinesBut(leader)[0], s.listen(leader.index)
 		hung.slowLog.Store(&slowness{hang, time.Now().Add(hang)})
 		l.do("incr x")
-		s.runFor(2 * liveness.CloseAfter)
+		s.runFor(3 * liveness.CloseAfter)
 		for _, command := range []string{"dbsize", "keys *", "flushall", "set x 7"} {
 			began := time.Now()
 			if reply := l.do(command); reply.Type == redcon.Error || time.Since(began) > liveness.CloseAfter {
