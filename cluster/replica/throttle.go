@@ -84,7 +84,8 @@ func (r *Replica) mustWait() bool {
 // at their bound.
 func (r *Replica) Crowded() bool {
 	q := &r.throttle
-	return q.stalled.Load() && q.count.Load() > 0 || r.waiting.Load() >= MaxWaiting || r.held.Load() >= mostHeld()
+	isStalled := q.stalled.Load() && q.count.Load() > 0
+	return isStalled || r.waiting.Load() >= MaxWaiting || r.held.Load() >= mostHeld()
 }
 
 // OnProgress sets a function that is called while tasks or readers get on that have waited for long. It must not block.
