@@ -33,7 +33,7 @@ func (c *Catalog) Add(name string, index int, categories []string) {
 	c.size = max(c.size, index+1)
 }
 
-// Tolerate lets rules name a command that the server may lack, so that rules written for Redis apply.
+// Tolerate lets rules name a command or a category that the server may lack, so that rules written for Redis apply.
 func (c *Catalog) Tolerate(name string) {
 	for _, g := range c.groups(name) {
 		c.members[g] = slices.Clip(c.members[g])

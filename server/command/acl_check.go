@@ -17,6 +17,9 @@ func (t *Table) Catalog() *acl.Catalog {
 			catalog.Tolerate(name)
 		}
 	}
+	for _, name := range foreignNames() {
+		catalog.Tolerate(name)
+	}
 	return catalog
 }
 

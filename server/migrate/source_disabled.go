@@ -1,0 +1,70 @@
+package migrate
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// guardedInKvrocks are the dangerous commands that Kvrocks has. It lacks many others of the version that it reports.
+var guardedInKvrocks = strings.Fields("client config debug eval evalsha flushall flushdb keys monitor script shutdown")
+
+// compareDisabled finds the commands that the target runs, and that the source lacks although its version has them.
+func (f *findings) compareDisabled(from *source, to *session, since map[string]string) error {
+	names, err := expectedCommands(from, to, since)
+	if err != nil {
+		return unlessDenied(f, err)
+	}
+	replies, err := from.askAll(to.ctx, append([]string{"COMMAND", "INFO"}, names...)...)
+	if err != nil {
+		return unlessDenied(f, err)
+	}
+	var disabled []string
+	for i, name := range names {
+		for _, r := range replies {
+			if r.Item(i).Kind != '*' {
+				disabled = append(disabled, strings.ToUpper(name))
+				break
+			}
+		}
+	}
+	if len(disabled) > 0 {
+		f.addGap(gapDisabled, "the source has renamed or turned off commands that kvstore runs; list them in server.disabled_commands: %s", strings.Join(disabled, ", "))
+	}
+	return nil
+}
+
+// unlessDenied turns the denial of a question about commands into a gap.
+func unlessDenied(f *findings, err error) error {
+	if !isDenial(err) {
+		return err
+	}
+	f.addGap(gapDisabled, "kvstore may run commands that the source has turned off, because they cannot be listed: %v", err)
+	return nil
+}
+
+// expectedCommands returns the commands of the target that the source has unless they are turned off.
+func expectedCommands(from *source, to *session, since map[string]string) ([]string, error) {
+	replies, err := from.askAll(to.ctx, "INFO", "server")
+	if err != nil {
+		return nil, err
+	}
+	info := replies[0].Fields()
+	if info["kvrocks_version"] != "" {
+		return slices.DeleteFunc(slices.Clone(guardedInKvrocks), func(name string) bool { return !to.commands[name] }), nil
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(since)), func(name string) bool {
+		return !to.commands[name] || isNewer(since[name], info["redis_version"])
+	}), nil
+}
+
+// isNewer compares two versions such as 7.2.4.
+func isNewer(version, other string) bool {
+	return slices.CompareFunc(strings.Split(version, "."), strings.Split(other, "."), func(a, b string) int {
+		x, _ := strconv.Atoi(a)
+		y, _ := strconv.Atoi(b)
+		return cmp.Compare(x, y)
+	}) > 0
+}
