@@ -177,6 +177,8 @@ var (
 	bundledModules = []string{"redisearch", "redistimeseries"}
 	// jsonModules are the names under which Redis and Valkey ship their JSON modules. Their commands are built in.
 	jsonModules = []string{"rejson", "librejson", "redisjson", "json", "libjson", "valkey-json", "libvalkeyjson"}
+	// valkeyBloomModules are the names of the module of Valkey for Bloom filters.
+	valkeyBloomModules = []string{"libvalkey_bloom", "valkey_bloom", "valkey-bloom", "valkeybloom", "libvalkeybloom"}
 )
 
 func (t *translator) readModule(d Directive) {
@@ -188,6 +190,8 @@ func (t *translator) readModule(d Directive) {
 	case slices.Contains(jsonModules, name):
 	case name == "redisbloom":
 		t.warn(d, "kvstore lacks the commands of "+file+", except those for Bloom filters")
+	case slices.Contains(valkeyBloomModules, name):
+		t.warn(d, "Bloom filters are built in, but those that "+file+" has stored cannot move to kvstore")
 	case slices.Contains(bundledModules, name):
 		t.warn(d, "kvstore lacks the commands of "+file)
 	default:

@@ -18,14 +18,16 @@ func refusals() map[string]refusal {
 	return map[string]refusal{
 		"replicaof": replica, "slaveof": replica,
 		"tls-ciphers": ciphers, "tls-ciphersuites": ciphers,
-		"daemonize":             {harmless: []string{"no"}, why: "kvstore stays in the foreground; add --daemonize no, run it as a service, and use log.file"},
-		"unixsocketgroup":       {harmless: []string{""}, why: "the socket gets the group of the process or of its directory; see server.unixsocket_mode"},
-		"sentinel":              {why: "a node answers as a Sentinel on sentinel.listen, for sentinel.names"},
-		"preload-file":          {harmless: []string{""}, why: "a node loads no file of Redis at its start; use kvstore import"},
-		"rdma-port":             {harmless: []string{"0"}, why: "kvstore has no RDMA; see server.listen"},
-		"gopher-enabled":        {harmless: []string{"no"}, why: "kvstore speaks only the protocol of Redis on server.listen"},
-		"tls-auth-clients-user": {harmless: []string{"off"}, withTLS: true, why: "a certificate names no user; clients log in with a password (server.users)"},
-		"tls-key-file-pass":     {harmless: []string{""}, withTLS: true, why: "server.tls_key must not be encrypted"},
+		"daemonize":               {harmless: []string{"no"}, why: "kvstore stays in the foreground; add --daemonize no, run it as a service, and use log.file"},
+		"unixsocketgroup":         {harmless: []string{""}, why: "the socket gets the group of the process or of its directory; see server.unixsocket_mode"},
+		"sentinel":                {why: "a node answers as a Sentinel on sentinel.listen, for sentinel.names"},
+		"preload-file":            {harmless: []string{""}, why: "a node loads no file of Redis at its start; use kvstore import"},
+		"rdma-port":               {harmless: []string{"0"}, why: "kvstore has no RDMA; see server.listen"},
+		"gopher-enabled":          {harmless: []string{"no"}, why: "kvstore speaks only the protocol of Redis on server.listen"},
+		"tls-auth-clients-user":   {harmless: []string{"off"}, withTLS: true, why: "a certificate names no user; clients log in with a password (server.users)"},
+		"lua-enable-insecure-api": {harmless: []string{"no"}, why: "scripts cannot leave their sandbox; remove the line if they need no getfenv, setfenv or newproxy"},
+		"tls-expected-peer-name":  {harmless: []string{""}, why: "kvstore would admit nodes with other names; remove the line if cluster.secret suffices"},
+		"tls-key-file-pass":       {harmless: []string{""}, withTLS: true, why: "server.tls_key must not be encrypted"},
 	}
 }
 
@@ -75,7 +77,8 @@ var ignored = strings.Fields(`
 	repl-diskless-sync-max-replicas repl-mptcp repl-ping-replica-period repl-ping-slave-period repl-rdb-channel repl-timeout
 	replica-full-sync-buffer-limit replica-ignore-disk-write-errors replica-ignore-maxmemory replica-lazy-flush replica-read-only
 	replica-serve-stale-data slave-ignore-maxmemory slave-lazy-flush slave-read-only slave-serve-stale-data masterauth masteruser
-	primaryauth primaryuser min-replicas-max-lag min-slaves-max-lag dual-channel-replication-enabled
+	primaryauth primaryuser min-replicas-max-lag min-slaves-max-lag dual-channel-replication-enabled repl-compression
+	repl-compression-max-latency
 
 	cluster-allow-pubsubshard-when-down cluster-allow-reads-when-down cluster-allow-replica-migration cluster-announce-bus-port
 	cluster-announce-human-nodename cluster-blacklist-ttl cluster-compatibility-sample-ratio cluster-config-file
@@ -91,12 +94,12 @@ var ignored = strings.Fields(`
 	stream-node-max-bytes stream-node-max-entries array-* vset-* hash-seed sanitize-dump-payload
 	hash-min-template-entries hash-rdb-load-min-template-entries hash-rdb-load-max-template-entries
 	hash-rdb-load-template-disassembly-threshold
-	cf-bucket-size cf-initial-size cf-expansion-factor cf-max-expansions cf-max-iterations
+	cf-bucket-size cf-initial-size cf-expansion-factor cf-max-expansions cf-max-iterations search-* ts-*
 
 	active-defrag-* active-expire-effort activedefrag activerehashing lazyfree-lazy-eviction lazyfree-lazy-expire
 	lazyfree-lazy-server-del lazyfree-lazy-user-del lazyfree-lazy-user-flush lfu-decay-time lfu-log-factor maxmemory-clients
 	maxmemory-eviction-tenacity maxmemory-samples jemalloc-* hz dynamic-hz io-threads* lookahead prefetch-* key-load-delay
-	key-memory-histograms
+	key-memory-histograms loading-process-events-interval-bytes
 
 	tcp-backlog tcp-keepalive mptcp socket-mark-id bind-source-addr max-new-* client-query-buffer-limit rdma-bind
 	rdma-completion-vector rdma-rx-size

@@ -111,6 +111,7 @@ func TestRefusedDirectives(t *testing.T) {
 		"maxmemory 1GB\nmaxmemory-policy volatile-mru": "redis.conf:2|cache.policy", "maxmemory 1.5gb": "such as 100mb",
 		"maxmemory-policy allkeys-lur": "cache.policy", "maxmemory-databases 0 1": "one value", "client-output-buffer-limit pubsub 1": "redis.conf:1",
 		"requirepas hunter2": "requirepas (redis.conf:1): unknown directive", "requirepass hunter2 # note": "one value", "requirepass \"hunter2": "redis.conf:1: a quote",
+		"tls-expected-peer-name n1": "other names", "lua-enable-insecure-api yes": "sandbox",
 		"port many": "server.listen", "maxclients 0": "redis.conf:1|server.maxclients",
 		"user u >hunter2\nuser u": "redis.conf:2", "include redis.conf": "each other", "\ninclude absent": "redis.conf:2: include absent",
 		withTLS: "certificates of clients|tls-ca-cert-file", withTLS + "tls-auth-clients yes": "redis.conf:5", withTLS + "tls-auth-clients often": "redis.conf:5",
@@ -146,6 +147,8 @@ func TestDirectivesWithoutTheirEffectWarn(t *testing.T) {
 	for file, want := range map[string]string{
 		"tls-replication yes": "plain text", "replica-announce-ip 0.0.0.0": "wildcard", "cluster-announce-port many": "server.announce",
 		"bind-source-addr 192.0.2.1": "bind-source-addr (redis.conf:1)", "loadmodule /m/redisearch.so": "redisearch.so", "replica-priority 10": "only 0",
+		"loadmodule /m/libvalkey_bloom.so": "cannot move", "search-timeout 500\nts-retention-policy 0\nlua-enable-insecure-api no": "",
+		"repl-compression no\nrepl-compression-max-latency 1\nloading-process-events-interval-bytes 2mb": "",
 		"databases 4\nmaxmemory-databases 3,4": "(redis.conf:2) names database 4", "databases 4\nmaxmemory-databases 3\ntls-auth-clients yes": "",
 		"loadmodule /m/rejson.so\nloadmodule /usr/lib/valkey/libjson.so\nloadmodule librejson.dylib": "",
 		"tls-cluster no\nreplica-priority 100\ncluster-port 0\naof-load-truncated yes":               "",
