@@ -47,6 +47,7 @@ Redis 6 or newer, or of Valkey. The command reads all of it before it writes.
   --db FROM[:TO] loads only database FROM, as TO, and touches no other
   --replace      accepts a target with keys, and overwrites those of the file
   --skip         leaves out what kvstore cannot take
+  --accept values  loads values that kvstore cannot keep exactly
 ` + addressHelp
 	case "move":
 		return `Copies a running Redis, Valkey, Redis Cluster or kvstore, and follows its writes
@@ -58,6 +59,8 @@ Sentinel.
                    lists the commands and options in use that kvstore lacks
   --ignore A,B     starts or finishes although kvstore lacks these commands, or
                    some of their options
+  --accept A,B     passes --check or finishes although the target differs in
+                   these ways. A refusal prints the names
   --db FROM[:TO]   moves only database FROM, as TO, and touches no other. Users
                    and libraries are only added. finish still pauses all
                    databases of the source
@@ -84,8 +87,8 @@ kvstore move.
   --replace        accepts a target with keys, and overwrites or deletes them.
                    A later write of another client there ends the export
   --skip           leaves out the keys that the target cannot take
---db, --master, --ignore, --dir and --json are those of kvstore move. --db
-applies to a file too.
+--db, --master, --ignore, --accept, --dir and --json are those of kvstore move.
+--db applies to a file too.
 ` + addressHelp + `For Redis these are KVSTORE_TO_USER and KVSTORE_TO_PASSWORD, and for a Sentinel
 KVSTORE_TO_SENTINEL_USER and KVSTORE_TO_SENTINEL_PASSWORD.
 `

@@ -172,6 +172,8 @@ when both sides are equal. It also finishes kvstore export --follow.
   --dir DIR      the same as for the command that it finishes
   --pause TIME   how long the pause lasts after that (default 1m); 0 for a source
                  whose writers are stopped
+  --accept A,B   finishes although the target differs in these ways. A refusal
+                 prints the names
 `,
 			example: "move finish --pause 30s",
 		},

@@ -87,3 +87,16 @@ func redisCommands() []redisGroup {
 			arnext arop arring arscan arseek arset`)},
 	}
 }
+
+// SharedWithRedis returns the commands that Redis has too, each with the version of Redis that has added it.
+func (t *Table) SharedWithRedis() map[string]string {
+	since := map[string]string{}
+	for _, g := range redisCommands() {
+		for _, name := range g.names {
+			if c := t.Lookup([]byte(name)); c != nil {
+				since[name] = c.Since
+			}
+		}
+	}
+	return since
+}

@@ -126,7 +126,7 @@ func TestLastCheckOfAnExportSeesALateWrite(t *testing.T) {
 			node.start(t)
 			redis.start(t)
 			var out strings.Builder
-			err := Back(t.Context(), MoveOptions{From: node.address, To: redis.address, Scan: true, Output: Output{Text: &out, Progress: io.Discard}})
+			err := Back(t.Context(), MoveOptions{Accept: []string{gapSiblings}, From: node.address, To: redis.address, Scan: true, Output: Output{Text: &out, Progress: io.Discard}})
 			switch safe := strings.Contains(out.String(), string(PhaseSafe)); {
 			case writer == "nobody" && (err != nil || !safe):
 				t.Errorf("%v\n%s", err, &out)

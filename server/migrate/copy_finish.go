@@ -26,7 +26,8 @@ func (b *copying) conclude(ctx context.Context, r request, result *answer, publi
 	if err != nil {
 		return err
 	}
-	warnings, err := c.to.checkApplication(ctx, slices.Concat(r.Ignore, b.Ignore))
+	accepted := slices.Concat(r.Accept, b.Accept)
+	found, err := c.to.checkApplication(ctx, slices.Concat(r.Ignore, b.Ignore))
 	if err != nil {
 		return err
 	}
@@ -35,6 +36,9 @@ func (b *copying) conclude(ctx context.Context, r request, result *answer, publi
 		return err
 	}
 	if _, err := b.leftOut(ctx); err != nil {
+		return err
+	}
+	if _, err := c.judge(found, accepted); err != nil {
 		return err
 	}
 	if err := c.sample.rehearse(c.witnesses()); err != nil {
@@ -59,7 +63,13 @@ func (b *copying) conclude(ctx context.Context, r request, result *answer, publi
 	if result.LeftOut, err = b.leftOut(ctx); err != nil {
 		return err
 	}
-	result.Advice = warnings + c.to.review(ctx) + h.nextStep()
+	late, err := c.to.review(ctx)
+	found.add(late)
+	warnings, unaccepted := c.judge(found, accepted)
+	if err := cmp.Or(err, unaccepted); err != nil {
+		return err
+	}
+	result.Advice = warnings + h.nextStep()
 	if b.Databases.isOne && !b.Scan {
 		result.Advice = fmt.Sprintf("warning: this %s cannot tell later writes to its database from those to others, and does not watch for them; end it with Ctrl-C\n", b.noun) + result.Advice
 	}
@@ -81,7 +91,15 @@ func (b *copying) conclude(ctx context.Context, r request, result *answer, publi
 	return nil
 }
 
-// leftOut lists what the destination lacks or has changed. Without Skip, a refusal is an error.
+// judge is findings.judge for some findings, and for those of the keys as they are now.
+func (c *copier) judge(others findings, accepted []string) (warnings string, err error) {
+	all := c.losses.findings(c.to.String())
+	all.add(c.siblings.findings())
+	all.add(others)
+	return all.judge(accepted)
+}
+
+// leftOut lists what the destination lacks. Without Skip, a refusal is an error.
 func (b *copying) leftOut(ctx context.Context) (string, error) {
 	c, refused := b.copier, refusals{}
 	if err := c.to.copyLibraries(ctx, refused); err != nil {
@@ -93,11 +111,11 @@ func (b *copying) leftOut(ctx context.Context) (string, error) {
 	for k := range c.siblings.keys {
 		refused.add(errSiblings, k)
 	}
-	switch lost := c.losses.warnings(c.to.String()) + c.siblings.warning(); {
+	switch {
 	case len(refused) == 0:
-		return lost, nil
+		return "", nil
 	case b.Skip:
-		return "left out:\n" + refused.String() + lost, nil
+		return "left out:\n" + refused.String(), nil
 	}
 	return "", fatal{fmt.Errorf("the target cannot take these; --skip of the %s leaves them out:\n%s", b.noun, refused)}
 }

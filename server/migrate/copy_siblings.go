@@ -3,7 +3,6 @@ package migrate
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -114,13 +113,13 @@ func (d *dumped) lacksSomeOf(values []client.Reply) bool {
 	})
 }
 
-// warning says what could not be checked, or returns "".
-func (s *siblings) warning() string {
+// findings say what could not be checked.
+func (s *siblings) findings() (f findings) {
 	switch {
 	case s.unread != nil:
-		return fmt.Sprintf("warning: siblings are not copied, and could not be counted (%v)\n", s.unread)
+		f.addGap(gapSiblings, "siblings are not copied, and could not be counted (%v)", s.unread)
 	case s.unlisted != nil:
-		return fmt.Sprintf("warning: siblings of deleted keys are not copied, and could not be counted (%v)\n", s.unlisted)
+		f.addGap(gapSiblings, "siblings of deleted keys are not copied, and could not be counted (%v)", s.unlisted)
 	}
-	return ""
+	return f
 }

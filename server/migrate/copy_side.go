@@ -70,12 +70,12 @@ type destination interface {
 	// notePass says that all keys were compared.
 	notePass() error
 
-	// checkApplication returns an error if the origin has run commands that this side lacks, and warns of settings.
-	checkApplication(ctx context.Context, ignore []string) (warnings string, err error)
+	// checkApplication returns an error if the origin has run commands that this side lacks, and compares the rest.
+	checkApplication(ctx context.Context, ignore []string) (findings, error)
 	// copyLibraries makes the libraries those of the origin, or refuses them.
 	copyLibraries(ctx context.Context, refused refusals) error
-	// review returns the last warnings of a verdict, such as those of users.
-	review(ctx context.Context) (warnings string)
+	// review returns the findings that may have changed since checkApplication, such as those of users.
+	review(ctx context.Context) (findings, error)
 	// confirm returns an error if the trackers no longer lead to the servers that the application will use.
 	confirm(ctx context.Context) error
 }

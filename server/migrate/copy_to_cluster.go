@@ -29,7 +29,7 @@ func (k *toCluster) admit(ctx context.Context, resumes bool) error {
 	if err := k.m.makeRoom(s); err != nil {
 		return err
 	}
-	k.m.access.review(s, true)
+	k.m.access.update(s)
 	if k.m.hasCopy.Store(true); resumes { // the last writes of the former process may still begin
 		return sleep(ctx, k.cluster.settle)
 	}
@@ -151,10 +151,10 @@ func (k *toCluster) sortOut(db int, keys []dumped) (differ, unknown []value) {
 	return differ, unknown
 }
 
-func (k *toCluster) checkApplication(ctx context.Context, ignore []string) (string, error) {
+func (k *toCluster) checkApplication(ctx context.Context, ignore []string) (findings, error) {
 	s := k.cluster.session(ctx)
 	defer s.close()
-	return checkApplication(k.m.from, s, ignore)
+	return k.m.checkApplication(s, ignore, true)
 }
 
 func (k *toCluster) copyLibraries(ctx context.Context, refused refusals) error {
@@ -163,8 +163,10 @@ func (k *toCluster) copyLibraries(ctx context.Context, refused refusals) error {
 	return copyLibraries(k.m.from, s, refused)
 }
 
-func (k *toCluster) review(ctx context.Context) string {
+func (k *toCluster) review(ctx context.Context) (findings, error) {
 	s := k.cluster.session(ctx)
 	defer s.close()
-	return k.m.access.review(s, true) + k.lookout.warnings()
+	f, err := k.m.access.review(s, true)
+	f.add(k.lookout.findings())
+	return f, err
 }

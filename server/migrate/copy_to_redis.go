@@ -209,13 +209,15 @@ func (r *toRedis) copyLibraries(_ context.Context, refused refusals) error {
 	return nil
 }
 
-func (r *toRedis) checkApplication(ctx context.Context, ignore []string) (string, error) {
+func (r *toRedis) checkApplication(ctx context.Context, ignore []string) (findings, error) {
 	if err := r.checkCommands(ctx, ignore); err != nil {
-		return "", err
+		return findings{}, err
 	}
 	ours, ourErr := settingsOf(r.from.node().dbs.Selection, r.from.node().Do)
 	theirs, theirErr := settingsOf(r.links[0].dbs.Selection, r.links[0].Do)
-	return ours.gaps(theirs, r.from.String(), r.String()), cmp.Or(ourErr, theirErr)
+	f, usersErr := r.review(ctx)
+	f.add(ours.compare(theirs, r.from.String(), r.String()))
+	return f, cmp.Or(ourErr, theirErr, usersErr)
 }
 
 func (r *toRedis) checkCommands(ctx context.Context, ignore []string) error {
@@ -243,27 +245,19 @@ func (r *toRedis) checkCommands(ctx context.Context, ignore []string) error {
 	return lacks("Redis", "commands that the nodes have run since their start or CONFIG RESETSTAT", lines, lacking)
 }
 
-// review names the users whose logins differ between both sides. The export copies none.
-func (r *toRedis) review(context.Context) string {
+// review compares the users of both sides. The export copies none, because Redis would lose them at its next start.
+func (r *toRedis) review(context.Context) (f findings, err error) {
 	ours, ourErr := r.from.node().Do("ACL", "LIST")
 	theirs, theirErr := r.links[0].Do("ACL", "LIST")
-	if err := cmp.Or(ourErr, theirErr); err != nil {
-		return fmt.Sprintf("warning: the users of both sides are not compared: %v\n", err)
-	}
-	login := func(rules []string) []string {
-		if !canLogIn(rules) {
-			return nil
-		}
-		return slices.DeleteFunc(slices.Sorted(slices.Values(rules)), func(rule string) bool { return rule != "nopass" && !strings.HasPrefix(rule, "#") })
+	if err := cmp.Or(ourErr, theirErr); isFatal(err) {
+		f.addGap(gapUsers, "the users of both sides are not compared: %v", err)
+		return f, nil
+	} else if err != nil {
+		return f, err
 	}
 	want, have := usersOf(ours), usersOf(theirs)
-	both := maps.Clone(want)
-	maps.Copy(both, have)
-	var warnings strings.Builder
-	for _, name := range slices.Sorted(maps.Keys(both)) {
-		if !slices.Equal(login(want[name]), login(have[name])) {
-			fmt.Fprintf(&warnings, "warning: the user %q has other passwords in Redis, or only one side has it; ACL SETUSER changes that\n", name)
-		}
+	for _, name := range userNames(want, have) {
+		f.compareUser(name, have[name], want[name])
 	}
-	return warnings.String()
+	return f, nil
 }

@@ -83,6 +83,7 @@ type request struct {
 	Token  string
 	Pause  time.Duration
 	Ignore []string
+	Accept []string
 }
 
 // answer is the outcome of a request.
@@ -112,12 +113,13 @@ func isLocked(path string) bool {
 }
 
 // Finish asks the move in a directory for the cut-over, and waits until both sides are equal. The source
-// then takes no writes for the time of pause. With 0 the source is not paused. ignore adds to that of the move.
-func Finish(ctx context.Context, dir string, pause time.Duration, ignore []string, out Output) error {
+// then takes no writes for the time of pause. With 0 the source is not paused. ignore and accept add to
+// those of the move.
+func Finish(ctx context.Context, dir string, pause time.Duration, ignore, accept []string, out Output) error {
 	if !isLocked(filepath.Join(dir, lockFile)) {
 		return fmt.Errorf("no move runs in %s; start it, or name its directory with --dir", dir)
 	}
-	r := request{rand.Text(), pause, ignore}
+	r := request{rand.Text(), pause, ignore, accept}
 	f, err := os.CreateTemp(dir, requestFile)
 	if err != nil {
 		return err

@@ -55,6 +55,9 @@
 //
 // # The verdict
 //
+// A known difference between both sides is a gap, and refuses the verdict until the operator accepts it by its name
+// (gaps.go). A cut-over looks for gaps before it pauses the origin, and again in the pause.
+//
 // Each way ends with a second opinion: a sample that is read by plain commands at both sides (sample.go). A move also
 // tracks its target, and compares the keys again that others have changed there (lookout.go).
 //

@@ -307,7 +307,7 @@ func (f *follower) loadSnapshot(s *session, found losses) error {
 		c.libraries = nil // the cut-over adds them
 	}
 	if err == nil {
-		fmt.Fprint(f.notes, found)
+		fmt.Fprint(f.notes, found.findings("kvstore"))
 		err = c.refused.check(f.notes, f.Skip)
 	}
 	if err != nil {

@@ -69,5 +69,5 @@ func (a *applier) confirmTarget() error {
 	if a.large = large; err != nil || a.repaired == repaired { // the fields of a large hash may never stop expiring
 		return err
 	}
-	return fatal{fmt.Errorf("another client still writes to kvstore; stop it, and repeat the command\n%s", a.lookout.warnings())}
+	return fatal{fmt.Errorf("another client still writes to kvstore; stop it, and repeat the command\n%s", a.lookout.findings())}
 }

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -15,6 +16,7 @@ type ImportOptions struct {
 	Check     bool            // read, and write nothing
 	Replace   bool            // the target may have keys
 	Skip      bool            // leave out what kvstore cannot take
+	Accept    []string        // names of gaps
 	Databases Selection
 	// Has reports whether this program has a command. It stands for the target if To is nil.
 	Has func(command string) bool
@@ -53,7 +55,9 @@ func Import(ctx context.Context, o ImportOptions) (err error) {
 			return err
 		}
 	}
-	if err := in.refused.check(o.Text, o.Skip); err != nil || o.Check {
+	warnings, unaccepted := in.losses.findings("kvstore").judge(o.Accept)
+	fmt.Fprint(o.Text, warnings)
+	if err := errors.Join(in.refused.check(o.Text, o.Skip), unaccepted); err != nil || o.Check {
 		return err
 	}
 	empty, err := s.requireEmpty(o.Replace, "the file's keys overwrite those with the same names, and the others stay")

@@ -234,5 +234,4 @@ func (in *input) print(out io.Writer) {
 	if in.dropped != "" {
 		fmt.Fprintln(out, in.dropped)
 	}
-	fmt.Fprint(out, in.losses)
 }

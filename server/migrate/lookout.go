@@ -32,7 +32,7 @@ func (l *lookout) attach(ctx context.Context, c *client.Conn, host string) (err 
 	case err != nil:
 		return err
 	case l.tracker.untracked != nil && !l.hasRun:
-		fmt.Fprint(l.notes, l.warnings())
+		fmt.Fprint(l.notes, l.findings())
 	case l.tracker.untracked == nil && l.hasRun: // there were no notices in between
 		l.noticed.reset()
 	}
@@ -101,17 +101,17 @@ func (t *tracker) existing(dbs []int, names [][]byte) ([][]byte, error) {
 // noteOverwritten notes that the move undoes a write of another client. It warns of the first one at once.
 func (l *lookout) noteOverwritten(k key) {
 	if l.overwritten.add(k); l.overwritten.n == 1 {
-		fmt.Fprint(l.notes, l.warnings())
+		fmt.Fprint(l.notes, l.findings())
 	}
 }
 
-// warnings returns what a verdict must say of other clients.
-func (l *lookout) warnings() string {
+// findings are what a verdict must say of other clients.
+func (l *lookout) findings() (f findings) {
 	switch {
 	case l.overwritten.n > 0:
-		return fmt.Sprintf("warning: another client has written to kvstore, and the move has undone that: %s\n", &l.overwritten)
+		f.warn("another client has written to kvstore, and the move has undone that: %s", &l.overwritten)
 	case l.tracker != nil && l.tracker.untracked != nil:
-		return fmt.Sprintf("warning: kvstore refuses CLIENT TRACKING (%v), so the move cannot see whether other clients write there\n", l.tracker.untracked)
+		f.warn("kvstore refuses CLIENT TRACKING (%v), so the move cannot see whether other clients write there", l.tracker.untracked)
 	}
-	return ""
+	return f
 }

@@ -43,10 +43,8 @@ func (l losses) follow(c command) {
 	}
 }
 
-func (l losses) String() string { return l.warnings("kvstore") }
-
-// warnings name each key that a server has changed, and examples of those that it may have.
-func (l losses) warnings(server string) string {
+// findings name each key that a server has changed, and examples of those that it may have.
+func (l losses) findings(server string) (f findings) {
 	changed, unproven := map[string][]string{}, refusals{}
 	for _, k := range slices.SortedFunc(maps.Keys(l), compareKeys) {
 		if _, is := errors.AsType[unprovenWrite](l[k]); is {
@@ -55,18 +53,18 @@ func (l losses) warnings(server string) string {
 			changed[l[k].Error()] = append(changed[l[k].Error()], k.String())
 		}
 	}
-	var b strings.Builder
-	if len(changed) > 0 {
-		fmt.Fprintf(&b, "warning: %s cannot keep these values exactly:\n", server)
-	}
+	var list strings.Builder
 	for _, why := range slices.Sorted(maps.Keys(changed)) {
-		fmt.Fprintf(&b, "  %s (%d):\n    %s\n", why, len(changed[why]), strings.Join(changed[why], "\n    "))
+		fmt.Fprintf(&list, "  %s (%d):\n    %s\n", why, len(changed[why]), strings.Join(changed[why], "\n    "))
+	}
+	if len(changed) > 0 {
+		f.addGap(gapValues, "%s cannot keep these values exactly:\n%s", server, &list)
 	}
 	if len(unproven) > 0 {
-		fmt.Fprintf(&b, "warning: these writes can have another result in kvstore, and a log has nothing to compare it with; "+
+		f.warn("these writes can have another result in kvstore, and a log has nothing to compare it with; "+
 			"an RDB file has the values themselves:\n%s", unproven)
 	}
-	return b.String()
+	return f
 }
 
 func compareKeys(a, b key) int { return cmp.Or(strings.Compare(a.name, b.name), a.db-b.db) }

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,6 +24,7 @@ type MoveOptions struct {
 	Check     bool     // only try what the move needs
 	Scan      bool     // copy by SCAN and DUMP, and end
 	Ignore    []string // commands that kvstore may lack
+	Accept    []string // names of gaps
 	Replace   bool     // the target may have keys
 	Skip      bool     // leave out what kvstore cannot take
 	Databases Selection
@@ -33,6 +33,10 @@ type MoveOptions struct {
 	Master, SentinelUser, SentinelPassword string
 	// Parse returns the error with which this program refuses the arguments of a call, or nil.
 	Parse func(args [][]byte) error
+	// CheckUser returns the error with which this program refuses the rules of a user, or nil.
+	CheckUser func(name string, rules []string) error
+	// Since has the commands of this program that Redis has too, each with the version of Redis that has added it.
+	Since map[string]string
 	Output
 }
 
@@ -81,26 +85,32 @@ func Move(ctx context.Context, o MoveOptions) (err error) {
 			return err
 		}
 	}
-	if m.access, err = openAccess(m.from, m.memory(usersFile, resumes), m.notes); err != nil {
+	if m.access, err = openAccess(m.from, o.CheckUser, m.memory(usersFile, resumes), m.notes); err != nil {
 		return err
 	}
 	if m.misfits, err = openMisfits(o.Parse, m.memory(misfitsFile, resumes), m.notes); err != nil {
 		return err
 	}
+	found, err := m.checkApplication(s, o.Ignore, false)
 	if o.Check {
-		return errors.Join(m.check(s), m.tryAll(s))
+		return m.checkAll(s, found, err)
 	}
-	if err := m.check(s); err != nil {
+	m.access.announce(found)
+	if fmt.Fprint(m.notes, warnOfLibraries(m.from, s)); err != nil {
 		return err
 	}
+	confirmCommands(found, m.notes)
 	isEmpty, err := s.requireEmpty(o.Replace || resumes, "they are deleted")
 	if err != nil {
 		return err
 	}
 	m.replaces = !isEmpty && !resumes
+	_, unaccepted := found.judge(o.Accept)
 	switch way, err := m.wayFor(ctx, resumes); {
 	case err != nil:
 		return err
+	case unaccepted != nil && (o.Scan || way == byScan): // no finish follows, which could accept the gaps
+		return unaccepted
 	case way == byStream:
 		return m.follow(ctx, resumes)
 	case way == byNotices:
@@ -159,24 +169,27 @@ func (m *mover) copy(ctx context.Context, resumes bool) error {
 	return b.run(ctx, resumes)
 }
 
-// check returns an error if the application needs what kvstore lacks.
-func (m *mover) check(s *session) error {
-	out := m.notes
-	warnings, err := checkApplication(m.from, s, m.Ignore)
-	warnings += warnOfLibraries(m.from, s)
-	if m.Check {
-		warnings += m.to.forecastEviction(s.ctx, m.from, m.Databases)
-		if err := m.misfits.sample(s.ctx, m.from, m.to); err != nil {
-			warnings += fmt.Sprintf("warning: the options of calls are not checked, because MONITOR fails: %v\n", err)
-		}
-		m.access.review(s, false)
-		_, lacking := m.misfits.check(m.Ignore)
-		out, err = m.Text, errors.Join(err, lacking, context.Cause(s.ctx))
+// checkAll is a move with Check. found and lacking are the result of checkApplication.
+func (m *mover) checkAll(s *session, found findings, lacking error) error {
+	fmt.Fprint(m.Text, warnOfLibraries(m.from, s), m.to.forecastEviction(s.ctx, m.from, m.Databases))
+	if err := m.misfits.sample(s.ctx, m.from, m.to); err != nil {
+		found.warn("the options of calls are not checked, because MONITOR fails: %v", err)
 	}
-	if fmt.Fprint(out, warnings); err == nil && !strings.Contains(warnings, commandsUnchecked) {
+	_, options := m.misfits.check(m.Ignore)
+	if lacking = errors.Join(lacking, options, context.Cause(s.ctx)); lacking == nil {
+		confirmCommands(found, m.Text)
+	}
+	unfit := m.tryAll(s, &found)
+	warnings, unaccepted := found.judge(m.Accept)
+	fmt.Fprint(m.Text, warnings)
+	return errors.Join(lacking, unfit, unaccepted)
+}
+
+// confirmCommands says that kvstore lacks no command, if that was checked.
+func confirmCommands(found findings, out io.Writer) {
+	if !found.has(gapUnchecked) {
 		fmt.Fprintln(out, "kvstore has the commands that the application has used")
 	}
-	return err
 }
 
 func (m *mover) hasDir() bool { return !m.Scan && !m.Check }
@@ -295,7 +308,7 @@ func (m *mover) begin(ctx context.Context, stop func(error), begun chan<- struct
 		return
 	}
 	if resumes := m.hasCopy.Swap(true); !resumes { // otherwise supervise copies them, once the source is known to be the same
-		m.access.review(s, true)
+		m.access.update(s)
 	}
 	close(begun)
 }

@@ -43,8 +43,11 @@ func (m *mover) cutOver(ctx context.Context, r request, result *answer, publish 
 	}
 	s := m.to.session(ctx)
 	defer s.close()
-	r.Ignore = append(r.Ignore, m.Ignore...)
-	warnings, err := checkApplication(m.from, s, r.Ignore)
+	r.Ignore, r.Accept = append(r.Ignore, m.Ignore...), append(r.Accept, m.Accept...)
+	found, err := m.checkApplication(s, r.Ignore, true)
+	if err == nil {
+		_, err = found.judge(r.Accept)
+	}
 	if err != nil {
 		return m.passing(err)
 	}
@@ -63,14 +66,20 @@ func (m *mover) cutOver(ctx context.Context, r request, result *answer, publish 
 	if err := hold.begin(ctx); err != nil {
 		return m.passing(err)
 	}
-	if result.LeftOut, err = m.settle(s); err != nil {
+	if result.LeftOut, err = m.settle(s, &found); err != nil {
 		return m.passing(err)
 	}
 	refused, err := m.misfits.check(r.Ignore)
 	if err != nil {
 		return err
 	}
-	result.Advice = refused + warnings + m.access.review(s, true) + hold.nextStep()
+	late, err := m.access.review(s, true) // users may have changed before the pause
+	found.add(late)
+	warnings, unaccepted := found.judge(r.Accept)
+	if err := cmp.Or(err, unaccepted); err != nil {
+		return m.passing(err)
+	}
+	result.Advice = refused + warnings + hold.nextStep()
 	if err := cmp.Or(hold.keep(ctx), m.onAll(ctx, (*applier).attest), m.stillWanted(r)); err != nil {
 		return m.passing(err)
 	}
@@ -123,29 +132,30 @@ func forecast(took time.Duration, large *examples) string {
 	return ""
 }
 
-// settle makes keys and libraries equal, and lists what it leaves out or changes.
-func (m *mover) settle(s *session) (leftOut string, err error) {
+// settle makes keys and libraries equal, and lists what it leaves out. It adds all else to found.
+func (m *mover) settle(s *session, found *findings) (leftOut string, err error) {
 	var mu sync.Mutex
-	refused, lost, foreign := refusals{}, losses{}, ""
+	refused, lost := refusals{}, losses{}
 	err = m.onAll(s.ctx, func(a *applier) error {
 		err := a.settle()
 		mu.Lock()
 		defer mu.Unlock()
 		a.listRefused(refused)
 		maps.Copy(lost, a.losses)
-		foreign += a.lookout.warnings()
+		found.add(a.lookout.findings())
 		return err
 	})
 	if err == nil {
 		err = copyLibraries(m.from, s, refused)
 	}
+	found.add(lost.findings("kvstore"))
 	switch {
 	case err != nil || len(refused) == 0:
-		return lost.String() + foreign, err
+		return "", err
 	case !m.Skip:
 		return "", fatal{refused.check(nil, false)}
 	}
-	return "left out:\n" + refused.String() + lost.String() + foreign, nil
+	return "left out:\n" + refused.String(), nil
 }
 
 // passing turns an error that may pass into errNotNow, and shows it. That also delays the next attempt.

@@ -37,11 +37,13 @@ func (m *mover) scan(s *session) error {
 		}
 		advice = "the source is neither paused nor watched: switch only if its writers are stopped\n"
 	}
-	m.access.review(s, true)
-	if err := cmp.Or(copyLibraries(m.from, s, refused), refused.check(m.notes, m.Skip)); err != nil {
+	found, err := m.checkApplication(s, m.Ignore, true)
+	found.add(lost.findings("kvstore"))
+	warnings, unaccepted := found.judge(m.Accept)
+	if err := cmp.Or(err, copyLibraries(m.from, s, refused), refused.check(m.notes, m.Skip), unaccepted); err != nil {
 		return withCompared(err, keys)
 	}
-	_, err = fmt.Fprintf(m.Text, "%s%s\n%s%s\n", lost, compared(keys), advice, PhaseSafe)
+	_, err = fmt.Fprintf(m.Text, "%s%s\n%s%s\n", warnings, compared(keys), advice, PhaseSafe)
 	return err
 }
 

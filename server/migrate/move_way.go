@@ -29,6 +29,7 @@ type trial struct {
 	hidden                 string // warnings of replicas
 	sampled                int64
 	refused                refusals // among the sampled keys
+	losses                 losses   // among the sampled keys
 	unknown                examples // sampled keys in an encoding that package rdb lacks
 	isNewer                bool     // a sampled key has a newer version of the format
 }
@@ -49,11 +50,12 @@ func (m *mover) wayFor(ctx context.Context, resumes bool) (way, error) {
 }
 
 // tryAll is the part of Check that tries the move.
-func (m *mover) tryAll(s *session) error {
+func (m *mover) tryAll(s *session, found *findings) error {
 	t, err := m.try(s.ctx)
 	if err != nil {
 		return err
 	}
+	found.add(t.losses.findings("kvstore"))
 	var unreadable error
 	if m.explain(t, m.Text) == byStream {
 		unreadable = t.forecastSnapshot(m.Text)
@@ -112,7 +114,7 @@ func (m *mover) explain(t trial, out io.Writer) (w way) {
 
 // try sends each master the commands of a move. It returns an error if no way is left.
 func (m *mover) try(ctx context.Context) (t trial, err error) {
-	t.refused = refusals{}
+	t.refused, t.losses = refusals{}, losses{}
 	for _, shard := range m.from.shards {
 		if err := m.tryMaster(ctx, shard, &t); err != nil {
 			return t, fmt.Errorf("the move cannot read the source at %s: %w", shard.host, err)
@@ -218,6 +220,7 @@ func (t *trial) sampleDatabase(at *tracker, db int, to *target) error {
 	for _, d := range keys {
 		k := key{db, string(d.name)}
 		t.isNewer = t.isNewer || rdb.IsNewer(d.payload)
+		t.losses.set(k, d.loss)
 		if d.isUnknown {
 			t.unknown.add(k)
 		}

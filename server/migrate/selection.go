@@ -155,3 +155,20 @@ func (s Selection) renumber(all users) users {
 	}
 	return all
 }
+
+// confine returns the rules of a user, in which each selector that may use all databases gets only that of the move.
+func (s Selection) confine(rules []string) (confined []string) {
+	if !s.isOne {
+		return rules
+	}
+	isLimited := false
+	for _, rule := range rules {
+		word, beginsSelector := strings.CutPrefix(rule, "(")
+		isLimited = isLimited && !beginsSelector || word == "resetdbs" || strings.HasPrefix(word, "db=")
+		if isFirstRuleOfCommands(rule) && !isLimited {
+			confined = append(confined, "db="+strconv.Itoa(s.to))
+		}
+		confined = append(confined, rule)
+	}
+	return confined
+}

@@ -55,3 +55,11 @@ func TestUsersFollowTheirDatabase(t *testing.T) {
 		t.Errorf("the rules are %q, want %q", got["a"], want)
 	}
 }
+
+func TestUsersOfOneDatabaseGetNoOther(t *testing.T) {
+	const rules = "on ~* &* +@all (db=5 ~a -@all +get) (~b resetchannels +@all) (resetdbs ~c +@all)"
+	const want = "on ~* &* db=5 +@all (db=5 ~a -@all +get) (~b resetchannels db=5 +@all) (resetdbs ~c +@all)"
+	if got := strings.Join(Selection{true, 1, 5}.confine(strings.Fields(rules)), " "); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -44,6 +44,7 @@ type source struct {
 	selection    Selection
 	clustered    bool
 	isKvstore    bool // the node at address then stands for its cluster
+	isKvrocks    bool
 	dumpsExactly bool // see the function
 	// appearsClustered says that clients take it for a Redis Cluster.
 	appearsClustered bool
@@ -101,6 +102,7 @@ func openSentinels(ctx context.Context, a client.Address, o MoveOptions) (*group
 func (s *source) learn(ctx context.Context, sentinels *group.Sentinels) error {
 	info, err := infoOf(ctx, s.address)
 	s.appearsClustered, s.dumpsExactly = info["cluster_enabled"] == "1", dumpsExactly(info)
+	s.isKvrocks = info["kvrocks_version"] != ""
 	switch s.clustered, s.first = s.appearsClustered, group.Describe(info); {
 	case err != nil:
 		return err

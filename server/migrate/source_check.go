@@ -46,13 +46,11 @@ func lacks(server, what string, lines, commands []string) error {
 		server, what, strings.Join(lines, "\n"), strings.Join(commands, ","))}
 }
 
-const commandsUnchecked = "warning: the commands of the application are not checked, because the source shows no INFO commandstats\n"
-
 // checkCommands returns an error if the source has run commands that the target lacks.
-func checkCommands(from *source, to *session, ignore []string) (warnings string, err error) {
+func checkCommands(from *source, to *session, ignore []string) (f findings, err error) {
 	replies, err := from.askAll(to.ctx, "INFO", "commandstats")
 	if err != nil && !isDenial(err) {
-		return "", fmt.Errorf("ask the source which commands it has run: %w", err)
+		return f, fmt.Errorf("ask the source which commands it has run: %w", err)
 	}
 	calls := callsOf(replies...)
 	var used, lacking, lines []string
@@ -65,47 +63,51 @@ func checkCommands(from *source, to *session, ignore []string) (warnings string,
 			lacking, lines = append(lacking, name), append(lines, fmt.Sprintf("  %s: %s", strings.ToUpper(name), counted(calls[name], "call")))
 		}
 	}
-	if warnings = warnOfOptions(from, to, used); calls["evalsha"]+calls["evalsha_ro"] > 0 {
-		warnings += "warning: cached scripts do not move; the application must send a script again after NOSCRIPT, as most clients do\n"
+	f.compareOptions(from, to, used)
+	if calls["evalsha"]+calls["evalsha_ro"] > 0 {
+		f.warn("cached scripts do not move; the application must send a script again after NOSCRIPT, as most clients do")
 	}
-	warnings += warnOfMode(to, used)
+	f.compareModes(to, used)
 	if len(replies) == 0 || slices.ContainsFunc(replies, func(r client.Reply) bool { return len(callsOf(r)) == 0 }) {
-		warnings += commandsUnchecked
+		f.addGap(gapUnchecked, "the commands of the application are not checked, because the source shows no INFO commandstats")
 	}
 	if len(lacking) > 0 {
-		return warnings, lacks("kvstore", "commands that the source has run since its start or CONFIG RESETSTAT", lines, lacking)
+		return f, lacks("kvstore", "commands that the source has run since its start or CONFIG RESETSTAT", lines, lacking)
 	}
-	return warnings, nil
+	return f, nil
 }
 
-// checkApplication returns an error if the application needs commands that the target lacks, and warns of all else
-// in which the target differs for it.
-func checkApplication(from *source, to *session, ignore []string) (warnings string, err error) {
-	warnings, err = checkCommands(from, to, ignore)
-	gaps, failed := warnOfSettings(from, to)
-	return warnings + gaps + warnOfAppearance(from, to.target), cmp.Or(err, failed)
+// checkApplication returns an error if the application needs commands that the target lacks, and finds all else in
+// which the target differs for it. With copies it first copies what it can.
+func (m *mover) checkApplication(to *session, ignore []string, copies bool) (findings, error) {
+	f, err := checkCommands(m.from, to, ignore)
+	f.compareAppearances(m.from, to.target)
+	ofSettings, settingsErr := compareSettings(m.from, to, copies && err == nil)
+	ofAccess, accessErr := m.access.review(to, copies && err == nil)
+	f.add(ofSettings)
+	f.add(ofAccess)
+	disabledErr := f.compareDisabled(m.from, to, m.Since)
+	return f, cmp.Or(err, settingsErr, accessErr, disabledErr)
 }
 
-// warnOfMode warns if the source has run transactions or scripts, and the target may tear them.
-func warnOfMode(to *session, used []string) string {
+// compareModes finds a gap if the source has run transactions or scripts, and the target may tear them.
+func (f *findings) compareModes(to *session, used []string) {
 	isAtomic := func(name string) bool { return slices.Contains([]string{"exec", "eval", "evalsha", "fcall"}, name) }
 	if !slices.ContainsFunc(used, isAtomic) {
-		return ""
+		return
 	}
-	if r, _ := to.do("CONFIG", "GET", "replication.mode"); string(r.Item(1).Text) == "strict" {
-		return ""
+	if r, _ := to.do("CONFIG", "GET", "replication.mode"); string(r.Item(1).Text) != "strict" {
+		f.addGap(gapSloppy, "the source runs transactions or scripts, and kvstore does not report strict mode. When a node fails, they can then take effect "+
+			"in part or twice; run kvstore cluster profile redis")
 	}
-	return "warning: the source runs transactions or scripts, and kvstore does not report strict mode. When a node fails, they can then take effect " +
-		"in part or twice; run kvstore cluster profile redis\n"
 }
 
-// warnOfAppearance warns if the target would turn a single server into a cluster.
-func warnOfAppearance(from *source, to *target) string {
-	if from.appearsClustered || !to.clustered {
-		return ""
+// compareAppearances finds a gap if the target would turn a single server into a cluster.
+func (f *findings) compareAppearances(from *source, to *target) {
+	if !from.appearsClustered && to.clustered {
+		f.addGap(gapAppearance, "%s appears as a Redis Cluster, and the source does not. Software that asks can then use other names for its keys, "+
+			"as JuiceFS does; set server.appear = \"single\", or give the application the address of server.listen_single", to.address.Host)
 	}
-	return fmt.Sprintf("warning: %s appears as a Redis Cluster, and the source does not. Software that asks can then use other names for its keys, "+
-		"as JuiceFS does; set server.appear = \"single\", or give the application the address of server.listen_single\n", to.address.Host)
 }
 
 // librariesOf reads the reply of FUNCTION LIST WITHCODE: the code by the name.

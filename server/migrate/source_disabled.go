@@ -11,6 +11,10 @@ import (
 // guardedInKvrocks are the dangerous commands that Kvrocks has. It lacks many others of the version that it reports.
 var guardedInKvrocks = strings.Fields("client config debug eval evalsha flushall flushdb keys monitor script shutdown")
 
+// newestCompared is the newest Redis whose commands the tests have listed. A later one may lack a command that only its
+// documentation has, without any setting.
+const newestCompared = "8.8.0"
+
 // compareDisabled finds the commands that the target runs, and that the source lacks although its version has them.
 func (f *findings) compareDisabled(from *source, to *session, since map[string]string) error {
 	names, err := expectedCommands(from, to, since)
@@ -47,16 +51,16 @@ func unlessDenied(f *findings, err error) error {
 
 // expectedCommands returns the commands of the target that the source has unless they are turned off.
 func expectedCommands(from *source, to *session, since map[string]string) ([]string, error) {
+	if from.isKvrocks {
+		return slices.DeleteFunc(slices.Clone(guardedInKvrocks), func(name string) bool { return !to.commands[name] }), nil
+	}
 	replies, err := from.askAll(to.ctx, "INFO", "server")
 	if err != nil {
 		return nil, err
 	}
-	info := replies[0].Fields()
-	if info["kvrocks_version"] != "" {
-		return slices.DeleteFunc(slices.Clone(guardedInKvrocks), func(name string) bool { return !to.commands[name] }), nil
-	}
+	version := replies[0].Fields()["redis_version"]
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(since)), func(name string) bool {
-		return !to.commands[name] || isNewer(since[name], info["redis_version"])
+		return !to.commands[name] || isNewer(since[name], version) || isNewer(since[name], newestCompared)
 	}), nil
 }
 

@@ -42,14 +42,14 @@ func isKeyword(arg []byte) bool {
 	return len(arg) > 1 && len(arg) <= longest && !slices.ContainsFunc(arg, func(b byte) bool { return b|0x20 < 'a' || b|0x20 > 'z' })
 }
 
-// warnOfOptions returns a warning with the options of some commands that only the source has. Its statistics do
+// compareOptions warns of the options of some commands that only the source has. Its statistics do
 // not say which of them the application uses.
-func warnOfOptions(from *source, to *session, commands []string) string {
+func (f *findings) compareOptions(from *source, to *session, commands []string) {
 	ask := append([]string{"COMMAND", "DOCS", "ping"}, commands...)
 	theirs, err := from.askAll(to.ctx, ask...)
 	ours, failed := to.do(ask...)
 	if err != nil || failed != nil { // Redis 6 has neither these documents nor such options
-		return ""
+		return
 	}
 	var lines strings.Builder
 	for _, name := range commands {
@@ -62,10 +62,9 @@ func warnOfOptions(from *source, to *session, commands []string) string {
 			fmt.Fprintf(&lines, "  %s: %s\n", strings.ToUpper(name), strings.Join(lacking, ", "))
 		}
 	}
-	if lines.Len() == 0 {
-		return ""
+	if lines.Len() > 0 {
+		f.warn("make sure that the application does not use these options, which kvstore lacks:\n%s", &lines)
 	}
-	return "warning: make sure that the application does not use these options, which kvstore lacks:\n" + lines.String()
 }
 
 // outline returns the name and the first arguments of a call, without those that cannot be options.

@@ -9,8 +9,8 @@ import (
 	"kvstore/resp/client"
 )
 
-// settings are those of a server on which an application can depend without a command that shows it. A move copies
-// none of them, because they concern all applications of the target.
+// settings are those of a server on which an application can depend without a command that shows it. A move adds
+// the events to those of the target. It copies no eviction, which would delete keys of other applications.
 type settings struct {
 	policy string // by which the server evicts keys, in the words of kvstore; "" if it evicts none
 	limit  string // at which it does
@@ -18,7 +18,6 @@ type settings struct {
 	// hidesEvents says that CONFIG is refused. hasListeners then says that clients may have subscribed to events.
 	hidesEvents, hasListeners bool
 	isProtected               bool // the server evicts only in other databases
-	saves                     bool // a client has run BGSAVE
 }
 
 // settingsOf asks a server about some of its databases. What it refuses to tell stays unknown.
@@ -40,7 +39,6 @@ func settingsOf(dbs Selection, do func(args ...string) (client.Reply, error)) (s
 	if s.hidesEvents {
 		s.hasListeners = len(ask("PUBSUB", "CHANNELS", "__key*@*__:*").Items) > 0 || ask("PUBSUB", "NUMPAT").Int > 0
 	}
-	s.saves = callsOf(ask("INFO", "commandstats"))["bgsave"] > 0
 	return s, err
 }
 
@@ -68,58 +66,77 @@ func lackingEvents(origin, destination string) string {
 	return strings.Replace(both, eventClasses, "A", 1)
 }
 
-// gaps returns a warning for each way in which a destination will treat the application differently, with the command
-// that changes that.
-func (s settings) gaps(there settings, origin, destination string) (warnings string) {
-	warn := func(format string, args ...any) { warnings += "warning: " + fmt.Sprintf(format, args...) + "\n" }
+// compare finds each way in which a destination will treat the application differently, with the command that
+// changes that.
+func (s settings) compare(there settings, origin, destination string) (f findings) {
 	switch {
 	case s.policy == there.policy:
 	case s.policy == "":
-		warn("%s evicts keys by %s, and %s evicts none; to keep all: CONFIG SET maxmemory-policy noeviction", destination, there.policy, origin)
+		f.addGap(gapEviction, "%s evicts keys by %s, and %s evicts none; to keep all: CONFIG SET maxmemory-policy noeviction", destination, there.policy, origin)
 	case there.isProtected:
-		warn("%s evicts keys by %s, and %s evicts none of this database; for a cache, add it to maxmemory-databases", origin, s.policy, destination)
+		f.addGap(gapEviction, "%s evicts keys by %s, and %s evicts none of this database; for a cache, add it to maxmemory-databases", origin, s.policy, destination)
 	case there.policy == "":
-		warn("%s evicts keys by %s at %s, and %s evicts none; for a cache: CONFIG SET maxmemory-policy %[2]s, and CONFIG SET maxmemory SIZE. "+
+		f.addGap(gapEviction, "%s evicts keys by %s at %s, and %s evicts none; for a cache: CONFIG SET maxmemory-policy %[2]s, and CONFIG SET maxmemory SIZE. "+
 			"Choose the size anew, because kvstore counts its disk where Redis counts memory", origin, s.policy, s.limit, destination)
 	default:
-		warn("%s evicts keys by %s, and %s by %s; to change that: CONFIG SET maxmemory-policy %[2]s", origin, s.policy, destination, there.policy)
+		f.addGap(gapEviction, "%s evicts keys by %s, and %s by %s; to change that: CONFIG SET maxmemory-policy %[2]s", origin, s.policy, destination, there.policy)
 	}
 	switch letters := lackingEvents(s.events, there.events); {
 	case letters != "":
-		warn("%s publishes keyspace events that %s may not; to get them: CONFIG SET notify-keyspace-events '%s'", origin, destination, letters)
+		f.addGap(gapEvents, "%s publishes keyspace events that %s may not; to get them: CONFIG SET notify-keyspace-events '%s'", origin, destination, letters)
 	case s.hasListeners && there.events == "":
-		warn("%s refuses CONFIG, and clients may listen to its keyspace events, which %s does not publish; "+
+		f.addGap(gapEvents, "%s refuses CONFIG, and clients may listen to its keyspace events, which %s does not publish; "+
 			"if they do, look up notify-keyspace-events, and give it to CONFIG SET", origin, destination)
 	}
-	return warnings
+	return f
 }
 
-// warnOfSettings compares the settings of a source with those of the target.
-func warnOfSettings(from *source, to *session) (warnings string, err error) {
+// compareSettings compares the settings of a source with those of the target. Events that the target can store are no
+// gap, and with copies they are added.
+func compareSettings(from *source, to *session, copies bool) (f findings, err error) {
 	ours, err := settingsOf(to.dbs.Selection, to.do)
 	if err != nil {
-		return "", err
+		return f, err
 	}
 	shards, err := from.current(to.ctx)
 	if err != nil {
-		return "", err
+		return f, err
 	}
-	saves := false
 	for _, shard := range shards {
 		theirs, err := settingsOf(from.selection, func(args ...string) (client.Reply, error) { return from.ask(to.ctx, shard.host, args...) })
 		if err != nil {
-			return "", fmt.Errorf("ask the source for its settings: %w", err)
+			return f, fmt.Errorf("ask the source for its settings: %w", err)
 		}
-		warnings, saves = cmp.Or(warnings, theirs.gaps(ours, "the source", "kvstore")), saves || theirs.saves
+		if letters := lackingEvents(theirs.events, ours.events); letters != "" {
+			switch isTaken, err := offerEvents(to, letters, copies); {
+			case err != nil:
+				return f, err
+			case isTaken:
+				ours.events = strings.ReplaceAll(letters, "A", eventClasses)
+				f.warn("the switch sets notify-keyspace-events of kvstore to '%s', for all its databases", letters)
+			}
+		}
+		f.add(theirs.compare(ours, "the source", "kvstore"))
 	}
-	if warnings != "" {
-		warnings += "these settings concern all databases, and each node needs them unless server.scope is cluster\n"
+	if len(f.gaps) > 0 {
+		f.warn("these settings concern all databases, and each node needs them unless server.scope is cluster")
 	}
 	if ours.policy != "" && to.dbs.isOne {
-		warnings += "to protect one database from eviction, list the others: CONFIG SET maxmemory-databases NUMBERS\n"
+		f.warn("to protect one database from eviction, list the others: CONFIG SET maxmemory-databases NUMBERS")
 	}
-	if saves && !from.isKvstore {
-		warnings += "warning: the source has run BGSAVE, which writes no file in kvstore; if a backup depends on it, use kvstore backup\n"
+	return f, nil
+}
+
+// offerEvents reports whether the target stores a setting of events, and with copies sets it. In the scope node, the
+// setting would end with the next restart.
+func offerEvents(to *session, letters string, copies bool) (isTaken bool, err error) {
+	scope, err := to.do("CONFIG", "GET", "server.scope")
+	isTaken = string(scope.Item(1).Text) == "cluster"
+	if isTaken && copies {
+		_, err = to.do("CONFIG", "SET", "notify-keyspace-events", letters)
 	}
-	return warnings, nil
+	if isDenial(err) {
+		return false, nil
+	}
+	return isTaken, err
 }

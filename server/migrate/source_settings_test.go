@@ -23,7 +23,7 @@ func TestGapsOfSettings(t *testing.T) {
 		{settings{hidesEvents: true}, settings{}, ""},
 		{settings{hidesEvents: true, hasListeners: true}, settings{}, "may listen"},
 	} {
-		if got := c.origin.gaps(c.destination, "a", "b"); !strings.Contains(got, c.want) || (got == "") != (c.want == "") || strings.Contains(got, "%!") {
+		if got := c.origin.compare(c.destination, "a", "b").String(); !strings.Contains(got, c.want) || (got == "") != (c.want == "") || strings.Contains(got, "%!") {
 			t.Errorf("from %+v to %+v: %q, want %q", c.origin, c.destination, got, c.want)
 		}
 	}

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -24,10 +25,24 @@ func usersOf(r client.Reply) users {
 			all[words[1]] = slices.DeleteFunc(words[2:], func(rule string) bool { return rule == "alldbs" || rule == "sanitize-payload" })
 		}
 	}
+	if !slices.ContainsFunc(all["default"], isRuleOfChannels) { // Redis 6.0 lets each user use all channels
+		for name, rules := range all {
+			all[name] = slices.Insert(rules, max(0, slices.IndexFunc(rules, isFirstRuleOfCommands)), "&*")
+		}
+	}
 	return all
 }
 
 func (u users) equal(other users) bool { return maps.EqualFunc(u, other, slices.Equal) }
+
+func isRuleOfChannels(rule string) bool {
+	return rule == "resetchannels" || strings.HasPrefix(rule, "&")
+}
+
+// isFirstRuleOfCommands reports whether a word of ACL LIST begins the commands of a user or of a selector.
+func isFirstRuleOfCommands(rule string) bool {
+	return slices.Contains([]string{"+@all", "-@all"}, strings.TrimSuffix(rule, ")"))
+}
 
 // moreOpen says how the rules of a user in the target may allow more than those in the source, or returns "".
 func moreOpen(target, source []string) string {
@@ -39,17 +54,35 @@ func moreOpen(target, source []string) string {
 	switch allowed := rights(source); {
 	case !canLogIn(target):
 	case !canLogIn(source):
-		return "can log in to kvstore, but not to the source"
+		return "can log in to the target, but not to the source"
 	case slices.Contains(target, "nopass") && !slices.Contains(source, "nopass"):
-		return "needs a password at the source, but none in kvstore"
+		return "needs a password at the source, but none at the target"
 	case allowed != "~* &* +@all" && allowed != rights(target):
-		return fmt.Sprintf("has the rights %q in kvstore, but %q at the source", rights(target), allowed)
+		return fmt.Sprintf("has the rights %q at the target, but %q at the source", rights(target), allowed)
 	}
 	return ""
 }
 
-func isLimitOfDatabases(rule string) bool {
-	return rule == "resetdbs" || strings.HasPrefix(rule, "db=")
+// passwordsOf returns the rules by which a user logs in, in order.
+func passwordsOf(rules []string) []string {
+	if !canLogIn(rules) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Sorted(slices.Values(rules)), func(rule string) bool { return rule != "nopass" && !strings.HasPrefix(rule, "#") })
+}
+
+// compareUser compares the rules of a user that is not copied. The operator has given the password of the default user
+// in an address, so it may differ. A user that only the target has is the operator's choice, if it has a password.
+func (f *findings) compareUser(name string, target, source []string) {
+	how := moreOpen(target, source)
+	switch lacksLogin := canLogIn(source) && !slices.Equal(passwordsOf(target), passwordsOf(source)); {
+	case how != "" && source == nil && !slices.Contains(target, "nopass"):
+		f.warn("the user %q %s; ACL SETUSER changes that", name, how)
+	case how != "":
+		f.addGap(gapOfUser(name), "the user %q %s; ACL SETUSER changes that", name, how)
+	case lacksLogin && name != "default":
+		f.addGap(gapOfUser(name), "the user %q has other passwords at the target, or cannot log in there; ACL SETUSER changes that", name)
+	}
 }
 
 func canLogIn(rules []string) bool {
@@ -60,9 +93,10 @@ func canLogIn(rules []string) bool {
 // alone the default user and the one of the move, because another password would lock out their clients.
 // For one database it also leaves alone all users that it has not added. Any goroutine may use it.
 type access struct {
-	from *source
-	file string // keeps the names in copied; "" for none
-	out  io.Writer
+	from  *source
+	check func(name string, rules []string) error // see MoveOptions.CheckUser
+	file  string                                  // keeps the names in copied; "" for none
+	out   io.Writer
 
 	mu     sync.Mutex
 	seen   users           // at the source, by the last copy
@@ -71,8 +105,8 @@ type access struct {
 	warned map[string]bool
 }
 
-func openAccess(from *source, file string, out io.Writer) (*access, error) {
-	a := &access{from: from, file: file, out: out, copied: map[string]bool{}, warned: map[string]bool{}}
+func openAccess(from *source, check func(string, []string) error, file string, out io.Writer) (*access, error) {
+	a := &access{from: from, check: check, file: file, out: out, copied: map[string]bool{}, warned: map[string]bool{}}
 	if err := readJSON(file, &a.copied); !errors.Is(err, fs.ErrNotExist) {
 		return a, onDisk(err)
 	}
@@ -101,124 +135,142 @@ func (a *access) follow(to *session, switched bool) {
 	case err != nil && (switched || !isFatal(err)):
 	case err == nil && known.equal(a.usersOf(replies[0])):
 	case switched:
-		a.warn([]string{"the users of the source have changed after the cut-over; make the same change in kvstore"})
+		a.announce(findings{warnings: []string{"the users of the source have changed after the cut-over; make the same change in kvstore"}})
 	default:
-		a.review(to, true)
+		a.update(to)
 	}
 }
 
-// review prints in which ways the target is more open than the source, and returns these lines. With copies it
-// first copies the users.
-func (a *access) review(to *session, copies bool) string {
-	warnings := a.reviewUsers(to, copies)
-	if secure := a.from.address.TLS; secure != nil && to.address.TLS == nil {
-		warnings = append(warnings, "the source is reached by TLS, but kvstore without it; see server.tls_cert")
-	} else if secure != nil && len(secure.Certificates) > len(to.address.TLS.Certificates) {
-		warnings = append(warnings, "the source gets a certificate from its clients, but kvstore asks for none")
-	}
-	if names := a.disabledCommands(to); len(names) > 0 {
-		warnings = append(warnings, "the source has renamed or turned off commands that kvstore runs; forbid them by ACL SETUSER: "+strings.Join(names, ", "))
-	}
-	return a.warn(warnings)
+// update copies the users, and prints what a verdict would say of them. The next call repeats a copy that has failed.
+func (a *access) update(to *session) {
+	f, _ := a.review(to, true)
+	a.announce(f)
 }
 
-// warn returns the lines of all warnings, and prints the new ones.
-func (a *access) warn(warnings []string) string {
+// announce prints the findings that are new.
+func (a *access) announce(f findings) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	var all strings.Builder
-	for _, w := range warnings {
-		if fmt.Fprintln(&all, "warning:", w); !a.warned[w] {
-			a.warned[w] = true
-			fmt.Fprintln(a.out, "warning:", w)
+	for _, line := range f.lines() {
+		if !a.warned[line] {
+			a.warned[line] = true
+			fmt.Fprint(a.out, line)
 		}
 	}
-	return all.String()
 }
 
-// disabledCommands returns the dangerous commands of every Redis that only the target has.
-func (a *access) disabledCommands(to *session) (names []string) {
-	dangerous := strings.Fields("acl client config debug eval evalsha flushall flushdb keys monitor restore script shutdown sort swapdb sync")
-	replies, err := a.from.askAll(to.ctx, append([]string{"COMMAND", "INFO"}, dangerous...)...)
-	for i, name := range dangerous {
-		if err == nil && replies[0].Item(i).Kind != '*' && to.commands[name] {
-			names = append(names, strings.ToUpper(name))
-		}
+// review finds the ways in which the target is more open than the source, or lacks a user. With copies it first
+// copies the users.
+func (a *access) review(to *session, copies bool) (findings, error) {
+	f, err := a.reviewUsers(to, copies)
+	if secure := a.from.address.TLS; secure != nil && to.address.TLS == nil {
+		f.addGap(gapTLS, "the source is reached by TLS, but kvstore without it; see server.tls_cert")
+	} else if secure != nil && len(secure.Certificates) > len(to.address.TLS.Certificates) {
+		f.addGap(gapTLS, "the source gets a certificate from its clients, but kvstore asks for none")
 	}
-	return names
+	return f, err
 }
 
-func (a *access) reviewUsers(to *session, copies bool) (warnings []string) {
+func (a *access) reviewUsers(to *session, copies bool) (f findings, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	replies, err := a.from.askAll(to.ctx, "ACL", "LIST")
-	a.hidden = isFatal(err)
-	if err != nil {
-		return []string{fmt.Sprintf("users are not copied, so kvstore may be more open than the source: %v", err)}
+	if a.hidden = isFatal(err); a.hidden {
+		if !a.from.isKvrocks { // it has no users
+			f.addGap(gapUsers, "users are not copied, so kvstore may lack one, or be more open than the source: %v", err)
+		}
+		if a.from.address.Password != "" && to.address.Password == "" {
+			f.addGap(gapOfUser("default"), "the source is reached with a password, but kvstore without one; see server.requirepass")
+		}
+		return f, nil
+	} else if err != nil {
+		return f, err
 	}
 	want := a.usersOf(replies[0])
 	if slices.ContainsFunc(replies, func(r client.Reply) bool { return !want.equal(a.usersOf(r)) }) {
-		warnings = append(warnings, "the masters of the source have different users; kvstore gets those of the master with the first slots")
+		f.addGap(gapUsers, "the masters of the source have different users; kvstore gets those of the master with the first slots")
 	}
 	r, err := to.do("ACL", "LIST")
-	if err != nil {
-		warnings = append(warnings, fmt.Sprintf("kvstore does not list its users, and may be more open than the source: %v", err))
+	if isFatal(err) {
+		f.addGap(gapUsers, "kvstore does not list its users, and may be more open than the source: %v", err)
+	} else if err != nil {
+		return f, err
 	}
-	have := usersOf(r)
-	for _, name := range slices.Sorted(maps.Keys(have)) {
-		follows := !to.owns(name) && (want[name] != nil || a.copied[name])
-		switch how := moreOpen(have[name], want[name]); {
-		case a.isForeign(name, have) && !to.owns(name):
-			if want[name] != nil && !slices.Equal(want[name], have[name]) {
-				warnings = append(warnings, fmt.Sprintf("kvstore already has a user %q with other rules, and keeps it", name))
+	have, moving := usersOf(r), users{}
+	for _, name := range userNames(want, have) {
+		switch rules := a.from.selection.confine(want[name]); {
+		case to.owns(name) && have[name] == nil:
+		case to.owns(name):
+			f.compareUser(name, have[name], want[name])
+		case a.isForeign(name, have):
+			if rules != nil && !slices.Equal(rules, have[name]) {
+				f.addGap(gapOfUser(name), "kvstore already has a user %q with other rules, and keeps it", name)
 			}
-		case how != "" && !follows:
-			warnings = append(warnings, fmt.Sprintf("the user %q %s; ACL SETUSER changes that", name, how))
+		case rules != nil:
+			moving[name] = rules
+		case !a.copied[name]:
+			f.compareUser(name, have[name], nil)
 		}
 	}
-	if copies {
-		warnings = append(warnings, a.copy(to, want, have)...)
+	if !copies {
+		a.forecast(&f, moving)
+		return f, nil
 	}
-	return warnings
+	if err = a.copy(&f, to, moving, have); err == nil {
+		a.seen = want
+	}
+	return f, err
 }
 
-// copy sets the users of the source. It deletes its earlier copy of a user that is gone, or whose new rules
-// the target refuses.
-func (a *access) copy(to *session, want, have users) (warnings []string) {
+// userNames returns the names that either side has, in order.
+func userNames(one, other users) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(one)), maps.Keys(other)))))
+}
+
+// forecast finds the users whose rules the target will refuse.
+func (a *access) forecast(f *findings, moving users) {
+	for _, name := range slices.Sorted(maps.Keys(moving)) {
+		if err := a.check(name, moving[name]); err != nil {
+			f.addGap(gapOfUser(name), "the user %q cannot be copied: %v", name, err)
+		}
+	}
+}
+
+// copy sets users. It deletes its earlier copy of a user that is gone, or whose new rules the target refuses.
+func (a *access) copy(f *findings, to *session, moving, have users) (err error) {
 	before, stale := maps.Clone(a.copied), maps.Clone(a.copied)
-	for _, name := range slices.Sorted(maps.Keys(want)) {
-		if a.isForeign(name, have) {
-			continue
+	defer func() {
+		if a.file != "" && !maps.Equal(before, a.copied) {
+			err = cmp.Or(err, onDisk(writeJSON(a.file, a.copied, true)))
 		}
-		if a.from.selection.isOne && !to.owns(name) && !slices.ContainsFunc(want[name], isLimitOfDatabases) {
-			warnings = append(warnings, fmt.Sprintf("the user %q may use all databases of kvstore; after the move, limit it by ACL SETUSER with db=%d", name, to.dbs.to))
-		}
+	}()
+	for _, name := range slices.Sorted(maps.Keys(moving)) {
 		var err error
-		if !to.owns(name) && !slices.Equal(want[name], have[name]) {
-			_, err = to.do(append([]string{"ACL", "SETUSER", name, "reset"}, want[name]...)...)
+		if !slices.Equal(moving[name], have[name]) {
+			_, err = to.do(append([]string{"ACL", "SETUSER", name, "reset"}, moving[name]...)...)
 		}
-		if err != nil {
-			warnings = append(warnings, fmt.Sprintf("the user %q is not copied: %v", name, err))
+		if isReply(err) && !passes(err) {
+			f.addGap(gapOfUser(name), "the user %q is not copied: %v", name, err)
 			continue
 		}
-		a.copied[name] = true
+		if a.copied[name] = true; err != nil { // the change may have taken effect
+			return err
+		}
 		delete(stale, name)
 	}
 	for name := range stale {
 		if to.owns(name) {
 			continue
 		}
-		if _, err := to.do("ACL", "DELUSER", name); err != nil {
-			warnings = append(warnings, fmt.Sprintf("the user %q keeps its old rights in kvstore: %v", name, err))
-			continue
-		}
-		delete(a.copied, name)
-		fmt.Fprintf(a.out, "the user %q is deleted in kvstore\n", name)
-	}
-	if a.seen = want; a.file != "" && !maps.Equal(before, a.copied) {
-		if err := writeJSON(a.file, a.copied, true); err != nil {
-			warnings = append(warnings, onDisk(err).Error())
+		switch _, err := to.do("ACL", "DELUSER", name); {
+		case isFatal(err):
+			f.addGap(gapOfUser(name), "the user %q keeps its old rights in kvstore: %v", name, err)
+		case err != nil:
+			return err
+		default:
+			delete(a.copied, name)
+			fmt.Fprintf(a.out, "the user %q is deleted in kvstore\n", name)
 		}
 	}
-	return warnings
+	return nil
 }

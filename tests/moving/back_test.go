@@ -45,7 +45,8 @@ func TestExportToAServer(t *testing.T) {
 		s.export().expect(s, 1, "has 1 key", "--replace")
 		s.run([]string{"export", "dump.rdb", "--follow"}).expect(s, 2, "--follow needs --to")
 		s.export("--to", s.node.Client).expect(s, 1, "cannot move to itself")
-		s.export("--replace", "--ignore", "xackdel,xdelex").expect(s, 0, `the user "app"`, "safe to switch")
+		s.export("--replace", "--ignore", "xackdel,xdelex").expect(s, 1, `the user "app"`, "--accept 'user:app")
+		s.export("--replace", "--ignore", "xackdel,xdelex", "--accept=user:app").expect(s, 0, `the user "app"`, "safe to switch")
 		expectEqual(s, s.source.conn, s.target)
 		if expectLibrary(s.T, s.source.conn, s.source); s.source.has("function") && len(s.source.do("FUNCTION", "LIST").Items) != 1 {
 			s.Error("Redis keeps a library that kvstore lacks")
@@ -147,9 +148,10 @@ func TestWayBackNamesWhatRedisLacks(t *testing.T) {
 	s.followBack("--skip")
 	stop := work(t, node.Client, "a")
 	s.awaitKey(s.source.conn, "{a}count0")
-	s.finish(ignore, "--pause", "0").expect(t, 1, "still change", `"{a}`)
+	s.finish(ignore, "--accept=values", "--pause", "0").expect(t, 1, "still change", `"{a}`)
 	stop()
-	s.finish(ignore).expect(t, 0, "left out:", `"document"`, "Redis cannot keep these values exactly", `"events"`, "safe to switch")
+	s.finish(ignore).expect(t, 1, "--accept 'values'")
+	s.finish(ignore, "--accept=values").expect(t, 0, "left out:", `"document"`, "Redis cannot keep these values exactly", `"events"`, "safe to switch")
 	if s.source.do("EXISTS", "document", "high").Int != 0 {
 		t.Error("Redis has a key that was left out")
 	}

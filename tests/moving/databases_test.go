@@ -102,7 +102,7 @@ func secondApplication(s *scene) {
 	from := s.source.conn
 	fill(from)
 	from.do("ACL", "SETUSER", "app", "on", ">second", "+ping")
-	from.do("ACL", "SETUSER", "second", "on", ">second", "+ping")
+	from.do("ACL", "SETUSER", "second", "on", ">second", "~*", "+@all")
 	before := addTenant(s.target)
 	s.start("--db", "3:16").expect(s, 1, "select database 16")
 	s.start("--db", "3:9").expect(s, 1, "database 9 of kvstore", "has 2 keys", "--replace")
@@ -117,8 +117,9 @@ func secondApplication(s *scene) {
 	if from.has("function") {
 		from.do("FUNCTION", "LOAD", library)
 	}
+	s.finish().expect(s, 1, "--accept 'user:app'")
 	stopSource, stopTarget := work(s.T, s.source.address, "a"), work(s.T, s.node.Client, "b")
-	s.finish().expect(s, 0, "those to its other databases too", "database 5 of kvstore", `already has a user "app"`, "safe to switch")
+	s.finish("--accept=user:app").expect(s, 0, "those to its other databases too", "database 5 of kvstore", `already has a user "app"`, "safe to switch")
 	from.do("CLIENT", "UNPAUSE")
 	stopSource()
 	stopTarget()
@@ -129,7 +130,12 @@ func secondApplication(s *scene) {
 	expectLibrary(s.T, s.target, s.source)
 	s.target.do("FCALL", "stay", 0)
 	dial(s, "redis://app:tenant@"+s.node.Client)
-	dial(s, "redis://second:second@"+s.node.Client)
+	second := dial(s, "redis://second:second@"+s.node.Client)
+	if r, err := second.Do("GET", "moved"); err == nil {
+		s.Errorf("the second application reads %q of the tenant", r.Text)
+	}
+	second.do("SELECT", 5)
+	second.do("EXISTS", "moved")
 	signal(s.T, s.move, syscall.SIGINT)
 	s.move.expect(s, 0, "no client uses database 3")
 }
@@ -144,7 +150,7 @@ func TestOneDatabaseMoves(t *testing.T) {
 		expectMoved(s, s.target, before, s.source.conn, 3, 9)
 		before = content(0, s.source.conn)
 		s.export("--db", "9:15").expect(s, 1, "database 15 of the Redis", "--replace")
-		s.export("--db", "9:15", "--replace", "--ignore=function", "--skip").expect(s, 0, "safe to switch") // Redis 6 takes no library
+		s.export("--db", "9:15", "--replace", "--ignore=function", "--skip", "--accept=user:app").expect(s, 0, "safe to switch") // Redis 6 takes no library
 		expectMoved(s, s.source.conn, before, s.target, 9, 15)
 	}}, scenes{"by tracking": func(s *scene) {
 		s.source = startRedis(s, s.program, "", managed...)
@@ -190,9 +196,10 @@ func TestLoginLacksADatabase(t *testing.T) {
 	s.move.expect(t, 1, refusal)
 	s.start("--from", shop, "--check").expect(t, 1, refusal)
 	s.export("--from", shop).expect(t, 1, refusal)
+	s.target.do("ACL", "DELUSER", "shop")
 	s.start("--from", shop, "--scan", "--db", "0:2").expect(t, 0, "compared 1 key\n")
 	source.do("ACL", "SETUSER", "shop", "db=1")
-	s.start("--from", shop, "--scan", "--db", "1:3").expect(t, 0, "compared 1 key\n")
+	s.start("--from", shop, "--scan", "--db", "1:3", "--accept=user:shop").expect(t, 0, "compared 1 key\n")
 }
 
 // expectValues checks the key k in some databases. "" stands for no key.

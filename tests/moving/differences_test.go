@@ -1,7 +1,6 @@
 package moving
 
 import (
-	"strings"
 	"testing"
 
 	"kvstore/tests/need"
@@ -38,38 +37,38 @@ func TestMoveTrustsOnlyWritesThatAgree(t *testing.T) {
 			s.move.await(s, "cannot keep these values exactly", 1)
 			s.source.do("DEL", "gone")
 			s.source.do("RENAME", "early", "late")
-			s.finish().expect(s, 0, "(1):\n    \"late\"\n", "safe to switch")
-			kvstore(s, s.dir, "import", s.source.save(), "--check").expect(s, 0, "(1):\n    \"late\"\n")
+			const listed, remedy = "    \"late\"\n", "--accept 'values'"
+			s.start("--check", "--dir", "other").expect(s, 1, listed, remedy)
+			s.finish().expect(s, 1, listed, remedy)
+			s.finish("--accept=values").expect(s, 0, "(1):\n"+listed, "safe to switch")
+			file := s.source.save()
+			kvstore(s, s.dir, "import", file, "--check").expect(s, 1, listed, remedy)
+			kvstore(s, s.dir, "import", file, "--check", "--accept=values").expect(s, 0, listed)
 		},
 	})
 }
 
-func TestMoveWarnsOfAnotherAppearance(t *testing.T) {
+func TestMoveRefusesAnotherAppearance(t *testing.T) {
 	need.Redis(t)
 	t.Parallel()
 	source := startRedis(t, firstServer(), "")
-	for appear, want := range map[string]bool{"cluster": true, "single": false} {
-		check := kvstore(t, t.TempDir(), "move", "--check", "--from", source.address, "--to", process.Single(t, "server.appear="+appear).Client)
-		if check.expect(t, 0); strings.Contains(check.output(), "server.listen_single") != want {
-			t.Errorf("%s: %s", appear, check.output())
-		}
+	check := func(appear string) *child {
+		return kvstore(t, t.TempDir(), "move", "--check", "--from", source.address, "--to", process.Single(t, "server.appear="+appear).Client)
 	}
+	check("cluster").expect(t, 1, "server.listen_single", "--accept 'appearance'")
+	check("single").expect(t, 0)
 }
 
-func TestMoveWarnsOfTransactionsOnASloppyTarget(t *testing.T) {
+func TestMoveRefusesTransactionsOnASloppyTarget(t *testing.T) {
 	need.Redis(t)
 	t.Parallel()
 	source := startRedis(t, firstServer(), "")
-	sloppy, strict := process.Single(t, process.Dynamo), process.Single(t)
-	expect := func(target *process.Node, warns bool) {
-		t.Helper()
-		check := kvstore(t, t.TempDir(), "move", "--check", "--from", source.address, "--to", target.Client)
-		if check.expect(t, 0); strings.Contains(check.output(), "kvstore cluster profile redis") != warns {
-			t.Errorf("a warning is due: %v; got %s", warns, check.output())
-		}
+	sloppy, strict := process.Single(t, process.Dynamo, "server.appear=single"), process.Single(t)
+	check := func(target *process.Node) *child {
+		return kvstore(t, t.TempDir(), "move", "--check", "--from", source.address, "--to", target.Client)
 	}
-	expect(sloppy, false)
+	check(sloppy).expect(t, 0)
 	process.Dial(t, source.address).Do("EVAL", "return 1", "0")
-	expect(sloppy, true)
-	expect(strict, false)
+	check(sloppy).expect(t, 1, "kvstore cluster profile redis", "--accept 'sloppy'")
+	check(strict).expect(t, 0)
 }

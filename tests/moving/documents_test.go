@@ -40,6 +40,6 @@ func TestImportReportsWhatItCannotKeep(t *testing.T) {
 	}
 	log := process.Encode("RESTORE", "rounded", "0", document("[123456789012345678901234]")) + process.Encode("RESTORE", "exact", "0", document("[1.50]")) +
 		process.Encode("JSON.SET", "cleared", "$", "[1]") + process.Encode("JSON.CLEAR", "cleared")
-	done := kvstore(t, dir, "import", writeFile(t, filepath.Join(dir, "log.aof"), log), "--to", node.Client)
+	done := kvstore(t, dir, "import", writeFile(t, filepath.Join(dir, "log.aof"), log), "--to", node.Client, "--accept=values")
 	done.expect(t, 0, "rounded to 64 bits (1):\n    \"rounded\"", `keys written by JSON.CLEAR (1): "cleared"`)
 }

@@ -122,7 +122,7 @@ func TestImportRefusals(t *testing.T) {
 		if n := target.do("DBSIZE").Int; n != 0 {
 			t.Fatalf("%d keys were written", n)
 		}
-		kvstore(t, "", "import", file, "--to", node.Client, "--skip").expect(t, 0, want...)
+		kvstore(t, "", "import", file, "--to", node.Client, "--skip", "--accept=values").expect(t, 0, want...)
 		removeRefused(source)
 		source.do("DEL", longKey, "wide")
 		expectEqual(t, target, source.conn)
@@ -223,7 +223,7 @@ func TestCacheAsTargetIsNamed(t *testing.T) {
 	source, node := startRedis(t, firstServer(), ""), process.Single(t, "cache.max_size=1GiB", "cache.policy=allkeys-lru")
 	const warning = "warning: kvstore is a cache of 1.00G"
 	kvstore(t, "", "import", source.save(), "--to", node.Client).expect(t, 0, warning)
-	kvstore(t, "", "move", "--from", source.address, "--to", node.Client, "--check").expect(t, 0, warning)
+	kvstore(t, "", "move", "--from", source.address, "--to", node.Client, "--check").expect(t, 1, warning, "--accept 'eviction'")
 }
 
 // Without a target, a check goes by the commands of the program.

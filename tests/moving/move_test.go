@@ -193,7 +193,8 @@ func TestMoveChecksAndScans(t *testing.T) {
 	move().expect(t, 1, "SCRIPT|DEBUG")
 	move("--check", ignore).expect(t, 1, "refuses PSYNC", "by CLIENT TRACKING", "databases above 15", "--skip")
 	source.do("ACL", "SETUSER", "mover", "+psync")
-	move("--check", ignore, "--skip").expect(t, 0, "as a replica")
+	move("--check", ignore, "--skip").expect(t, 1, "--accept 'tls'")
+	move("--check", ignore, "--skip", "--accept=tls").expect(t, 0, "as a replica")
 	move(ignore).expect(t, 1, want...)
 
 	target := dial(t, "redis://:ours@"+node.Client)
@@ -201,7 +202,7 @@ func TestMoveChecksAndScans(t *testing.T) {
 		t.Fatalf("%d keys were written", n)
 	}
 	removeRefused(source)
-	running := move(ignore)
+	running := move(ignore, "--accept=tls")
 	running.await(t, "following", 1)
 	source.do("SELECT", 17)
 	source.do("SET", "late", 1)
@@ -213,7 +214,7 @@ func TestMoveChecksAndScans(t *testing.T) {
 	source.do("ACL", "SETUSER", "mover", "-psync")
 	source.do("SET", "new", 1)
 	target.do("SET", "stale", 1)
-	move(ignore, "--scan", "--replace").expect(t, 0, "safe to switch")
+	move(ignore, "--scan", "--replace", "--accept=tls").expect(t, 0, "safe to switch")
 	expectEqual(t, target, source.conn)
 }
 

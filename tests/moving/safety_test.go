@@ -44,6 +44,9 @@ func play(t *testing.T, quick, long scenes, flags ...string) {
 
 // start starts a move. A flag in more replaces the usual one.
 func (s *scene) start(more ...string) *child {
+	if s.source.child != nil && slices.Contains(s.source.Command, "PSYNC") { // see managed
+		more = append(more, "--accept=disabled-commands")
+	}
 	return s.run(append([]string{"move", "--from", s.source.address, "--to", s.node.Client}, more...))
 }
 
@@ -251,7 +254,8 @@ func TestAccessFollowsTheSource(t *testing.T) {
 		s.source.do("CONFIG", "SET", "requirepass", "word")
 		s.follow("--from", "redis://:word@"+s.source.address)
 		dial(s, "redis://:word@"+s.source.address).do("ACL", "DELUSER", "former")
-		s.finish().expect(s, 0, `"default" needs a password at the source`, `"ops" can log in to kvstore`)
+		s.finish().expect(s, 1, `"default" needs a password at the source`, "--accept 'user:default'")
+		s.finish("--accept=user:default").expect(s, 0, `"default" needs a password at the source`, `"ops" can log in to the target`)
 		if logsIn(s, "former") || !logsIn(s, "app") || !logsIn(s, "ops") {
 			s.Error("kvstore has the wrong users")
 		}
@@ -269,9 +273,14 @@ func TestAccessFollowsTheSource(t *testing.T) {
 		s.source.do("ACL", "DELUSER", "late")
 		s.move.await(s, "users of the source have changed", 1)
 	}, "commands that are turned off": func(s *scene) {
-		s.source = startRedis(s, s.program, "", "--rename-command", "FLUSHALL", "")
+		s.source = startRedis(s, s.program, "", "--rename-command", "FLUSHALL", "", "--rename-command", "SPOP", "")
 		s.source.do("ACL", "SETUSER", "default", "-keys")
-		s.start("--check").expect(s, 0, "FLUSHALL", "-keys")
+		s.start("--check").expect(s, 1, "FLUSHALL, SPOP\n", "-keys", "--accept 'user:default,disabled-commands'")
+	}, "a user that kvstore refuses": func(s *scene) {
+		s.source.do("ACL", "SETUSER", "wide", "on", ">secret", "~"+strings.Repeat("k", 70_000))
+		s.start("--check").expect(s, 1, `"wide" cannot be copied`, "--accept 'user:wide'")
+		s.follow()
+		s.finish().expect(s, 1, `"wide" is not copied`, "--accept 'user:wide'")
 	}})
 }
 

@@ -80,10 +80,10 @@ func TestDumpOfAnotherServerIsNotTrusted(t *testing.T) {
 		return relay(s.T, s.source.address, map[string]string{"DUMP": "DUMP 00", "INFO": "ECHO role:master\r\nredis_version:4\r\nother_version:1\r\n"})
 	}
 	play(t, scenes{"scan": func(s *scene) {
-		s.start("--from", imitate(s), "--scan").expect(s, 0, "safe to switch")
+		s.start("--from", imitate(s), "--scan", "--accept=unchecked-commands").expect(s, 0, "safe to switch")
 		expectEqual(s, s.target, s.source.conn)
 	}}, scenes{"tracking": func(s *scene) {
-		s.follow("--from", imitate(s))
+		s.follow("--from", imitate(s), "--accept=unchecked-commands")
 		s.finish().expect(s, 0, "safe to switch")
 		expectEqual(s, s.target, s.source.conn)
 	}}, managed...)
@@ -102,7 +102,8 @@ func TestMissingStatisticsAreUnknown(t *testing.T) {
 		s.source.do("MSET", "a", 1, "b", 2, "c", 3)
 		s.source.do("MOVE", "c", 9)
 		s.export("--to", hidden).expect(s, 1, "has keys", "--replace")
-		s.start("--from", hidden, "--scan").expect(s, 0, "commands of the application are not checked", "comparing 3 keys", "compared 3 keys\nsafe to switch")
+		s.start("--from", hidden, "--scan").expect(s, 1, "commands of the application are not checked", "--accept 'unchecked-commands'")
+		s.start("--from", hidden, "--scan", "--accept=unchecked-commands").expect(s, 0, "comparing 3 keys", "compared 3 keys\nsafe to switch")
 		expectEqual(s, s.target, s.source.conn)
 		s.target.do("DEL", "a")
 		s.export("--to", hidden, "--replace").expect(s, 0, "compared 2 keys")
@@ -115,7 +116,7 @@ func TestMissingStatisticsAreUnknown(t *testing.T) {
 		s.source.do("SET", "k", 1, "PXAT", far)
 		s.source.do("MOVE", "k", 1)
 		s.source.do("SET", "k", 0, "PXAT", far)
-		s.follow("--from", s.withoutStatistics())
+		s.follow("--from", s.withoutStatistics(), "--accept=unchecked-commands")
 		s.source.do("SWAPDB", 0, 1)
 		s.finish("--pause", "0").expect(s, 0)
 		expectEqual(s, s.target, s.source.conn)
@@ -127,36 +128,37 @@ func TestMissingStatisticsAreUnknown(t *testing.T) {
 func TestMoveTriesWhatItNeeds(t *testing.T) {
 	need.Redis(t)
 	t.Parallel()
+	const denials = "--accept=user:default"
 	deny := func(s *scene, command string) { s.source.do("ACL", "SETUSER", "default", "-"+command) }
 	play(t, scenes{"fewer and fewer rights": func(s *scene) {
 		fill(s.source.conn)
 		writeStreams(s.source.conn)
 		deny(s, "monitor")
-		s.start("--check", newStreams).expect(s, 0, "as a replica", "options of calls are not checked", fmt.Sprint("read a sample of ", filled+2, " keys"))
+		s.start("--check", newStreams, denials).expect(s, 0, "as a replica", "options of calls are not checked", fmt.Sprint("read a sample of ", filled+2, " keys"))
 		if forks := s.source.do("INFO", "stats").Fields()["sync_full"]; forks != "0" {
 			s.Errorf("the check has caused %s snapshots", forks)
 		}
 		deny(s, "psync")
-		s.start("--check", newStreams).expect(s, 0, "follows it by CLIENT TRACKING")
+		s.start("--check", newStreams, denials).expect(s, 0, "follows it by CLIENT TRACKING")
 		deny(s, "client")
 		deny(s, "dump")
-		s.start("--check", newStreams).expect(s, 0, "writers must be stopped")
-		s.start(newStreams).expect(s, 0, fmt.Sprint("compared ", filled+2, " keys"), "only if its writers are stopped")
+		s.start("--check", newStreams, denials).expect(s, 0, "writers must be stopped")
+		s.start(newStreams, denials).expect(s, 0, fmt.Sprint("compared ", filled+2, " keys"), "only if its writers are stopped")
 		expectEqual(s, s.target, s.source.conn)
 		deny(s, "scan")
-		s.start("--check", newStreams).expect(s, 1, "cannot read the source", "scan")
+		s.start("--check", newStreams, denials).expect(s, 1, "cannot read the source", "scan")
 	}}, scenes{"a replica without DUMP": func(s *scene) {
 		fill(s.source.conn)
 		writeStreams(s.source.conn)
 		deny(s, "dump")
-		s.follow(newStreams)
+		s.follow(newStreams, denials)
 		s.finish().expect(s, 0, fmt.Sprint("compared ", filled+2, " keys"))
 		expectEqual(s, s.target, s.source.conn)
 	}, "a scan beside a writer": func(s *scene) {
 		deny(s, "psync")
 		deny(s, "client")
 		fill(s.source.conn)
-		for s.move = s.start(); !s.move.hasEnded(); {
+		for s.move = s.start(denials); !s.move.hasEnded(); {
 			s.source.do("SET", "same", "value")
 		}
 		s.move.expect(s, 1, "of SET during the copy", "stop its writers")

@@ -4,9 +4,11 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"kvstore/tests/need"
+	"kvstore/tests/process"
 )
 
 func TestVerdictNamesSettingsThatDiffer(t *testing.T) {
@@ -15,16 +17,24 @@ func TestVerdictNamesSettingsThatDiffer(t *testing.T) {
 	cache := []string{"--maxmemory", "64mb", "--maxmemory-policy", "allkeys-lfu", "--notify-keyspace-events", "Ex"}
 	const policy, events = "CONFIG SET maxmemory-policy allkeys-lru", "CONFIG SET notify-keyspace-events 'xE'"
 	play(t, scenes{"until they agree": func(s *scene) {
-		s.source.do("BGSAVE")
+		s.start("--check").expect(s, 1, policy, "--accept 'eviction'")
+		s.start("--scan").expect(s, 1, policy, "--accept 'eviction'")
 		s.follow()
-		s.finish().expect(s, 0, policy, events, "BGSAVE", "safe to switch")
-		s.target.do("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", "1gb", "notify-keyspace-events", "xE")
+		s.finish().expect(s, 1, "not safe to switch", policy, "--accept 'eviction'")
+		s.finish("--accept=eviction").expect(s, 0, policy, "safe to switch")
+		if got := s.target.do("CONFIG", "GET", "notify-keyspace-events").Item(1).Text; string(got) != "xE" {
+			s.Errorf("kvstore publishes the events %q", got)
+		}
+		s.target.do("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", "1gb")
 		scan := s.start("--scan")
 		if scan.expect(s, 0); strings.Contains(scan.output(), policy) || strings.Contains(scan.output(), events) {
 			s.Error("the settings agree")
 		}
 		s.source = startRedis(s, s.program, "")
-		s.export().expect(s, 0, policy, events)
+		s.export().expect(s, 1, policy, events, "--accept 'eviction,events'")
+		s.export("--accept=eviction,events").expect(s, 0, policy, events, "safe to switch")
+	}, "into the scope node, which forgets events": func(s *scene) {
+		s.start("--check", "--accept=eviction", "--to", process.Single(s.T, "server.scope=node").Client).expect(s, 1, events, "--accept 'events'")
 	}, "into a small cache": func(s *scene) {
 		s.source.do("SET", "large", strings.Repeat("v", 2<<20))
 		s.target.do("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", "1mb")
@@ -33,7 +43,7 @@ func TestVerdictNamesSettingsThatDiffer(t *testing.T) {
 		s.source = startRedis(s, s.program, "", append(cache, managed...)...)
 		dial(s, s.source.address).do("SUBSCRIBE", "__keyevent@0__:expired")
 		s.follow()
-		s.finish().expect(s, 0, policy, "may listen to its keyspace events")
+		s.finish().expect(s, 1, policy, "may listen to its keyspace events", "--accept 'eviction,events'")
 	}}, nil, cache...)
 }
 
@@ -101,7 +111,7 @@ func TestOtherClientsOfTheTarget(t *testing.T) {
 			s.follow()
 			s.target.do("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", "1gb")
 			s.target.do("DEL", "evicted")
-			s.finish().expect(s, 0, "kvstore evicts keys")
+			s.finish("--accept=eviction").expect(s, 0, "kvstore evicts keys")
 			s.expectInt(0, "DBSIZE")
 		}}, nil)
 	})
@@ -113,16 +123,18 @@ func TestLastCheckOfAMoveSeesAWriteToTheTarget(t *testing.T) {
 	t.Parallel()
 	writeLate := func(s *scene) {
 		var mu sync.Mutex
+		var follows atomic.Bool
 		writer := dial(s, s.node.Client)
 		s.source.do("SET", "k", 0)
 		s.follow("--from", relayBy(s.T, s.source.address, func(args [][]byte) [][]byte {
 			mu.Lock()
 			defer mu.Unlock()
-			if string(args[0]) == "ACL" {
+			if string(args[0]) == "ACL" && follows.Load() {
 				_, _ = writer.Do("INCR", "other") // it fails at the end of the test
 			}
 			return args
 		}))
+		follows.Store(true)
 		s.finish().expect(s, 1, "not safe to switch", `"other"`)
 	}
 	play(t, scenes{"as a replica": writeLate, "by tracking": func(s *scene) {
