@@ -15,16 +15,15 @@ type gap struct {
 
 // The names of gaps.
 const (
-	gapAppearance = "appearance"
-	gapDisabled   = "disabled-commands"
-	gapEvents     = "events"
-	gapEviction   = "eviction"
-	gapSiblings   = "siblings"
-	gapSloppy     = "sloppy"
-	gapTLS        = "tls"
-	gapUnchecked  = "unchecked-commands"
-	gapUsers      = "users"
-	gapValues     = "values"
+	gapDisabled  = "disabled-commands"
+	gapEvents    = "events"
+	gapEviction  = "eviction"
+	gapSiblings  = "siblings"
+	gapSloppy    = "sloppy"
+	gapTLS       = "tls"
+	gapUnchecked = "unchecked-commands"
+	gapUsers     = "users"
+	gapValues    = "values"
 )
 
 func gapOfUser(name string) string { return "user:" + name }

@@ -102,10 +102,10 @@ func (f *findings) compareModes(to *session, used []string) {
 	}
 }
 
-// compareAppearances finds a gap if the target would turn a single server into a cluster.
+// compareAppearances warns if the target would turn a single server into a cluster. No default does that.
 func (f *findings) compareAppearances(from *source, to *target) {
 	if !from.appearsClustered && to.clustered {
-		f.addGap(gapAppearance, "%s appears as a Redis Cluster, and the source does not. Software that asks can then use other names for its keys, "+
+		f.warn("%s appears as a Redis Cluster, and the source does not. Software that asks can then use other names for its keys, "+
 			"as JuiceFS does; set server.appear = \"single\", or give the application the address of server.listen_single", to.address.Host)
 	}
 }

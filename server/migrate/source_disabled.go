@@ -11,6 +11,9 @@ import (
 // guardedInKvrocks are the dangerous commands that Kvrocks has. It lacks many others of the version that it reports.
 var guardedInKvrocks = strings.Fields("client config debug eval evalsha flushall flushdb keys monitor script shutdown")
 
+// ofProviders are the commands on the server itself that managed services keep to themselves. These all refuse replicas.
+var ofProviders = strings.Fields("BGREWRITEAOF BGSAVE CONFIG DEBUG MIGRATE PSYNC REPLCONF REPLICAOF SAVE SHUTDOWN SLAVEOF SYNC")
+
 // newestCompared is the newest Redis whose commands the tests have listed. A later one may lack a command that only its
 // documentation has, without any setting.
 const newestCompared = "8.8.0"
@@ -34,8 +37,14 @@ func (f *findings) compareDisabled(from *source, to *session, since map[string]s
 			}
 		}
 	}
-	if len(disabled) > 0 {
-		f.addGap(gapDisabled, "the source has renamed or turned off commands that kvstore runs; list them in server.disabled_commands: %s", strings.Join(disabled, ", "))
+	const text = "the source has renamed or turned off commands that kvstore runs; list them in server.disabled_commands: %s"
+	isOwnChoice := func(name string) bool {
+		return !slices.Contains(ofProviders, name) || !slices.Contains(disabled, "PSYNC")
+	}
+	if slices.ContainsFunc(disabled, isOwnChoice) {
+		f.addGap(gapDisabled, text, strings.Join(disabled, ", "))
+	} else if len(disabled) > 0 { // the owner of the target now has the rights of that provider
+		f.warn(text, strings.Join(disabled, ", "))
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package moving
 
 import (
+	"strings"
 	"testing"
 
 	"kvstore/tests/need"
@@ -48,22 +49,25 @@ func TestMoveTrustsOnlyWritesThatAgree(t *testing.T) {
 	})
 }
 
-func TestMoveRefusesAnotherAppearance(t *testing.T) {
+func TestMoveWarnsOfAnotherAppearance(t *testing.T) {
 	need.Redis(t)
 	t.Parallel()
 	source := startRedis(t, firstServer(), "")
 	check := func(appear string) *child {
 		return kvstore(t, t.TempDir(), "move", "--check", "--from", source.address, "--to", process.Single(t, "server.appear="+appear).Client)
 	}
-	check("cluster").expect(t, 1, "server.listen_single", "--accept 'appearance'")
-	check("single").expect(t, 0)
+	check("cluster").expect(t, 0, "server.listen_single")
+	single := check("single")
+	if single.expect(t, 0); strings.Contains(single.output(), "server.listen_single") {
+		t.Error(single.output())
+	}
 }
 
 func TestMoveRefusesTransactionsOnASloppyTarget(t *testing.T) {
 	need.Redis(t)
 	t.Parallel()
 	source := startRedis(t, firstServer(), "")
-	sloppy, strict := process.Single(t, process.Dynamo, "server.appear=single"), process.Single(t)
+	sloppy, strict := process.Single(t, process.Dynamo), process.Single(t)
 	check := func(target *process.Node) *child {
 		return kvstore(t, t.TempDir(), "move", "--check", "--from", source.address, "--to", target.Client)
 	}

@@ -44,9 +44,6 @@ func play(t *testing.T, quick, long scenes, flags ...string) {
 
 // start starts a move. A flag in more replaces the usual one.
 func (s *scene) start(more ...string) *child {
-	if s.source.child != nil && slices.Contains(s.source.Command, "PSYNC") { // see managed
-		more = append(more, "--accept=disabled-commands")
-	}
 	return s.run(append([]string{"move", "--from", s.source.address, "--to", s.node.Client}, more...))
 }
 
@@ -273,9 +270,9 @@ func TestAccessFollowsTheSource(t *testing.T) {
 		s.source.do("ACL", "DELUSER", "late")
 		s.move.await(s, "users of the source have changed", 1)
 	}, "commands that are turned off": func(s *scene) {
-		s.source = startRedis(s, s.program, "", "--rename-command", "FLUSHALL", "", "--rename-command", "SPOP", "")
+		s.source = startRedis(s, s.program, "", "--rename-command", "FLUSHALL", "", "--rename-command", "SPOP", "", "--rename-command", "CONFIG", "")
 		s.source.do("ACL", "SETUSER", "default", "-keys")
-		s.start("--check").expect(s, 1, "FLUSHALL, SPOP\n", "-keys", "--accept 'user:default,disabled-commands'")
+		s.start("--check").expect(s, 1, "CONFIG, FLUSHALL, SPOP\n", "-keys", "--accept 'user:default,disabled-commands'")
 	}, "a user that kvstore refuses": func(s *scene) {
 		s.source.do("ACL", "SETUSER", "wide", "on", ">secret", "~"+strings.Repeat("k", 70_000))
 		s.start("--check").expect(s, 1, `"wide" cannot be copied`, "--accept 'user:wide'")

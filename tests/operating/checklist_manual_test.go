@@ -111,6 +111,9 @@ func (term *terminal) typeLine(line string) {
 			term.t.Fatalf("%s: %s", line, output())
 		}
 	case has("move finish"):
+		if strings.Contains(term.running.Name, "export") { // the Redis of the examples has no users
+			line = strings.Replace(line, "finish", "finish --accept user:default,user:jobs,user:ops,user:shop", 1)
+		}
 		term.run(line)
 		term.running.Kill()
 		term.old.Expect("CLIENT UNPAUSE", "OK")
