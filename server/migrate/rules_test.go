@@ -131,3 +131,25 @@ func TestMonitored(t *testing.T) {
 		}
 	}
 }
+
+func TestGapsOfUsersThatAreNotCopied(t *testing.T) {
+	for rules, isGap := range map[string]bool{ // of the target, and of the source
+		"on #a ~* &* +@all / on #a ~* &* +@all":                  false,
+		"on #a ~* &* +@all / on #b ~* &* +@all":                  true,
+		"on #a ~* &* +@all / on #a ~* &* +@all -config":          true,
+		"on #a ~* &* +@all / on #a ~* &* +@all -config -psync":   false,
+		"on #a ~* &* +@all / on #a ~* &* +@all -flushall -psync": true,
+		" / on #a +get":     true,
+		"on #a +get / ":     false,
+		"on nopass +get / ": true,
+	} {
+		var sides [2][]string
+		for i, side := range strings.Split(rules, "/") {
+			sides[i] = append(sides[i], strings.Fields(side)...)
+		}
+		var f findings
+		if f.compareUser("u", sides[0], sides[1]); f.has(gapOfUser("u")) != isGap {
+			t.Errorf("%s: %q", rules, f)
+		}
+	}
+}

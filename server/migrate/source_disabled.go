@@ -49,6 +49,17 @@ func (f *findings) compareDisabled(from *source, to *session, since map[string]s
 	return nil
 }
 
+// withoutLimitsOfProvider returns the rules of a user without those by which a managed service keeps ofProviders.
+func withoutLimitsOfProvider(rules []string) []string {
+	if !slices.Contains(rules, "-psync") {
+		return rules
+	}
+	return slices.DeleteFunc(slices.Clone(rules), func(rule string) bool {
+		name, isLimit := strings.CutPrefix(rule, "-")
+		return isLimit && slices.Contains(ofProviders, strings.ToUpper(name))
+	})
+}
+
 // unlessDenied turns the denial of a question about commands into a gap.
 func unlessDenied(f *findings, err error) error {
 	if !isDenial(err) {

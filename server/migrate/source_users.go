@@ -75,8 +75,9 @@ func passwordsOf(rules []string) []string {
 // in an address, so it may differ. A user that only the target has is the operator's choice, if it has a password.
 func (f *findings) compareUser(name string, target, source []string) {
 	how := moreOpen(target, source)
+	isChosen := source == nil && !slices.Contains(target, "nopass") || moreOpen(target, withoutLimitsOfProvider(source)) == ""
 	switch lacksLogin := canLogIn(source) && !slices.Equal(passwordsOf(target), passwordsOf(source)); {
-	case how != "" && source == nil && !slices.Contains(target, "nopass"):
+	case how != "" && isChosen:
 		f.warn("the user %q %s; ACL SETUSER changes that", name, how)
 	case how != "":
 		f.addGap(gapOfUser(name), "the user %q %s; ACL SETUSER changes that", name, how)
