@@ -19,7 +19,7 @@ const (
 // the processor, and the runtime's monitor thread polls it some sixty times before it takes it away. A busy loop
 // sleeps in epoll_wait all the same, which costs less for each turn.
 //
-// The poller watches bell, a second epoll. The bell watches the loop's epoll only while it is armed. Otherwise all
+// The poller watches bell, a second epoll. The bell reports the loop's epoll only while it is armed. Otherwise all
 // input of a busy loop would also wake a thread of the runtime. Only the loop's goroutine uses parking.
 type parking struct {
 	bell    *os.File
@@ -44,6 +44,9 @@ func (p *parking) open(epoll int, events []unix.EpollEvent) (err error) {
 	if err := p.bell.SetDeadline(time.Time{}); err != nil { // the poller has refused it
 		return err
 	}
+	if err := unix.EpollCtl(p.bellFD, unix.EPOLL_CTL_ADD, epoll, &unix.EpollEvent{}); err != nil {
+		return os.NewSyscallError("epoll_ctl", err)
+	}
 	p.poll = func(uintptr) bool {
 		p.ready = pollNow(epoll, events)
 		return p.ready > 0
@@ -65,16 +68,17 @@ func (p *parking) note(slept time.Duration) {
 	}
 }
 
-// arm says whether the loop wants to sleep in the poller, and reports whether it can. The kernel may lack memory for it.
+// arm says whether the loop wants to sleep in the poller, and reports whether it can. The epoll stays in the bell,
+// because Linux visits all its sockets each time that it is added.
 func (p *parking) arm(on bool) bool {
 	if p.isArmed == on {
 		return on
 	}
-	op := unix.EPOLL_CTL_DEL
+	var event unix.EpollEvent
 	if on {
-		op = unix.EPOLL_CTL_ADD
+		event.Events = unix.EPOLLIN
 	}
-	if unix.EpollCtl(p.bellFD, op, p.epoll, &unix.EpollEvent{Events: unix.EPOLLIN}) == nil {
+	if unix.EpollCtl(p.bellFD, unix.EPOLL_CTL_MOD, p.epoll, &event) == nil {
 		p.isArmed = on
 	}
 	return on && p.isArmed

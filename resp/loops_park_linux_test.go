@@ -5,6 +5,8 @@ import (
 	"runtime"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // awaitLoopIn waits until the stack of a goroutine has a function.
@@ -44,5 +46,22 @@ func TestQuickSleepsInARowMakeALoopBusy(t *testing.T) {
 	}
 	if p.note(longSleep); !p.isDue() {
 		t.Error("a loop is busy after a long sleep")
+	}
+}
+
+// Adding an epoll to another one costs time for each of its sockets.
+func TestDisarmedBellKeepsTheEpoll(t *testing.T) {
+	epoll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(epoll)
+	var p parking
+	defer p.close()
+	if err := p.open(epoll, nil); err != nil || !p.arm(true) || p.arm(false) {
+		t.Fatalf("armed: %v, error: %v", p.isArmed, err)
+	}
+	if err := unix.EpollCtl(p.bellFD, unix.EPOLL_CTL_ADD, epoll, &unix.EpollEvent{}); err != unix.EEXIST {
+		t.Errorf("adding the epoll again: %v", err)
 	}
 }
