@@ -80,6 +80,9 @@ func (g *Guard) Fresh() Guard { return Guard{limits: g.limits, unauthenticated: 
 // SetAuthenticated lifts the limits for unauthenticated clients.
 func (g *Guard) SetAuthenticated() { g.unauthenticated = false }
 
+// IsAuthenticated reports whether the limits for clients that have not logged in are lifted.
+func (g *Guard) IsAuthenticated() bool { return !g.unauthenticated }
+
 // Next parses the first command of in and appends its arguments to args. The arguments alias in. n
 // is the size of the command.
 //

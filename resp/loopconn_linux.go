@@ -147,6 +147,9 @@ func (c *loopConn) read() {
 	case n > 0 && c.dropsInput:
 		c.lastProgress = time.Now()
 	case n > 0:
+		if c.closing && hasInterrupted(c.session) { // the client reads only when it has sent all
+			c.lastProgress = time.Now()
+		}
 		c.receive(c.loop.buffer[:n])
 	case err == unix.EAGAIN || err == unix.EINTR:
 	case err != nil:

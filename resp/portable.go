@@ -34,7 +34,7 @@ func newPortable(o Options, events Events, lobby *lobby) *portable {
 func (p *portable) adopt(nc net.Conn) error {
 	c := &portableConn{socket: nc, nc: nc, linger: p.linger, signal: make(chan struct{}, 1)}
 	c.resumed.L = &c.mu
-	c.turn.events, c.turn.wake = p.events, c.wakeWriter
+	c.turn.events, c.turn.wake = p.events, c.wakeTurn
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -72,6 +72,7 @@ type portableConn struct {
 	nc            net.Conn // the socket, or TLS on it; set before the session is opened
 	linger        time.Duration
 	writeDeadline atomic.Bool   // Close was called, so writes have a deadline
+	isWriting     atomic.Bool   // the writer may be waiting for the socket
 	signal        chan struct{} // wakes the writer; sent by wakeWriter, never closed
 
 	mu          sync.Mutex
@@ -176,6 +177,9 @@ func (c *portableConn) receive(in []byte) {
 		c.nc.SetReadDeadline(time.Now().Add(c.linger))
 		return
 	}
+	if c.closing && hasInterrupted(c.session) { // the client reads only when it has sent all
+		c.nc.SetWriteDeadline(time.Now().Add(c.linger))
+	}
 	c.session.Receive(in)
 	c.Touch()
 	c.turn.run()
@@ -192,9 +196,13 @@ func (c *portableConn) write() {
 		for len(c.out) > 0 && !c.closed {
 			batch := c.out
 			c.out, c.sending = spare[:0], len(batch)
+			if c.isWriting.Store(true); c.turn.scheduled.Load() {
+				c.turn.run()
+			}
 			c.mu.Unlock()
 			err := c.send(batch)
 			c.mu.Lock()
+			c.isWriting.Store(false)
 			c.sending = 0
 			if spare = batch; cap(spare) > 8*portableBuffer {
 				spare = nil
@@ -271,6 +279,19 @@ func (c *portableConn) end(reason error) {
 	}
 	c.resumed.Broadcast()
 	c.nc.Close()
+}
+
+// wakeTurn has posted work run. The writer does that, unless it waits for a client that may never read.
+func (c *portableConn) wakeTurn() {
+	if c.wakeWriter(); c.isWriting.Load() {
+		go func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			if !c.closed && c.turn.scheduled.Load() {
+				c.turn.run()
+			}
+		}()
+	}
 }
 
 func (c *portableConn) wakeWriter() {
