@@ -265,14 +265,17 @@ const asRedis = "as Redis"
 
 // Load is config.Load for a node that has directives.
 func (r Redis) Load(toml, env, flags []Setting) (*Config, error) {
-	derived := r.derivedSettings(slices.Concat(toml, env, flags))
-	c, err := Load(r.Defaults, toml, r.File, env, r.Flags, derived, flags)
-	if err == nil {
-		c.redis = r
-		c.warnOfTLSWithoutPort()
-		c.keepMajority()
+	derived, err := r.derivedSettings(slices.Concat(toml, env, flags))
+	if err != nil {
+		return nil, err
 	}
-	return c, err
+	c, err := Load(r.Defaults, toml, r.File, env, r.Flags, derived, flags)
+	if err != nil {
+		return nil, err
+	}
+	c.redis = r
+	c.keepMajority()
+	return c, c.checkTLSWithoutPort()
 }
 
 // HasDirectives reports whether the node has a redis.conf, or flags of redis-server.

@@ -15,12 +15,11 @@ import (
 	"kvstore/config/textfile"
 )
 
-// derived is the settings that together give a directive its effect. They never keep a node from starting,
-// and they yield to the node's own settings, because releases that ignored the directive have run with those.
+// derived is the settings that together give a directive its effect. They yield to the node's own settings.
 type derived struct {
 	from     Directive
 	settings []Setting // the first one decides whether the node has its own
-	problem  error     // why they cannot apply, or nil
+	problem  error     // a certificate or an authority that cannot be used; it refuses the start
 }
 
 // derive adds pairs of a key and a value.
@@ -53,7 +52,8 @@ func (c *Config) Warnings() []string {
 }
 
 // derivedSettings returns the derived settings that apply beside the node's own.
-func (r *Redis) derivedSettings(own []Setting) (all []Setting) {
+func (r *Redis) derivedSettings(own []Setting) (all []Setting, _ error) {
+	var mistakes Errors
 	isOwn := func(s Setting) bool {
 		return slices.ContainsFunc(own, func(o Setting) bool { return o.Key == s.Key && o.Value != "" })
 	}
@@ -61,14 +61,15 @@ func (r *Redis) derivedSettings(own []Setting) (all []Setting) {
 		if isOwn(group.settings[0]) {
 			continue
 		}
-		_, err := Load(group.settings)
-		if err = cmp.Or(group.problem, err); err != nil {
+		if group.problem != nil {
+			mistakes = append(mistakes, &Error{Key: group.from.Name, Origin: group.from.Origin, Problem: group.problem.Error()})
+		} else if _, err := Load(group.settings); err != nil {
 			r.warn(group.from, err.Error())
 		} else {
 			all = append(all, group.settings...)
 		}
 	}
-	return all
+	return all, mistakes.orNil()
 }
 
 // first returns the first of some directives whose value is neither empty nor 0.
@@ -126,7 +127,7 @@ func (t *translator) derivePeerTLS() {
 	}
 	t.derive(d, "cluster.tls_cert", cert, "cluster.tls_key", key, "cluster.tls_ca", ca, "cluster.tls_mode", "adopt")
 	if err != nil {
-		t.derived[len(t.derived)-1].problem = fmt.Errorf("nodes send values in plain text, because cluster.tls_cert needs tls-cert-file, tls-key-file and tls-ca-cert-file: %w", err)
+		t.derived[len(t.derived)-1].problem = fmt.Errorf("TLS between nodes needs tls-cert-file, tls-key-file and tls-ca-cert-file (cluster.tls_cert): %w", err)
 	}
 }
 

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"maps"
 	"os"
 	"slices"
@@ -145,7 +146,7 @@ func FuzzSplitWords(f *testing.F) {
 
 func TestDirectivesWithoutTheirEffectWarn(t *testing.T) {
 	for file, want := range map[string]string{
-		"tls-replication yes": "plain text", "replica-announce-ip 0.0.0.0": "wildcard", "cluster-announce-port many": "server.announce",
+		"replica-announce-ip 0.0.0.0": "wildcard", "cluster-announce-port many": "server.announce",
 		"bind-source-addr 192.0.2.1": "bind-source-addr (redis.conf:1)", "loadmodule /m/redisearch.so": "redisearch.so", "replica-priority 10": "only 0",
 		"loadmodule /m/libvalkey_bloom.so": "cannot move", "search-timeout 500\nts-retention-policy 0\nlua-enable-insecure-api no": "",
 		"repl-compression no\nrepl-compression-max-latency 1\nloading-process-events-interval-bytes 2mb": "",
@@ -178,13 +179,18 @@ func TestDirectivesWeakenNoOwnSetting(t *testing.T) {
 	}
 }
 
-func TestTLSWithoutItsPortWarnsBesideAnOwnCertificate(t *testing.T) {
-	c, err := fromRedis(t, "tls-auth-clients yes", "", Setting{"server.tls_cert", "c", "file"}, Setting{"server.tls_key", "k", "file"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := strings.Join(c.Warnings(), ";"); !strings.Contains(got, "tls-auth-clients (redis.conf:1) has no effect") {
-		t.Errorf("the warnings are %q", got)
+func TestTLSThatCannotTakeEffectIsRefused(t *testing.T) {
+	own := []Setting{{"server.tls_cert", "c", "file"}, {"server.tls_key", "k", "file"}}
+	for file, want := range map[string]string{
+		"tls-replication yes": "cluster.tls_cert",
+		"tls-cluster yes\ntls-cert-file gone\ntls-key-file gone\ntls-ca-cert-file gone": "cluster.tls_cert",
+		"tls-port 1\ntls-cert-file c\ntls-auth-clients optional":                        "server.tls_ca",
+		"tls-auth-clients yes": "server.tls_auth_clients", "tls-protocols TLSv1.3": "server.tls_min_version",
+		"tls-auth-clients no\ntls-protocols \"TLSv1.2 TLSv1.3\"": "",
+	} {
+		if _, err := fromRedis(t, file, "", own...); (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%q: %v, want a refusal that names %q", file, err, want)
+		}
 	}
 }
 

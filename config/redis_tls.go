@@ -24,14 +24,29 @@ func (t *translator) noteTLSWithoutPort() {
 	}
 }
 
-// warnOfTLSWithoutPort warns of those directives if the node has TLS by a setting of its own.
-func (c *Config) warnOfTLSWithoutPort() {
+// checkTLSWithoutPort refuses those directives if the node has TLS by settings of its own, which admit more clients.
+func (c *Config) checkTLSWithoutPort() error {
 	if c.Server.TLSCert == "" {
-		return
+		return nil
 	}
+	var mistakes Errors
 	for _, d := range c.redis.withoutPort {
-		c.redis.warn(d, "it needs tls-port; beside server.tls_cert, use server.tls_auth_clients and server.tls_min_version")
+		if remedy := c.lackOfRestriction(d); remedy != "" {
+			mistakes = append(mistakes, &Error{Key: d.Name, Origin: d.Origin, Problem: "it needs tls-port; beside server.tls_cert, set " + remedy})
+		}
 	}
+	return mistakes.orNil()
+}
+
+// lackOfRestriction returns the setting that would restrict clients as a directive does, or "" if none is missing.
+func (c *Config) lackOfRestriction(d Directive) string {
+	switch value := strings.ToLower(strings.Join(d.Args, " ")); {
+	case d.Name == "tls-auth-clients" && value == "yes" && c.Server.TLSAuthClients != "yes":
+		return `server.tls_auth_clients = "yes"`
+	case d.Name == "tls-protocols" && value == "tlsv1.3" && c.Server.TLSMinVersion != "1.3":
+		return `server.tls_min_version = "1.3"`
+	}
+	return ""
 }
 
 func (t *translator) readTLSProtocols() {
@@ -59,10 +74,10 @@ func (t *translator) readAuthClients() {
 			t.derive(from, "server.tls_ca", ca)
 		}
 		return
-	case mode == "optional": // it keeps nobody out, so a node starts even without authorities
+	case mode == "optional":
 		t.derive(d, "server.tls_ca", ca, "server.tls_auth_clients", mode)
 		if _, err := ReadAuthorities(ca); err != nil {
-			t.derived[len(t.derived)-1].problem = fmt.Errorf("certificates of clients are not checked without tls-ca-cert-file: %w", err)
+			t.derived[len(t.derived)-1].problem = fmt.Errorf("the check of certificates needs tls-ca-cert-file (server.tls_ca): %w", err)
 		}
 		return
 	case given:

@@ -81,8 +81,6 @@ type Options struct {
 	// TLS, if set, encrypts requests between nodes; see rpc.Options.TLS. Gossip is encrypted by
 	// Secrets.
 	TLS func() *tls.Config
-	// AdoptTLS allows plain text with members that an upgrade would lock out otherwise; see plainPeers.
-	AdoptTLS bool
 
 	Replication Replication
 	// HintBytes and HintAge bound the hints for each node that is away. The defaults are

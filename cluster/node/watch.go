@@ -45,7 +45,6 @@ func (n *Node) watch() {
 				n.keeper.Mark(p)
 			}
 			if r := n.ring.Load(); r != nil {
-				n.plain.review(r, n.reach.Prompt)
 				n.skew.log(&n.log, n.otherClocks(r), now)
 				for i := range r.Members {
 					n.state.SetLate(r.Members[i].ID, n.reach.P95(r.Members[i].ID))

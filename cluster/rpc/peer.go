@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -131,19 +130,6 @@ func (p *peer) run(ctx context.Context, class Class) {
 
 // dial connects and makes the handshake. Version is the common protocol version.
 func (t *Transport) dial(ctx context.Context, addr string, h hello) (_ net.Conn, _ *wire.Reader, version uint16, _ error) {
-	conn, r, version, err := t.dialWith(ctx, addr, h, t.o.TLS)
-	if refusesTLS(err) && t.allowsPlain() {
-		refusal := err
-		if conn, r, version, err = t.dialWith(ctx, addr, h, nil); err != nil {
-			return nil, nil, 0, fmt.Errorf("%w; before that: %s", err, refusal.Error())
-		}
-		conn = counted(conn, t.o.Plain)
-	}
-	return conn, r, version, err
-}
-
-// dialWith is one attempt of dial. secure is nil for plain text.
-func (t *Transport) dialWith(ctx context.Context, addr string, h hello, secure func() *tls.Config) (_ net.Conn, _ *wire.Reader, version uint16, _ error) {
 	ctx, cancel := t.withHandshakeTimeout(ctx)
 	defer cancel()
 	var d net.Dialer
@@ -154,7 +140,7 @@ func (t *Transport) dialWith(ctx context.Context, addr string, h hello, secure f
 	if err != nil {
 		return nil, nil, 0, err // the error contains operation and address already
 	}
-	conn = secureDialed(conn, addr, secure)
+	conn = secureDialed(conn, addr, t.o.TLS)
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	r := wire.NewReader(conn, handshakePacketLimit, handshakePacketLimit)
 	if err = greetWithTLS(conn); err == nil {

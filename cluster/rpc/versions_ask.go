@@ -18,30 +18,25 @@ var ErrNotRunning = errors.New("the node is not running")
 // VersionQuery asks a node of any release for its protocol version. It needs no Transport.
 type VersionQuery struct {
 	Cluster uint64
-	// TLS is as in Options. With OrPlain, a node that refuses TLS is asked without it.
-	TLS     func() *tls.Config
-	OrPlain bool
+	TLS     func() *tls.Config // as in Options
 }
 
 // Ask returns the newest version that a member has in common with any release up to this one. It ends the
 // handshake after the member's first answer, so neither side proves who it is.
 func (q VersionQuery) Ask(ctx context.Context, m *ring.Member) (version uint16, err error) {
-	version, err = q.askWith(ctx, m, q.TLS)
-	if q.OrPlain && refusesTLS(err) {
-		version, err = q.askWith(ctx, m, nil)
-	}
+	version, err = q.ask(ctx, m)
 	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, ErrRefused) && !errors.Is(err, ErrVersion) {
 		return 0, ErrNotRunning
 	}
 	return version, err
 }
 
-func (q VersionQuery) askWith(ctx context.Context, m *ring.Member, secure func() *tls.Config) (uint16, error) {
+func (q VersionQuery) ask(ctx context.Context, m *ring.Member) (uint16, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", m.RPC)
 	if err != nil {
 		return 0, err
 	}
-	conn = secureDialed(conn, m.RPC, secure)
+	conn = secureDialed(conn, m.RPC, q.TLS)
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
 	if err := greetWithTLS(conn); err != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -114,14 +115,30 @@ func TestRedisConfWithTLSBetweenNodes(t *testing.T) {
 	second.Settings = append(second.Settings, "cluster.announce_rpc=localhost") // which its certificate does not name
 	process.AwaitAll(t, []*process.Node{first, second.Start()})
 	awaitReply(t, process.Dial(t, second.Client), "QUORUM CALL all all SET k v", "OK")
-	awaitWarning(t, second, "plain text", false)
 	cert, key := process.NewAuthority(t).Issue()
 	foreign := tlsDirectives(ours) + fmt.Sprintf("tls-cert-file %q\ntls-key-file %q\n", cert, key)
 	stranger := withRedisConf(t, foreign, first, second)
 	stranger.Launch()
-	for _, reason := range []string{"unknown authority", "does not look like a TLS handshake"} {
-		process.Await(t, func() bool { return strings.Contains(first.Output()+second.Output(), reason) }, first.Output)
+	process.Await(t, func() bool { return strings.Contains(first.Output()+second.Output(), "unknown authority") }, first.Output)
+}
+
+// Two new nodes list each other, and each trusts only its own authority.
+func TestNodesThatDistrustEachOtherFormNoCluster(t *testing.T) {
+	need.Long(t)
+	t.Parallel()
+	var nodes []*process.Node
+	for _, name := range []string{"n1", "n2"} {
+		a := process.NewAuthority(t)
+		cert, key := a.Issue()
+		n := process.New(t, name, "cluster.tls_mode=adopt", "cluster.tls_cert="+cert, "cluster.tls_key="+key, "cluster.tls_ca="+a.File)
+		nodes = append(nodes, n)
 	}
+	for _, n := range nodes {
+		n.Settings = append(n.Settings, "cluster.join="+nodes[0].Gossip+","+nodes[1].Gossip)
+		n.Launch()
+	}
+	isRefused := regexp.MustCompile(`not in a cluster yet.*unknown authority`)
+	process.Await(t, func() bool { return isRefused.MatchString(nodes[0].Output() + nodes[1].Output()) }, nodes[0].Output)
 }
 
 func TestStatusNamesAnEvictedDatabaseThatDoesNotExist(t *testing.T) {

@@ -53,10 +53,10 @@ func TestPinned020Files(t *testing.T) {
 func TestPinned030Files(t *testing.T) {
 	p, d := pinned.Open(t), Dir{FS: vfs.NewMem(), Path: "data"}.Shared()
 	if err := errors.Join(d.FS.MkdirAll("data"), d.SaveIdentity(Identity{Node: 1, Incarnation: 2, Since: 3, Boot: "boot"}), d.AdoptFormat(FormatHeads),
-		d.SavePrefixes([]byte("prefixes")), d.SavePlainPeers(true)); err != nil {
+		d.SavePrefixes([]byte("prefixes"))); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"node.json", "prefixes", "plain-peers"} {
+	for _, name := range []string{"node.json", "prefixes"} {
 		b, err := vfs.ReadFile(d.FS, "data/"+name)
 		if err != nil {
 			t.Fatal(err)
