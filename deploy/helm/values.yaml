@@ -14,7 +14,7 @@ imagePullSecrets: []
 existingSecret: ""
 
 tls:
-  # The name of a secret with tls.crt, tls.key and ca.crt. It turns on TLS for clients and between nodes.
+  # The name of a secret with tls.crt, tls.key and ca.crt. It turns on TLS for clients, between nodes and at the admin port.
   secret: ""
 
 # The sections of kvstore.toml. The templates add the addresses, the directory and the files of TLS.

@@ -4,6 +4,7 @@ package kubernetes
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net/http"
@@ -31,8 +32,8 @@ type podObject struct {
 
 type probeObject struct {
 	HTTPGet struct {
-		Path string
-		Port int
+		Scheme, Path string
+		Port         int
 	}
 	PeriodSeconds, TimeoutSeconds, FailureThreshold int
 }
@@ -102,7 +103,7 @@ func (p *pod) run(test context.Context, spec containerObject) bool {
 	for {
 		select {
 		case <-probes:
-			if failures++; strings.HasPrefix(p.get(probe.HTTPGet.Port, probe.HTTPGet.Path, probe.TimeoutSeconds), "200 ") {
+			if failures++; strings.HasPrefix(p.get(probe.HTTPGet.Scheme, probe.HTTPGet.Port, probe.HTTPGet.Path, probe.TimeoutSeconds), "200 ") {
 				failures = 0
 				p.report("Running", true)
 			} else if failures >= probe.FailureThreshold {
@@ -129,9 +130,10 @@ func (p *pod) run(test context.Context, spec containerObject) bool {
 }
 
 // get returns the status and the body of a response, or the error.
-func (p *pod) get(port int, path string, seconds int) string {
-	web := http.Client{Timeout: time.Duration(seconds) * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-	response, err := web.Get(fmt.Sprintf("http://%s:%d%s", p.host.IP, port, path))
+func (p *pod) get(scheme string, port int, path string, seconds int) string {
+	trustAll := &tls.Config{InsecureSkipVerify: true} // as the kubelet does
+	web := http.Client{Timeout: time.Duration(seconds) * time.Second, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: trustAll}}
+	response, err := web.Get(fmt.Sprintf("%s://%s:%d%s", strings.ToLower(scheme), p.host.IP, port, path))
 	if err != nil {
 		return err.Error()
 	}

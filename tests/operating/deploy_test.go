@@ -78,6 +78,9 @@ func TestCrashUnderSystemd(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
 	limit := "--core=" + strings.Join(unitWords(t, "LimitCORE"), "")
+	if limit != "--core=1" {
+		t.Errorf("with %s, Linux gives the node's memory to the program of kernel.core_pattern", limit)
+	}
 	n := process.New(t, "single").Under(slices.Concat([]string{"prlimit", limit, "env"}, unitWords(t, "Environment"))...)
 	for _, crash := range []syscall.Signal{syscall.SIGSEGV, syscall.SIGABRT} {
 		n.Start().Signal(crash)

@@ -93,6 +93,7 @@ func testChartValues(t *testing.T, network *lab.Net) {
 		"pods have labels":                 all.set().text("template.metadata.labels") == "map[app:shop team:shop]" && job.text("metadata.labels.team") == "shop",
 		"pods have a priority":             pod.text("priorityClassName") == "high" && job.text("spec.priorityClassName") == "high",
 		"the job has its user":             login[0].text("value") == "archivist" && login[1].text("valueFrom.secretKeyRef.name") == "archive",
+		"the admin port has TLS":           c.Admin.TLSCert != "" && all.manifest["ServiceMonitor/shop"].list("spec.endpoints")[0].text("scheme") == "https",
 		"nodes expect the backups":         strings.Contains(pod.text("containers"), "BACKUP_SCHEDULED") && !strings.Contains(usual.text("spec"), "BACKUP_SCHEDULED"),
 		"0.4.0 gets no newer setting":      !strings.Contains(older.text("spec"), "STOP_WAIT"),
 		"a new release is one Redis":       c.Cluster.Profile == "redis" && c.Server.Scope == "cluster",
@@ -157,8 +158,7 @@ volumeMounts: [{name: backups, mountPath: /backups}]
 	await(t, "rack=zone-2", pods[0].client("info", "ring")...)
 	await(t, "quorum_mode:strict", pods[0].client("info", "quorum")...)
 	await(t, "level: ", pods[0].exec("kvstore", "status", "--level")...)
-	stranger := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	response, err := stranger.Post("http://"+pods[0].server.Host.IP+":9121/v1/cluster/double", "application/json", strings.NewReader(`{"partitions": 16}`))
+	response, err := kubelet.Post("https://"+pods[0].server.Host.IP+":9121/v1/cluster/double", "application/json", strings.NewReader(`{"partitions": 16}`))
 	check(t, err)
 	if response.Body.Close(); response.StatusCode != http.StatusUnauthorized {
 		t.Errorf("a change of the cluster without a login gets %s", response.Status)

@@ -3,6 +3,7 @@
 package packages
 
 import (
+	"crypto/tls"
 	"fmt"
 	"net/http"
 	"os"
@@ -61,15 +62,19 @@ func parseManifest(t *testing.T, text string) manifest {
 // release plays Kubernetes for the objects of one cluster.
 type release struct {
 	manifest
-	t         *testing.T
-	name      string
-	image     *image
-	claims    map[string]string // the directories of the volumes
-	authority *process.Authority
+	t            *testing.T
+	name         string
+	image        *image
+	claims       map[string]string // the directories of the volumes
+	authority    *process.Authority
+	certificates map[string]any // the files of tls.secret
 }
 
 func newRelease(t *testing.T, name string, m manifest) *release {
-	return &release{manifest: m, t: t, name: name, image: unpack(t), claims: map[string]string{}, authority: process.NewAuthority(t)}
+	r := &release{manifest: m, t: t, name: name, image: unpack(t), claims: map[string]string{}, authority: process.NewAuthority(t)}
+	cert, key := r.authority.Issue("*." + name + "-nodes.default.svc")
+	r.certificates = map[string]any{"tls.crt": read(t, cert), "tls.key": read(t, key), "ca.crt": read(t, r.authority.File)}
+	return r
 }
 
 func (r *release) set() object { return r.manifest["StatefulSet/"+r.name].at("spec") }
@@ -102,8 +107,7 @@ func (r *release) volume(v, pod object) string {
 	dir := r.t.TempDir()
 	files, _ := r.manifest["ConfigMap/"+v.text("configMap.name")].at("data").value.(map[string]any)
 	if v.at("secret").value != nil {
-		cert, key := r.authority.Issue("*." + r.name + "-nodes.default.svc")
-		files = map[string]any{"tls.crt": read(r.t, cert), "tls.key": read(r.t, key), "ca.crt": read(r.t, r.authority.File)}
+		files = r.certificates
 	}
 	for file, text := range files {
 		write(r.t, dir+"/"+file, text.(string))
@@ -157,12 +161,18 @@ func (r *release) pods() (pods []*container) {
 	return pods
 }
 
+// kubelet uses no proxy, and checks no certificate.
+var kubelet = http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+
 // passesProbes reports whether the kubelet would take a pod for ready.
 func (r *release) passesProbes(c *container) bool {
-	kubelet := http.Client{Transport: &http.Transport{DisableKeepAlives: true}} // without a proxy
 	for _, probe := range []string{"startupProbe", "livenessProbe", "readinessProbe"} {
 		get := r.set().list("template.spec.containers")[0].at(probe + ".httpGet")
-		response, err := kubelet.Get("http://" + c.server.Host.IP + ":" + get.text("port") + get.text("path"))
+		scheme := "http"
+		if get.text("scheme") == "HTTPS" {
+			scheme = "https"
+		}
+		response, err := kubelet.Get(scheme + "://" + c.server.Host.IP + ":" + get.text("port") + get.text("path"))
 		if err != nil {
 			return false
 		}

@@ -45,12 +45,17 @@ helm template, which takes every release for a new one.
   {{- range list $server $cluster -}}
     {{- $_ := merge . (dict "tls_cert" "/tls/tls.crt" "tls_key" "/tls/tls.key" "tls_ca" "/tls/ca.crt") -}}
   {{- end -}}
+  {{- /* Without admin.tls_ca, the commands of kvstore trust this certificate, whichever names it has. */ -}}
+  {{- $_ := merge $admin (dict "tls_cert" "/tls/tls.crt" "tls_key" "/tls/tls.key") -}}
 {{- end -}}
 {{- if .Values.backup.schedule -}}
-  {{- /* The job has an address of the pods. Any user, even one that is off, makes the port ask for a login. */ -}}
+  {{- /* The job has an address of the pods. */ -}}
   {{- $_ := set $admin "allow" (list "10.0.0.0/8" "100.64.0.0/10" "172.16.0.0/12" "192.168.0.0/16" "fc00::/7") -}}
   {{- $_ := set $admin "names" (list $name) -}}
-  {{- $_ := set $server "users" "nobody off" -}}
+  {{- if include "kvstore.isBefore0100" . -}}
+    {{- /* Such an image asks for the login only once a user exists, even one that is off. */ -}}
+    {{- $_ := set $server "users" "nobody off" -}}
+  {{- end -}}
 {{- end -}}
 {{- $own := dict "server" $server "cluster" $cluster "admin" $admin "storage" (dict "dir" "/data") -}}
 {{- $all := mergeOverwrite $own (deepCopy .Values.config) -}}

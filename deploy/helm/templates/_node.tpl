@@ -6,6 +6,7 @@
 {{- if include "kvstore.isBefore050" . }}
   {{- $wait = 0 }}
 {{- end }}
+{{- $scheme := empty .Values.tls.secret | ternary "" ", scheme: HTTPS" }}
 {{- $grace := int .Values.terminationGracePeriodSeconds }}
 {{- $rack := .Values.placement.rack }}
 {{- if dig "node" "rack" "" .Values.config }}
@@ -84,17 +85,17 @@ spec:
         - {name: rpc, containerPort: 7947}
         - {name: admin, containerPort: 9121}
       startupProbe:
-        httpGet: {path: /healthz, port: 9121}
+        httpGet: {path: /healthz, port: 9121{{ $scheme }}}
         periodSeconds: 2
         failureThreshold: 300
         terminationGracePeriodSeconds: {{ max $grace 1 }}
       livenessProbe:
-        httpGet: {path: /healthz, port: 9121}
+        httpGet: {path: /healthz, port: 9121{{ $scheme }}}
         timeoutSeconds: 5
         failureThreshold: 6
         terminationGracePeriodSeconds: {{ max $grace 1 }}
       readinessProbe:
-        httpGet: {path: /readyz, port: 9121}
+        httpGet: {path: /readyz, port: 9121{{ $scheme }}}
         periodSeconds: 2
         timeoutSeconds: 2
       # server.memory_budget follows the limit.

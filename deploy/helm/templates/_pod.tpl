@@ -36,6 +36,11 @@ volumes:
 {{- if regexMatch `:v?0\.[0-5]\.[^/]*$` .Values.image }}yes{{ end -}}
 {{- end }}
 
+{{/* This is not empty if the tag of the image names a release whose admin port changes a cluster without its password. */}}
+{{- define "kvstore.isBefore0100" -}}
+{{- if regexMatch `:v?0\.[0-9]\.[^/]*$` .Values.image }}yes{{ end -}}
+{{- end }}
+
 {{/* The fields that all containers share. It ends with the mounts, to which the caller can add. */}}
 {{- define "kvstore.container" -}}
 image: {{ .Values.image | default (print "kvstore:" .Chart.Version) }}

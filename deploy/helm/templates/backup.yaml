@@ -15,11 +15,19 @@ spec:
         spec:
           restartPolicy: Never
           {{- include "kvstore.pod" . | nindent 10 }}
+            {{- with .Values.tls.secret }}
+            # The job needs the certificate to recognise the nodes, and not its key.
+            - name: tls
+              secret: {secretName: {{ . }}, items: [{key: tls.crt, path: tls.crt}]}
+            {{- end }}
           # Old backups are deleted only after a good new one.
           initContainers:
             - name: backup
               args: [backup, --cluster, {{ quote $repository }}, "--admin.listen={{ .Release.Name }}:9121"]
               {{- include "kvstore.container" . | nindent 14 }}
+                {{- if .Values.tls.secret }}
+                - {name: tls, mountPath: /tls}
+                {{- end }}
               env:
                 {{- with .Values.backup.user }}
                 - {name: KVSTORE_USER, value: {{ quote . }}}

@@ -11,6 +11,12 @@ spec:
     matchLabels: {app: {{ $name }}}
   endpoints:
     - port: admin
+      {{- with .Values.tls.secret }}
+      scheme: https
+      tlsConfig:
+        ca: {secret: {name: {{ . }}, key: ca.crt}}
+        serverName: {{ $name }}-0.{{ $name }}-nodes.{{ $.Release.Namespace }}.svc
+      {{- end }}
       relabelings:
         # The alerts need a job for each cluster, with "kvstore" in its name.
         - {targetLabel: job, replacement: kvstore/{{ .Release.Namespace }}/{{ $name }}}
