@@ -24,9 +24,9 @@ var ErrLogin = errors.New("wrong user or password")
 type Users interface {
 	// Exist reports whether the cluster has users. Each request needs one then.
 	Exist() bool
-	// HasPassword reports whether clients need a login. Then so does everything that reveals data.
+	// HasPassword reports whether clients need a login. Then so does everything that reveals data or changes the cluster.
 	HasPassword() bool
-	// ProtectMetrics reports whether /metrics needs a user too, once users exist.
+	// ProtectMetrics reports whether /metrics needs a login too, if clients need one.
 	ProtectMetrics() bool
 	// Admit checks the credentials of a client at an address. It returns ErrLogin, or another error if
 	// the user lacks the right. seesKeys reports whether the user has SeeKeys.
@@ -83,12 +83,9 @@ func withholds(w http.ResponseWriter, r *http.Request) bool {
 	return viewerOf(r) != seesAll
 }
 
-// refusesAnonymous refuses a request that lacks the password, and reports whether it did.
-func refusesAnonymous(w http.ResponseWriter, r *http.Request) bool {
-	if viewerOf(r) == anonymous {
-		askForLogin(w, "the node has a password, and this needs it")
-	}
-	return viewerOf(r) == anonymous
+// needsPassword reports whether a request needs a login in a cluster that has a password, but no users.
+func needsPassword(r *http.Request) bool {
+	return rightFor(r) == Operate || r.URL.Path == loginPath || r.URL.Path == metricsPath
 }
 
 func askForLogin(w http.ResponseWriter, why string) {
@@ -100,7 +97,8 @@ func askForLogin(w http.ResponseWriter, why string) {
 func authenticate(users Users, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		required, path := users.Exist(), r.URL.Path
-		if isHealth(path) || path == metricsPath && !(required && users.ProtectMetrics()) || !required && !users.HasPassword() {
+		isPublic := isHealth(path) || path == metricsPath && !users.ProtectMetrics()
+		if isPublic || !required && !users.HasPassword() {
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -110,6 +108,8 @@ func authenticate(users Users, next http.Handler) http.Handler {
 		}
 		serve := func(v viewer) { next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), seesAll, v))) }
 		switch {
+		case errors.Is(err, ErrLogin) && !required && needsPassword(r):
+			askForLogin(w, "the node has a password, and this needs it")
 		case errors.Is(err, ErrLogin) && !required:
 			serve(anonymous)
 		case errors.Is(err, ErrLogin):

@@ -20,7 +20,7 @@ type login int
 
 const (
 	never         login = iota
-	withProtected       // once the cluster has users, and admin.protect_metrics is set
+	withProtected       // if admin.protect_metrics is set
 	withUsers           // once the cluster has users
 	withPassword        // also if it has only a password
 )
@@ -43,25 +43,25 @@ var routeRules = map[string]struct {
 	"GET /v1/overview/plan":      {withUsers, SeeStatus},
 
 	"GET /v1/nodes":   {withUsers, SeeStatus},
-	"POST /v1/nodes":  {withPassword, Operate}, // at a node without a cluster
+	"POST /v1/nodes":  {withPassword, Operate},
 	"GET /v1/ring":    {withUsers, SeeStatus},
 	"GET /v1/hot":     {withUsers, SeeKeys},
 	"GET /v1/repair":  {withUsers, SeeStatus},
-	"POST /v1/repair": {withUsers, Operate},
+	"POST /v1/repair": {withPassword, Operate},
 
 	"GET /v1/cluster":               {withUsers, SeeStatus},
 	"POST /v1/cluster/plan":         {withUsers, SeeStatus},
-	"POST /v1/cluster/commit":       {withUsers, Operate},
-	"POST /v1/cluster/abort":        {withUsers, Operate},
-	"POST /v1/cluster/finalize":     {withUsers, Operate},
-	"POST /v1/cluster/profile":      {withUsers, Operate},
-	"POST /v1/cluster/profile/plan": {withUsers, Operate},
-	"POST /v1/cluster/double":       {withUsers, Operate},
-	"POST /v1/cluster/pause":        {withUsers, Operate},
-	"POST /v1/cluster/resume":       {withUsers, Operate},
-	"POST /v1/cluster/recover":      {withUsers, Operate},
+	"POST /v1/cluster/commit":       {withPassword, Operate},
+	"POST /v1/cluster/abort":        {withPassword, Operate},
+	"POST /v1/cluster/finalize":     {withPassword, Operate},
+	"POST /v1/cluster/profile":      {withPassword, Operate},
+	"POST /v1/cluster/profile/plan": {withPassword, Operate},
+	"POST /v1/cluster/double":       {withPassword, Operate},
+	"POST /v1/cluster/pause":        {withPassword, Operate},
+	"POST /v1/cluster/resume":       {withPassword, Operate},
+	"POST /v1/cluster/recover":      {withPassword, Operate},
 
-	"POST /v1/cluster/allow-stop": {withUsers, Operate},
+	"POST /v1/cluster/allow-stop": {withPassword, Operate},
 
 	"GET /v1/backup":               {withUsers, SeeStatus},
 	"POST /v1/backup":              {withPassword, Operate},
@@ -69,11 +69,11 @@ var routeRules = map[string]struct {
 	"POST /v1/backup/repository":   {withPassword, Operate},
 	"POST /v1/backup/drop-flushed": {withPassword, Operate},
 
-	"GET /debug/pprof/":        {withUsers, Operate},
-	"GET /debug/pprof/cmdline": {withUsers, Operate},
-	"GET /debug/pprof/profile": {withUsers, Operate},
-	"GET /debug/pprof/symbol":  {withUsers, Operate},
-	"GET /debug/pprof/trace":   {withUsers, Operate},
+	"GET /debug/pprof/":        {withPassword, Operate},
+	"GET /debug/pprof/cmdline": {withPassword, Operate},
+	"GET /debug/pprof/profile": {withPassword, Operate},
+	"GET /debug/pprof/symbol":  {withPassword, Operate},
+	"GET /debug/pprof/trace":   {withPassword, Operate},
 }
 
 // rankedUsers is a cluster whose users have the password p, and all rights up to their own.
@@ -185,5 +185,17 @@ func TestLoginOfEveryRoute(t *testing.T) {
 		if err := s.Shutdown(t.Context()); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+type protectedPassword struct{ onePassword }
+
+func (protectedPassword) ProtectMetrics() bool { return true }
+
+func TestMetricsAreProtectedByAPasswordAlone(t *testing.T) {
+	w := httptest.NewRecorder()
+	authenticate(protectedPassword{}, http.NotFoundHandler()).ServeHTTP(w, httptest.NewRequest(http.MethodGet, metricsPath, nil))
+	if w.Code != http.StatusUnauthorized {
+		t.Errorf("status %d", w.Code)
 	}
 }

@@ -45,7 +45,7 @@ func backupRoutes(mux router, b Backer) {
 	mux.HandleFunc("GET /v1/backup", func(w http.ResponseWriter, _ *http.Request) { reply(w, http.StatusOK, b.LastBackup()) })
 	mux.HandleFunc("POST /v1/backup", func(w http.ResponseWriter, r *http.Request) {
 		var body BackupRequest
-		if refusesAnonymous(w, r) || !readBody(w, r, &body) {
+		if !readBody(w, r, &body) {
 			return
 		}
 		if err := b.StartBackup(body.Dir); err != nil {

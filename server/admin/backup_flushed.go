@@ -21,7 +21,7 @@ type dropped struct {
 
 func dropRoute(mux router, drop func(context.Context) (int, error)) {
 	mux.HandleFunc("POST /v1/backup/drop-flushed", func(w http.ResponseWriter, r *http.Request) {
-		if refusesAnonymous(w, r) || !readBody(w, r, new(struct{})) {
+		if !readBody(w, r, new(struct{})) {
 			return
 		}
 		if n, err := drop(r.Context()); err != nil {

@@ -54,7 +54,7 @@ type StoredBackup struct {
 func uploadRoute(mux router, upload Uploader) {
 	mux.HandleFunc("POST /v1/backup/repository", func(w http.ResponseWriter, r *http.Request) {
 		var body UploadRequest
-		if refusesAnonymous(w, r) || !readBody(w, r, &body) {
+		if !readBody(w, r, &body) {
 			return
 		}
 		control, began := withoutDeadlines(w), false

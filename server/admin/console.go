@@ -30,10 +30,8 @@ const overviewPath = "/v1/overview"
 func consoleRoutes(mux router, c Console) {
 	console.HandlePage(mux)
 	mux.HandleFunc("GET "+loginPath, func(w http.ResponseWriter, r *http.Request) {
-		if !refusesAnonymous(w, r) {
-			w.Header().Set("Location", "./") // relative, because a proxy may serve the console below a path
-			w.WriteHeader(http.StatusSeeOther)
-		}
+		w.Header().Set("Location", "./") // relative, because a proxy may serve the console below a path
+		w.WriteHeader(http.StatusSeeOther)
 	})
 	mux.HandleFunc("GET "+overviewPath, func(w http.ResponseWriter, r *http.Request) {
 		known, _ := strconv.ParseUint(r.URL.Query().Get("epoch"), 10, 64) // 0 asks for everything
