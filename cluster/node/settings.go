@@ -41,26 +41,38 @@ func (n *Node) openSettings() error {
 // configuredWithin bounds the wait for a member that hangs. The caller asks again.
 const configuredWithin = 2 * time.Second
 
-// AllConfigure reports whether all members have a value in their settings.Memory. It does without those that are
+// Configures says which members have a value in their settings.Memory. It does without those that are
 // down and have no vote. The request is
 //
 //	name ‖ 0 ‖ value
-func (n *Node) AllConfigure(ctx context.Context, name, value string) bool {
+func (n *Node) Configures(ctx context.Context, name, value string) settings.Agreement {
 	r := n.ring.Load()
 	if r == nil {
-		return false
+		return settings.Some
 	}
+	agreed := 0                            // voters
 	first := int(n.differingMember.Load()) // it is likely to differ still, and then no other one is asked
 	for i := range r.Members {
 		at := (first + i) % len(r.Members)
 		m := &r.Members[at]
-		isAsked := m.IsVoter() || m.ID == n.id.Node || n.calls.Connected(m.ID)
-		if isAsked && !n.configures(ctx, m.ID, name, value) {
+		if m.ID != n.id.Node && !n.calls.Connected(m.ID) {
+			continue
+		}
+		if !n.configures(ctx, m.ID, name, value) {
 			n.differingMember.Store(int32(at))
-			return false
+			return settings.Some
+		}
+		if m.IsVoter() {
+			agreed++
 		}
 	}
-	return true
+	switch voters := len(r.Voters()); {
+	case agreed == voters:
+		return settings.All
+	case 2*agreed > voters:
+		return settings.Living
+	}
+	return settings.Some
 }
 
 func (n *Node) configures(ctx context.Context, id ring.NodeID, name, value string) bool {

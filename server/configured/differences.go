@@ -5,8 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"kvstore/server/acl"
 )
 
 // mostTitles bounds the entries that are named for one file.
@@ -39,14 +37,4 @@ func (k *Keeper) listDifferences() {
 		list = append(list, fmt.Sprintf("%s differs from what is in force: %s", place, strings.Join(named, ", ")))
 	}
 	k.differences.Store(&list)
-}
-
-// Warnings has a sentence for each user whom all configurations have dropped, and no command has changed since.
-func (k *Keeper) Warnings() (list []string) {
-	for _, name := range k.o.Users.Names() {
-		if name != acl.Default && majorityOf(k.o.Node.Settings().Memo(userPrefix+name)).Dropped == k.o.versionOfUser(name) {
-			list = append(list, fmt.Sprintf("the user %q is in no configuration any more, but still exists: ACL DELUSER %[1]s deletes it, and ACL SETUSER %[1]s keeps it", name))
-		}
-	}
-	return list
 }

@@ -9,6 +9,8 @@
 //  3. The node that finds a new majority replaces the stored value. It notes that in the cluster's memo, so the
 //     edit counts once, and a later command stays.
 //  4. Once all members have configured the value, it is final: former passwords end, and an override is no longer one.
+//     Passwords do not wait for dead members.
+//  5. A user that the last configuration drops is deleted (dropped.go).
 //
 // # Invariants
 //

@@ -27,6 +27,9 @@ const (
 	warnEvery = 100
 	// reviewEvery is the time between two looks at the other members, and at the passwords of a file.
 	reviewEvery = time.Second
+	// absentFor is how long a member must be away before a former password ends without it. A node that has just
+	// started needs less to meet all members that run.
+	absentFor = 5 * time.Second
 )
 
 // Options configure a Keeper. All fields are required.
@@ -50,18 +53,22 @@ type Keeper struct {
 	lacksUsers  atomic.Bool
 	differences atomic.Pointer[[]string]
 
+	livingAgreedAt time.Time // since when all members that run have this password; only run uses it
+
 	mu        sync.Mutex        // guards the rest; it is held while the cluster changes
 	entries   []entry           // the password precedes the users, of which default may replace it
 	memory    settings.Memory   // the values that the rule has dealt with
 	values    map[string]string // of the entries, by name
 	undecided map[string]bool   // names of entries, and of users that the configuration has dropped
 	voters    []ring.NodeID     // of the last round
+	readAt    time.Time         // when the users of the configuration were read
+	swept     [2]uint64         // the digests of the registries in which deleteDropped has found nothing
 	listed    [2]uint64         // the digests of the registries for which differences holds
 }
 
 // Start begins to reconcile the configuration, which has these users. It waits a moment for that.
 func Start(o Options, users []config.User) *Keeper {
-	k := &Keeper{o: o, memory: o.Node.Settings().Memory(), undecided: map[string]bool{}}
+	k := &Keeper{o: o, memory: o.Node.Settings().Memory(), undecided: map[string]bool{}, readAt: time.Now()}
 	k.entries = slices.Concat(k.o.settingEntries(), []entry{k.o.passwordEntryBeside(users)}, k.o.userEntries(users))
 	k.differences.Store(new([]string))
 	k.o.Users.AcceptAlso(k.o.offered)
@@ -153,6 +160,7 @@ func (k *Keeper) LacksUsers() bool { return k.lacksUsers.Load() }
 func (k *Keeper) Adopt(users []config.User) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	k.readAt = time.Now()
 	adopted, edits := k.o.userEntries(users), map[string]string{}
 	for _, e := range adopted {
 		k.memory.Values[e.name], edits[e.name] = e.value, e.value
@@ -190,6 +198,7 @@ func (k *Keeper) run(ctx context.Context) {
 		if err := k.reconcile(ctx); err != nil {
 			k.o.Logger.Debug().Err(err).Msg("the configuration is not compared with those of the others yet")
 		}
+		k.deleteDropped(ctx)
 		k.finishAgreed(ctx)
 		k.listDifferences()
 		select {
@@ -237,8 +246,26 @@ func (k *Keeper) finishAgreed(ctx context.Context) {
 	waiting := slices.DeleteFunc(slices.Clone(k.entries), func(e entry) bool { return !e.stored.awaitsMembers() })
 	k.mu.Unlock()
 	for _, e := range waiting {
-		if k.o.Node.AllConfigure(ctx, e.name, e.value) && e.stored.finish(ctx) == nil {
+		if k.isAgreed(ctx, e) && e.stored.finish(ctx) == nil {
+			k.livingAgreedAt = time.Time{}
 			k.o.Logger.Info().Str("entry", e.title).Msg("all nodes have configured the value that is in force")
 		}
 	}
+}
+
+// isAgreed reports whether all members have configured the value of an entry. A dead member does not keep a former
+// password valid.
+func (k *Keeper) isAgreed(ctx context.Context, e entry) bool {
+	agreement := k.o.Node.Configures(ctx, e.name, e.value)
+	if e.name != passwordName {
+		return agreement == settings.All
+	}
+	if agreement != settings.Living {
+		k.livingAgreedAt = time.Time{}
+		return agreement == settings.All
+	}
+	if k.livingAgreedAt.IsZero() {
+		k.livingAgreedAt = time.Now()
+	}
+	return time.Since(k.livingAgreedAt) >= absentFor
 }

@@ -132,23 +132,6 @@ func (r *round) carryOut(ctx context.Context, e entry, f facts, v verdict) (err 
 	return err
 }
 
-// decideDropped deals with a user that this node no longer configures. It reports false if it has to be repeated.
-func (r *round) decideDropped(name string) bool {
-	last := majorityOf(r.before[name])
-	c := r.count(name, last.Value)
-	switch {
-	case r.Silent > 0:
-		return false
-	case c.holders == 0:
-		r.store(name, last.dropped(r.o.versionOfUser(name)))
-		r.o.Node.Settings().ForgetEdit(name)
-	case c.holders == c.agreed:
-		last.Holders = c.holders
-		r.store(name, last)
-	}
-	return true
-}
-
 // store has the round write a memo.
 func (r *round) store(name string, t majority) {
 	if text := t.encode(); text != majorityOf(r.before[name]).encode() {

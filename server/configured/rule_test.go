@@ -126,3 +126,14 @@ func TestPlaceOfAnOrigin(t *testing.T) {
 		}
 	}
 }
+
+func TestSilentVotersKeepADroppedUser(t *testing.T) {
+	for _, c := range []struct {
+		holders, most, silent int
+		want                  bool
+	}{{3, 3, 0, false}, {3, 3, 1, false}, {2, 3, 1, false}, {1, 1, 1, false}, {2, 2, 1, true}, {3, 3, 2, true}} {
+		if got := (majority{Holders: c.holders, MostHolders: c.most}).mayBeKeptBy(c.silent); got != c.want {
+			t.Errorf("%+v: %v", c, got)
+		}
+	}
+}

@@ -211,7 +211,7 @@ func TestChangedFileIsNotAlwaysNewer(t *testing.T) {
 	login(t, n.Start(), "saved p")
 }
 
-func TestStatusNamesAUserThatAllFilesHaveDropped(t *testing.T) {
+func TestUserThatAllFilesHaveDroppedIsDeleted(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
 	const intern = "server.users=intern on >first +get"
@@ -222,16 +222,43 @@ func TestStatusNamesAUserThatAllFilesHaveDropped(t *testing.T) {
 		n.Settings = slices.Concat(n.Settings, []string{"server.users=" + users})
 		n.Start()
 	}
-	const warning = "ACL DELUSER intern"
+	process.Dial(t, nodes[0].Client).Expect("ACL SETUSER made on >p", "OK")
 	restart(nodes[1], "")
-	awaitWarning(t, nodes[1], warning, false)
+	awaitReply(t, process.Dial(t, nodes[1].Client), "AUTH intern first", "OK")
 	restart(nodes[0], "")
-	awaitStatus(t, nodes[1], warning)
-	process.Dial(t, nodes[0].Client).Expect("ACL SETUSER intern", "OK")
-	awaitWarning(t, nodes[1], warning, false)
+	awaitReply(t, process.Dial(t, nodes[1].Client), "ACL USERS", "[default made]")
+	process.Dial(t, nodes[0].Client).Expect("ACL SETUSER intern on", "OK")
 	for _, password := range []string{"second", "third"} { // one node suffices for a user that no other has
 		restart(nodes[0], "intern on >"+password)
 		awaitReply(t, process.Dial(t, nodes[1].Client), "AUTH intern "+password, "OK")
+	}
+}
+
+func TestDeadMemberKeepsNoPasswordAndNoUserValid(t *testing.T) {
+	need.Long(t)
+	t.Parallel()
+	settings := []string{"server.requirepass=leaked", "server.users=intern on >p +get"}
+	nodes := []*process.Node{process.New(t, "n1", settings...).Start()}
+	for _, name := range []string{"n2", "n3"} {
+		nodes = append(nodes, process.New(t, name, slices.Concat(settings, []string{"cluster.join=" + nodes[0].Gossip})...).Start())
+	}
+	process.Await(t, func() bool {
+		out, _ := kvstore(t, "status", "--in-sync", "--server.requirepass=leaked", "--admin.listen="+nodes[0].Admin)
+		return strings.Contains(out, "in sync: 3 nodes")
+	}, nodes[0].Output)
+	nodes[2].Kill()
+	for _, n := range nodes[:2] {
+		n.Stop()
+		n.Settings = slices.Concat(n.Settings, []string{"server.requirepass=fresh", "server.users="})
+		n.Start()
+	}
+	for _, n := range nodes {
+		if n == nodes[2] { // with its old configuration
+			n.Start()
+		}
+		awaitReply(t, process.Dial(t, n.Client), "AUTH fresh", "OK")
+		awaitReply(t, process.Dial(t, n.Client), "AUTH leaked", "WRONGPASS")
+		awaitReply(t, process.Dial(t, n.Client), "AUTH intern p", "WRONGPASS")
 	}
 }
 

@@ -92,8 +92,8 @@ func TestRedisConfWithACLFile(t *testing.T) {
 	c.Expect("ACL USERS", "[default old reader]")
 	writeText(t, file, "user new on nopass\n")
 	n.Stop()
-	awaitWarning(t, n.Start(), "lacks 2 users", true)
-	c = process.Dial(t, n.Client)
+	c = process.Dial(t, n.Start().Client)
+	awaitReply(t, c, "ACL USERS", "[default new]")
 	for _, command := range []string{"ACL LOAD", "ACL SETUSER saved on >p", "ACL SAVE", "ACL SETUSER unsaved", "ACL LOAD"} {
 		c.Expect(command, "OK")
 	}

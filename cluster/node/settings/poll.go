@@ -65,3 +65,13 @@ func (s *Store) ChangeMemos(ctx context.Context, before, after map[string]string
 		return marked, nil
 	})
 }
+
+// Agreement says which members have configured a value.
+type Agreement int
+
+// The agreements.
+const (
+	Some   Agreement = iota // a member that runs has another value, or too few run
+	Living                  // all that run, which are a majority of the voters
+	All
+)

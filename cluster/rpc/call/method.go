@@ -138,7 +138,7 @@ const (
 	Clients Method = 190
 	// Settings is Users for the settings that all nodes share. Since protocol 13.
 	Settings Method = 191
-	// Configured asks whether the callee has configured a value; see Node.AllConfigure. Since protocol 14.
+	// Configured asks whether the callee has configured a value; see Node.Configures. Since protocol 14.
 	Configured Method = 192
 	// Configuration asks for all that the callee has configured; see Node.PollConfigurations. Since protocol 15.
 	Configuration Method = 193
