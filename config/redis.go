@@ -290,7 +290,11 @@ func (c *Config) RedisFiles() (paths []string) {
 	if names == nil {
 		names = []string{"appendonlydir", "appendonly.aof", "dump.rdb"}
 	}
-	for _, dir := range []string{cmp.Or(c.redis.dir, c.Storage.Dir), c.Storage.Dir, "."} {
+	dirs := []string{c.Storage.Dir}
+	if c.HasDirectives() || c.Origin("storage.dir") == "default" { // a Redis in the place of this node would look there
+		dirs = slices.Insert(dirs, 0, cmp.Or(c.redis.dir, "."))
+	}
+	for _, dir := range dirs {
 		for _, name := range names {
 			paths = append(paths, within(dir, name))
 		}

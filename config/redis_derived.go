@@ -36,12 +36,9 @@ func (r *Redis) warn(d Directive, why string) {
 	r.warnings = append(slices.Clip(r.warnings), fmt.Sprintf("%s (%s) has no effect: %s", d.Name, d.Origin, why))
 }
 
-// Warn adds to Warnings, before the node starts.
-func (c *Config) Warn(text string) { c.warnings = append(slices.Clip(c.warnings), text) }
-
-// Warnings says which directives and limits matter, but lack their effect on this node.
+// Warnings says which directives and settings matter, but lack their effect on this node.
 func (c *Config) Warnings() []string {
-	all := slices.Concat(c.redis.warnings, c.warnings)
+	all := slices.Clone(c.redis.warnings)
 	for _, db := range c.Cache.EvictDatabases {
 		if db >= c.Server.Databases {
 			all = append(all, fmt.Sprintf("cache.evict_databases (%s) names database %d, but server.databases allows only 0 to %d",

@@ -61,7 +61,7 @@ func TestDirectives(t *testing.T) {
 		{"maxmemory 0\nmaxmemory-policy allkeys-lru\ntls-cert-file c", "", "server.tls_cert="},
 		{withTLS + "tls-auth-clients no", "", "server.listen=0.0.0.0:6380 server.tls_cert=c server.listen_plain= server.tls_auth_clients=no server.tls_min_version=1.2"},
 		{withTLS + "tls-ca-cert-dir /a\ntls-protocols TLSv1.3", "", "server.tls_auth_clients=yes server.tls_ca=/a server.tls_min_version=1.3"},
-		{withTLS + "tls-auth-clients optional\ntls-ca-cert-file missing\ntls-protocols 'TLSv1.1 TLSv1.2'", "", "server.tls_auth_clients=no server.tls_ca= server.tls_min_version=1.2"},
+		{withTLS + "tls-auth-clients no\ntls-ca-cert-file missing\ntls-protocols 'TLSv1.1 TLSv1.2'", "", "server.tls_auth_clients=no server.tls_ca= server.tls_min_version=1.2"},
 		{withTLS + "tls-auth-clients no\nport 1\nbind 127.0.0.1", "", "server.listen=127.0.0.1:6380 server.listen_plain=127.0.0.1:1"},
 		{withTLS[len("port 0\n"):] + "tls-auth-clients no", "", "server.listen_plain=0.0.0.0:6379"},
 		{"tls-auth-clients yes\ntls-protocols TLSv1", "", "server.tls_auth_clients=no"},

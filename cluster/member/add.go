@@ -61,6 +61,9 @@ func (a *adder) serve(ctx context.Context, from ring.NodeID, method call.Method,
 	if isIn(r, m.ID) {
 		return r.Encode(), nil
 	}
+	if err := a.refuseNewcomer(r, m.ID); err != nil {
+		return nil, err
+	}
 	if old := oldPlace(r, m); old != nil {
 		if err := a.reclaimer.allows(old); err != nil {
 			return nil, err

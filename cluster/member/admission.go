@@ -20,8 +20,7 @@ import (
 //
 //   - A node that is not in the ring has no part, unless its ring is newer (partOf).
 //   - Of several incarnations of a member one is let in (fence).
-//   - Without a secret only nodes of the same machine are let in, if the cluster is protected
-//     (bars).
+//   - Without a secret only nodes of the same machine are let in, in protected mode (bars).
 //   - Without a secret a node needs a password, if clients do (key).
 type admission struct {
 	*shared
@@ -105,7 +104,7 @@ func (a *admission) bars(from net.Addr) bool {
 	if a.o.Unsecured == nil || joins {
 		return false
 	}
-	return a.o.Unsecured(from, a.ring.Protected())
+	return a.o.Unsecured(from)
 }
 
 // barred is bars for package rpc, with the reason.
@@ -125,7 +124,7 @@ func (a *admission) checkFounders(all []gossip.Meta) error {
 	for _, m := range all {
 		at, err := netip.ParseAddrPort(m.Gossip)
 		other := err == nil && m.NodeID != a.self
-		if other && a.o.Unsecured != nil && a.o.Unsecured(net.TCPAddrFromAddrPort(at), true) {
+		if other && a.o.Unsecured != nil && a.o.Unsecured(net.TCPAddrFromAddrPort(at)) {
 			return errors.New(`a new cluster of several machines needs a secret: set the same cluster.secret on all nodes, or server.protected_mode = "no"`)
 		}
 	}
@@ -186,3 +185,14 @@ func (a *admission) excluded(says, why string) {
 
 // hlcTime is a timestamp as people read it.
 func hlcTime(t uint64) string { return hlc.Timestamp(t).Time().UTC().Format(time.RFC3339) }
+
+// errNoKey is the answer to a new node in a cluster that cannot check its password.
+var errNoKey = refusal("the cluster has a password, but no key with which to check new nodes: stop all nodes, and set the same cluster.secret on each")
+
+// refuseNewcomer returns why a node may neither learn the ring nor join it, or nil.
+func (s *shared) refuseNewcomer(r *ring.Ring, id ring.NodeID) error {
+	if r.Member(id) == nil && s.o.Key != nil && s.o.Key.Missing() {
+		return errNoKey
+	}
+	return nil
+}

@@ -47,12 +47,15 @@ func newFetcher(f *fetcher) *fetcher {
 
 // serve answers with this node's ring. The body may be the hash of the caller's ring, 8 bytes, big
 // endian. The answer may then be a delta.
-func (f *fetcher) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
+func (f *fetcher) serve(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 	r := f.ring.Load()
-	switch {
-	case r == nil:
+	if r == nil {
 		return nil, call.ErrNoRing
-	case len(body) == 8:
+	}
+	if err := f.refuseNewcomer(r, from); err != nil {
+		return nil, err
+	}
+	if len(body) == 8 {
 		return f.recent.Delta(r, f.recent.Find(binary.BigEndian.Uint64(body))), nil
 	}
 	return r.Encode(), nil

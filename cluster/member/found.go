@@ -35,6 +35,8 @@ type founder struct {
 	founders []ring.NodeID
 	// objections has the errors of the founders that were asked last, by gossip address.
 	objections atomic.Pointer[map[string]error]
+	// calledFrom holds the host of a member of some cluster that has dialed this address for another node.
+	calledFrom chan string
 }
 
 // open reads what the node has promised before it had a ring.
@@ -69,11 +71,6 @@ func (f *founder) allows(r *ring.Ring) error {
 		return fmt.Errorf("the node has promised to begin cluster %016x with others and may not enter %016x yet", p.Cluster, r.ClusterID)
 	}
 	return nil
-}
-
-// alone founds a cluster of this node.
-func (f *founder) alone() error {
-	return f.foundRing(datadir.Random64(), []ring.Member{memberOf(f.meta())})
 }
 
 // foundRing makes the first ring of a cluster.

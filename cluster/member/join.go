@@ -137,6 +137,9 @@ func (j *joiner) askMember(ctx context.Context, m gossip.Meta, method call.Metho
 	if errors.Is(err, rpc.ErrVersion) {
 		return nil, fmt.Errorf("%w: node %s: %w", ErrRefused, m.Name, err)
 	}
+	if text, isRefused := call.Refusal(err); isRefused {
+		return nil, refusal(text)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -80,7 +80,7 @@ func Open(o Options, found Found) (*Member, error) {
 		return nil, err
 	}
 	m.rollback.handle()
-	m.founder = &founder{shared: s, admission: m.admission, adopt: m.adopt}
+	m.founder = &founder{shared: s, admission: m.admission, adopt: m.adopt, calledFrom: make(chan string, 1)}
 	if err := m.founder.open(); err != nil {
 		return nil, err
 	}

@@ -31,6 +31,7 @@ type Options struct {
 	InitialSize int
 	AwaitCommit bool
 	KeptOut     time.Duration
+	ListenFirst time.Duration
 	// Prepare gets from a member what the node needs before it joins that member's ring.
 	Prepare func(context.Context, gossip.Meta, *ring.Ring) error
 	// AdmitProfile comes before the node founds or enters a ring with a profile. Its error ends the node.
@@ -42,9 +43,9 @@ type Options struct {
 	// Grow doubles the partitions until there are q; see ring.Outgrown.
 	Grow func(ctx context.Context, q int) error
 
-	Key       *memberkey.Key                           // nil with a secret
-	Secrets   func() [][]byte                          // at least one, maybe empty
-	Unsecured func(from net.Addr, protected bool) bool // cluster.Options.RejectUnauthenticated
+	Key       *memberkey.Key           // nil with a secret
+	Secrets   func() [][]byte          // at least one, maybe empty
+	Unsecured func(from net.Addr) bool // cluster.Options.RejectUnauthenticated
 
 	Dir     datadir.Dir
 	ID      *datadir.Identity // does not change after Open

@@ -16,7 +16,7 @@ func (m *Member) TransportOptions() rpc.Options {
 	return rpc.Options{
 		Self: m.id.Node, Life: rpc.Life{Incarnation: m.id.Incarnation, Since: uint64(m.id.Since)},
 		Barred: m.admission.barred, Displaced: m.admission.refused, ClusterID: m.ring.cluster, Epoch: m.ring.Epoch,
-		Admit: m.admit, Secrets: m.o.Secrets, Logger: m.log,
+		Admit: m.admit, Sought: m.founder.noteCall, Secrets: m.o.Secrets, Logger: m.log,
 	}
 }
 

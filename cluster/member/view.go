@@ -65,13 +65,6 @@ func (s *View) Open(dir datadir.Dir, self ring.NodeID, cluster string, log *zero
 // Joined is closed once the node has a ring.
 func (s *View) Joined() <-chan struct{} { return s.joined }
 
-// Protected reports whether the cluster lets in only nodes that something authenticates; see
-// ring.Ring. A cluster that is to come does.
-func (s *View) Protected() bool {
-	r := s.Load()
-	return r == nil || r.Protected
-}
-
 // Hold runs fn while no other ring is adopted.
 func (s *View) Hold(fn func() error) error {
 	s.changing <- struct{}{}

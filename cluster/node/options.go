@@ -52,6 +52,9 @@ type Options struct {
 	// KeptOut is how long a node that has yet to join may be refused because of its name, its
 	// cluster's name or its secret. After that it ends with ErrRefused. 0 means for ever.
 	KeptOut time.Duration
+	// ListenFirst is how long a node without a ring and without Join listens for the members of a former cluster.
+	// If one calls, the start fails with ErrExpected. Otherwise the node founds a cluster.
+	ListenFirst time.Duration
 	// RemoveAfter is how long a member may be dead before it is removed; see package removal. 0 means
 	// for ever.
 	RemoveAfter time.Duration
@@ -75,9 +78,8 @@ type Options struct {
 	// result decides which passwords let a node in; see memberkey.Options. nil: nodes need none.
 	Logins func(*Users) func() (hashes []string, anybody bool)
 	// RejectUnauthenticated reports whether the node refuses all nodes at an address because there is no
-	// secret. protected is what the cluster does where the node's configuration says nothing.
-	// RejectUnauthenticated must not block. nil refuses no address.
-	RejectUnauthenticated func(from net.Addr, protected bool) bool
+	// secret. It must not block. nil refuses no address.
+	RejectUnauthenticated func(from net.Addr) bool
 	// TLS, if set, encrypts requests between nodes; see rpc.Options.TLS. Gossip is encrypted by
 	// Secrets.
 	TLS func() *tls.Config
@@ -208,6 +210,7 @@ type Pinger interface {
 
 // Errors of Open, Refused and Recover that a person has to act on; package member explains them.
 var (
+	ErrExpected                             = member.ErrExpected
 	ErrOtherCluster, ErrOldPlace, ErrRejoin = member.ErrOtherCluster, member.ErrOldPlace, member.ErrRejoin
 	ErrPlaceTaken, ErrNoPart, ErrLeft       = member.ErrPlaceTaken, member.ErrNoPart, member.ErrLeft
 	ErrRefused, ErrMajority                 = member.ErrRefused, member.ErrMajority

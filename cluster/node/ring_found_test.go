@@ -123,7 +123,7 @@ func TestAClusterOfStrangersIsNotFounded(t *testing.T) {
 	t.Parallel()
 	o := namedNodes(t, 2)
 	for i := range o {
-		o[i].RejectUnauthenticated = func(_ net.Addr, protected bool) bool { return protected }
+		o[i].RejectUnauthenticated = func(net.Addr) bool { return true }
 	}
 	f := &fleet{t: t, nodes: make([]*Node, len(o)), o: o}
 	for i := range o {
@@ -143,7 +143,7 @@ func TestAClusterOfStrangersIsNotFounded(t *testing.T) {
 func TestStrangersAreRefused(t *testing.T) {
 	t.Parallel()
 	for _, protected := range []bool{true, false} {
-		n := openAlone(t, func(o *Options) { o.RejectUnauthenticated = func(net.Addr, bool) bool { return protected } })
+		n := openAlone(t, func(o *Options) { o.RejectUnauthenticated = func(net.Addr) bool { return protected } })
 		o := Options{
 			Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: "stranger",
 			Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.Gossip().Self().Gossip},

@@ -87,9 +87,9 @@ func (n *Node) secrets() [][]byte {
 	return n.o.Secrets()
 }
 
-// AdmitsStrangers reports whether clients need a password and nodes do not, because an earlier release
-// founded the cluster.
-func (n *Node) AdmitsStrangers() bool { return n.key != nil && n.key.Missing() }
+// IsClosedToNewNodes reports whether the cluster has a password, but neither a secret nor a key by which it could tell
+// a new node from a stranger. Releases before 0.2.0 have founded such clusters.
+func (n *Node) IsClosedToNewNodes() bool { return n.key != nil && n.key.Missing() }
 
 // usersWithin bounds AwaitUsers. A node that runs is introduced within milliseconds.
 const usersWithin = 2 * time.Second
@@ -131,4 +131,9 @@ func (n *Node) prepareToJoin(ctx context.Context, m gossip.Meta, r *ring.Ring) e
 	return n.users.CopyFrom(func(body []byte) ([]byte, error) {
 		return n.calls.AskAt(ctx, m.Name, m.RPC, call.Users, body)
 	})
+}
+
+// NewRecovery returns what brings the users and the functions up to date after a pause of this process.
+func (n *Node) NewRecovery() *registry.Recovery {
+	return &registry.Recovery{Registries: []*registry.Registry{n.users, n.functions}, Pauses: n.state.Owner.Pauses, Work: n.work}
 }

@@ -47,7 +47,7 @@ type Ring struct {
 	FormerN     int
 	FormerPerDC []DCReplicas
 	Paused      bool // no transfer begins
-	// Protected makes nodes reject unauthenticated clients and peers, unless configured otherwise.
+	// Protected makes nodes of 0.9.0 reject unauthenticated clients and peers, unless configured otherwise. Later ones always do.
 	// Releases before this field created only unprotected clusters.
 	Protected bool
 	Profile   profile.Profile // None in a cluster of 0.9.0, until its upgrade is final

@@ -259,6 +259,9 @@ func (t *Transport) acceptHandshake(conn net.Conn, r *wire.Reader) (h hello, err
 		return h, err
 	}
 	h.role = m.Method
+	if t.o.Sought != nil && h.role == rolePeer && h.expected != t.o.Self {
+		t.o.Sought(conn.RemoteAddr())
+	}
 	epoch, sent := m.Epoch, bytes.Clone(m.Body)
 	if reason := cmp.Or(t.o.Barred(conn.RemoteAddr()), t.reasonToRefuse(&h)); reason != "" {
 		return h, t.refuse(conn, reason)

@@ -90,6 +90,9 @@ func (p *peer) wakeUp() {
 	}
 }
 
+// RedialWithin is the default of Options.BackoffMax: the longest pause before a node dials a member again.
+const RedialWithin = time.Second
+
 // run keeps one connection open until ctx ends.
 func (p *peer) run(ctx context.Context, class Class) {
 	log := p.t.log.With().Stringer("peer", p.id).Logger()

@@ -114,11 +114,7 @@ func requirepass(c *Ctx) string {
 
 // protectedMode returns "yes" or "no", even if our setting is "auto".
 func protectedMode(c *Ctx) string {
-	own := c.ownSetting("server.protected_mode")
-	if own != "auto" {
-		return own
-	}
-	if r := c.Env.Cluster.Ring(); r != nil && !r.Protected {
+	if c.ownSetting("server.protected_mode") == "no" {
 		return "no"
 	}
 	return "yes"

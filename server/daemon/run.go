@@ -41,6 +41,9 @@ func Run(p Process) (err error) {
 	if err == nil {
 		err = FitMemory(c, os.DirFS("/"))
 	}
+	if err == nil {
+		err = checkRedisFiles(c)
+	}
 	if err != nil {
 		return WrongSetting{err}
 	}
@@ -85,7 +88,6 @@ func Run(p Process) (err error) {
 	if p.Warning != "" {
 		log.Warn().Msg(p.Warning)
 	}
-	suggestImport(c, log.Logger)
 	service := systemd{p.Getenv("NOTIFY_SOCKET"), log.Logger}
 	for forgetNode := live.Scope(); ; forgetNode() {
 		n, end, err := startUntil(signals, c.Server.DrainTimeout, log, func() (*node, error) { return startNode(live, read, creds, log) })

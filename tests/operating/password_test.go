@@ -51,7 +51,7 @@ func TestAdminPortWithOnlyAPassword(t *testing.T) {
 
 	backup := filepath.Join(t.TempDir(), "backup")
 	for _, given := range []string{"", "wrong"} {
-		for path := range strings.FieldsSeq("/ /healthz /readyz /metrics /v1/nodes /v1/ring /v1/hot /v1/overview /v1/repair /v1/backup /v1/cluster /debug/pprof/cmdline") {
+		for path := range strings.FieldsSeq("/ /healthz /readyz /metrics /v1/nodes /v1/ring /v1/hot /v1/overview /v1/repair /v1/backup /v1/cluster") {
 			status, text := ask(given, "GET "+path, "")
 			for _, hidden := range []string{password, secret, key, name} {
 				if status != http.StatusOK || strings.Contains(text, hidden) {
@@ -59,8 +59,8 @@ func TestAdminPortWithOnlyAPassword(t *testing.T) {
 				}
 			}
 		}
-		for call, want := range map[string]int{"POST /v1/backup": 401, "GET /login": 401, "POST /v1/cluster/resume": 200} {
-			if status, _ := ask(given, call, `{"dir": "`+backup+`"}`); status != want {
+		for _, call := range []string{"POST /v1/backup", "GET /login", "POST /v1/cluster/resume", "GET /debug/pprof/cmdline"} {
+			if status, _ := ask(given, call, `{"dir": "`+backup+`"}`); status != http.StatusUnauthorized {
 				t.Errorf("%s with password %q: status %d", call, given, status)
 			}
 		}
@@ -148,11 +148,11 @@ func TestLaterPasswordKeepsNodesOut(t *testing.T) {
 	}
 }
 
-// TestClusterWithoutAKeyWarns checks directories as earlier releases leave them, without the file key.
-func TestClusterWithoutAKeyWarns(t *testing.T) {
+// TestClusterWithoutAKeyAdmitsNoNode checks directories as earlier releases leave them, without the file key.
+func TestClusterWithoutAKeyAdmitsNoNode(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	const warning = "joins without the password"
+	const warning = "admits no new node"
 	nodes := process.Cluster(t, 2, "server.requirepass=p")
 	for _, n := range nodes {
 		n.Kill()
@@ -162,8 +162,14 @@ func TestClusterWithoutAKeyWarns(t *testing.T) {
 	}
 	nodes[0].Launch()
 	nodes[1].Start()
-	nodes = append(nodes, process.New(t, "n3", nodes[1].Settings...).Start())
 	process.AwaitAll(t, nodes)
+	stranger := process.New(t, "n3", "cluster.join="+nodes[0].Gossip)
+	if err := stranger.TryStart(); err == nil || !strings.Contains(err.Error(), "set the same cluster.secret") {
+		t.Fatalf("a node without the password: %v", err)
+	}
+	if got := mustRun(t, "config", "check", "--storage.dir="+nodes[0].Data(), "--server.requirepass=p"); !strings.Contains(got, warning) {
+		t.Errorf("config check: %s", got)
+	}
 	for _, n := range nodes {
 		process.Await(t, func() bool { return strings.Contains(n.Output(), warning) }, n.Output)
 		if got := mustRun(t, "status", "--admin.listen="+n.Admin); !strings.Contains(got, warning) {

@@ -3,6 +3,7 @@ package operating
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -220,4 +221,26 @@ func TestDeletedUserGetsNoKeysFromANodeThatWasDown(t *testing.T) {
 	}
 	process.AwaitAll(t, nodes)
 	root.Expect("QUORUM CALL all all GET mine", "(nil)")
+}
+
+func TestStalledNodeServesNoRevokedUserAndNoOldFunction(t *testing.T) {
+	need.Long(t)
+	t.Parallel()
+	nodes := process.Cluster(t, 3)
+	c, user, caller := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[2].Client), process.Dial(t, nodes[2].Client)
+	const library = "#!lua name=prices\nredis.register_function('price', function() return %d end)"
+	c.Expect("ACL SETUSER app on >p ~* +@all", "OK")
+	c.Do("FUNCTION", "LOAD", fmt.Sprintf(library, 1))
+	awaitReply(t, user, "AUTH app p", "OK")
+	awaitReply(t, caller, "FCALL price 0", "1")
+	nodes[2].Signal(syscall.SIGSTOP)
+	awaitReply(t, c, "ACL SETUSER app -@all", "OK")
+	c.Do("FUNCTION", "LOAD", "REPLACE", fmt.Sprintf(library, 2))
+	user.Send("ECHO secret")
+	caller.Send("FCALL price 0")
+	nodes[2].Signal(syscall.SIGCONT)
+	if got := user.Next(); !strings.HasPrefix(got, "-NOPERM") {
+		t.Errorf("the revoked user gets %q", got)
+	}
+	caller.ExpectNext("2")
 }

@@ -14,7 +14,7 @@
 //  4. The node saves the key before its first ring (Enter).
 //
 // A cluster that an earlier release founded has no key, because its members would not get one in
-// time. It admits nodes as before (Keyless). A member draws a key as soon as it is the only one.
+// time. With a password it admits no new node (Missing, Keyless). A member draws a key as soon as it is the only one.
 //
 // # Invariants
 //

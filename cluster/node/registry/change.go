@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/liveness"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
@@ -13,8 +14,9 @@ import (
 const (
 	// MaxBytes limits all names and values together, because each change rewrites one file with them.
 	MaxBytes = 4 << 20
-	// stragglerWait is how long a change waits for the other members once a majority has answered.
-	stragglerWait = 400 * time.Millisecond
+	// stragglerWait is how long a change waits for the other members once a majority has answered. A member
+	// whose process stands still for so long notices that, and asks; see Recovery.
+	stragglerWait = liveness.PauseAfter
 	// changeWithin limits the wait for other changes, and the repetitions after conflicts.
 	changeWithin = 2 * askWithin
 )

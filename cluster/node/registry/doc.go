@@ -20,7 +20,7 @@
 //
 // Two nodes exchange entries before requests use their connection (Greet), and repeat that until both have the
 // same digest. A joining node copies the registry before it gets a ring, and Spread precedes the vote of one that has
-// waited without data.
+// waited without data. After a pause of its process, a node asks a majority before it serves clients (Recovery).
 //
 // Any number of goroutines may use a Registry.
 package registry

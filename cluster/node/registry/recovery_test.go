@@ -1,0 +1,34 @@
+package registry
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestRecoveryAsksAMajorityOnceAfterEachPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, pauses := newWorld(t, 3, 1), uint64(0)
+		recovery := &Recovery{Registries: []*Registry{w.nodes[2].Registry}, Pauses: func() uint64 { return pauses }, Work: w.nodes[2].o.Work}
+		await := func() time.Duration {
+			began := time.Now()
+			for recovery.IsDue() {
+				time.Sleep(time.Millisecond)
+			}
+			return time.Since(began)
+		}
+		w.move(2, 1)
+		if err := w.add(0, "app", "off"); err != nil || await() != 0 {
+			t.Fatalf("before a pause: %v", err)
+		}
+		pauses++
+		if took := await(); took < recoverWithin || took > recoverWithin+time.Millisecond {
+			t.Errorf("a node that is cut off waits for %v", took)
+		}
+		pauses++
+		w.locked(func() { w.nodes[1].side = 1 }) // without PeerUp, so that only the recovery asks
+		if took := await(); took >= recoverWithin || w.seen(2, "app").Value != "off" {
+			t.Errorf("after %v beside one member, the node has %+v", took, w.seen(2, "app"))
+		}
+	})
+}
