@@ -151,7 +151,7 @@ func (c *counter) Write(p []byte) (int, error) {
 
 func (l life) backup(ctx context.Context) (string, error) {
 	var size counter
-	err := l.command(ctx, &size, "backup", "-")
+	err := l.command(ctx, &size, "backup", "--node", "-")
 	return fmt.Sprintf("an archive of one node, %.1f GB", size/gigabyte), err
 }
 

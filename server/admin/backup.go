@@ -30,9 +30,8 @@ type Backup struct {
 	Epoch      uint64    `json:"epoch"`
 	RingHash   string    `json:"ring_hash,omitempty"`
 	Transfers  int       `json:"transfers"` // running or planned transfers
-	// Absent are the members that an archive of the cluster lacks. Single says that other members were not asked.
+	// Absent are the members that an archive of the cluster lacks.
 	Absent []string `json:"absent,omitempty"`
-	Single bool     `json:"single,omitempty"`
 }
 
 // BackupRequest is the body of POST /v1/backup.

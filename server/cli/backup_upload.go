@@ -11,7 +11,7 @@ import (
 	"kvstore/storage/plural"
 )
 
-// upload runs kvstore backup --cluster REPOSITORY.
+// upload runs kvstore backup REPOSITORY.
 func (s *shell) upload(client *admin.Client, addr string, q admin.UploadRequest, asJSON bool) error {
 	p, steps := s.newMeter(), map[string]string{"sum": "read new files", "send": "sent"}
 	u, err := client.Upload(context.Background(), q, func(u admin.Upload) {

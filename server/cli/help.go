@@ -141,23 +141,21 @@ Commands that move data print their plan and ask for confirmation; --yes confirm
 --json prints JSON.
 `
 	case "backup":
-		return `Asks a node for a checkpoint of all its data while it serves clients: the node
-with the configured admin.listen, or --admin.listen=HOST:PORT. DIR is an absolute
-path on the node's machine, to a new or empty directory. On the same disk as
-storage.dir the backup needs little space at first, but it is lost with the disk.
-So copy it elsewhere. The output has the epoch and the hash of the ring. Backups
-can restore a whole cluster only if both are equal. --json prints JSON.
-  -          writes a tar archive to standard output instead, and the summary to
-             standard error
-  --cluster  with -: puts all members that are up into the archive. Use it to
-             restore a cluster: backups of single nodes can tear transactions
-A REPOSITORY is s3://BUCKET/PREFIX, or a directory that all nodes have. The
-settings backup.s3_* name the server and the keys.
-  --cluster REPOSITORY  each node uploads the files that the repository lacks.
-                        After an interruption the same command sends the rest
-    --dc=NAME           only the nodes of this data centre
-    --new-lineage       accepts a repository that has backups of another cluster
-                        with the same name
+		return `Backs up the cluster while it serves clients, with every acknowledged write. It
+asks the node with the configured admin.listen, or --admin.listen=HOST:PORT.
+A REPOSITORY is s3://BUCKET/PREFIX, or the absolute path of a directory that all
+nodes have. The settings backup.s3_* name the server and the keys. Each node
+uploads the files that the repository lacks. After an interruption the same
+command sends the rest. --json prints JSON.
+  -              writes a tar archive to standard output instead, and the summary
+                 to standard error
+  --dc=NAME      only the nodes of this data centre
+  --new-lineage  accepts a repository that has backups of another cluster with
+                 the same name
+  --node         saves only the copy of that node, which may lack writes. DIR is
+                 a new or empty directory on its machine. On the disk of
+                 storage.dir the backup needs little space at first, but is lost
+                 with the disk. So copy it elsewhere
 `
 	case "restore":
 		return `Copies a backup to storage.dir, which must be new or empty, and verifies all
@@ -176,6 +174,8 @@ and asks if that is unclear. After an interruption the same command continues.
                  nodes. Use the same word for all nodes, and another one for each
                  restore
   --accept-damage  takes a backup whose tables were damaged before it was made
+  --accept-single-nodes  for --all: takes a backup of kvstore backup --node. The
+                 cluster can then lack writes, or have half of a transaction
   --ring=BACKUP  for --all, if the backups have different rings: the backup of
                  another node with the latest ring
   --statefulset=NAME  for --all in the pods NAME-0, NAME-1, ...: a pod that the
@@ -224,7 +224,7 @@ func examples() map[string]string {
 		"ring":    "ring --partitions",
 		"repair":  "repair --partition 0",
 		"cluster": "cluster status",
-		"backup":  "backup --cluster s3://backups/shop",
+		"backup":  "backup s3://backups/shop",
 		"restore": "restore s3://backups/shop --before=14:03",
 		"import":  "import dump.rdb --to 127.0.0.1:6379",
 		"move":    "move --from redis://old.example:6379 --to 127.0.0.1:6379",

@@ -49,7 +49,7 @@ func TestArchiveOfCluster(t *testing.T) {
 	var archive []byte
 	var said string
 	backUpAll := func() (err error) {
-		archive, said, err = piped(t, nil, "backup", "--cluster", "-", "--admin.listen="+nodes[0].Admin)
+		archive, said, err = piped(t, nil, "backup", "-", "--admin.listen="+nodes[0].Admin)
 		return err
 	}
 	process.Await(t, func() bool { return backUpAll() == nil }, func() string { return said }) // a new cluster may still move data
@@ -128,9 +128,6 @@ func TestArchiveWithoutOneNode(t *testing.T) {
 	t.Parallel()
 	nodes := process.Cluster(t, 3)
 	awaitLevel(t, nodes)
-	if said := mustRun(t, "backup", filepath.Join(t.TempDir(), "one"), "--admin.listen="+nodes[0].Admin); !strings.Contains(said, "backup --cluster") {
-		t.Errorf("a backup of one node says %s", said)
-	}
 	destroy(t, nodes[2])
 	c, keys := process.Dial(t, nodes[1].Client), strings.Fields("a b c d e f")
 	add := append([]string{"EVAL", "for _, k in ipairs(KEYS) do redis.call('incr', k) end return 1", "6"}, keys...)
@@ -144,7 +141,7 @@ func TestArchiveWithoutOneNode(t *testing.T) {
 		if !began {
 			go func() {
 				var err error
-				archive, said, err = piped(t, nil, "backup", "--cluster", "-", "--admin.listen="+nodes[0].Admin)
+				archive, said, err = piped(t, nil, "backup", "-", "--admin.listen="+nodes[0].Admin)
 				done <- err
 			}()
 		}

@@ -34,7 +34,7 @@ func mustRun(t *testing.T, args ...string) string {
 func backUp(t *testing.T, n *process.Node) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "backup-"+n.Name)
-	mustRun(t, "backup", dir, "--admin.listen="+n.Admin)
+	mustRun(t, "backup", "--node", dir, "--admin.listen="+n.Admin)
 	return dir
 }
 
@@ -107,7 +107,8 @@ func TestRestoreAllNodes(t *testing.T) {
 			m.Settings = append(m.Settings, "cluster.join="+restored[0].Gossip)
 		}
 		restored = append(restored, m)
-		out := mustRun(t, "restore", dirs[i], "--all=monday", "--cluster.name=again", "--storage.dir="+m.Data())
+		expectFailure(t, "add --accept-single-nodes", "restore", dirs[i], "--all=monday", "--storage.dir="+m.Data())
+		out := mustRun(t, "restore", dirs[i], "--all=monday", "--accept-single-nodes", "--cluster.name=again", "--storage.dir="+m.Data())
 		if !strings.Contains(out, "a new life of cluster again") {
 			t.Errorf("restore says %s", out)
 		}
@@ -188,7 +189,9 @@ func TestInvalidBackupsAndRestores(t *testing.T) {
 	}{
 		{[]string{"backup", at}, "want a directory"},
 		{[]string{"backup", "monday", at}, "give the whole path, such as /"},
-		{[]string{"backup", dir, at}, "is not empty"},
+		{[]string{"backup", "--node", dir, at}, "is not empty"},
+		{[]string{"backup", "--node", "--cluster", dir, at}, "either"},
+		{[]string{"backup", "--node", filepath.Join(n.Data(), "x"), at}, "in the node's own directory"},
 		{[]string{"backup", filepath.Join(n.Data(), "x"), at}, "in the node's own directory"},
 		{[]string{"backup", filepath.Join(file, "x"), at}, "not a directory"},
 		{[]string{"restore", to}, "want the directory of a backup"},

@@ -160,7 +160,7 @@ func TestTheChecklistWorksAsAWhole(t *testing.T) {
 	finish()
 
 	archive := filepath.Join(t.TempDir(), "backup.tar")
-	p.await("", process.Binary(), "backup", "--cluster", archive, "--admin.listen="+leader.Admin)
+	p.await("", process.Binary(), "backup", archive, "--admin.listen="+leader.Admin)
 	awaitPage(t, leader, "/metrics", "kvstore_client_latency_seconds_bucket")
 	for _, n := range p.nodes {
 		destroy(t, n)

@@ -155,7 +155,7 @@ func TestNewestChangeWins(t *testing.T) {
 			var backups []string
 			for _, n := range g.nodes {
 				backups = append(backups, filepath.Join(t.TempDir(), "backup"))
-				mustRun(t, "backup", backups[len(backups)-1], "--admin.listen="+n.Admin, fmt.Sprint("--server.requirepass=default", c.want))
+				mustRun(t, "backup", "--node", backups[len(backups)-1], "--admin.listen="+n.Admin, fmt.Sprint("--server.requirepass=default", c.want))
 			}
 			destroy(t, g.nodes[1])
 			writeGeneration(t, g.nodes[1], 1)
@@ -171,7 +171,7 @@ func TestNewestChangeWins(t *testing.T) {
 			}
 			for i, n := range g.nodes {
 				writeGeneration(t, n, 1)
-				mustRun(t, "restore", backups[i], "--all=again", "--storage.dir="+n.Data())
+				mustRun(t, "restore", backups[i], "--all=again", "--accept-single-nodes", "--storage.dir="+n.Data())
 				n.Launch()
 			}
 			for _, n := range g.nodes {

@@ -70,7 +70,7 @@ func TestAdminPortWithOnlyAPassword(t *testing.T) {
 	}
 	for _, c := range [][2]string{
 		{"status --hot", "KVSTORE_PASSWORD"}, {"backup " + backup, "KVSTORE_PASSWORD"},
-		{"backup " + backup + " --server.requirepass=" + password, "ring epoch"},
+		{"backup " + backup + " --server.requirepass=" + password, "backup 1, lineage"},
 	} {
 		if got := tool(strings.Fields(c[0])...); !strings.Contains(got, c[1]) {
 			t.Errorf("%s: %s", c[0], got)
@@ -114,7 +114,7 @@ func TestNodesNeedThePassword(t *testing.T) {
 
 	// The password changes while a node is down, and that node returns from a backup.
 	backup := filepath.Join(t.TempDir(), "backup")
-	mustRun(t, "backup", backup, "--server.requirepass=p", "--admin.listen="+nodes[2].Admin)
+	mustRun(t, "backup", "--node", backup, "--server.requirepass=p", "--admin.listen="+nodes[2].Admin)
 	destroy(t, nodes[2])
 	for _, n := range nodes[:2] {
 		login(t, n, "p").Expect("CONFIG SET requirepass newer server.requirepass_second new", "OK")

@@ -406,7 +406,7 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 		destroy(t, n)
 	}
 	for i, n := range nodes[:2] {
-		mustRun(t, "restore", backups[i], "--all=again", "--ring="+backups[0], "--storage.dir="+n.Data())
+		mustRun(t, "restore", backups[i], "--all=again", "--accept-single-nodes", "--ring="+backups[0], "--storage.dir="+n.Data())
 	}
 	nodes[0].Launch()
 	nodes[1].Start()

@@ -21,7 +21,7 @@ func upload(t *testing.T, n *process.Node, args ...string) (u admin.Upload) {
 	t.Helper()
 	said := ""
 	process.Await(t, func() bool {
-		out, messages, err := piped(t, nil, append([]string{"backup", "--cluster", "--json", "--admin.listen=" + n.Admin}, args...)...)
+		out, messages, err := piped(t, nil, append([]string{"backup", "--json", "--admin.listen=" + n.Admin}, args...)...)
 		said = messages
 		return err == nil && json.Unmarshal(out, &u) == nil
 	}, func() string { return said })
@@ -64,21 +64,21 @@ func TestRepositoryInADirectory(t *testing.T) {
 	}
 	c.Do("QUORUM", "CALL", "all", "all", "SET", "large", noise.String())
 	c.Expect("CONFIG SET transfer.rate 64KiB", "OK") // n2 holds the backup up
-	killed := exec.CommandContext(t.Context(), process.Binary(), "backup", "--cluster", dir, "--admin.listen="+nodes[0].Admin)
+	killed := exec.CommandContext(t.Context(), process.Binary(), "backup", dir, "--admin.listen="+nodes[0].Admin)
 	if err := killed.Start(); err != nil {
 		t.Fatal(err)
 	}
 	process.Await(t, func() bool { _, err := os.Stat(filepath.Join(nodes[1].Data(), "backup.tmp")); return err == nil }, func() string { return "no backup begins" })
 	expectFailure(t, "in use by a backup that node n1 began", "backup", "prune", dir, "--keep=0s")
-	expectFailure(t, "in use by a backup that node n1 began", "backup", "--cluster", dir, "--admin.listen="+nodes[2].Admin)
-	expectFailure(t, "under way already", "backup", "--cluster", dir, "--admin.listen="+nodes[0].Admin)
+	expectFailure(t, "in use by a backup that node n1 began", "backup", dir, "--admin.listen="+nodes[2].Admin)
+	expectFailure(t, "under way already", "backup", dir, "--admin.listen="+nodes[0].Admin)
 	if nodes[0].Kill(); killed.Wait() == nil {
 		t.Error("the backup of a killed node has succeeded")
 	}
 	c.Expect("CONFIG SET transfer.rate 256MiB", "OK")
 	nodes[0].Start()
 	process.AwaitAll(t, nodes)
-	if said := mustRun(t, "backup", "--cluster", dir, "--admin.listen="+nodes[0].Admin); !strings.Contains(said, ": n1, n2, n3 at ") {
+	if said := mustRun(t, "backup", dir, "--admin.listen="+nodes[0].Admin); !strings.Contains(said, ": n1, n2, n3 at ") {
 		t.Errorf("the next backup says %s", said)
 	}
 	list := mustRun(t, "backup", "list", dir)
@@ -103,8 +103,8 @@ func TestRepositoryInADirectory(t *testing.T) {
 	}
 	mustRun(t, "backup", "verify", dir)
 	stranger := "--admin.listen=" + process.Single(t).Admin
-	expectFailure(t, "another cluster with the name", "backup", "--cluster", dir, stranger)
-	mustRun(t, "backup", "--cluster", dir, "--new-lineage", stranger)
+	expectFailure(t, "another cluster with the name", "backup", dir, stranger)
+	mustRun(t, "backup", dir, "--new-lineage", stranger)
 	expectFailure(t, "--backup=2 takes the backup of", "restore", dir, "--node.name=n1", "--storage.dir=new")
 	tables, _ := filepath.Glob(dir + "/files/*/*.sst-*")
 	for _, name := range tables {
@@ -130,7 +130,7 @@ func TestBackupBesideANodeThatIsFilled(t *testing.T) {
 	if b := upload(t, nodes[2], t.TempDir()).Backup; fmt.Sprint(b.Nodes, b.Absent, b.Minority) != "[n1 n2] [n3] false" {
 		t.Errorf("in the repository: %+v", b)
 	}
-	if _, said, err := piped(t, nil, "backup", "--cluster", "-", "--admin.listen="+nodes[0].Admin); err != nil || !strings.Contains(said, "lacks n3") {
+	if _, said, err := piped(t, nil, "backup", "-", "--admin.listen="+nodes[0].Admin); err != nil || !strings.Contains(said, "lacks n3") {
 		t.Errorf("the archive: %v, %s", err, said)
 	}
 }
@@ -158,7 +158,7 @@ func TestBackupOfOneDataCentre(t *testing.T) {
 	if b := upload(t, east[0], dir, "--dc=east").Backup; fmt.Sprint(b.Absent, b.Minority) != "[west1 west2] true" {
 		t.Errorf("without the west: %+v", b)
 	}
-	expectFailure(t, "cannot be reached", "backup", "--cluster", dir, at)
+	expectFailure(t, "cannot be reached", "backup", dir, at)
 	for _, n := range east {
 		destroy(t, n)
 		mustRun(t, "restore", dir, "--dc=east", "--all=monday", "--node.name="+n.Name, "--storage.dir="+n.Data())

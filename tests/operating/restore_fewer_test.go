@@ -28,7 +28,7 @@ func TestRestoreOntoFewerMachines(t *testing.T) {
 	said, file := "", filepath.Join(t.TempDir(), "all.tar")
 	process.Await(t, func() bool {
 		var err error
-		archive, said, err = piped(t, nil, "backup", "--cluster", "-", "--admin.listen="+old[0].Admin)
+		archive, said, err = piped(t, nil, "backup", "-", "--admin.listen="+old[0].Admin)
 		return err == nil
 	}, func() string { return said })
 	if err := os.WriteFile(file, archive, 0o600); err != nil {

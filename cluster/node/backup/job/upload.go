@@ -154,7 +154,7 @@ func (b *Runner) reach(ctx context.Context, location, holder string) error {
 	if same, err := r.IsHeldBy(ctx, holder); err != nil {
 		return err
 	} else if !same {
-		return fmt.Errorf("%s is another place here than at the node that leads the backup: all nodes need the same directory, or the same backup.s3_endpoint", location)
+		return fmt.Errorf("%s is another place here than at the node that leads the backup: all nodes need the same directory, or the same backup.s3_endpoint; kvstore backup - > FILE needs neither", location)
 	}
 	if s := b.staged.Load(); s != nil && s.upload != nil && s.upload.location == location {
 		s.end(ctx)

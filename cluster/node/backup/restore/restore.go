@@ -43,7 +43,12 @@ type Options struct {
 	Check func(dir string) error
 	// AcceptDamage restores a backup that has backup.ErrCorrupt.
 	AcceptDamage bool
+	// RefuseSingle has the restore of a whole cluster fail with ErrSingle, if the backup is of one node of several.
+	RefuseSingle bool
 }
+
+// ErrSingle says why a backup is not good enough for a whole cluster.
+var ErrSingle = errors.New("the backup is of a single node, so a cluster that is restored from it can lack acknowledged writes, or have half of a transaction")
 
 // Restored is what became of a backup.
 type Restored struct {
@@ -53,9 +58,8 @@ type Restored struct {
 	ClusterID uint64           // of the restored cluster: the same at every node that belongs to it
 	Cluster   string
 	Members   []string // of a cluster that is restored as a whole
-	// Absent are the members that an archive of the cluster lacks. Single says that the backup is of one node.
+	// Absent are the members that an archive of the cluster lacks.
 	Absent []string
-	Single bool
 }
 
 // FromDirectory makes a data directory of a backup.
@@ -122,14 +126,14 @@ func FromSource(ctx context.Context, o Options, a backup.Source, node string) (*
 	if err := a.Extract(ctx, o.FS, m, o.Dir, o.blockCheck(ctx, m)); err != nil {
 		return nil, dir.giveUp(err, a.IsRemote)
 	}
-	o.Backup = o.Dir
+	o.Backup, o.RefuseSingle = o.Dir, o.RefuseSingle && len(a.Parts) == 1
 	p, err := o.plan(m)
 	if err != nil {
 		return nil, dir.giveUp(err, a.IsRemote)
 	}
 	out, err := o.complete(dir, p)
 	if err == nil && len(a.Parts) > 1 {
-		out.Single, out.Absent = false, slices.DeleteFunc(slices.Clone(out.Members), func(name string) bool {
+		out.Absent = slices.DeleteFunc(slices.Clone(out.Members), func(name string) bool {
 			return slices.ContainsFunc(a.Parts, func(part *backup.Manifest) bool { return part.Node == name })
 		})
 	}
@@ -174,7 +178,7 @@ func (o *Options) plan(m *backup.Manifest) (*restorePlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &Restored{Manifest: m, Single: true, Whole: o.All != "", Cluster: r.ClusterName, ClusterID: r.ClusterID}
+	out := &Restored{Manifest: m, Whole: o.All != "", Cluster: r.ClusterName, ClusterID: r.ClusterID}
 	if len(r.Voters()) == 1 && o.All == "" {
 		// No other replica could fill the node, so the cluster is restored as a whole. Nodes that
 		// wait to be added belong to the old cluster. They would not be let in, so the operator has
@@ -199,6 +203,9 @@ func (o *Options) plan(m *backup.Manifest) (*restorePlan, error) {
 	if out.Whole {
 		if r, err = rebirth(o, r, id.Node, m.Node); err != nil {
 			return nil, err
+		}
+		if isOneOfSeveral := len(r.Voters()) > 1 && m.Flush == nil; isOneOfSeveral && o.RefuseSingle {
+			return nil, ErrSingle
 		}
 		out.ClusterID, out.Cluster = r.ClusterID, r.ClusterName
 		for i := range r.Members {
