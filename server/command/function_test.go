@@ -123,6 +123,22 @@ func TestLibrariesAtTheirLimits(t *testing.T) {
 		}
 	}
 	c.script("FUNCTION LIST => *0")
-	c.do(loadCall("a", "local n = 0 redis.register_function('count', function() n = n + 1 return n end)")...)
-	c.script("FCALL count 0 => :1\nFCALL count 0 => :1")
+}
+
+func TestFunctionCannotChangeWhatItWouldForget(t *testing.T) {
+	for code, want := range map[string]string{
+		"n = n + 1": "Attempt to modify the variable 'n' of the library", "bump()": "Attempt to modify the variable 'n' of the library",
+		"t.inner.x = 1": "Attempt to modify a table of the library", "table.insert(t, 1)": "Attempt to modify a table of the library",
+		"rawset(t, 'x', 1)": "Attempt to modify a table of the library", "table.sort(t)": "Attempt to modify a table of the library",
+		"setmetatable(t, {})": "Attempt to modify a table of the library", "table.remove(t)": "Attempt to modify a table of the library",
+		"t[1] = 5": "Attempt to modify a table of the library",
+		"local own, list = n, {} local function add() own = own + t[1] end add() list[1] = own return list[1]": ":3",
+	} {
+		c := newFakeClient(t)
+		c.do(loadCall("a", "local n, t = 0, {2, 1, inner = {}} local function bump() n = n + 1 end bump() t.self = t "+
+			"redis.register_function('f', function() "+code+" end)")...)
+		if got := c.do("FCALL", "f", "0"); !strings.Contains(got, want) {
+			t.Errorf("%s: %s", code, got)
+		}
+	}
 }

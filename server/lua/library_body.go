@@ -123,6 +123,7 @@ func (r *runner) callFunction(s *vm.State, script *Script) *vm.Error {
 	if raised := r.runBody(s, script.program, &body); raised != nil {
 		return raised
 	}
+	s.Seal(body.callbacks) // the next call runs the body again, and would not see a change
 	callback := body.callbacks.Field(s, strings.ToLower(script.function))
 	s.SetTop(0)
 	s.Return(callback, r.keys.Value(), r.argv.Value())

@@ -48,7 +48,7 @@ func (f *Function) IsNative() bool { return f.native != nil }
 // upvalue is a variable that a function has captured. It stays on the stack until its block ends.
 type upvalue struct {
 	thread *State // nil after the block has ended
-	index  int
+	index  int    // on the stack, or sealedIndex
 	value  Value
 	next   *upvalue
 }

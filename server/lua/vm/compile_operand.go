@@ -109,10 +109,17 @@ func (p *parser) variable(name string) *operand {
 			store: func(s *State, v Value) { s.stack[s.base+i] = v },
 		}
 	}
+	at := p.site()
 	return &operand{
 		label: label{"upvalue", name},
 		eval:  func(s *State) Value { return *s.fn.upvalues[i].place() },
-		store: func(s *State, v Value) { *s.fn.upvalues[i].place() = v },
+		store: func(s *State, v Value) {
+			u := s.fn.upvalues[i]
+			if u.index == sealedIndex {
+				s.failAt(at, "Attempt to modify the variable '%s' %s", name, sealedAdvice)
+			}
+			*u.place() = v
+		},
 	}
 }
 

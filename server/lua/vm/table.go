@@ -17,6 +17,7 @@ type Table struct {
 	free   int32  // no node from here on is unused
 	mark   uint32 // of the latest census that counted the table
 	frozen bool
+	sealed bool // it is frozen by Seal
 }
 
 // node keeps its key when the value becomes nil, so that a traversal can continue from it.
@@ -58,8 +59,15 @@ func (t *Table) SetMetatable(s *State, meta *Table) {
 
 func (t *Table) checkWritable(s *State, at *site) {
 	if t.frozen {
-		s.failAt(at, "Attempt to modify a readonly table")
+		t.refuseWrite(s, at)
 	}
+}
+
+func (t *Table) refuseWrite(s *State, at *site) {
+	if t.sealed {
+		s.failAt(at, "Attempt to modify a table %s", sealedAdvice)
+	}
+	s.failAt(at, "Attempt to modify a readonly table")
 }
 
 // Key returns a string with its hash, which saves time if it is looked up often.
