@@ -85,6 +85,7 @@ func (n *Node) stop(ctx context.Context) error {
 	defer cancel()
 	n.stopLeading(ctx)
 	n.notices.AwaitDelayed(share(ctx, finishWithin))
+	n.notices.closeDebts(share(ctx, finishWithin))
 	n.part(ctx)
 	n.handOver(ctx)
 	n.work.Cancel()

@@ -28,7 +28,8 @@
 //
 // Messages for subscribers outlast that. Their sender keeps them in its outbox (outbox.go), and the receiver asks
 // it to resume at the last one that it has taken (resume.go). Subscribers that may have missed a message that the
-// outbox has lost are closed, and no others (gap.go). The streams between two nodes
+// outbox has lost are closed, and no others (gap.go). So are
+// those of a node to which a process has still owed messages at its end (debt.go). The streams between two nodes
 // whose link is cut go through a third one (detour.go). However late a message comes, no subscription that is younger
 // gets it (date.go).
 //

@@ -15,7 +15,8 @@ import (
 //   - Its sender did not know the topic, because Sync has not waited for that node. The receiver doubts such topics, and
 //     closes their subscribers if the sender has given up any message from that time, or has not made the events.
 //
-// A process that has ended tells nothing, and its successor has met this node before it served. So a death closes nobody.
+// A process that has ended tells nothing, and its successor has met this node before it served. So a death closes nobody,
+// unless the process has left a debt (debt.go).
 
 // cutOffFor is how long a node must be cut off before it closes all its subscribers. It outlasts a cut of ten
 // seconds, and the dials after it.
@@ -50,14 +51,17 @@ func (d *doubt) end() (was doubt) {
 	return was
 }
 
-// beginning returns the body of a noticeBegin. The caller holds the hub's lock.
+// beginning returns the body of a noticeBegin. The caller holds mu and the hub's lock.
 func (s *stream) beginning() []byte {
 	h, met := s.hub, s.met
 	if h.Acquaintance() != Met {
 		met = stillMeets
 	}
 	body := binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(nil, h.started), met), h.outbox.last.Load())
-	return binary.AppendUvarint(body, readsDates)
+	if body = binary.AppendUvarint(body, readsDates); s.debt.inherited != 0 {
+		body = binary.AppendUvarint(body, s.debt.inherited)
+	}
+	return body
 }
 
 // hearBeginning takes a noticeBegin at an offset. The caller holds p.mu.
@@ -69,7 +73,8 @@ func (h *Hub) hearBeginning(p *peer, offset uint64, body []byte) {
 	s := &p.out
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if process != p.heard.process {
+	isNew := process != p.heard.process
+	if isNew {
 		p.heard, s.doubt = hearing{process: process}, doubt{known: h.serial}
 	}
 	p.heard.begun = offset
@@ -77,6 +82,9 @@ func (h *Hub) hearBeginning(p *peer, offset uint64, body []byte) {
 		p.heard.isWarned, s.doubt = true, doubt{upTo: h.serial, since: h.made}
 	}
 	s.beginIntake(process, r.Uvarint())
+	if _, creditor := r.Uvarint(), r.Uvarint(); isNew && creditor == h.started {
+		h.closeIf(s.to, func(*topic) bool { return true })
+	}
 }
 
 // listLosses returns kind ‖ name ‖ ordinal for the other node's topics that have lost a message after an ordinal. The

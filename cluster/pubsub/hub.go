@@ -37,6 +37,10 @@ type Options struct {
 	IsApart func(ring.NodeID) bool
 	// Readable finds out up to when nodes that are apart can read the writes of this data centre. It may block.
 	Readable func(context.Context) (upTo func(ring.NodeID) time.Time)
+	// Debts is what Hub.Debts has last returned in an earlier process. DebtsChanged says that it would now return
+	// something else. It must not block, and may be nil.
+	Debts        []byte
+	DebtsChanged func()
 	// ClientOf returns the client of a request that this node has forwarded, or 0.
 	ClientOf func(request uint64) uint64
 }
@@ -66,6 +70,7 @@ type Hub struct {
 	// Only check uses these.
 	cutOff time.Duration // for how long this node has been so
 	knocks int
+	debts  string // as last reported
 
 	mu         sync.RWMutex // guards the rest
 	topics     [kinds]map[string]*topic
@@ -106,6 +111,7 @@ func New(o Options) *Hub {
 	for k := range h.topics {
 		h.topics[k] = make(map[string]*topic)
 	}
+	h.inheritDebts()
 	return h
 }
 
@@ -200,5 +206,6 @@ func (h *Hub) check() (sent bool) {
 		sent = p.out.check(isProbed(p) || p.out.third() != 0) || sent
 		sent = h.askAgain(p) || sent
 	}
+	h.checkDebts()
 	return h.checkOutbox() || sent
 }

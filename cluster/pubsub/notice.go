@@ -8,7 +8,7 @@ import "encoding/binary"
 type notice uint8
 
 const (
-	noticeBegin    notice = 1  // the stream begins anew at this offset: Hub.started ‖ stream.met or stillMeets ‖ the newest ordinal ‖ readsDates
+	noticeBegin    notice = 1  // the stream begins anew at this offset: Hub.started ‖ stream.met or stillMeets ‖ the newest ordinal ‖ readsDates ‖ debt.inherited, unless that is 0
 	noticeSnapshot notice = 2  // the sender's whole interest; see topic.appendInterest
 	noticeInterest notice = 3  // its interest in one topic
 	noticeProbe    notice = 4  // asks for noticeAck

@@ -53,6 +53,7 @@ type stream struct {
 	roundTrip           time.Duration // the shortest on this connection
 	syncs               []pendingSync
 	doubt               doubt
+	debt                debt
 	congested           bool
 	feed                feed
 	intake              intake       // of the other direction; here, because the end of a Sync suspends it

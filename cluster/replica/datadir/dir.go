@@ -243,7 +243,7 @@ func (d Dir) ForgetCluster() error {
 	if err != nil {
 		return err
 	}
-	if err := d.removeInOrder(usersName, revokedName, functionsName, settingsName, prefixesName, keyName,
+	if err := d.removeInOrder(usersName, revokedName, functionsName, settingsName, prefixesName, keyName, debtsName,
 		metName, skewName, unrestoredName, sumsName, backedUpName, expectedName, memberName); err != nil {
 		return err
 	}
