@@ -145,8 +145,12 @@ func (k *Keyspace) LoadHorizons() error {
 // serveFlushed returns the horizons of this node, for each database that was ever flushed
 //
 //	database (1) ‖ horizon (8, big endian)
-func (k *Keyspace) serveFlushed(ctx context.Context, _ ring.NodeID, _ []byte) (out []byte, _ error) {
-	if err := k.awaitFlushes(ctx); err != nil {
+func (k *Keyspace) serveFlushed(ctx context.Context, _ ring.NodeID, request []byte) (out []byte, _ error) {
+	holds := k.o.Replica.Holds().All()
+	if string(request) == ofOrphan { // the members that ask would otherwise wait for each other
+		holds = k.open.list()
+	}
+	if err := awaitFlushes(ctx, holds); err != nil {
 		return nil, err
 	}
 	for db := range uint8(replica.Databases) {
@@ -157,9 +161,9 @@ func (k *Keyspace) serveFlushed(ctx context.Context, _ ring.NodeID, _ []byte) (o
 	return out, nil
 }
 
-// awaitFlushes waits for the holds that stand. Their flushes may do without the node that asks.
-func (k *Keyspace) awaitFlushes(ctx context.Context) error {
-	for _, over := range k.o.Replica.Holds().All() {
+// awaitFlushes waits for the end of some holds. Their flushes may do without the node that asks.
+func awaitFlushes(ctx context.Context, holds []<-chan struct{}) error {
+	for _, over := range holds {
 		select {
 		case <-over:
 		case <-ctx.Done():
@@ -171,7 +175,7 @@ func (k *Keyspace) awaitFlushes(ctx context.Context) error {
 
 // Meet gives this node and another one the same horizons.
 func (k *Keyspace) Meet(ctx context.Context, id ring.NodeID) error {
-	if err := k.awaitFlushes(ctx); err != nil {
+	if err := awaitFlushes(ctx, k.o.Replica.Holds().All()); err != nil {
 		return err
 	}
 	answer, err := k.o.Calls.Ask(ctx, id, call.Flushed, nil)

@@ -177,7 +177,12 @@ func (k *Keyspace) serveHold(ctx context.Context, from ring.NodeID, body []byte)
 	if first == last {
 		dbs = hold.Database(first)
 	}
-	k.o.Replica.Holds().Begin(hold.ID{Node: from, Number: number}, dbs, holdLease, k.meetAll)
+	id := hold.ID{Node: from, Number: number}
+	k.open.add(id, dbs)
+	k.o.Replica.Holds().Begin(id, dbs, holdLease, func() {
+		k.open.close(id)
+		k.meetAll()
+	})
 	if absent != 0 && k.o.Calls.Connected(absent) { // a later connection waits for the hold; see Meet
 		return nil, fmt.Errorf("a flush cannot reach %s, although that node is up", k.o.Calls.Name(absent))
 	}
@@ -199,15 +204,10 @@ func (k *Keyspace) serveUnhold(_ context.Context, from ring.NodeID, body []byte)
 	if len(body) != 8 {
 		return nil, call.ErrMalformed
 	}
-	k.o.Replica.Holds().End(hold.ID{Node: from, Number: binary.BigEndian.Uint64(body)})
+	id := hold.ID{Node: from, Number: binary.BigEndian.Uint64(body)}
+	k.open.close(id)
+	k.o.Replica.Holds().End(id)
 	return make([]byte, 8), nil
-}
-
-// PeerDown ends the holds of a node whose connection is lost.
-func (k *Keyspace) PeerDown(id ring.NodeID) {
-	if k.o.Replica.Holds().EndAllOf(id) {
-		k.meetAll()
-	}
 }
 
 // apply chooses the horizon after a timestamp, and flushes at the members.
@@ -248,23 +248,38 @@ func (f *flush) followRing(ctx context.Context, from ring.NodeID, epoch ring.Epo
 }
 
 // askAll calls some members at once. Each answers with a number (8, big endian). One member may fail to store
-// the flush, in place of an absent one.
+// the flush, in place of an absent one. This node flushes last, so that the others can find out the outcome without it.
 func (f *flush) askAll(ctx context.Context, ids []ring.NodeID, method call.Method, body []byte) (numbers []uint64, _ error) {
 	numbers, errs := make([]uint64, len(ids)), make([]error, len(ids))
+	ask := func(i int) {
+		answer, err := f.k.o.Calls.AskBy(ctx, f.detours, ids[i], method, body)
+		if errs[i] = err; len(answer) == 8 {
+			numbers[i] = binary.BigEndian.Uint64(answer)
+		} else if err == nil {
+			errs[i] = call.ErrMalformed
+		}
+	}
+	last := -1
+	if method == call.Flush && len(ids) > 1 {
+		last = slices.Index(ids, f.k.o.Self)
+	}
 	var wg sync.WaitGroup
-	for i, id := range ids {
-		wg.Go(func() {
-			answer, err := f.k.o.Calls.AskBy(ctx, f.detours, id, method, body)
-			if errs[i] = err; len(answer) == 8 {
-				numbers[i] = binary.BigEndian.Uint64(answer)
-			} else if err == nil {
-				errs[i] = call.ErrMalformed
-			}
-		})
+	for i := range ids {
+		if i != last {
+			wg.Go(func() { ask(i) })
+		}
 	}
 	wg.Wait()
+	if last >= 0 && hasAnyApplied(slices.Delete(slices.Clone(errs), last, last+1)) {
+		ask(last)
+	}
 	if i := slices.IndexFunc(errs, isUnstored); i >= 0 && f.absent == 0 && hasOtherReplicas(f.ring, ids[i]) {
 		errs[i] = nil // after a restart it is like a member that was down
 	}
 	return numbers, errors.Join(errs...)
+}
+
+// hasAnyApplied reports whether one of some answers to call.Flush says that the flush holds at its node.
+func hasAnyApplied(errs []error) bool {
+	return slices.ContainsFunc(errs, func(err error) bool { return err == nil || isUnstored(err) })
 }

@@ -106,6 +106,7 @@ type Keyspace struct {
 	o     Options
 	scans chan struct{} // holds a token for each running scan
 
+	open       openHolds
 	flushing   chan struct{} // holds a token while a horizon is stored; no mutex, because that waits for the disk
 	purges     atomic.Int32  // the flushes whose records are still to be removed
 	unpurged   atomic.Bool   // the node has started with flushed records
