@@ -32,7 +32,7 @@ const (
 	NoVote                           // it may have lost writes that it has acknowledged, as in a power cut
 	PendingEffect                    // a transaction may be committed, and is not applied to the record yet
 	Unvouched                        // the record is of an old term, and arrived after the promise of a newer one
-	Expired                          // the record has expired by this clock, and only that of the leader counts
+	Expired                          // the record or a field has expired by this clock, or is about to, and only that of the leader counts
 )
 
 // Promise is what a read promises its client.

@@ -43,10 +43,15 @@ func (n *Node) HasLate(p ring.Partition) bool {
 	return isReplica && n.Options.Terms.At(p).HasLate()
 }
 
-// MayHaveExpired reports whether only the leader can tell if a strict object still lives.
+// fieldMargin is the time before the deadline of a field from which the leader answers for its hash. The end of a key
+// is a write, so a clock that is behind cannot bring the key back. The end of a field is none.
+const fieldMargin = 10 * time.Second
+
+// MayHaveExpired reports whether only the leader can tell if a strict object, and each of its fields, still lives.
 func (n *Node) MayHaveExpired(o *vclock.Object, now int64) bool {
 	_, deadline := o.Shown()
-	return o.Term != 0 && vclock.Expired(deadline, now) && n.KeepsRule(term.Expiry)
+	isDue := vclock.Expired(deadline, now) || vclock.Expired(o.Collection.Summary.Deadlines.First, now+fieldMargin.Milliseconds())
+	return o.Term != 0 && isDue && n.KeepsRule(term.Expiry)
 }
 
 // Millis returns the node's clock as the leaders of strict keys use it. now is from time.Now.

@@ -169,7 +169,7 @@ func (r *copyReader) beforeLoad(t ring.Token) (_ judge.Doubts, ok bool) {
 func (r *copyReader) afterLoad() judge.Doubts {
 	node, o := r.c.node, &r.s.Object
 	doubts := judge.AfterLoad(node, r.key.Token, o)
-	if _, deadline := o.Shown(); deadline != 0 { // other records need no look at the clock
+	if _, deadline := o.Shown(); deadline != 0 || o.Collection.Summary.Deadlines.Count > 0 { // other records need no look at the clock
 		doubts |= judge.AtTime(node, o, max(r.now, node.Millis(time.Now())))
 	}
 	return doubts
