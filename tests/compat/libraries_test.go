@@ -84,6 +84,14 @@ func TestLineOfTheDemoSurvivesItsNode(t *testing.T) {
 	d.killNodeOf(t, c)
 }
 
+// TestPredisReadsBehindTheSentinelPort runs the one row that depends on the list of replicas.
+func TestPredisReadsBehindTheSentinelPort(t *testing.T) {
+	need.Machine(t, "the clients of tests/install")
+	t.Parallel()
+	c := caseOf(t, "Predis", "redis")
+	startCounter(t, libraryProgram(t, c.library, startDemo(t, c).withPorts(c.client))).count(t)
+}
+
 func TestEveryLibrarySurvivesItsNode(t *testing.T) {
 	need.Release(t)
 	need.Machine(t, "the clients of tests/install")
@@ -190,6 +198,8 @@ func libraryProgram(t *testing.T, library, client string) []string {
 	switch library {
 	case "redis-py":
 		return []string{python(t, "")[0], "-c", source}
+	case "Predis": // PHP 8 calls parts of Predis 1 deprecated
+		return []string{"php", "-d", "error_reporting=E_ERROR", "-r", source}
 	case "go-redis", "rueidis":
 		binary := filepath.Join(t.TempDir(), "client")
 		if err := os.WriteFile(binary+".go", []byte(source), 0o600); err != nil {

@@ -26,7 +26,7 @@ func TestCutOffNodeDrawsNoClients(t *testing.T) {
 	var sentinel string
 	for i := range 3 {
 		sentinel = process.FreeAddress(t)
-		n := process.New(t, fmt.Sprint("n", i), process.Dynamo, "sentinel.listen="+sentinel, "sentinel.requirepass=secret", "sentinel.user=watcher")
+		n := process.New(t, fmt.Sprint("n", i), process.Dynamo, "sentinel.listen="+sentinel, "sentinel.requirepass=secret", "sentinel.user=watcher", "sentinel.as_replica=true")
 		if i > 0 {
 			n.Settings = append(n.Settings, "cluster.join="+nodes[0].Gossip)
 		}

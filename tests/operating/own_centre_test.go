@@ -19,7 +19,7 @@ func TestClientsGetNodesOfTheirDataCentre(t *testing.T) {
 	for i, dc := range []string{"east", "east", "west", "west"} {
 		sentinels = append(sentinels, process.FreeAddress(t))
 		nodes = append(nodes, process.New(t, fmt.Sprint("n", i), slices.Concat(smallDynamo, []string{"node.dc=" + dc,
-			"sentinel.listen=" + sentinels[i], "replication.per_dc=east=2,west=2", "replication.r=local_quorum", "replication.w=local_quorum"})...))
+			"sentinel.listen=" + sentinels[i], "sentinel.as_replica=true", "replication.per_dc=east=2,west=2", "replication.r=local_quorum", "replication.w=local_quorum"})...))
 		ports = append(ports, strings.Split(nodes[i].Client, ":")[1])
 	}
 	for _, n := range nodes {
