@@ -20,6 +20,9 @@ func dumpType(c *op.Call, d rdb.Dialect) rdb.Type {
 	if hasExpiringFields(c) {
 		return d.ExpiringHash()
 	}
+	if c.Type() == op.Stream {
+		return rdb.CountedStream
+	}
 	return typeOf(c.Type()).dump
 }
 

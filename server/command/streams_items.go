@@ -125,7 +125,7 @@ func appendDumpedStream(b []byte, col *collection.Copy, limit int) []byte {
 // writeStream converts the n items of a reply of XEXPORT.
 func (f *exportFile) writeStream(in *pagedReply, n int, key []byte, deadline int64) error {
 	var w rdb.StreamWriter
-	for f.part = rdb.AppendKey(f.part, rdb.Stream, key, deadline); n > 0; n-- {
+	for f.part = rdb.AppendKey(f.part, rdb.CountedStream, key, deadline); n > 0; n-- {
 		it, ok := stream.DecodeItem(in.bulk(), in.bulk())
 		if !ok {
 			return errors.Join(in.err, stream.ErrItems)

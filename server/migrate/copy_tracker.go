@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -90,6 +91,7 @@ type tracker struct {
 
 	isNode   bool // of kvstore
 	valkey   bool
+	isRedis6 bool
 	dbs      databases
 	maxValue int // 0 if it is unknown
 	shard    *shard
@@ -148,6 +150,7 @@ func (t *tracker) describe(a client.Address, s Selection) error {
 	limit, _ := t.Do("CONFIG", "GET", "proto-max-bulk-len") // a user may lack the right
 	t.maxValue, _ = strconv.Atoi(string(limit.Item(1).Text))
 	t.run, t.process, t.valkey = info["run_id"], cmp.Or(info["run_id"], a.Host), info["valkey_version"] != ""
+	t.isRedis6 = strings.HasPrefix(info["redis_version"], "6.")
 	if t.isNode = info["kvstore_version"] != ""; !dumpsExactly(info) {
 		t.dump, t.items = "", listedItems
 	}

@@ -107,7 +107,7 @@ func (t *tracker) decode(p probe, replies []client.Reply) (d dumped, err error) 
 
 func (t *tracker) cannotHold(name []byte) bool { return t.isNode && len(name) > maxKey }
 
-// readsByType reports whether the replies about a key do not suffice. DUMP of kvstore lacks the counters of a stream.
+// readsByType reports whether the replies about a key do not suffice. DUMP of kvstore lacks a part of a stream, such as its released entries.
 func (t *tracker) readsByType(p probe, replies []client.Reply) bool {
 	switch dump := replies[0]; {
 	case t.items == nil, p.byLength, readError(replies, false) != nil, t.cannotHold(p.name):
@@ -184,7 +184,11 @@ func (t *tracker) restore(db int, keys []dumped) (refused map[string]error, fail
 		case t.maxValue > 0 && len(d.payload) > t.maxValue:
 			refused[string(d.name)] = errLongDump
 		default:
-			commands.Begin("RESTORE", 5).Arg(d.name).Int(d.deadline).Arg(d.payload).Word("REPLACE").Word("ABSTTL")
+			payload := d.payload
+			if t.isRedis6 {
+				payload = rdb.ForRedis6(payload)
+			}
+			commands.Begin("RESTORE", 5).Arg(d.name).Int(d.deadline).Arg(payload).Word("REPLACE").Word("ABSTTL")
 			sent = append(sent, d)
 		}
 	}

@@ -53,8 +53,11 @@ func (d Dialect) BeginFile() []byte {
 	return fmt.Appendf(nil, "REDIS%04d", version)
 }
 
-// Seal is the function Seal for a payload that may be a hash with expiring fields.
+// Seal is the function Seal for a payload that may be a hash with expiring fields, or a CountedStream.
 func (d Dialect) Seal(b []byte) []byte {
+	if Type(b[0]) == CountedStream {
+		return appendChecksum(binary.LittleEndian.AppendUint16(b, countedVersion))
+	}
 	if Type(b[0]) != d.ExpiringHash() {
 		return Seal(b)
 	}

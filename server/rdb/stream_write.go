@@ -10,14 +10,21 @@ import (
 	"kvstore/cluster/types/stream"
 )
 
-// StreamWriter writes a value of the type Stream from the items of stream.Stream.Items. It keeps one block of
-// entries in memory, and all groups. The type has no room for the counters of a stream and of its groups, so
-// readers estimate them.
+// CountedStream is the encoding of Redis 7.0, which has the counters of a stream and of its groups.
+const CountedStream = stream2
+
+// countedVersion is the first version of Redis' format that has a CountedStream.
+const countedVersion = 10
+
+// StreamWriter writes a CountedStream from the items of stream.Stream.Items. It keeps one block of entries in memory,
+// and all groups.
 type StreamWriter struct {
-	head     stream.Item
-	perBlock int
-	block    []stream.Item
-	groups   []writtenGroup
+	omitsCounters bool // it writes the type Stream
+	first         stream.ID
+	head          stream.Item
+	perBlock      int
+	block         []stream.Item
+	groups        []writtenGroup
 }
 
 type writtenGroup struct {
@@ -51,6 +58,9 @@ func (w *StreamWriter) Append(b []byte, it stream.Item) []byte {
 		w.head, w.perBlock = it, int(min(max(blockBytes*it.Len/max(it.Bytes, 1), 1), blockEntries))
 		return AppendLength(b, (int(it.Len)+w.perBlock-1)/w.perBlock)
 	case stream.EntryItem:
+		if w.first == (stream.ID{}) {
+			w.first = it.ID
+		}
 		if w.block = append(w.block, it); len(w.block) == w.perBlock {
 			return w.appendBlock(b)
 		}
@@ -71,9 +81,15 @@ func (w *StreamWriter) End(b []byte) []byte {
 	if len(w.block) > 0 {
 		b = w.appendBlock(b)
 	}
-	b = AppendLength(appendID(AppendLength(b, int(w.head.Len)), w.head.ID), len(w.groups))
+	if b = appendID(AppendLength(b, int(w.head.Len)), w.head.ID); !w.omitsCounters {
+		b = appendUnsigned(appendID(appendID(b, w.first), w.head.Deleted), uint64(w.head.Count))
+	}
+	b = AppendLength(b, len(w.groups))
 	for _, g := range w.groups {
-		b = append(AppendLength(appendID(AppendString(b, g.Group), g.ID), g.count), g.pending...)
+		if b = appendID(AppendString(b, g.Group), g.ID); !w.omitsCounters {
+			b = appendUnsigned(b, uint64(g.Count))
+		}
+		b = append(AppendLength(b, g.count), g.pending...)
 		isUnassigned := func(c stream.Item) bool { return string(c.Consumer) == stream.Unassigned }
 		if g.owned[stream.Unassigned] != nil && !slices.ContainsFunc(g.consumers, isUnassigned) { // it has released entries
 			g.consumers = append(g.consumers, stream.Item{Consumer: []byte(stream.Unassigned)})
@@ -86,6 +102,33 @@ func (w *StreamWriter) End(b []byte) []byte {
 		}
 	}
 	return b
+}
+
+// ForRedis6 returns a payload that Redis 6 can restore in the place of a CountedStream. It lacks the counters. Other
+// payloads stay as they are.
+func ForRedis6(payload []byte) []byte {
+	if len(payload) <= trailerSize || Type(payload[0]) != CountedStream {
+		return payload
+	}
+	var items []stream.Item
+	head := stream.Item{}
+	_, err := Decode(payload, math.MaxInt, func(e Element) {
+		if it, _ := stream.DecodeItem(e.Text, e.Value); it.Kind == stream.HeadItem { // Decode has checked it
+			head = it
+		} else {
+			items = append(items, it)
+		}
+	})
+	if err != nil {
+		return payload // the server refuses it
+	}
+	head.Bytes = int64(len(payload))
+	w := StreamWriter{omitsCounters: true}
+	b := w.Append([]byte{byte(Stream)}, head)
+	for _, it := range items {
+		b = w.Append(b, it)
+	}
+	return Seal(w.End(b))
 }
 
 func (w *StreamWriter) appendBlock(b []byte) []byte {
