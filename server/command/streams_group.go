@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 
+	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/types/stream"
 	"kvstore/resp"
 )
@@ -158,7 +160,7 @@ func deleteConsumer(c streamCall) {
 }
 
 // seenEvery is the least time in milliseconds between two writes for a consumer that finds nothing.
-const seenEvery = 10_000
+const seenEvery = 1000
 
 // noteConsumer records an attempt of a consumer to get entries, and creates the consumer if it is new.
 func (c streamCall) noteConsumer(g *stream.Group, name []byte, succeeded bool) {
@@ -301,8 +303,7 @@ func (c *claim) take(p stream.Pending, isNew bool) {
 
 // hasRoom reports whether the reply may have another entry.
 func (c *claim) hasRoom() bool {
-	budget := replyBudget(math.MaxInt)
-	return len(c.claimed)+len(c.removed) < budget.Entries && c.bytes < budget.Bytes
+	return len(c.claimed)+len(c.removed) <= maxReplyEntries && c.bytes < maxReplyBytes
 }
 
 func (c *claim) replyClaimed() {
@@ -335,7 +336,10 @@ func runXClaim(call streamCall) {
 	if c.group.Delivered.Less(delivered) {
 		c.group.MoveTo(delivered, c.group.Read)
 	}
-	for i := 0; i < len(ids) && c.hasRoom(); i++ {
+	for i := range ids {
+		if !c.hasRoom() {
+			collection.Require(op.ErrLongRead)
+		}
 		pending := c.group.PendingWithID(ids[i])
 		isNew := force && len(pending) == 0
 		if isNew {

@@ -15,7 +15,7 @@ func (f streamFamily) infoCommand() *Command {
 		f.sub("xinfo groups key", "5.0.0", ReadOnly, keyRead, describing(describeGroups),
 			"Describes the groups. The lag is always the exact number of entries that a group has yet to get."),
 		f.sub("xinfo consumers key group", "5.0.0", ReadOnly, keyRead, describing(describeConsumers),
-			"Describes the consumers of a group. Reads that find nothing reset `idle` only every ten seconds.").random(),
+			"Describes the consumers of a group. Reads that find nothing reset `idle` once a second.").random(),
 	)
 }
 

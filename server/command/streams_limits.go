@@ -9,9 +9,38 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/types/stream"
 	"kvstore/resp"
 )
+
+// A reply that cannot leave in pages has these bounds for each stream. A longer one is refused, because clients take
+// fewer entries than their COUNT for the end of the stream.
+const (
+	maxReplyEntries = 1_000_000
+	maxReplyBytes   = maxResult
+)
+
+// replyBudget ends a read at its COUNT, or at the entry with which fitsReply refuses it.
+func replyBudget(count int) stream.Budget {
+	return stream.Budget{Entries: min(count, maxReplyEntries+1), Bytes: maxReplyBytes}
+}
+
+// fitsReply refuses a read that may have ended at the bounds, and takes back its edits. One entry always fits.
+func (c streamCall) fitsReply(entries []stream.Entry) bool {
+	size := 0
+	for _, e := range entries {
+		size += len(e.Fields)
+	}
+	if len(entries) <= 1 || len(entries) <= maxReplyEntries && size < maxReplyBytes {
+		c.ReserveReply(size)
+		return true
+	}
+	if c.Collection(c.kind).Edited() {
+		collection.Require(op.ErrLongRead)
+	}
+	return c.require(false, "ERR "+op.ErrLongRead.Error())
+}
 
 // readLimits are MAXCOUNT and MAXSIZE, which bound a reply of XREAD or XREADGROUP across its streams. 0 is no limit.
 //

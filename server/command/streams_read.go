@@ -246,11 +246,6 @@ func entriesAfter(s stream.Stream, after stream.ID, limit int) *stream.Cursor {
 	return s.Range(first, stream.MaxID(), limit, false)
 }
 
-// replyBudget bounds a reply that cannot leave in pages. The reader gets the rest with its next call.
-func replyBudget(count int) stream.Budget {
-	return stream.Budget{Entries: min(count, 100_000), Bytes: 32 << 20}
-}
-
 // readStream is XREAD or XREADGROUP with one key.
 func readStream(c streamCall) {
 	r, _ := parseStreamRead(c.Args)
@@ -269,6 +264,9 @@ func readStream(c streamCall) {
 		entries = c.readGroup(&r, g, after, budget)
 	} else if cursor = entriesAfter(s, after, r.mostEntries()); !mayPage || cursor.Len() == 0 {
 		entries, cursor = cursor.Take(budget), nil
+	}
+	if !c.fitsReply(entries) {
+		return
 	}
 	if isHistory := g != nil && after != stream.MaxID(); cursor == nil && len(entries) == 0 && !isHistory {
 		c.nullArray()

@@ -186,6 +186,9 @@ func (c streamCall) readClaiming(r *StreamRead, g *stream.Group, budget stream.B
 	if budget.Entries > 0 && budget.Bytes > 0 {
 		entries = append(entries, c.readGroup(r, g, stream.MaxID(), budget)...)
 	}
+	if !c.fitsReply(entries) {
+		return
+	}
 	if len(entries) == 0 {
 		c.nullArray()
 		return

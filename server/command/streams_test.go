@@ -38,7 +38,7 @@ func TestGroupsCountAndRest(t *testing.T) {
 		XGROUP CREATE k "" 0 MKSTREAM            => +OK
 		XREADGROUP GROUP "" c STREAMS k >        => *-1
 		+ 2
-		@ 9999
+		@ 999
 		XREADGROUP GROUP "" c STREAMS k >        => *-1
 		+ 0
 		@ 1
