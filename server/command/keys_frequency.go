@@ -15,6 +15,9 @@ import (
 // question must not reach all nodes.
 const ratesLast = time.Second
 
+// leastFrequency is what Redis gives a new key. Only the busiest keys have a known rate, and 0 would call the others unused.
+const leastFrequency = 5
+
 // KeyRates are the requests per second of the busiest keys of the cluster.
 type KeyRates struct {
 	Node *cluster.Node
@@ -53,6 +56,6 @@ func runObjectFrequency(ctx context.Context, c *Ctx) {
 	case len(missing) > 0:
 		c.Null()
 	default:
-		c.Int(int64(math.Ceil(c.Env.Rates.of(ctx, ring.TokenOf(db, key)))))
+		c.Int(leastFrequency + int64(math.Ceil(c.Env.Rates.of(ctx, ring.TokenOf(db, key)))))
 	}
 }

@@ -1,8 +1,6 @@
 package command
 
 import (
-	"time"
-
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
@@ -21,7 +19,7 @@ func objectCommand() *Command {
 			Op:   &op.Op{Name: "object|" + name, Outline: true, Run: ifExists(run)},
 		}
 	}
-	freq := sub("freq", "4.0.0", "Returns the estimated requests per second for one of the busiest keys, and 0 for others.", nil)
+	freq := sub("freq", "4.0.0", "Returns 5, as Redis does for a new key. For one of the busiest keys it adds the estimated requests per second.", nil)
 	freq.Op, freq.Wait, freq.WaitOps = nil, runObjectFrequency, []*op.Op{opFrequency}
 	return &Command{
 		Name: "object", Arity: -2, Since: "2.2.3", Complexity: "Depends on subcommand.",
@@ -29,7 +27,7 @@ func objectCommand() *Command {
 		Sub: []*Command{
 			sub("encoding", "2.2.3", "Returns the encoding that Redis would use for the value.", runObjectEncoding),
 			freq,
-			sub("idletime", "2.2.3", "Returns the seconds since the last write of the key. Reads are not tracked.", runObjectIdleTime),
+			sub("idletime", "2.2.3", "Returns an error, as Redis does under an LFU policy, because kvstore does not record reads.", runObjectIdleTime),
 			sub("refcount", "2.2.3", "Returns 1.", func(c *op.Call) { replyInt(c, 1) }),
 			{
 				Name: "help", Arity: 2, Flags: Loading | Stale, Since: "6.2.0", Complexity: "O(1)",
@@ -37,8 +35,8 @@ func objectCommand() *Command {
 				Local: func(c *Ctx) {
 					c.help("OBJECT",
 						"ENCODING <key>", "    Return how Redis would encode the value of <key>.",
-						"FREQ <key>", "    Return the requests per second if <key> is among the busiest, else 0.",
-						"IDLETIME <key>", "    Return the seconds since <key> was last written.",
+						"FREQ <key>", "    Return 5, plus the requests per second if <key> is among the busiest.",
+						"IDLETIME <key>", "    Return an error, because reads are not recorded.",
 						"REFCOUNT <key>", "    Return the number of references of the value, which is 1.")
 				},
 			},
@@ -126,7 +124,7 @@ func listEncoding(c *op.Call) string {
 	return "quicklist"
 }
 
+// runObjectIdleTime refuses. The time since the last write would call a key idle that is read all the time.
 func runObjectIdleTime(c *op.Call) {
-	idle := time.Duration(c.Now-c.Object.Changed().Millis()) * time.Millisecond
-	replyInt(c, int64(max(idle, 0)/time.Second))
+	replyError(c, "ERR idle time not tracked: kvstore does not record reads; to remove unused keys, give them a TTL, or set cache.max_size")
 }

@@ -118,12 +118,3 @@ func TestMovesIgnoreWhatTheStoreDoes(t *testing.T) {
 		t.Error("the removal of expired fields keeps the source of MIGRATE")
 	}
 }
-
-func TestUpkeepLeavesAKeyIdle(t *testing.T) {
-	c := newFakeClient(t)
-	c.happen(t, "HSET k f v; HSETEX k PX 5 FIELDS 1 g v; wait")
-	before := c.do("OBJECT", "IDLETIME", "k")
-	if c.happen(t, "drop"); c.do("OBJECT", "IDLETIME", "k") != before || !strings.Contains(before, "10") {
-		t.Errorf("idle for %q, and after the removal of an expired field for %q", before, c.do("OBJECT", "IDLETIME", "k"))
-	}
-}

@@ -18,12 +18,11 @@ func TestToolCommands(t *testing.T) {
 		OBJECT encoding text => $6 embstr
 		OBJECT ENCODING long => $3 raw
 		OBJECT ENCODING none => $-1
-		@ 61000
-		OBJECT IDLETIME text => :61
+		OBJECT IDLETIME text => -ERR idle time not tracked: kvstore does not record reads; to remove unused keys, give them a TTL, or set cache.max_size
 		OBJECT IDLETIME none => $-1
 		OBJECT REFCOUNT text => :1
 		OBJECT FREQ none => $-1
-		OBJECT FREQ text => :0
+		OBJECT FREQ text => :5
 		MEMORY USAGE none => $-1
 		MEMORY USAGE text SAMPLES x => -ERR value is not an integer or out of range
 		MEMORY USAGE text SAMPLES => -ERR syntax error

@@ -57,7 +57,7 @@ func checkCommands(from *source, to *session, ignore []string) (f findings, err 
 	for _, name := range slices.Sorted(maps.Keys(calls)) {
 		switch {
 		case isExcused(name, ignore):
-		case to.commands[name]:
+		case to.commands[name] && name != "object|idletime": // kvstore has it only to refuse it
 			used = append(used, name)
 		default:
 			lacking, lines = append(lacking, name), append(lines, fmt.Sprintf("  %s: %s", strings.ToUpper(name), counted(calls[name], "call")))

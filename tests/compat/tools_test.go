@@ -85,7 +85,7 @@ func TestRedisCLI(t *testing.T) {
 					hottest, _, _ := strings.Cut(got, "\n")
 					return strings.Contains(hottest, "busy")
 				}, func() string { return got })
-				expectLast(t, dialNode(t, nodes[0]), "MULTI; SET idle 1; OBJECT FREQ idle; DEL idle; OBJECT FREQ idle; EXEC", "[+OK :0 :1 nil]")
+				expectLast(t, dialNode(t, nodes[0]), "MULTI; SET idle 1; OBJECT FREQ idle; DEL idle; OBJECT FREQ idle; EXEC", "[+OK :5 :1 nil]")
 			})
 			t.Run("pipe", func(t *testing.T) {
 				const count = 20000
