@@ -68,6 +68,16 @@ groups:
           description: "{{ $labels.instance }} is at cache.max_size, so writes that add data get OOM"
           guide: docs/failures.md#a-cache-is-full
 
+      - alert: KvstoreMaxClients
+        expr: rate(kvstore_connections_rejected_total[2m]) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: A node refuses new clients
+          description: '{{ $labels.instance }} refuses {{ $value | printf "%.2f" }} connections a second at server.maxclients'
+          guide: docs/failures.md#a-node-refuses-new-clients
+
       - alert: KvstoreNodeDead
         expr: max by (job) (kvstore_nodes{state="dead"}) > 0
         for: 2m

@@ -140,6 +140,8 @@ func (f *fakeClients) Fence([]uint64) func() bool { return func() bool { return 
 
 func (f *fakeClients) Pause(d time.Duration, all bool) { f.paused = fmt.Sprint(d, all) }
 
+func (f *fakeClients) Feed(ring.NodeID) {}
+
 func (f *fakeClients) Unpause() { f.paused = "" }
 
 func (f *fakeClients) Count() (connected, blocked int) { return len(f.list), 1 }

@@ -170,7 +170,7 @@ func iterationCommands() []*Command {
 	return []*Command{
 		{
 			Name: "keys", Arity: 2, Flags: ReadOnly, Categories: CatDangerous, Since: "1.0.0",
-			Complexity: "O(N) where N is the number of keys in the database",
+			Complexity: "O(N) where N is the number of keys in all databases",
 			Tips:       []string{"request_policy:all_shards", "nondeterministic_output_order"},
 			Summary:    "Returns all keys that match a pattern.",
 			Args:       []Arg{patternArg("pattern")},
@@ -184,7 +184,7 @@ func iterationCommands() []*Command {
 		},
 		{
 			Name: "scan", Arity: -2, Flags: ReadOnly, Since: "2.8.0",
-			Complexity: "O(COUNT) for a call, O(N) to go through all N keys",
+			Complexity: "O(COUNT) for a call, O(N) for a whole scan, where N is the number of keys in all databases",
 			Tips:       []string{"nondeterministic_output", "request_policy:special", "response_policy:special"},
 			History:    []Change{{"6.0.0", "Added `TYPE`."}},
 			Summary:    "Iterates over the keys of the database. Returns some keys and the next cursor, which is valid on any node.",

@@ -103,9 +103,9 @@ func TestConfigSet(t *testing.T) {
 	f := newFamily(t, 1)
 	const refused = "-ERR CONFIG SET failed (possibly related to argument "
 	f.script(`
-		config get protected-mode => *2 $14 protected-mode $2 no
-		config set protected-mode yes => +OK
 		config get protected-mode => *2 $14 protected-mode $3 yes
+		config set protected-mode no => +OK
+		config get protected-mode => *2 $14 protected-mode $2 no
 		config set timeout 10 replication.w all => +OK
 		config get timeout server.timeout replication.w => *6 $13 replication.w $3 all $14 server.timeout $3 10s $7 timeout $2 10
 		config set save "" => +OK

@@ -14,7 +14,8 @@ const Hz = 4
 type Stats struct {
 	Commands    []CommandStats // by Command.Index
 	Connections atomic.Int64   // accepted connections
-	Rejected    atomic.Int64   // connections refused because of the limit
+	Rejected    atomic.Int64   // connections refused for any reason
+	Surplus     atomic.Int64   // those of them that were refused at maxclients
 	Evicted     atomic.Int64   // connections closed to save memory
 	Overflowed  atomic.Int64   // connections closed at a limit of their own output
 	Processed   atomic.Int64   // commands run
@@ -113,7 +114,7 @@ func (s *Stats) Reset() {
 			c.latencies[j].Store(0)
 		}
 	}
-	for _, n := range []*atomic.Int64{&s.Connections, &s.Rejected, &s.Evicted, &s.Overflowed, &s.Processed, &s.Errors, &s.InputBytes, &s.OutputBytes, &s.Hits, &s.Misses} {
+	for _, n := range []*atomic.Int64{&s.Connections, &s.Rejected, &s.Surplus, &s.Evicted, &s.Overflowed, &s.Processed, &s.Errors, &s.InputBytes, &s.OutputBytes, &s.Hits, &s.Misses} {
 		n.Store(0)
 	}
 	for i := range s.byCode {

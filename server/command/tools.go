@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"kvstore/cluster/ring"
 	"kvstore/resp"
 )
 
@@ -20,8 +21,9 @@ func toolCommands() []*Command {
 		},
 		{
 			Name: "monitor", Arity: 1, Flags: flags, Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Shows all commands of this node's clients as they run, and the calls of their scripts, until RESET or the end of the connection.",
+			Summary: "Shows all commands of the clients within `server.scope` as they run, and the calls of their scripts, until RESET or the end of the connection.",
 			Local:   runMonitor,
+			Spread:  &Spread{Serve: serveMonitor},
 		},
 		{
 			Name: "save", Arity: 1, Flags: Admin | NoScript | NoAsyncLoading | NoMulti, Since: "1.0.0", Complexity: "O(N) in the writes that are not on the disk yet",
@@ -100,7 +102,12 @@ func runMonitor(c *Ctx) {
 	if !c.Session.Monitors || c.InExec {
 		c.OK()
 	}
-	c.Session.Monitors = true
+	c.Session.Monitors, c.Session.MonitorsCluster = true, c.coversCluster()
+}
+
+func serveMonitor(c *Ctx, from ring.NodeID) []byte {
+	c.Env.Clients.Feed(from)
+	return nil
 }
 
 // helpSubcommand returns the subcommand HELP of a container.

@@ -35,6 +35,7 @@ var (
 	noQuorum      = Condition{"NoQuorum", Critical, "Requests find too few replicas", "failures.md#too-few-replicas-answer"}
 	clockWrong    = Condition{"ClockWrong", Critical, "A clock is wrong", "failures.md#a-clock-is-wrong"}
 	cacheFull     = Condition{"CacheFull", Critical, "A cache is full", "failures.md#a-cache-is-full"}
+	maxClients    = Condition{"MaxClients", Critical, "A node refuses new clients", "failures.md#a-node-refuses-new-clients"}
 	nodeDead      = Condition{"NodeDead", Warning, "A node is dead", "failures.md#a-node-is-killed"}
 	notRemoved    = Condition{"NotRemoved", Warning, "A dead node is not removed", "failures.md#a-dead-node-is-not-removed"}
 	noSpareNode   = Condition{"NoSpareNode", Warning, "No further node may stop", "failures.md#no-further-node-may-stop"}
@@ -69,7 +70,7 @@ var (
 
 // Conditions returns all conditions, the most severe first.
 func Conditions() []Condition {
-	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, noSpareNode, fewReplicas, nodeIll, nodeSuspect, nodeSilent, linkCut,
+	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, maxClients, nodeDead, notRemoved, noSpareNode, fewReplicas, nodeIll, nodeSuspect, nodeSilent, linkCut,
 		dcBehind, timeouts, overloaded, memoryShort, keysOnDisk, strained, diskLow, cacheBacklog, diskSlow, damage, jobFailing, manyElections, hintsDropped, modesDiffer, settingsVary, fewPartitions, rackCrowded, backupOld, expiring,
 		hintsWaiting, clientsWait, scriptsWait}
 }
@@ -150,6 +151,7 @@ func nodeFindings(name string, s *Sample, before Counters) (f findings) {
 	rose(s.Total.NoQuorum, before.NoQuorum, noQuorum, "%s answered %s with NOQUORUM", "request")
 	rose(s.Total.Timeouts, before.Timeouts, timeouts, "%s answered %s with TIMEOUT", "request")
 	rose(s.Total.Overloaded, before.Overloaded, overloaded, "%s answered %s with OVERLOADED", "request")
+	rose(s.Total.SurplusClients, before.SurplusClients, maxClients, "%s refused %s at server.maxclients", "connection")
 	rose(s.Total.Damage, before.Damage, damage, "%s found %s", "damaged file")
 	rose(s.Total.HintsDropped, before.HintsDropped, hintsDropped, "%s dropped %s", "hint")
 	for i, w := range s.Total.Waited {

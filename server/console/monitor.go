@@ -73,7 +73,7 @@ type Sample struct {
 	RingPartitions int
 }
 
-// Counters count from the start of a node. CONFIG RESETSTAT clears Errors, Failures, Hits and Misses.
+// Counters count from the start of a node. CONFIG RESETSTAT clears Errors, Failures, Hits, Misses and SurplusClients.
 type Counters struct {
 	Errors                 map[string]uint64 // by their codes
 	Failures, Hits, Misses uint64            // see Figures
@@ -81,6 +81,7 @@ type Counters struct {
 	Reads, SiblingReads, Writes, NoQuorum, Timeouts, Overloaded, Damage, HintsDropped uint64
 	Transactions, SpreadScripts                                                       uint64   // all, and the scripts with keys of other primaries
 	Waited                                                                            []Waited // always in the same order
+	SurplusClients                                                                    uint64   // connections that were refused at server.maxclients
 	Elections                                                                         uint64   // that the node has won
 	DiskDelays                                                                        uint64   // writes that have waited for flushes or compactions
 	Latency                                                                           []int64  // see Figures.Latency

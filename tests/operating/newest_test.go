@@ -254,6 +254,7 @@ func TestDeadMemberKeepsNoPasswordAndNoUserValid(t *testing.T) {
 	}
 	for _, n := range nodes {
 		if n == nodes[2] { // with its old configuration
+			process.Await(t, func() bool { return strings.Contains(nodes[0].Output()+nodes[1].Output(), "all nodes have configured") }, nodes[0].Output)
 			n.Start()
 		}
 		awaitReply(t, process.Dial(t, n.Client), "AUTH fresh", "OK")

@@ -120,3 +120,15 @@ func TestClientCoversTheCluster(t *testing.T) {
 	checkClientsOf(t, nodes[:2], "dead")
 	checkIDs(t, nodes[0], nodes[1])
 }
+
+func TestMonitorFollowsTheScope(t *testing.T) {
+	need.Long(t)
+	t.Parallel()
+	nodes := process.Cluster(t, 2)
+	monitor, other := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
+	monitor.Expect("MONITOR", "OK")
+	other.Expect("ECHO elsewhere", "elsewhere")
+	if line := monitor.Next(); !strings.HasSuffix(line, `"ECHO" "elsewhere"`) {
+		t.Errorf("the monitor shows %s", line)
+	}
+}

@@ -189,6 +189,8 @@ tests:
       - {series: 'kvstore_requests_noquorum_total{job="kvstore", instance="n2"}', values: 7+0x30}
       - {series: 'kvstore_requests_timeout_total{job="kvstore", instance="n1"}', values: 0+60x30}
       - {series: 'kvstore_requests_timeout_total{job="kvstore", instance="n2"}', values: 7+0x30}
+      - {series: 'kvstore_connections_rejected_total{job="kvstore", instance="n1"}', values: 0+60x30}
+      - {series: 'kvstore_connections_rejected_total{job="kvstore", instance="n2"}', values: 7+0x30}
       - {series: 'kvstore_requests_overloaded_total{job="kvstore", instance="n1"}', values: 0+60x30}
       - {series: 'kvstore_requests_overloaded_total{job="kvstore", instance="n2"}', values: 7+0x30}
     promql_expr_test:
@@ -199,6 +201,7 @@ tests:
           - {labels: '{alertname="KvstoreClockWrong", job="kvstore", severity="critical"}', value: 1}
           - {labels: '{alertname="KvstoreNoQuorum", job="kvstore", severity="critical"}', value: 1}
           - {labels: '{alertname="KvstoreTimeouts", job="kvstore", severity="warning"}', value: 1}
+          - {labels: '{alertname="KvstoreMaxClients", job="kvstore", severity="critical"}', value: 1}
           - {labels: '{alertname="KvstoreOverloaded", job="kvstore", severity="warning"}', value: 1}
 
   - name: one of two nodes has a full, slow and damaged disk, and lacks processor time
