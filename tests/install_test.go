@@ -18,7 +18,7 @@ func madeUpMachine() map[string]string {
 		"npm":     `echo "ran npm $*"`,
 		"apt-get": `echo "ran apt-get $*"; [ "$1" = update ] || for p in umoci shellcheck; do ln -s ruby "$PATH/$p"; done`,
 	}
-	for name := range strings.FieldsSeq("redis-cli redis-benchmark redis-server python3 chromium ruby ip haproxy promtool systemd-analyze") {
+	for name := range strings.FieldsSeq("redis-cli redis-benchmark redis-server python3 chromium ruby php ip haproxy promtool systemd-analyze") {
 		programs[name] = ""
 	}
 	return programs
