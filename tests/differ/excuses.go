@@ -14,7 +14,7 @@ type excuse string
 const (
 	listingsSeeWrites excuse = "`SCAN`, `KEYS`, `DBSIZE` and keyspace events are not linearizable"
 	countLags         excuse = "`DBSIZE` is wrong until the replicas have caught up"
-	flushMeetsFailure excuse = "`FLUSHDB` and `FLUSHALL` [fail](differences.md#flushes)"
+	flushMeetsFailure excuse = "`FLUSHDB` and `FLUSHALL` [fail](differences.md#flushes) midway"
 	oldFunction       excuse = "The node runs the old code of a [function]"
 	flushOfOthers     excuse = "`EXEC` replies null after a flush of other keys"
 	keysInTurn        excuse = "A blocking command examines its keys"
