@@ -125,7 +125,7 @@ func chooseMembers(r *ring.Ring, dc string, isReached func(ring.NodeID) bool, in
 		case here == 0:
 			return c, fmt.Errorf("data centre %q has no replica of partition %d; kvstore status has the data centres, and replication.per_dc gives each all keys", dc, p)
 		case 2*parts <= here && down != nil:
-			return c, fmt.Errorf("%s cannot be reached or lacks data, and a backup of the cluster needs a majority of the replicas of each partition: start or remove the nodes that are down, wait for those that are being filled, or back up single nodes with --node", strings.Join(down, ", "))
+			return c, fmt.Errorf("%s cannot be reached or lacks data, and a backup of the cluster needs a majority of the replicas of each partition: start or remove the nodes that are down, wait for those that are being filled, or back up single nodes with --node with --node", strings.Join(down, ", "))
 		case 2*up <= all && dc != "":
 			c.resting = nil // open transactions cannot end, and the check of a lull would prove nothing
 		}
