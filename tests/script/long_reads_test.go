@@ -10,8 +10,7 @@ import (
 )
 
 func TestLongReadsOfAStreamAreWholeOrRefused(t *testing.T) {
-	need.Long(t)
-	t.Parallel()
+	need.Release(t)
 	n := process.Single(t, "storage.fsync=never")
 	c, value := process.Dial(t, n.Client), strings.Repeat("x", 16<<20)
 	for i := range 9 {
