@@ -84,7 +84,7 @@ func (n *Node) AnswersSoon(p *quorum.Peer) bool {
 	return p.IsExpected(int64(n.Uptime()))
 }
 
-// Beat says that this process runs, and judges the peers that are in doubt.
+// Beat says that this process runs, and judges the peers that are silent or in doubt, whether or not a request waits.
 func (n *Node) Beat() {
 	n.renewLeads()
 	if v := n.View(); v != nil {
@@ -95,7 +95,7 @@ func (n *Node) Beat() {
 }
 
 func (n *Node) rejudge(p *quorum.Peer) {
-	if p.Judged() != liveness.Heard {
+	if p.Judged() != liveness.Heard || isConnected(p) && n.Contact(p) != liveness.Heard {
 		n.Judge(p)
 	}
 }

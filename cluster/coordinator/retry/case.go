@@ -96,6 +96,7 @@ func (k *keyCase) inquire() {
 			levels = w.lost.Levels
 		}
 	}
+	levels.W = writes.InquiryLevel(k.c.node.View(), levels.W)
 	rerun := new(op.Rerun)
 	if levels.Mode != op.Strict {
 		rerun.After = k.timeAfter(asked)

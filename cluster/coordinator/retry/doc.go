@@ -28,6 +28,8 @@
 // (op.Op.Repeats). The second attempt hides all events up to the inquiry. It is refused if one of them has
 // arrived since, and another inquiry follows.
 //
+// The inquiry needs a quorum, also for a write at the level one.
+//
 // A write with a context and the renewal of a TTL hide nothing, because they must keep the values of other clients.
 //
 // # Order

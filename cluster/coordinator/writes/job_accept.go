@@ -22,9 +22,6 @@ import (
 func (c *Coordinator) Accept(v *quorum.View, from ring.NodeID, m *wire.Message) {
 	levels := nodestate.LevelsOf(m).Or(c.node.Defaults())
 	o := message.OpNamed(m.Op, c.node.Options.Ops, op.Transaction, lineage.Inquire)
-	if o == lineage.Inquire {
-		c.judgeReplicas(v, v.Ring.PartitionOf(m.Token))
-	}
 	j, now := c.getJob(v, replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}, o, m.Args, levels), time.Now()
 	sender := c.node.PeerIn(v, from)
 	extra := deadline.SizeTime(inflight.SizeOf(m.Key, m.Args), len(m.Args))
