@@ -8,8 +8,10 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"kvstore/cluster/gossip/health"
 	"kvstore/cluster/op"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage"
 	"kvstore/tests/need"
 )
 
@@ -103,4 +105,17 @@ func (s *scene) writeEverywhere(commands []string, length time.Duration) (slowes
 		l.do("ping")
 	}
 	return slowest, failures[:min(len(failures), 5)]
+}
+
+// No node has two neighbours that could judge its answers.
+func TestSlowDiskInASmallDataCentreLosesItsKeys(t *testing.T) {
+	need.Long(t)
+	for _, each := range []int{1, 2} {
+		t.Run(fmt.Sprint(each, " in each"), func(t *testing.T) {
+			wardScene(t, *fromSeed, ward{3 * each, "dynamo", op.Sloppy}, storage.SyncAlways, func(s *scene, m *machine) {
+				const flush = 150 * time.Millisecond
+				s.nurse(m, illness{causes: []health.Cause{health.Disk}, begin: slowSyncs(flush)}, flush/4)
+			}, func(c *Config) { c.Centres, c.PerCentre, c.N = 3, each, 3*each })
+		})
+	}
 }

@@ -123,7 +123,7 @@ func wardsOf(nodes int) []ward {
 }
 
 // wardScene runs act on a cluster with default timeouts, and gives it one of the machines.
-func wardScene(t *testing.T, seed uint64, w ward, fsync storage.SyncPolicy, act func(*scene, *machine)) {
+func wardScene(t *testing.T, seed uint64, w ward, fsync storage.SyncPolicy, act func(*scene, *machine), changes ...func(*Config)) {
 	limitGC(t)
 	c := sceneConfig(seed)
 	c.Machines, c.Partitions, c.Timeout, c.HintBytes, c.Unrecorded = w.nodes, 16, 0, 0, true
@@ -131,6 +131,9 @@ func wardScene(t *testing.T, seed uint64, w ward, fsync storage.SyncPolicy, act 
 	c.Earlier = nil
 	if w.profile == "redis" {
 		c.Redis, c.StrictOnly, c.Delay = true, true, time.Hour
+	}
+	for _, change := range changes {
+		change(&c)
 	}
 	inBubble(t, c, func(t *testing.T, c Config) {
 		s := &scene{newWorld(c), t}

@@ -14,6 +14,9 @@
 // which adds the wait for the disk. A node with more work than its judge is excused for the delays that it has
 // measured in itself. Idle pings are few, so a late answer starts quick ones.
 //
+// A node with fewer than two co-replicas in its data centre is judged by all its co-replicas, and only for its disk.
+// They compare the waits that the nodes report, which do not depend on distance.
+//
 // A judge that waits for a processor, or whose clients wait for their turn, excuses a node that waits for a processor
 // too, unless that node does much less work. Under too much load the leader is late, and each other one would be.
 //

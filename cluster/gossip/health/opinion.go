@@ -40,16 +40,30 @@ func decodeOpinions(b []byte) (all opinions, ok bool) {
 	return all, len(b) == 0
 }
 
-// judgesOf returns the co-replicas of a member in its data centre. They are also the nodes that it judges.
-func judgesOf(r *ring.Ring, id ring.NodeID) []ring.NodeID {
-	m := r.Member(id)
-	if m == nil {
+// leastJudges is the number of judges that a verdict needs. Each judge compares the node with the others.
+const leastJudges = 2
+
+// neighboursOf returns the co-replicas of a member in its data centre.
+func neighboursOf(r *ring.Ring, id ring.NodeID) []ring.NodeID {
+	return slices.DeleteFunc(coReplicasOf(r, id), func(other ring.NodeID) bool { return r.Member(other).DC != r.Member(id).DC })
+}
+
+func coReplicasOf(r *ring.Ring, id ring.NodeID) []ring.NodeID {
+	if r.Member(id) == nil {
 		return nil
 	}
-	return slices.DeleteFunc(r.CoReplicas(id), func(other ring.NodeID) bool {
-		judge := r.Member(other)
-		return judge.DC != m.DC || judge.State == ring.Removed
-	})
+	return slices.DeleteFunc(r.CoReplicas(id), func(other ring.NodeID) bool { return r.Member(other).State == ring.Removed })
+}
+
+// isLonely reports whether a member has too few neighbours. All its co-replicas then judge its disk, and nothing else.
+func isLonely(r *ring.Ring, id ring.NodeID) bool { return len(neighboursOf(r, id)) < leastJudges }
+
+// judgesOf returns the nodes whose opinions of a member count.
+func judgesOf(r *ring.Ring, id ring.NodeID) []ring.NodeID {
+	if isLonely(r, id) {
+		return coReplicasOf(r, id)
+	}
+	return neighboursOf(r, id)
 }
 
 // outliersOf returns the nodes that most of their judges find ill. Of two co-replicas only one is an outlier: the

@@ -42,7 +42,7 @@ func normOf(others []*record, now time.Time) (n norm, ok bool) {
 	var stalls []int
 	for _, r := range others {
 		if len(r.answers) > 0 {
-			usual, stalls = append(usual, r.usual()), append(stalls, r.stallsAt(now))
+			usual, stalls = append(usual, r.usual(answer.took)), append(stalls, r.stallsAt(now))
 		}
 	}
 	if len(usual) == 0 {
@@ -53,14 +53,29 @@ func normOf(others []*record, now time.Time) (n norm, ok bool) {
 	return norm{usual: usual[len(usual)/2], stalls: stalls[len(stalls)/2]}, true
 }
 
+// diskNormOf is normOf for the waits for the disk alone.
+func diskNormOf(others []*record) (n norm, ok bool) {
+	var usual []time.Duration
+	for _, r := range others {
+		if len(r.answers) > 0 {
+			usual = append(usual, r.usual(func(a answer) time.Duration { return a.Disk }))
+		}
+	}
+	if len(usual) == 0 {
+		return n, false
+	}
+	slices.Sort(usual)
+	return norm{usual: usual[len(usual)/2]}, true
+}
+
 // limit returns the time after which an answer is late.
 func (n norm) limit() time.Duration { return max(liveness.LeastLate, liveness.LateFactor*n.usual) }
 
 // usual returns the time that three quarters of the answers keep to.
-func (r *record) usual() time.Duration {
+func (r *record) usual(timeOf func(answer) time.Duration) time.Duration {
 	var times [liveness.Window]time.Duration
 	for i, a := range r.answers {
-		times[i] = a.took()
+		times[i] = timeOf(a)
 	}
 	slices.Sort(times[:len(r.answers)])
 	return times[3*len(r.answers)/4]
@@ -85,6 +100,14 @@ func (r *record) answered(now time.Time, a answer, others norm) {
 		}
 	}
 	r.counted = 0
+}
+
+// reportedDisk is answered for a node of which only the disk is judged.
+func (r *record) reportedDisk(now time.Time, a answer) {
+	r.answers = appendLast(r.answers, a, liveness.Window)
+	if a.isLate && r.slowness() != None {
+		r.blame(now, Disk)
+	}
 }
 
 // lost adds the loss of a connection.
