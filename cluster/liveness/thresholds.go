@@ -26,7 +26,7 @@ const (
 	QuietAfter = 250 * time.Millisecond
 	// LostAfter allows for a healthy process on a busy machine, which may not run for half a second.
 	LostAfter = 3 * QuietAfter
-	// LongLostAfter applies to a loaded peer. A process with a twenty-fifth of a processor stands still for most of a second.
+	// LongLostAfter applies between loaded nodes. A process with a twenty-fifth of a processor stands still for most of a second.
 	LongLostAfter = 1650 * time.Millisecond
 	// LapseAfter and LongLapseAfter are the gaps after which a node has to assume that it was found lost. The margin
 	// covers the request's wait before the first ping, and the way of that ping.
