@@ -14,27 +14,34 @@ import (
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/reads"
+	"kvstore/cluster/liveness"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
 )
 
 // The tests of this file continue timeouts_test.go with queries, fallbacks, branches and recoveries at other nodes.
 
-// heldQueries passes no query on until it is released.
+// heldQueries passes no query on until it is released. Like a call, it ends when its node is lost.
 type heldQueries struct {
 	nodestate.Collections
+	node     *nodestate.Node
 	released chan struct{}
 }
 
 func (h heldQueries) AskQuery(ctx context.Context, to ring.NodeID, request []byte) ([]byte, error) {
-	select {
-	case <-h.released:
-		return h.Collections.AskQuery(ctx, to, request)
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	for h.node.UntilLost(to) > 0 {
+		select {
+		case <-h.released:
+			return h.Collections.AskQuery(ctx, to, request)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(liveness.PingEvery):
+		}
 	}
+	return nil, call.ErrLost
 }
 
 // inFallbackScene has four nodes. Of the replicas of A1 only a is up, and b is the fallback.
@@ -56,7 +63,7 @@ func TestQueriesAndFallbacksAreAwaitedWhileTheyAreHeard(t *testing.T) {
 		"a query at its leader": {inStrictScene, func(s *txnScene) wait {
 			s.expect(s.plain(s.a, "incr A1"), "1")
 			released := make(chan struct{})
-			s.b.node.Options.Collections = heldQueries{s.b.node.Options.Collections, released}
+			s.b.node.Options.Collections = heldQueries{s.b.node.Options.Collections, s.b.node, released}
 			return wait{s.queryAt(s.b, "A1"), "1", s.a, func(envelope) bool { return false }, func() { close(released) }}
 		}},
 		"a write at a fallback": {inFallbackScene, func(s *txnScene) wait {

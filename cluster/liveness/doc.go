@@ -13,6 +13,9 @@
 // Silence is the time since a peer's last answer of any kind, while one is due. Package ping measures it, and leaves
 // out the time in which this process did not run. Package health has the judges.
 //
+// Each node judges a silent peer by itself. A request that stores nothing ends with the verdict lost. Any other one
+// waits for the end of its lease, which counts from its sending.
+//
 // A timeout that a client has set, or that an operator has lowered, is never prolonged for silence. Such a request may
 // end before any verdict, so it asks fallbacks when only LastChance is left.
 //
@@ -20,8 +23,8 @@
 //
 // A node reports on itself, and never judges itself. Its answer to a ping says how late its timers fire, and how long its
 // disk takes. The answer also states the node's patience with the asker, its Support, much as the store liveness of
-// CockroachDB does. A loaded peer gets long support, so that load alone makes no node lost. A degraded peer gets
-// none for one lease, so that the others can give up their requests to it without its bad link.
+// CockroachDB does. A loaded peer gets long support from a node whose own timers were late too, so that load on all
+// makes no node lost. A degraded peer gets none for one lease, so that the others can give up their requests to it without its bad link.
 //
 // A node relies on that support twice. It begins a forwarded write only while the sender cannot have given it up
 // (quorum.Lease). And it gives up its leads only after a pause in which a peer can have found it lost.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"time"
 
@@ -10,12 +11,8 @@ import (
 	"kvstore/cluster/rpc/call"
 )
 
-const (
-	// clientsWithin bounds the wait for a member that hangs. Gossip takes about as long to call it dead.
-	clientsWithin = 2 * time.Second
-	// clientsAtMost bounds the wait for a member that answers pings. It may be waiting for the writes of its clients.
-	clientsAtMost = 10 * time.Second
-)
+// clientsAtMost bounds the wait for a member that answers pings. It may be waiting for the writes of its clients.
+const clientsAtMost = 10 * time.Second
 
 // ServeClients sets the function that answers AskClients. The cluster interprets neither requests nor answers.
 func (n *Node) ServeClients(serve func(from ring.NodeID, request []byte) ([]byte, error)) {
@@ -30,38 +27,18 @@ func (n *Node) serveClients(_ context.Context, from ring.NodeID, request []byte)
 }
 
 // AskClients sends a request about their clients to all other members, and yields the answers as they arrive.
-// A member that is not down and gives no answer has nil; an empty answer is not nil. Members that are down are left out.
+// A member that runs and gives no answer has nil; an empty answer is not nil. Members that are lost are left out.
 func (n *Node) AskClients(ctx context.Context, request []byte) iter.Seq2[ring.NodeID, []byte] {
 	return n.askOthers(ctx, func(ctx context.Context, id ring.NodeID) ([]byte, bool) {
-		ctx, cancel := n.unlessHanging(ctx, id)
+		ctx, cancel := context.WithTimeout(ctx, clientsAtMost)
 		defer cancel()
 		if n.awaitReach(ctx, id) <= quorum.Down || !n.calls.Connected(id) {
 			return nil, false
 		}
 		answer, err := n.calls.Ask(ctx, id, call.Clients, request)
 		if err != nil {
-			return nil, n.state.ReachOf(id) > quorum.Down
+			return nil, !errors.Is(err, call.ErrLost) && n.state.ReachOf(id) > quorum.Down
 		}
 		return append([]byte{}, answer...), true
 	})
-}
-
-// unlessHanging returns the context of a question about clients. It ends early if the member answers no ping.
-func (n *Node) unlessHanging(ctx context.Context, id ring.NodeID) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithTimeout(ctx, clientsAtMost)
-	go func() {
-		defer cancel()
-		for hasPinged := false; ; hasPinged = true {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(clientsWithin / 2):
-			}
-			if hasPinged && n.reach.SinceHeard(id) >= clientsWithin/2 {
-				return
-			}
-			n.ping(id)
-		}
-	}()
-	return ctx, cancel
 }

@@ -116,9 +116,7 @@ func (h termHost) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte,
 	if h.ReachOf(id) < quorum.Slow {
 		return nil, call.ErrLost
 	}
-	untilLost, stop := h.UntilLost(ctx, id)
-	defer stop()
-	return h.n.calls.Ask(untilLost, id, call.Terms, body)
+	return h.n.calls.Ask(ctx, id, call.Terms, body)
 }
 
 // campaigns implements nodestate.Campaigns.

@@ -33,8 +33,8 @@
 // whose link is cut go through a third one (detour.go). However late a message comes, no subscription that is younger
 // gets it (date.go).
 //
-// A node that falls behind makes the hub Congested, so that publishers wait. A node that does not
-// answer for silentAfter delays nobody; notices for it are dropped at maxBehind.
+// A node that falls behind makes the hub Congested, so that publishers wait. A node that is lost, or does not
+// answer for silentAfter, delays nobody; notices for it are dropped at maxBehind.
 //
 // A message for another data centre with its own primaries enters the stream only when that data centre
 // can read the earlier writes of this one (delay.go). Its publisher does not wait for that.

@@ -21,6 +21,9 @@ type Options struct {
 	EndTurn func()
 	// Demand is called when the hub needs to hear more, or less, about the keys of this node.
 	Demand func(Demand)
+	// Overdue pings a node whose answer is late. It returns for how long the node is still waited for, or 0 once it is
+	// lost. It may be nil.
+	Overdue func(ring.NodeID) time.Duration
 	// Living returns the members that gossip knows as alive.
 	Living func() []ring.NodeID
 	// Uptimes dates the messages. A hub without peers needs none.
@@ -153,7 +156,7 @@ func (h *Hub) updateDemand() {
 func (h *Hub) Congested() bool { return h.congested.Load() > 0 }
 
 // Sync calls done once the other nodes know the present interest of this node. It does not wait for
-// nodes that are silent or apart, so done is called within about silentAfter, maybe before Sync returns.
+// nodes that are lost, silent or apart, so done is called within about silentAfter, maybe before Sync returns.
 func (h *Hub) Sync(done func()) {
 	var left atomic.Int32
 	arrive := func() {

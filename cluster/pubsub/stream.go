@@ -1,10 +1,12 @@
 package pubsub
 
 import (
+	"cmp"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/liveness"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
@@ -20,7 +22,7 @@ const (
 	// maxBehind is how far a node may fall behind before notices are dropped. It leaves requests room
 	// in the queue of the connection.
 	maxBehind = MaxMessage + 8*window
-	// silentAfter is how long a node may leave a probe unanswered before nobody waits for it.
+	// silentAfter is how long a node that is not lost may leave a probe unanswered before nobody waits for it.
 	silentAfter = time.Second
 )
 
@@ -55,6 +57,7 @@ type stream struct {
 	doubt               doubt
 	debt                debt
 	congested           bool
+	isWatched           bool // a call of watch is due
 	feed                feed
 	intake              intake       // of the other direction; here, because the end of a Sync suspends it
 	body                []byte       // reused
@@ -240,7 +243,39 @@ func (s *stream) settle() {
 	case !congested && s.congested:
 		s.hub.congested.Add(-1)
 	}
-	s.congested = congested
+	if s.congested = congested; s.delaysClients() && !s.isWatched {
+		s.isWatched = true
+		time.AfterFunc(liveness.PingEvery, s.watch)
+	}
+}
+
+// delaysClients reports whether clients wait for a node that this one can judge. The caller holds mu.
+func (s *stream) delaysClients() bool {
+	isDirect := s.hub.o.Overdue != nil && s.third() == 0
+	return isDirect && (len(s.syncs) > 0 || s.congested)
+}
+
+// watch ends the waits for a node that is lost.
+func (s *stream) watch() {
+	s.mu.Lock()
+	isOverdue := s.delaysClients() && time.Since(s.asked) >= liveness.PingEvery
+	s.mu.Unlock()
+	again := liveness.PingEvery
+	if isOverdue {
+		again = min(again, s.hub.o.Overdue(s.to))
+	}
+	s.mu.Lock()
+	if again == 0 && s.acked < s.probed {
+		s.silent.Store(true)
+		s.settle()
+	}
+	if s.isWatched = s.delaysClients(); s.isWatched {
+		time.AfterFunc(cmp.Or(again, liveness.PingEvery), s.watch)
+	}
+	s.mu.Unlock()
+	if again == 0 {
+		s.hub.o.EndTurn()
+	}
 }
 
 // check notices silence, repeats a probe that may be lost, and restarts a broken stream. It reports
@@ -255,7 +290,9 @@ func (s *stream) check(probe bool) (sent bool) {
 		s.restart()
 	case s.state == streamBroken, s.acked < max(s.probed, s.redirected, s.published), probe:
 		s.probe()
-		s.silent.Store(time.Since(s.asked) >= silentAfter)
+		if time.Since(s.asked) >= silentAfter {
+			s.silent.Store(true)
+		}
 		s.settle()
 	}
 	return s.sent != before

@@ -362,5 +362,19 @@ func (d *round) Wake(id uint64, why inflight.Reason) {
 	const busy = 4 // how much slower a loaded replica may be
 	patience := liveness.QuietAfter + busy*d.workTime() + d.r.v.RoundTripAt(d.r.levels.W)
 	goesOn := why == inflight.WakeHedge && (d.r.c.reads.IsOverloaded() || d.hedge())
-	d.unlock(!goesOn || !d.r.c.node.Timers.Set(id, inflight.WakeDeadline, patience))
+	node, overdue := d.r.c.node, d.vitalOverdue()
+	d.unlock(!goesOn || !node.Timers.Set(id, inflight.WakeDeadline, patience))
+	for _, to := range overdue {
+		node.NoteOverdue(to)
+	}
+}
+
+// vitalOverdue returns the nodes without whose answers the round fails, once it is time to ping them. The caller holds mu.
+func (d *round) vitalOverdue() (nodes []ring.NodeID) {
+	for _, q := range d.questions {
+		if q.isVital && !q.isAnswered {
+			nodes = append(nodes, q.to.ID)
+		}
+	}
+	return nodes
 }

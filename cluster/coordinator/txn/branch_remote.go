@@ -90,6 +90,7 @@ type remote struct {
 	until    time.Time      // the claim lasts at least so long
 	effect   effect
 	ended    bool
+	method   uint8 // of the last request
 
 	steps   []sentStep // that wait to be sent, or for their results
 	unsent  []byte     // their encoding
@@ -122,6 +123,7 @@ func (r *remote) send(method uint8, payload []byte) {
 		}
 	}
 	r.requests++
+	r.method = method
 	r.sent, r.ended = time.Now(), endsBranch(method) || method == branchRelease
 	r.extra = deadline.TransferTime(len(payload))
 	r.timeout = deadline.ForAnswer(l.Timeout) + r.extra
@@ -156,6 +158,7 @@ func (r *remote) send(method uint8, payload []byte) {
 // forwarded write does, which leaves time for another run. The caller has ended the turn.
 func (r *remote) await() (codec.Reader, error) {
 	node, awaited := r.d.c.node, nodestate.Awaited{To: r.node, Partition: r.part, Since: r.sent.Add(r.extra)}
+	awaited.StoresNothing = storesNothing(r.method)
 	waits := node.Deadline(r.sent, r.timeout, r.d.local.levels.Limit)
 	answer, err := r.call.Await(time.Until(r.sent.Add(min(r.timeout, liveness.PingEvery))), func() time.Duration {
 		if !r.call.IsRunning() && !node.IsArriving(r.node) {
@@ -174,6 +177,15 @@ func (r *remote) await() (codec.Reader, error) {
 		r.effect = effect(min(body.Uvarint(), uint64(strictEffect)))
 	}
 	return body, err
+}
+
+// storesNothing reports whether a request changes only the claim and the working copies of a branch.
+func storesNothing(method uint8) bool {
+	switch method {
+	case branchClaim, branchRun, branchRunAt, branchRunTagged, branchRenew:
+		return true
+	}
+	return false
 }
 
 // awaitAll waits for the answers of several branches, and returns the first error.

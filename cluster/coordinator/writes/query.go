@@ -176,9 +176,7 @@ func (c *Coordinator) askQuery(ctx context.Context, id ring.NodeID, operation *o
 	if id == c.node.Options.Self {
 		return c.answerQuery(operation, q, out)
 	}
-	untilLost, stop := c.node.UntilLost(ctx, id)
-	defer stop()
-	answer, err := c.node.Options.Collections.AskQuery(untilLost, id, wire.Append(nil, q))
+	answer, err := c.node.Options.Collections.AskQuery(ctx, id, wire.Append(nil, q))
 	if err == nil {
 		_, err = a.Decode(answer)
 	}

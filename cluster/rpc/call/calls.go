@@ -16,7 +16,8 @@
 // A call that waits has its node pinged, and package rpc closes the connection of a silent node, which
 // ends its calls. So a call needs no short deadline to notice a dead node, and such a deadline would
 // fail at a slow disk or a far node each time. A caller sets one only if it goes on without the answer.
-// Otherwise Patience applies.
+// Otherwise Patience applies. A call that may still run after its caller has gone on ends earlier, as soon as its
+// node is lost (Method.endsWithVerdict).
 //
 // # What a callee refuses
 //
@@ -57,7 +58,7 @@ type Transport interface {
 	Speaks(id ring.NodeID) uint16
 }
 
-// Options configure Calls. All fields but Ping are required.
+// Options configure Calls. All fields but Ping and UntilLost are required.
 type Options struct {
 	Self  ring.NodeID
 	Clock *hlc.Clock
@@ -71,7 +72,9 @@ type Options struct {
 	LogFrom func() uint64
 	// Ping is called while an answer is overdue. It may be nil.
 	Ping func(ring.NodeID)
-	Work *work.Group
+	// UntilLost returns for how long a silent node is still waited for, or 0 once it is lost. It may be nil.
+	UntilLost func(ring.NodeID) time.Duration
+	Work      *work.Group
 }
 
 const (
@@ -192,20 +195,52 @@ func (c *Calls) ask(ctx context.Context, to ring.NodeID, method Method, body []b
 	}
 	c.o.EndTurn()
 	// Lost may have run before the call was registered.
-	if !c.transport.Connected(to) {
+	if !c.transport.Connected(to) || c.isGivenUp(to, method) {
 		return reply, ErrLost
 	}
-	return c.await(ctx, to, classOf(&m), answer)
+	if method.endsWithVerdict() && c.o.UntilLost != nil {
+		return c.await(ctx, answer, liveness.PingEvery, c.untilVerdict(to))
+	}
+	first := liveness.PingEvery
+	if classOf(&m) == rpc.Bulk {
+		first = bulkOverdue
+	}
+	return c.await(ctx, answer, first, c.untilClosed(to, first))
 }
 
-// await waits for the answer to a call. Its pings become rarer, because a busy node needs no more work.
-func (c *Calls) await(ctx context.Context, to ring.NodeID, class rpc.Class, answer <-chan wire.Message) (none wire.Message, err error) {
-	wait := liveness.PingEvery
-	if class == rpc.Bulk {
-		wait = bulkOverdue
+// untilVerdict returns the overdue of await for a call that ends when its node is lost.
+func (c *Calls) untilVerdict(to ring.NodeID) func() time.Duration {
+	return func() time.Duration {
+		c.ping(to)
+		return min(c.o.UntilLost(to), liveness.PingEvery)
 	}
-	overdue := time.NewTimer(wait)
-	defer overdue.Stop()
+}
+
+// untilClosed returns the overdue of await for other calls. Its pings become rarer, because a busy node needs no more work.
+func (c *Calls) untilClosed(to ring.NodeID, wait time.Duration) func() time.Duration {
+	return func() time.Duration {
+		c.ping(to)
+		wait *= 2
+		return wait
+	}
+}
+
+func (c *Calls) ping(to ring.NodeID) {
+	if c.o.Ping != nil {
+		c.o.Ping(to)
+	}
+}
+
+// isGivenUp reports whether a call that has been sent needs no wait at all.
+func (c *Calls) isGivenUp(to ring.NodeID, method Method) bool {
+	return method.endsWithVerdict() && c.o.UntilLost != nil && c.o.UntilLost(to) == 0
+}
+
+// await waits for the answer to a call. After the time first it calls overdue, which returns the time until its next
+// call, or 0 to give up.
+func (c *Calls) await(ctx context.Context, answer <-chan wire.Message, first time.Duration, overdue func() time.Duration) (none wire.Message, err error) {
+	timer := time.NewTimer(first)
+	defer timer.Stop()
 	for {
 		select {
 		case reply, ok := <-answer:
@@ -213,12 +248,12 @@ func (c *Calls) await(ctx context.Context, to ring.NodeID, class rpc.Class, answ
 				return none, ErrLost
 			}
 			return reply, nil
-		case <-overdue.C:
-			if c.o.Ping != nil {
-				c.o.Ping(to)
+		case <-timer.C:
+			again := overdue()
+			if again == 0 && len(answer) == 0 {
+				return none, ErrLost
 			}
-			wait *= 2
-			overdue.Reset(wait)
+			timer.Reset(again)
 		case <-ctx.Done():
 			return none, ctx.Err()
 		case <-c.o.Work.Done():

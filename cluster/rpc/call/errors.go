@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	// ErrLost says that the connection was lost before the answer came.
+	// ErrLost says that the connection or the node was lost before the answer came.
 	ErrLost = errors.New("the connection was lost")
 	// ErrMalformed says that a handler, or a caller, cannot decode a body.
 	ErrMalformed = errors.New("malformed body of a service")

@@ -152,6 +152,17 @@ const (
 	Sideline Method = 210
 )
 
+// endsWithVerdict reports whether a call is given up as soon as its node is lost; see package liveness. A client waits for
+// each of these, and none does harm if it runs later.
+func (m Method) endsWithVerdict() bool {
+	switch m {
+	case Scan, Count, Query, Links, Terms, Scripts, Clients, Reaches, Hot, HintsOf, Report, Spans, Vitals,
+		Hold, Unhold, Users, Functions, Prefixes, Settings:
+		return true
+	}
+	return false
+}
+
 // requestNeeds returns the position for which a call waits; see package flush. Most calls may rest on anything that the
 // caller has stored. Those of reads do not, and neither do those that tell of a node whose disk may hang. A
 // candidate flushes its own promise while the voters flush theirs.
