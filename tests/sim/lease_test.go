@@ -14,7 +14,7 @@ import (
 )
 
 // A primary pauses while another node waits for it. If that node has found it lost, it gives up its leads. If none can
-// have, it keeps them. A first pause shows load, which earns the long lease.
+// have, it keeps them. Load at all nodes earns the long lease.
 func TestLeadsEndOnlyWithTheLease(t *testing.T) {
 	const step = 150 * time.Millisecond // a heartbeat and the wait for a ping are shorter
 	for lease, lostAfter := range map[time.Duration]time.Duration{liveness.LapseAfter: liveness.LostAfter, liveness.LongLapseAfter: liveness.LongLostAfter} {
@@ -42,6 +42,7 @@ func (s *scene) pausePrimary(length time.Duration, isLoaded bool) (wasLost, hasL
 	near, far := s.listen(primary.index), s.listen(other.index)
 	far.do("incr k")
 	if isLoaded {
+		s.showLoad(s.machinesBut(primary)...)
 		s.showLoad(primary)
 	}
 	before := primary.up().Requests().LeadWaits.Load()
@@ -62,12 +63,16 @@ func (s *scene) pausePrimary(length time.Duration, isLoaded bool) (wasLost, hasL
 	return wasLost, primary.up().Requests().LeadWaits.Load() == before
 }
 
-// showLoad makes the timers of a machine late, until all others have heard of it.
-func (s *scene) showLoad(m *machine) {
+// showLoad makes the timers of some machines late, until the others have heard of it.
+func (s *scene) showLoad(machines ...*machine) {
 	for range 6 {
-		s.net.Pause(m.index)
+		for _, m := range machines {
+			s.net.Pause(m.index)
+		}
 		s.runFor(liveness.StallAfter - time.Millisecond)
-		s.net.Resume(m.index)
+		for _, m := range machines {
+			s.net.Resume(m.index)
+		}
 		s.runFor(liveness.QuickEvery)
 	}
 	s.runFor(time.Second)

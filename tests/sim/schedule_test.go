@@ -441,7 +441,7 @@ func TestFullDiskSendsNoFailedWrite(t *testing.T) {
 		s.runFor(time.Second) // all replicas have it
 		disk := s.machines[order[0]].disk
 		disk.SetCapacity(disk.Used())
-		s.set(order[0], ones, Unknown) // at a majority another node would run it again
+		s.set(order[0], op.Levels{R: op.One, W: op.All}, Unknown) // up to a majority another node would run it again
 		for range 4 {
 			s.runFor(300 * time.Millisecond)
 			s.do(order[0], ones, "get", "k") // eventually its turns end without an error
