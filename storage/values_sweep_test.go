@@ -158,13 +158,18 @@ func TestSweepLeavesRoomOnTheDisk(t *testing.T) {
 
 		var engine atomic.Pointer[DB]
 		var wasLow atomic.Bool
-		db = openSweeping(t, &vfs.Faulty{FS: disk, Inject: func(op vfs.Op, name string) error {
+		o.MemtableSize, o.TableSize = 16<<10, 128<<10 // the margin of one table has to cover the footers of all
+		o.FS = &vfs.Faulty{FS: disk, Inject: func(op vfs.Op, name string) error {
 			if db := engine.Load(); db != nil && op == vfs.OpCreate && db.LowOnSpace() {
 				wasLow.Store(true)
 			}
 			return nil
-		}}, 0)
+		}}
+		db, err = Open("/db", o)
+		must(t, err)
 		defer db.Close()
+		db.Upgrade()
+		db.SeparateIf(fromOneKB)
 		disk.SetCapacity(disk.Used() * 3 / 2)
 		engine.Store(db)
 		must(t, db.DropRange(key.AppendToken(nil, 0), key.AppendToken(nil, 1<<62/8)))

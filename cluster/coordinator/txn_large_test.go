@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -8,36 +9,30 @@ import (
 	"kvstore/tests/need"
 )
 
-func TestTransactionBeyondTheJournalIsCountedOrRefused(t *testing.T) {
+func TestLargeEffectsPassThroughAnOverflowRecord(t *testing.T) {
 	need.Long(t)
 	large := strings.Repeat("x", 5<<20)
 	for _, key := range []string{"A2", "B2"} { // at the node of the program, and at another one
 		inStrictScene(t, func(s *txnScene) {
-			program, counted := "incr A1; set "+key+" "+large, &s.a.node.Metrics.LargeTransactions
-			s.a.node.SetRefuseLargeTransactions(true)
-			s.expect(s.run(s.a, "set A3 "+large), "OK,") // one key cannot tear
-			refused := s.run(s.a, program)
-			if s.flowFor(time.Second); !refused.finished() || refused.Err == nil {
-				t.Fatalf("%s: not refused: %q", key, refused.Out)
-			}
-			s.expect(s.run(s.a, "incr A1; incr "+key), "1,1,")
-			s.a.node.SetRefuseLargeTransactions(false)
-			if s.expect(s.run(s.a, program), "2,OK,"); counted.Load() != 1 {
-				t.Errorf("%s: %d are counted", key, counted.Load())
+			s.expect(s.run(s.a, "incr A1; set "+key+" "+large), "1,OK,")
+			s.expect(s.run(s.a, "incr A1; get "+key), "2,"+large+",")
+			if votes := s.a.node.Metrics.JournalVotes.Load(); votes != 2 {
+				t.Errorf("%s: %d of 2 transactions have voted", key, votes)
 			}
 		})
 	}
 }
 
-func TestDeletedValuesDoNotCountForTheJournal(t *testing.T) {
-	inStrictScene(t, func(s *txnScene) {
-		addWriteOps(s.a.node.Options.Ops)
-		addWriteOps(s.b.node.Options.Ops)
-		s.a.node.SetRefuseLargeTransactions(true)
-		for _, key := range []string{"A1", "B1"} {
-			s.expect(s.run(s.a, "set "+key+" "+strings.Repeat("x", 5<<20)), "OK,")
-		}
-		s.expect(s.run(s.a, "del A1; del B1; incr A2"), ",,1,")
-		s.expect(s.run(s.a, "incr A1; incr B1"), "1,1,")
-	})
+func TestLargeEffectsWaitForTheFinalUpgrade(t *testing.T) {
+	need.Long(t)
+	for _, key := range []string{"A2", "B2"} {
+		inStrictScene(t, func(s *txnScene) {
+			s.a.node.Options.Protocols, s.b.node.Options.Protocols = speaking(16), speaking(16)
+			refused := s.run(s.a, "incr A1; set "+key+" "+strings.Repeat("x", 5<<20))
+			if s.flowFor(time.Second); !refused.finished() || !strings.Contains(fmt.Sprint(refused.Err), "finalize") {
+				t.Fatalf("%s: %.100q, %v", key, refused.Out, refused.Err)
+			}
+			s.expect(s.run(s.a, "incr A1; incr "+key), "1,1,")
+		})
+	}
 }

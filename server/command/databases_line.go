@@ -26,6 +26,9 @@ func (e *Env) profile() profile.Profile {
 	return profile.None
 }
 
+// isStrict reports whether the profile makes all keys of a database strict.
+func (e *Env) isStrict(db uint8) bool { return db != key.Sloppy && e.profile().IsStrict() }
+
 // LevelsIn returns the levels that apply in a database, if a client asks for some. Zero fields stay those of the
 // configuration, which fit every strict database.
 func (e *Env) LevelsIn(db uint8, asked op.Levels) op.Levels {

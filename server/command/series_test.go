@@ -7,17 +7,15 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/server/acl"
-	"kvstore/storage/budget"
 )
 
 // seriesTx is a fakeTx that counts its rounds.
 type seriesTx struct {
 	fakeTx
-	rounds     int
-	isTooLarge bool
-	isAborted  bool
-	previews   Previews
-	versions   []uint64 // of the previews of its steps
+	rounds    int
+	isAborted bool
+	previews  Previews
+	versions  []uint64 // of the previews of its steps
 }
 
 func (x *seriesTx) Do(steps []op.Step) error {
@@ -28,8 +26,7 @@ func (x *seriesTx) Do(steps []op.Step) error {
 	return x.fakeTx.Do(steps)
 }
 
-func (x *seriesTx) Abort()                     { x.isAborted = true }
-func (x *seriesTx) IsTooLargeForJournal() bool { return x.isTooLarge }
+func (x *seriesTx) Abort() { x.isAborted = true }
 
 // runAsSeries returns the replies of some calls.
 func runAsSeries(f *family, x *seriesTx, calls ...string) (replies []string) {
@@ -71,23 +68,5 @@ func TestHashesOfProtocol14AreNoPreviews(t *testing.T) {
 	program, hashes := make([][]byte, seriesArgs), bytes.Repeat([]byte{1}, 16)
 	if previewsIn(append(program, hashes)) != nil || len(Previews(hashes).AppendTo(program)[seriesArgs]) > 0 {
 		t.Error("a release takes the previews of the other for its own")
-	}
-}
-
-func TestSeriesDoesNotRunWithoutAJournal(t *testing.T) {
-	x := &seriesTx{isTooLarge: true}
-	if got := runAsSeries(newFamily(t, 1), x, "set a 1", "set b 1"); got != nil || !x.isAborted {
-		t.Errorf("%q", got)
-	}
-}
-
-// By itself such a move goes on in batches, so the commands behind it must not have run.
-func TestSeriesEndsAtAMoveThatNeedsBatches(t *testing.T) {
-	f := newFamily(t, 1)
-	rename := f.env.Table.Lookup([]byte("rename"))
-	rename.InTx = func(c *Ctx) { c.Err = budget.ErrTooLarge }
-	x := new(seriesTx)
-	if got := runAsSeries(f, x, "rename a b", "set b 1"); got != nil || !x.isAborted {
-		t.Errorf("%q", got)
 	}
 }

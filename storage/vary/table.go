@@ -46,6 +46,7 @@ const (
 	Previewed                       // the mean bytes of reads from which a series previews them
 	ShortRecord                     // the bytes of a record that is sent in place of its digest
 	RepeatedReply                   // the bytes of a reply that a leader sends a second time
+	Entries                         // the bytes of effects that a journal has itself
 )
 
 var thresholds = [...]struct {
@@ -93,6 +94,7 @@ var thresholds = [...]struct {
 	Previewed:      {"Previewed", 1},
 	ShortRecord:    {"ShortRecord", 1},
 	RepeatedReply:  {"RepeatedReply", 1},
+	Entries:        {"Entries", 100},
 }
 
 // FastPath is a way to run a command that only saves time.

@@ -8,29 +8,19 @@ import (
 	"kvstore/tests/process"
 )
 
-func TestLargeTransactionIsRefusedOrLogged(t *testing.T) {
+func TestLargeTransactionIsWholeOrRefused(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	const setting, refusal = "replication.refuse_large_transactions", "-ERR the transaction writes more than 4 MiB"
-	nodes, large := process.Cluster(t, 3, setting+"=true"), strings.Repeat("x", 5<<20)
-	if got := process.Dial(t, nodes[0].Client).Do("SET", "built", large); got != "OK" {
-		t.Fatal(got)
-	}
+	const refusal = "-ERR a transaction or script may use 250000 keys, write 128 MiB"
+	nodes := process.Cluster(t, 3)
 	for _, n := range nodes[:2] { // one of them forwards
 		c := process.Dial(t, n.Client)
-		c.Send("SET before 1", "RENAME built live", "MSET a 1 b 1")
-		if before, got, after := c.Next(), c.Next(), c.Next(); before+after != "OKOK" || !strings.HasPrefix(got, refusal) {
-			t.Errorf("the pipeline at %s: %s, %s, %s", n.Name, before, got, after)
+		c.Send("SETRANGE built 5000000 x", "RENAME built live", "EXISTS built", "STRLEN live")
+		c.ExpectNext("5000001", "OK", "0", "5000001")
+		keys := append([]string{"DEL", "live"}, strings.Fields(strings.Repeat("k ", 250_000))...)
+		if got := c.Do(keys...); !strings.HasPrefix(got, refusal) {
+			t.Errorf("DEL of 250001 keys at %s: %.200s", n.Name, got)
 		}
-		c.Send("MULTI", "INCR a", "COPY built live")
-		c.ExpectNext("OK", "QUEUED", "QUEUED")
-		c.ExpectPrefix("EXEC", refusal)
-		c.Expect("MGET a live", "[1 (nil)]")
+		c.Expect("EXISTS live", "1")
 	}
-	for _, n := range nodes {
-		process.Dial(t, n.Client).Expect("CONFIG SET "+setting+" false", "OK")
-	}
-	process.Dial(t, nodes[0].Client).Expect("RENAME built live", "OK")
-	logs := func() string { return nodes[0].Output() + nodes[1].Output() + nodes[2].Output() }
-	process.Await(t, func() bool { return strings.Contains(logs(), "too large to be all or nothing") }, logs)
 }

@@ -25,8 +25,6 @@ import (
 //
 //	request  its number, from 1 ‖ the lease in microseconds ‖ trust ‖ payload
 //	answer   that number ‖ microseconds from its arrival to the end of the claim ‖ effect ‖ payload
-//
-// The commit of a move also has the token of its source, in 8 bytes.
 const (
 	branchClaim   = 1 // tokens, 8 bytes each: waits for the keys
 	branchRun     = 2 // steps; the answer has their results
@@ -118,9 +116,6 @@ func (r *remote) send(method uint8, payload []byte) {
 	d, l := r.d, r.d.job.To.Levels
 	if by := d.job.Writer(); isCommit(method) {
 		payload = binary.AppendUvarint(binary.AppendUvarint(nil, by.Client), by.Request)
-		if d.local.source != noSource {
-			payload = binary.LittleEndian.AppendUint64(payload, uint64(d.local.source))
-		}
 	}
 	r.requests++
 	r.method = method

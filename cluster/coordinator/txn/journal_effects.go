@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/pieces"
 	"kvstore/storage/recycle"
 	"kvstore/storage/vary"
 )
@@ -66,7 +67,7 @@ func (p *partitionWrite) spread(a *appliedBranch) {
 		return
 	}
 	w, _ := p.journal.newWrite(p.to.View, p.to.Levels.W) // if the replicas are too few, some may still take it
-	w.setEffects(p.entry.Effects)
+	w.setEffects(p.effects)
 	w.to.Deadline, w.isDurable, w.isShared = p.to.Deadline, isDurable, b.isShared
 	isAwaited := p.awaitsEffects()
 	if a.missing.Add(1); isAwaited {
@@ -91,7 +92,7 @@ func (p *partitionWrite) spread(a *appliedBranch) {
 func (w *journalWrite) setEffects(effects []byte) {
 	fence := binary.AppendUvarint(make([]byte, 8, 16), uint64(w.j.tenure.Term))
 	w.enc = recycle.Grow(nil, len(w.j.key.Name)+2*message.EntryOverhead+len(effects))
-	w.enc = append(message.AppendEntry(w.enc, wire.DigestOnly, w.j.key, fence), effects...)
+	w.enc = pieces.Append(message.AppendEntry(w.enc, wire.DigestOnly, w.j.key, fence), effects)
 }
 
 // arrive strips the entries after its last call. The run is forgotten once all its branches have done so.

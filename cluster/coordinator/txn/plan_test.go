@@ -16,13 +16,11 @@ func TestPlanCommit(t *testing.T) {
 	}{
 		{"default mode", shape{effect: plainEffect, severalKeys: true, mayJournal: true}, directHere},
 		{"default mode on two nodes", shape{place: underClaims, effect: plainEffect, severalKeys: true, mayJournal: true, remotes: 1, voters: 1}, directEverywhere},
-		{"move in default mode", shape{place: underClaims, effect: plainEffect, moves: true}, directHere},
 		{"one strict key", shape{effect: strictEffect, mayJournal: true, hasStrict: true, allStrict: true}, directHere},
 		{"strict key is only read", shape{effect: plainEffect, severalKeys: true, mayJournal: true, hasStrict: true}, directHere},
 		{"strict keys without replicas", strict(shape{allStrict: true}), directHere},
 
 		{"strict keys", strict(shape{hasKeys: true, allStrict: true}), journalHere},
-		{"strict move", strict(shape{hasKeys: true, allStrict: true, moves: true}), journalHere},
 		{"other branch has no steps", strict(shape{place: underClaims, hasKeys: true, allStrict: true, remotes: 1}), journalHere},
 		{"all keys at another node", strict(shape{place: underClaims, strictRun: true, remotes: 1, voters: 1}), journalThere},
 		{"keys here and there", strict(shape{place: underClaims, strictRun: true, hasKeys: true, remotes: 1, voters: 1}), journalEverywhere},
@@ -31,17 +29,12 @@ func TestPlanCommit(t *testing.T) {
 		{"keys there may not be strict", strict(shape{place: underClaims, allStrict: true, remotes: 1, voters: 1}), rerunStrict},
 
 		{"too large for the journal", shape{place: underClaims, effect: strictEffect, severalKeys: true, remotes: 1, voters: 1}, directEverywhere},
-		{"move without journal", shape{place: underClaims, hasStrict: true, moves: true}, orderedHere},
-		{"that move under locks", shape{hasStrict: true, moves: true}, rerunDetached},
-		{"that move beside another branch", shape{place: underClaims, hasStrict: true, moves: true, remotes: 1}, directEverywhere},
 
 		{"discarded", shape{discarded: true, effect: plainEffect}, discard},
 		{"discarded with strict keys", strict(shape{discarded: true, hasKeys: true}), rerunDetached},
 		{"discarded under claims", shape{place: underClaims, discarded: true}, confirmDiscarded},
 
 		{"told to commit", strict(shape{place: toldToCommit, hasKeys: true, allStrict: true}), directHere},
-		{"told to commit a move", strict(shape{place: toldToCommit, hasKeys: true, moves: true}), orderedHere},
-		{"told to commit after its vote", strict(shape{place: toldToCommit, hasKeys: true, moves: true, voted: true}), applyVoted},
 		{"told to use the journal", shape{place: toldToJournal}, journalHere},
 	} {
 		if got := planCommit(c.run); got != c.want {
