@@ -19,7 +19,7 @@ type Redis struct {
 	Defaults, File, Flags []Setting
 	Ignored               []string // names of directives
 	files                 []string // in which Redis keeps its data
-	dir                   string
+	dir, dumpName         string
 	users                 map[string]string
 	allChannels           bool   // acl-pubsub-default
 	minReplicas           string // the origin of min-replicas-to-write
@@ -53,7 +53,7 @@ func FromRedis(directives []Directive, own []Setting) (Redis, error) {
 	t.readRepeated(directives)
 	t.readMinReplicas()
 	t.deriveAll()
-	t.dir = t.value("dir", "")
+	t.dir, t.dumpName = t.value("dir", ""), t.value("dbfilename", "")
 	if t.files = []string{t.value("dbfilename", "dump.rdb")}; strings.EqualFold(t.value("appendonly", "no"), "yes") {
 		t.files = append([]string{t.value("appenddirname", "appendonlydir"), t.value("appendfilename", "appendonly.aof")}, t.files...)
 	}
@@ -315,6 +315,11 @@ func storageDir(dir string) (string, error) {
 		return dir, nil
 	}
 	return filepath.Join(dir, "kvstore-data"), nil
+}
+
+// DumpPath returns the file that SAVE writes. With a redis.conf it is that of Redis, which other programs may copy.
+func (c *Config) DumpPath() string {
+	return filepath.Join(cmp.Or(c.redis.dir, c.Storage.Dir), filepath.Base(cmp.Or(c.redis.dumpName, "dump.rdb")))
 }
 
 // UserOrigin is Origin for a line of server.users.

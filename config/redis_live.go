@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +13,8 @@ var ErrNoDirective = errors.New("unknown directive")
 
 // ErrNeedsRestart is the error of Live.Translate for a value that only a start can put in force.
 var ErrNeedsRestart = errors.New("cannot be changed while the node runs; change it in the file and restart")
+
+var errSaveRule = errors.New("a node writes its dump only for SAVE and BGSAVE; each write is on its disk without that")
 
 // Translate returns the changes for Set that give a directive the effect which it has in a redis.conf. There are none
 // if a file ignores it. It is an error if the running node cannot have that effect.
@@ -58,6 +61,14 @@ func (c *Config) settingsOf(d Directive) ([]Setting, error) {
 	case "min-replicas-to-write", "min-slaves-to-write":
 		if t.readMinReplicas(); len(t.File) == 0 && c.hasMinReplicas(d.Origin) {
 			t.set(d, "replication.w", string(Default().Replication.W))
+		}
+	case "dbfilename":
+		if d.Args[0] != filepath.Base(c.DumpPath()) {
+			return nil, ErrNeedsRestart
+		}
+	case "save":
+		if strings.TrimSpace(d.Args[0]) != "" {
+			return nil, errSaveRule
 		}
 	case "tls-protocols":
 		t.set(d, "server.tls_min_version", "1.2")

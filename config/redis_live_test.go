@@ -25,7 +25,9 @@ func TestBufferLimitsOfRedis(t *testing.T) {
 func TestDirectivesOfARunningNode(t *testing.T) {
 	live := NewLive(Default())
 	for line, want := range map[string]string{
-		"save 900 1":                     "[] <nil>",
+		"save 900 1":                     "only for SAVE and BGSAVE",
+		"save ":                          "[] <nil>",
+		"dbfilename other.rdb":           "restart",
 		"appendonly no":                  "[] <nil>",
 		"lazyfree-lazy-user-del yes":     "[] <nil>",
 		"appendfsync EVERYSEC":           "[] <nil>",

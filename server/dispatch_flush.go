@@ -3,10 +3,11 @@ package server
 import (
 	"kvstore/cluster/replica/hold"
 	"kvstore/server/command"
+	"kvstore/storage/key"
 )
 
 // awaitsFlush reports whether a command has to wait for a flush. Some nodes have applied that before others, so the
-// command could see keys that an earlier one has seen deleted.
+// command could see keys that an earlier one has seen deleted. A command on strict keys also waits for a pause.
 func (s *session) awaitsFlush(cmd *command.Command) bool {
 	dbs := hold.All
 	switch {
@@ -15,9 +16,18 @@ func (s *session) awaitsFlush(cmd *command.Command) bool {
 	case cmd.Local != nil:
 		return false
 	}
-	over := s.server.holds.Over(dbs)
+	over := s.heldUntil(dbs, cmd.UsesKeys())
 	if over != nil {
 		s.retry.when(over)
 	}
 	return over != nil
+}
+
+// heldUntil returns nil, or a channel that is closed when a hold of some databases has ended, or a pause.
+func (s *session) heldUntil(dbs hold.Databases, usesKeys bool) <-chan struct{} {
+	over := s.server.holds.Over(dbs)
+	if over == nil && usesKeys && s.client.DB != key.Sloppy {
+		return s.server.holds.Pause.Over()
+	}
+	return over
 }

@@ -30,9 +30,18 @@ type HeadIter struct {
 // Unless tags is 0, the iterator may leave out records that have none of these tags. In place of such a
 // record it may return one that it has replaced.
 func (d *DB) NewHeadIter(o IterOptions, heads Heads, tags uint32) (*HeadIter, error) {
+	return d.newHeadIter(d.newIter, o, heads, tags)
+}
+
+// NewHeadIter is DB.NewHeadIter for the content of the snapshot.
+func (s *Snapshot) NewHeadIter(o IterOptions, heads Heads, tags uint32) (*HeadIter, error) {
+	return s.db.newHeadIter(s.newIter, o, heads, tags)
+}
+
+func (d *DB) newHeadIter(open func(IterOptions, *sstable.HeadScan) (*Iter, error), o IterOptions, heads Heads, tags uint32) (*HeadIter, error) {
 	h := &HeadIter{scan: sstable.HeadScan{Heads: heads, Tags: tags, Upper: bytes.Clone(o.Upper), OnDamage: d.noticeDamage}}
 	var err error
-	if h.it, err = d.newIter(o, &h.scan); err != nil {
+	if h.it, err = open(o, &h.scan); err != nil {
 		return nil, err
 	}
 	return h, nil

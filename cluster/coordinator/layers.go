@@ -54,6 +54,12 @@ func (c *Coordinator) WithdrawGivenUp() { c.writes.WithdrawGivenUp() }
 // Rest returns the pages that a ticket names.
 func (c *Coordinator) Rest(t op.Ticket) op.Pages { return c.writes.Rest(t) }
 
+// KeepRest keeps the rest of a reply, and returns the number of its ticket, or 0 if there is no room.
+func (c *Coordinator) KeepRest(rest op.Pages) uint64 { return c.writes.KeepRest(rest) }
+
+// HoldsKeys reports whether this node leads a journal whose entries it has not applied.
+func (c *Coordinator) HoldsKeys() bool { return c.txns.HoldsKeys() }
+
 // Preview is reads.Coordinator.Preview. The node must have a ring.
 func (c *Coordinator) Preview(r *op.Request) { c.reads.Preview(c.node.View(), r) }
 

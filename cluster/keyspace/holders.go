@@ -108,7 +108,7 @@ func (k *Keyspace) holdersNow(r *ring.Ring, p ring.Partition, l op.Level, mode o
 
 // scanAt scans a range at as many of its holders as needed. It asks another holder in place of one
 // that fails. Fallbacks alone suffice only if no replica is among the holders.
-func (k *Keyspace) scanAt(ctx context.Context, holders, replicas []ring.NodeID, need int, q scanRequest) ([]foundList, error) {
+func (k *Keyspace) scanAt(ctx context.Context, holders, replicas []ring.NodeID, need int, method call.Method, body []byte) ([]foundList, error) {
 	if len(holders) < need {
 		return nil, op.ErrNoQuorum
 	}
@@ -117,13 +117,12 @@ func (k *Keyspace) scanAt(ctx context.Context, holders, replicas []ring.NodeID, 
 	spare.Store(int64(need))
 	var byReplica atomic.Bool
 	var wg sync.WaitGroup
-	body := q.append(nil)
 	for i := range need {
 		wg.Go(func() {
 			for h := i; h < len(holders); h = int(spare.Add(1)) - 1 {
-				answer, err := k.o.Calls.Ask(ctx, holders[h], call.Scan, body)
+				answer, err := k.o.Calls.Ask(ctx, holders[h], method, body)
 				if err == nil {
-					lists[i], err = decodeFound(answer)
+					lists[i], err = decodeFound(answer, holders[h])
 				}
 				if err == nil && slices.Contains(replicas, holders[h]) {
 					byReplica.Store(true)
@@ -155,7 +154,7 @@ func (k *Keyspace) scanEach(ctx context.Context, replicas []ring.NodeID, q scanR
 	answers := make([][]foundList, len(replicas))
 	var wg sync.WaitGroup
 	for i := range replicas {
-		wg.Go(func() { answers[i], _ = k.scanAt(ctx, replicas[i:i+1], replicas, 1, q) }) // the other lists stand without it
+		wg.Go(func() { answers[i], _ = k.scanAt(ctx, replicas[i:i+1], replicas, 1, call.Scan, q.append(nil)) }) // the other lists stand without it
 	}
 	wg.Wait()
 	return slices.Concat(answers...)

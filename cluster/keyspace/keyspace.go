@@ -19,6 +19,12 @@
 // One member may be absent, if no other is connected with it. Two nodes exchange their horizons before requests use
 // their connection (Meet), so that member has flushed before it counts again.
 //
+// # Snapshots
+//
+// A Snapshot has the strict databases at one moment. All members pause their strict writes, each keeps an image of its
+// copies, and the writes go on (snapshot.go, snapshot_serve.go). A read merges the images of a majority
+// (snapshot_read.go). A transaction that lists keys keeps the pause until it has committed.
+//
 // All methods may be called concurrently. LoadHorizons and StartCount come first.
 //
 // # Scans and counts
@@ -46,6 +52,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
+	"kvstore/cluster/replica/hold"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock/hlc"
@@ -54,12 +61,13 @@ import (
 
 // Options configure a Keyspace. All fields are required.
 type Options struct {
-	Self     ring.NodeID
-	Ring     func() *ring.Ring
-	Store    engine.Store
-	Replica  *replica.Replica
-	Requests *nodestate.Node
-	Clock    *hlc.Clock
+	Self         ring.NodeID
+	Ring         func() *ring.Ring
+	Store        engine.Store
+	Replica      *replica.Replica
+	Requests     *nodestate.Node
+	Transactions Transactions
+	Clock        *hlc.Clock
 	// Now is the physical clock, by which keys expire.
 	Now func() time.Time
 	// Commit brings the log where acknowledgements may leave.
@@ -78,6 +86,15 @@ type Options struct {
 	Calls   *call.Calls
 	Work    *work.Group
 	Logger  zerolog.Logger
+}
+
+// Transactions is what snapshots need of the coordinator.
+type Transactions interface {
+	// HoldsKeys reports whether this node leads a journal whose entries it has not applied.
+	HoldsKeys() bool
+	// KeepRest keeps the rest of a reply for Rest at any node. It returns 0 if there is no room.
+	KeepRest(op.Pages) uint64
+	Rest(op.Ticket) op.Pages
 }
 
 // afterEffects lets a handler see the transactions whose clients may have their replies.
@@ -106,7 +123,10 @@ type Keyspace struct {
 	o     Options
 	scans chan struct{} // holds a token for each running scan
 
-	open       openHolds
+	open         openHolds
+	snapshotting chan struct{} // holds a token while this node takes a snapshot
+	images       images
+
 	flushing   chan struct{} // holds a token while a horizon is stored; no mutex, because that waits for the disk
 	purges     atomic.Int32  // the flushes whose records are still to be removed
 	unpurged   atomic.Bool   // the node has started with flushed records
@@ -123,6 +143,9 @@ type Keyspace struct {
 // New returns a Keyspace and registers its handlers.
 func New(o Options) *Keyspace {
 	k := &Keyspace{o: o, flushing: make(chan struct{}, 1), counting: make(chan struct{}, 1), scans: make(chan struct{}, min(max(budget.Room()/roomPerScan, 1), maxScans))}
+	k.snapshotting, k.images.open = make(chan struct{}, 1), make(map[hold.ID]*keptImage)
+	o.Calls.Handle(call.Snapshot, k.serveSnapshot)
+	o.Calls.Handle(call.ReadSnapshot, k.serveImage)
 	o.Replica.OnRepaired(k.noteRepaired)
 	o.Calls.Handle(call.Scan, k.afterEffects(k.serveScan))
 	o.Calls.Handle(call.Count, k.afterEffects(k.serveCount))

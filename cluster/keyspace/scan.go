@@ -27,6 +27,8 @@ type Query struct {
 	Dead bool
 	// AnyType, if set, names the keys that are returned in spite of Type.
 	AnyType func(key []byte) bool
+
+	at *Snapshot // nil for the present
 }
 
 // Takes reports whether a key that is stored with a type belongs to the result.
@@ -45,6 +47,8 @@ func (q *Query) Matches(key []byte) bool {
 type Page struct {
 	Cursor uint64
 	Keys   [][]byte
+
+	elsewhere map[string]ring.NodeID // has the keys of a snapshot whose versions this node lacks
 }
 
 const (
@@ -88,10 +92,14 @@ func (k *Keyspace) Scan(ctx context.Context, q Query) (Page, error) {
 		from, _, ok = q.rest(from)
 	}
 	page = slices.DeleteFunc(page, func(f found) bool { return !q.Takes(f.name, f.shown) })
-	if !ok {
-		return Page{Keys: names(page)}, nil
+	result := Page{Keys: names(page)}
+	if ok {
+		result.Cursor = cursorAt(from)
 	}
-	return Page{Cursor: cursorAt(from), Keys: names(page)}, nil
+	if q.at != nil {
+		result.elsewhere = q.at.keysElsewhere(page)
+	}
+	return result, nil
 }
 
 // scanned is the result of reading up to a token.
@@ -110,7 +118,11 @@ func (k *Keyspace) scanWave(ctx context.Context, r *ring.Ring, q Query, at ring.
 	ranges, each := make([]scanned, 0, width), min(2*limit/width+1, limit)
 	var wg sync.WaitGroup
 	for from, end, ok := q.rest(at); ok && len(ranges) < width; from, end, ok = q.rest(at) {
-		at = min(k.sameReplicas(r, from, q.Levels.R), end)
+		if q.at != nil {
+			at = min(q.at.sameHolders(from), end)
+		} else {
+			at = min(k.sameReplicas(r, from, q.Levels.R), end)
+		}
 		ranges = append(ranges, scanned{})
 		s, hi := &ranges[len(ranges)-1], at
 		wg.Go(func() { *s = k.scanRange(ctx, r, q, from, hi, each) })
@@ -199,6 +211,11 @@ func sameNodes(a, b []ring.NodeID) bool {
 // While partitions move, it reads only the first one, by the present ring. A new replica lists nothing until it has
 // caught up, and in a long range each replica may be the new one of some partition.
 func (k *Keyspace) scanRange(ctx context.Context, r *ring.Ring, q Query, lo, hi ring.Token, limit int) scanned {
+	if q.at != nil {
+		s, err := readAgreed(newScanRequest(q, lo, hi, limit), func(request scanRequest) ([]foundList, error) { return q.at.list(ctx, request) })
+		s.end, s.err = hi, err
+		return s
+	}
 	n, asked := k.o.Requests, hi
 	for waits := n.Deadline(time.Now(), n.WriteTimeout(), 0); ; n.AllowHandover(&waits, n.WriteTimeout()) {
 		if present := k.o.Ring(); present != r {

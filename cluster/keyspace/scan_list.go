@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/resp"
 	"kvstore/storage/key"
 )
@@ -27,9 +28,17 @@ const (
 	idlePerSeek = 16
 )
 
+// records is the local copies, or an image of them.
+type records interface {
+	Heads(q *replica.HeadScan, fn func(stored []byte, h *replica.Head) bool) error
+	Horizon(db uint8) hlc.Timestamp
+	NewView(k replica.Key) *replica.View
+}
+
 // lister makes the foundList for one request.
 type lister struct {
 	k        *Keyspace
+	from     records
 	q        scanRequest
 	now      int64
 	doubtful bool
@@ -51,7 +60,7 @@ func (l *lister) list() ([]byte, error) {
 	}
 	for from := l.q.lo; from < l.q.hi; from = l.resume {
 		l.scan.Lower, l.resume = key.AppendToken(nil, uint64(from)), l.q.hi
-		if err := errors.Join(l.k.o.Replica.Heads(&l.scan, l.visit), l.err); err != nil {
+		if err := errors.Join(l.from.Heads(&l.scan, l.visit), l.err); err != nil {
 			return nil, err
 		}
 	}
@@ -95,11 +104,13 @@ func (l *lister) visit(_ []byte, h *replica.Head) bool {
 	case h.Key.DB != l.q.db:
 	case !l.matches(h.Key.Name):
 		l.unmatched++
+	case h.Unreadable && l.isOfImage():
+		l.err = op.ErrCorrupt
 	case h.Unreadable:
 		if _, l.err = l.k.o.Replica.Load(h.Key); engine.IsDamage(l.err) {
 			l.err = fmt.Errorf("%w: %w", op.ErrCorrupt, l.err)
 		}
-	case h.Newest.Time <= l.k.o.Replica.Horizon(l.q.db):
+	case h.Newest.Time <= l.from.Horizon(l.q.db):
 	case !l.isDead(h) && !l.showsNothing(h):
 		l.add(h, h.Type)
 	case l.q.selects != matchingKeys:
@@ -107,6 +118,9 @@ func (l *lister) visit(_ []byte, h *replica.Head) bool {
 	}
 	return l.err == nil
 }
+
+// isOfImage reports whether the replica may have changed since it had the records.
+func (l *lister) isOfImage() bool { return l.from != records(l.k.o.Replica) }
 
 func (l *lister) matches(name []byte) bool {
 	return l.scan.Passes == nil || resp.Match(l.q.pattern, name)
@@ -121,11 +135,11 @@ func (l *lister) isDead(h *replica.Head) bool { return h.Deleted || vclock.Expir
 // showsNothing reports whether commands find no key, although its head counts elements. A deadline or a flush may have
 // removed those while another node wrote. A key that cannot be read counts as present.
 func (l *lister) showsNothing(h *replica.Head) bool {
-	mayBeFlushed := h.Collection && h.Oldest != 0 && h.Oldest <= l.k.o.Replica.Horizon(l.q.db)
+	mayBeFlushed := h.Collection && h.Oldest != 0 && h.Oldest <= l.from.Horizon(l.q.db)
 	if !h.Doubtful && !mayBeFlushed {
 		return false
 	}
-	view := l.k.o.Replica.NewView(h.Key)
+	view := l.from.NewView(h.Key)
 	defer view.Close()
 	o, err := view.Load()
 	if err != nil {
@@ -157,7 +171,7 @@ func (l *lister) endsBefore(h *replica.Head) bool {
 // seekFrom returns where the walk goes on in place of a token. That is a later slot if those up to it have no living
 // key. The counts of a copy that is doubtful, or is being purged, do not tell.
 func (l *lister) seekFrom(t ring.Token) ring.Token {
-	if l.idle < idlePerSeek || l.q.selects != matchingKeys {
+	if l.idle < idlePerSeek || l.q.selects != matchingKeys || l.isOfImage() {
 		return t
 	}
 	next := t

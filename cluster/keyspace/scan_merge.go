@@ -7,15 +7,33 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
-// readRange is one attempt of scanRange. The holders first list only their living keys. A key that some of them lack
-// may be new, or deleted. So they list the tokens from the first such key to the last again, with the dead keys.
+// readRange is one attempt of scanRange.
 func (k *Keyspace) readRange(ctx context.Context, r *ring.Ring, q Query, lo, hi ring.Token, limit int) (scanned, error) {
 	levels, p := q.Levels.Or(k.o.Requests.Defaults()), r.PartitionOf(lo)
 	replicas := k.replicas(r, p, levels.R)
 	need := min(max(levels.R.Count(len(replicas), len(replicas)), 1), len(replicas))
 	holders := k.holders(ctx, r, p, levels.R, levels.Mode, need)
+	list := func(request scanRequest) ([]foundList, error) {
+		lists, err := k.scanAt(ctx, holders, replicas, need, call.Scan, request.append(nil))
+		if slices.ContainsFunc(lists, func(l foundList) bool { return l.doubtful }) {
+			all := k.holders(ctx, r, p, levels.R, op.Strict, len(replicas))
+			lists = append(lists, k.scanEach(ctx, all, request)...)
+		}
+		return lists, err
+	}
+	request := newScanRequest(q, lo, hi, limit)
+	s, err := readAgreed(request, list)
+	if _, end := r.TokenRange(p); err == errTooFewFilled && hi <= end && k.mayTakeOutrun(levels.R) { // scanRange narrows a longer range
+		request.takesOutrun = true
+		return readAgreed(request, list)
+	}
+	return s, err
+}
+
+func newScanRequest(q Query, lo, hi ring.Token, limit int) scanRequest {
 	request := scanRequest{db: q.DB, lo: lo, hi: hi, limit: limit, selects: matchingKeys, pattern: q.Pattern}
 	if q.Pattern == nil || len(q.Pattern) > maxPattern {
 		request.pattern = []byte("*")
@@ -23,26 +41,22 @@ func (k *Keyspace) readRange(ctx context.Context, r *ring.Ring, q Query, lo, hi 
 	if q.Dead {
 		request.selects = matchingRecords
 	}
-	read := func() (s scanned, disputed []found, err error) {
-		lists, err := k.scanAt(ctx, holders, replicas, need, request)
-		if slices.ContainsFunc(lists, func(l foundList) bool { return l.doubtful }) {
-			all := k.holders(ctx, r, p, levels.R, op.Strict, len(replicas))
-			lists = append(lists, k.scanEach(ctx, all, request)...)
-		}
-		s, disputed = mergeLists(lists, request.hi, q.Dead)
-		return s, disputed, err
-	}
-	first, disputed, err := read()
-	if _, end := r.TokenRange(p); err == errTooFewFilled && hi <= end && k.mayTakeOutrun(levels.R) { // scanRange narrows a longer range
-		request.takesOutrun = true
-		first, disputed, err = read()
-	}
-	if err != nil || len(disputed) == 0 || q.Dead {
+	return request
+}
+
+// readAgreed merges the lists of some holders. They first list only their living keys. A key that some of them lack may be
+// new, or deleted. So they list the tokens from the first such key to the last again, with the dead keys.
+func readAgreed(request scanRequest, list func(scanRequest) ([]foundList, error)) (scanned, error) {
+	withDead := request.selects == matchingRecords
+	lists, err := list(request)
+	first, disputed := mergeLists(lists, request.hi, withDead)
+	if err != nil || len(disputed) == 0 || withDead {
 		return first, err
 	}
 	request.lo, request.hi, request.selects = disputed[0].token, disputed[len(disputed)-1].token+1, matchingRecords
-	request.limit = max(limit, lookPage) // dead keys count now
-	second, _, err := read()
+	request.limit = max(request.limit, lookPage) // dead keys count now
+	lists, err = list(request)
+	second, _ := mergeLists(lists, request.hi, false)
 	return first.correctedBy(second, request.lo, request.hi), err
 }
 

@@ -39,7 +39,7 @@ func FuzzDecodeFound(f *testing.F) {
 	f.Add([]byte{1})
 	f.Add([]byte{flagUnmatched | flagDoubtful, 0, 0, 1, 2})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		l, err := decodeFound(b)
+		l, err := decodeFound(b, 0)
 		if err != nil {
 			return
 		}
@@ -56,7 +56,7 @@ func FuzzDecodeFound(f *testing.F) {
 		for _, k := range l.items {
 			out = appendFound(out, k.token, k.dot, k.shown, k.name)
 		}
-		again, err := decodeFound(out)
+		again, err := decodeFound(out, 0)
 		if err != nil || !reflect.DeepEqual(again, l) || len(out) > len(b) && !bytes.HasPrefix(b, out) {
 			t.Errorf("%x became %x, %v", b, out, err)
 		}

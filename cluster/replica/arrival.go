@@ -56,7 +56,7 @@ func (r *Replica) NewArrival(end ring.Token, size int) *Arrival {
 	if !ok || !s.WorthIngesting(size) {
 		return nil
 	}
-	return &Arrival{r: r, store: s, upper: key.AppendToken(nil, uint64(end))}
+	return &Arrival{r: r, store: s, upper: key.AppendToken(nil, uint64(end)), scratch: Scratch{Merging: new(Merging)}}
 }
 
 // flushes returns a number that each flush changes.

@@ -56,8 +56,22 @@ func (r *Replica) Holds() *hold.Set { return &r.holds }
 //
 // Journals never wait. No flush deletes them, and it may itself wait for their recovery; see hold.Answered.
 func (r *Replica) WaitForFlush(db uint8) error {
-	over := r.holds.Over(hold.Database(db))
-	if over == nil || db == Journals {
+	if db == Journals {
+		return nil
+	}
+	return r.waitFor(r.holds.Over(hold.Database(db)))
+}
+
+// WaitForPause is WaitForFlush for a hold.Pause.
+func (r *Replica) WaitForPause(db uint8) error {
+	if db == Journals || db == key.Sloppy {
+		return nil
+	}
+	return r.waitFor(r.holds.Pause.Over())
+}
+
+func (r *Replica) waitFor(over <-chan struct{}) error {
+	if over == nil {
 		return nil
 	}
 	return &Wait{isLong: true, prepare: func() error {

@@ -178,8 +178,7 @@ type HeadStore interface {
 
 // Heads calls fn with the engine keys and heads of objects, in order, until fn returns false.
 func (r *Replica) Heads(q *HeadScan, fn func(stored []byte, h *Head) bool) error {
-	var h Head
-	each := func(stored, head []byte) bool { return !h.decode(stored, head) || fn(stored, &h) }
+	each := decodingHeads(fn)
 	if s, ok := r.store.(HeadStore); ok {
 		return s.ScanEncodedHeads(q, each)
 	}
@@ -191,6 +190,11 @@ func (r *Replica) Heads(q *HeadScan, fn func(stored []byte, h *Head) bool) error
 		head, q.Read = Describer{}.AppendHead(head[:0], stored, record), q.Read+len(stored)+len(record)
 		return each(stored, head)
 	})
+}
+
+func decodingHeads(fn func(stored []byte, h *Head) bool) func(stored, head []byte) bool {
+	var h Head
+	return func(stored, head []byte) bool { return !h.decode(stored, head) || fn(stored, &h) }
 }
 
 // scanOf returns a scan of a slot.

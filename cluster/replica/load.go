@@ -64,7 +64,7 @@ func (r *Replica) read(s *Scratch, k Key, block bool) (ready bool, err error) {
 
 // applyHorizons takes out of a loaded object what is flushed or dead.
 func (r *Replica) applyHorizons(s *Scratch, k Key) {
-	if h := r.flushed.of(k.DB); h != 0 {
+	if h := r.horizonOf(s, k.DB); h != 0 {
 		r.forget(s, k.Token, h)
 	}
 	s.expiry = expiryOfObject(&s.Object)

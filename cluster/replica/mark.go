@@ -25,6 +25,15 @@ func (c *changeCounts) of(t ring.Token) *atomic.Uint32 {
 	return &c.byToken[uint64(t)%uint64(len(c.byToken))]
 }
 
+// Changes counts the changes of records, also those that no client can see.
+func (r *Replica) Changes() uint64 {
+	n := r.changes.era.Load()
+	for i := range r.changes.byToken {
+		n += uint64(r.changes.byToken[i].Load())
+	}
+	return n
+}
+
 // MarkOf returns the present mark of a key.
 func (r *Replica) MarkOf(k Key) Mark {
 	collected := hlc.Timestamp(r.deaths.horizon[k.Token.Slot()].Load())

@@ -9,9 +9,9 @@ import (
 type Scratch struct {
 	Object vclock.Object // the key's object, empty when nothing is stored
 	Found  bool          // a record is stored, even if only that of a deleted key
-	Other  vclock.Object // memory for an object to merge
-	Merged vclock.Object // memory for the result
 	Buf    []byte        // memory for an encoding
+	// Merging is set for a task. The scratches of a Group need it only for a merge, and strings can share it.
+	*Merging
 
 	// Apply sets these to do more than replace the record.
 	Beside   []Record // stored in the same batch
@@ -37,6 +37,12 @@ type Scratch struct {
 	tallied  []byte     // memory of replace
 }
 
+// Merging is the memory of a merge.
+type Merging struct {
+	Other  vclock.Object // for an object to merge
+	Merged vclock.Object // for the result
+}
+
 // Stored returns the record as it was read. It is empty when nothing is stored, when a flush
 // covers a part of it, or when Object is an outline.
 func (s *Scratch) Stored() []byte { return s.stored }
@@ -49,6 +55,7 @@ func (r *Replica) borrow() *Scratch { return r.scratch.Get().(*Scratch) }
 func (r *Replica) giveBack(s *Scratch) {
 	if s.Oversized() {
 		s.Recycle()
+		s.Merging = new(Merging)
 	}
 	r.scratch.Put(s)
 }

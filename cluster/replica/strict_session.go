@@ -139,7 +139,7 @@ func (x *session) stage(ranges []collection.Range, part []byte) error {
 
 // build adds elements to the session's own collection. That needs no lock.
 func (r *Replica) build(x *session, k Key, part []byte, rule MergeRule) error {
-	s := &Scratch{collectionUse: collectionUse{MayBlock: true}}
+	s := &Scratch{Merging: new(Merging), collectionUse: collectionUse{MayBlock: true}}
 	if err := s.Other.Decode(part); err != nil {
 		return err
 	}

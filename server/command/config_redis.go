@@ -2,6 +2,7 @@ package command
 
 import (
 	"net"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -34,7 +35,7 @@ func redisSettings() []redisOption {
 	same := func(name string) redisOption { return view(name, func(ours string) string { return ours }) }
 	return append([]redisOption{
 		constant("appendonly", "yes"), // there is always a log
-		constant("save", ""),          // there are no snapshots
+		constant("save", ""),          // only a command writes the dump
 		{name: "databases", get: func(c *Ctx) string { return strconv.Itoa(c.Env.databases()) }},
 		{name: "cluster-enabled", get: func(c *Ctx) string { return c.either("no", "yes") }},
 		constant("cluster-require-full-coverage", "no"),
@@ -70,7 +71,8 @@ func redisSettings() []redisOption {
 		same("logfile"),
 		constant("hz", strconv.Itoa(Hz)),
 		{name: "bind", get: func(c *Ctx) string { return hostsOf(c.ownSetting("server.listen")) }},
-		{name: "dir", get: func(c *Ctx) string { return c.Env.Info.Dir }},
+		{name: "dir", get: func(c *Ctx) string { return filepath.Dir(c.Env.dumpPath()) }},
+		{name: "dbfilename", get: func(c *Ctx) string { return filepath.Base(c.Env.dumpPath()) }},
 		{name: "port", get: (*Ctx).port},
 		view("proto-max-bulk-len", bytesOf),
 		same("maxclients"),

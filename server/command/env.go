@@ -7,6 +7,7 @@ import (
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/op"
 	"kvstore/server/acl"
+	"kvstore/server/dumpfile"
 	"kvstore/server/lua"
 	"kvstore/server/push"
 	"kvstore/server/spool"
@@ -28,6 +29,7 @@ type Env struct {
 	Encodings *Encodings
 	Scripts   *lua.Engine
 	Spool     *spool.Dir      // for results that are too large for memory; nil refuses them
+	Dump      *dumpfile.File  // nil refuses SAVE
 	Shutdown  func(save bool) // starts a graceful shutdown and returns immediately
 	SyncLog   func() error    // waits until the disk has all writes of this node
 	Info      Info

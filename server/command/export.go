@@ -29,7 +29,7 @@ func exportCommands() []*Command {
 		},
 		{
 			Name: "sync", Arity: 1, Flags: Admin | NoScript | NoAsyncLoading | NoMulti, Since: "1.0.0", Group: GroupServer, Complexity: "O(N) in the size of the data",
-			Summary: "Streams all keys and functions as a file for `redis-cli --rdb` and `kvstore export`. It reads them one by one, not from a snapshot.",
+			Summary: "Streams all keys and functions as a file for `redis-cli --rdb` and `kvstore export`. It has the strict databases at one moment.",
 			Wait:    runSync, WaitOps: []*op.Op{opsExport[rdb.Redis], opsExport[rdb.Valkey], opExportFields, opExportFilter},
 		},
 		{
@@ -104,14 +104,19 @@ func runSync(ctx context.Context, c *Ctx) {
 		return
 	}
 	c.Session.Exports = false
-	file := &exportFile{c: &Ctx{Session: new(*c.Session), Env: c.Env, Levels: c.Levels}, dialect: c.Session.Dialect, slots: c.slots()}
+	file, err := newExportFile(ctx, c, c.Session.Dialect)
+	if c.Err = err; err != nil {
+		return
+	}
 	if c.Session.TakesMarks {
 		const markSize = 40
 		pages := &exportPages{file: file, mark: []byte(rand.Text() + rand.Text())[:markSize], parts: make(chan exportPart)}
 		pages.closed, pages.stop = context.WithCancel(context.Background())
+		context.AfterFunc(pages.closed, file.close)
 		c.Out, c.More = fmt.Appendf(c.Out, "$EOF:%s\r\n", pages.mark), pages
 		return
 	}
+	defer file.close()
 	var whole []byte
 	file.send = func(part []byte) error {
 		if whole = pieces.Append(whole, part); len(whole) > maxExport {
@@ -120,6 +125,6 @@ func runSync(ctx context.Context, c *Ctx) {
 		return nil
 	}
 	var end []byte
-	end, c.Err = file.write(ctx)
+	end, c.Err = file.write(ctx, nil)
 	c.Out = append(pieces.Append(fmt.Appendf(c.Out, "$%d\r\n", len(whole)+len(end)), whole), end...) // no line break follows
 }

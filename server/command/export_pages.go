@@ -36,15 +36,17 @@ type exportFile struct {
 	c       *Ctx // with a session of its own
 	dialect rdb.Dialect
 	slots   []ring.SlotRange
+	strict  *Snapshot // nil if the keys are read one by one
+	page    ScanPage  // that is being written
 	send    func(part []byte) error
 	sum     rdb.Output
 	part    []byte
 	sent    time.Time // of the last part; so the first one leaves after one page
 }
 
-// write sends all parts but the last one, which it returns.
-func (f *exportFile) write(ctx context.Context) ([]byte, error) {
-	f.part = f.dialect.BeginFile()
+// write sends all parts but the last one, which it returns. The file begins with some auxiliary fields.
+func (f *exportFile) write(ctx context.Context, fields []byte) ([]byte, error) {
+	f.part = append(f.dialect.BeginFile(), fields...)
 	for _, l := range f.c.Env.Scripts.Libraries() {
 		f.part = rdb.AppendLibrary(f.part, []byte(l.Code))
 	}
@@ -52,11 +54,7 @@ func (f *exportFile) write(ctx context.Context) ([]byte, error) {
 	f.part = rdb.AppendDatabase(f.part, 0)
 	for _, db := range f.c.databasesWithData(ctx, ScanQuery{Slots: f.slots, Levels: f.levels()}) {
 		for q := (ScanQuery{DB: db, Count: keysPage, Slots: f.slots, Levels: f.levels()}); ; {
-			var page ScanPage
-			err := persist(ctx, func() (err error) {
-				page, err = f.c.Env.Cluster.Scan(ctx, q)
-				return err
-			})
+			page, err := f.scan(ctx, q)
 			if len(page.Keys) > 0 && db != selected { // Redis refuses a file that selects a database which it lacks
 				selected, f.part = db, rdb.AppendDatabase(f.part, storagekey.DatabaseNumber(db))
 			}
@@ -78,6 +76,46 @@ func (f *exportFile) write(ctx context.Context) ([]byte, error) {
 		}
 	}
 	return f.sum.End(f.part), nil
+}
+
+// newExportFile returns the file for a session, with the strict databases as they are now. It must be closed.
+func newExportFile(ctx context.Context, c *Ctx, d rdb.Dialect) (f *exportFile, err error) {
+	f = &exportFile{c: &Ctx{Session: new(*c.Session), Env: c.Env, Levels: c.Levels}, dialect: d, slots: c.slots()}
+	f.strict, err = c.Env.snapshot(ctx, 0, f.levels())
+	return f, err
+}
+
+func (f *exportFile) close() {
+	if f.strict != nil {
+		f.strict.Close()
+	}
+}
+
+func (f *exportFile) hasSnapshotOf(db uint8) bool { return f.strict != nil && db != storagekey.Sloppy }
+
+// scan makes the next page of keys the present one.
+func (f *exportFile) scan(ctx context.Context, q ScanQuery) (ScanPage, error) {
+	scan := f.c.Env.Cluster.Scan
+	if f.hasSnapshotOf(q.DB) {
+		scan = f.strict.Scan
+	}
+	err := persist(ctx, func() (err error) {
+		f.page, err = scan(ctx, q)
+		return err
+	})
+	return f.page, err
+}
+
+// read runs a read of a key of the present page, and returns it with its reply.
+func (f *exportFile) read(ctx context.Context, s op.Step, isPaged bool) (r *op.Request, err error) {
+	err = persist(ctx, func() error {
+		r = &op.Request{Op: s.Op, DB: s.DB, Key: s.Key, Args: s.Args, Proto: 2, Levels: f.levels(), Paged: isPaged}
+		if f.hasSnapshotOf(r.DB) {
+			return f.strict.Read(ctx, f.page, r)
+		}
+		return f.c.Env.Cluster.Do(ctx, r)
+	})
+	return r, err
 }
 
 // levels returns those of the client in a strict database. In the sloppy one, fallbacks would answer for all databases.
@@ -119,10 +157,8 @@ func (f *exportFile) writeKeys(ctx context.Context, db uint8, keys [][]byte) err
 	var wg sync.WaitGroup
 	for i, key := range keys {
 		wg.Go(func() {
-			errs[i] = persist(ctx, func() (err error) {
-				records[i], err = f.c.Do(ctx, opsExport[f.dialect], db, key, key, nil)
-				return err
-			})
+			r, err := f.read(ctx, op.Step{Op: opsExport[f.dialect], DB: db, Key: key, Args: [][]byte{key, nil}}, false)
+			records[i], errs[i] = r.Out, err
 		})
 	}
 	wg.Wait()
@@ -183,11 +219,8 @@ func (f *exportFile) writeLarge(ctx context.Context, db uint8, key []byte, dump 
 		words := bytes.Fields([]byte(t.readAll))
 		read, args = f.c.Env.Table.Lookup(words[0]).Op, slices.Insert(words, 1, key)
 	}
-	var r *op.Request
-	if err := persist(ctx, func() error {
-		r = &op.Request{Op: read, DB: db, Key: key, Args: args, Proto: 2, Levels: f.levels(), Paged: true}
-		return f.c.Env.Cluster.Do(ctx, r)
-	}); err != nil {
+	r, err := f.read(ctx, op.Step{Op: read, DB: db, Key: key, Args: args}, true)
+	if err != nil {
 		return err
 	}
 	in := pagedReply{ctx: ctx, rest: r.Out, more: r.More}
@@ -317,7 +350,7 @@ func (p *exportPages) produce(forget func() bool) {
 		}
 	}
 	p.file.send = func(part []byte) error { return offer(exportPart{bytes: part}) }
-	end, err := p.file.write(p.closed)
+	end, err := p.file.write(p.closed, nil)
 	_ = offer(exportPart{append(end, p.mark...), err == nil, err}) // nobody waits any more
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
+	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
@@ -121,6 +122,8 @@ func (n *fakeNode) nextDot() vclock.Dot {
 	n.clock = max(n.clock+1, hlc.FromMillis(n.now))
 	return vclock.Dot{Node: n.id, Time: n.clock}
 }
+
+func (*fakeNode) Ring() *ring.Ring { return nil }
 
 // Scan returns a page of keys in alphabetical order. The cursor is a position in that order.
 func (n *fakeNode) Scan(_ context.Context, q ScanQuery) (ScanPage, error) {

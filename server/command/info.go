@@ -229,10 +229,7 @@ func connectedPeers(cluster Cluster) int {
 func infoPersistence(_ context.Context, c *Ctx, w *infoWriter) {
 	w.flag("loading", c.Env.Cluster.Ring() == nil)
 	w.number("async_loading", 0)
-	w.number("rdb_changes_since_last_save", 0)
-	w.number("rdb_bgsave_in_progress", 0)
-	w.number("rdb_last_save_time", c.Env.lastSave())
-	w.line("rdb_last_bgsave_status", "ok")
+	infoDump(c.Env, w)
 	w.number("aof_enabled", 1)
 	w.number("aof_rewrite_in_progress", 0)
 	w.number("aof_rewrite_scheduled", 0)

@@ -13,8 +13,8 @@ var infoConstants = map[string]string{
 	"memory": `mem_replication_backlog mem_total_replication_buffers mem_clients_slaves active_defrag_running
 		lazyfree_pending_objects lazyfreed_objects mem_overhead_db_hashtable_rehashing`,
 	"persistence": `current_cow_peak current_cow_size current_cow_size_age current_fork_perc:0.00
-		current_save_keys_processed current_save_keys_total rdb_last_bgsave_time_sec:-1 rdb_current_bgsave_time_sec:-1
-		rdb_saves rdb_last_cow_size rdb_last_load_keys_expired rdb_last_load_keys_loaded aof_last_rewrite_time_sec:-1
+		current_save_keys_processed current_save_keys_total
+		rdb_last_cow_size rdb_last_load_keys_expired rdb_last_load_keys_loaded aof_last_rewrite_time_sec:-1
 		aof_current_rewrite_time_sec:-1 aof_rewrites aof_rewrites_consecutive_failures aof_last_cow_size
 		module_fork_in_progress module_fork_last_cow_size`,
 	"stats": `total_net_repl_input_bytes total_net_repl_output_bytes instantaneous_input_repl_kbps:0.00

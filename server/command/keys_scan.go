@@ -96,8 +96,27 @@ func (c *Ctx) replyPage(page ScanPage) {
 
 // scan reads a page of the selected database, as the command's transaction sees it.
 func (c *Ctx) scan(ctx context.Context, q ScanQuery) (ScanPage, error) {
-	q.DB, q.Slots, q.Levels, q.AnyType = c.Session.DB, c.slots(), c.levels(), c.mayHaveWritten
-	page, err := c.Env.Cluster.Scan(ctx, q)
+	paused, err := c.beginListing(false)
+	if err != nil {
+		return ScanPage{}, err
+	}
+	q.Slots = c.slots()
+	return c.scanAt(ctx, paused, q)
+}
+
+// scanAt is scan at a snapshot, or at present for nil.
+func (c *Ctx) scanAt(ctx context.Context, from *Snapshot, q ScanQuery) (page ScanPage, err error) {
+	q.DB, q.Levels, q.AnyType = c.Session.DB, c.levels(), c.mayHaveWritten
+	switch {
+	case c.hasFlushed():
+		return page, nil
+	case from == nil:
+		page, err = c.Env.Cluster.Scan(ctx, q)
+	case c.Tx != nil && from == c.Tx.listing.paused:
+		page, err = c.Tx.scanPaused(q)
+	default:
+		page, err = from.Scan(ctx, q)
+	}
 	if err != nil {
 		return page, err
 	}
@@ -112,22 +131,24 @@ func appendBulks(dst []byte, keys [][]byte) []byte {
 }
 
 func runKeys(ctx context.Context, c *Ctx) {
+	from, err := c.beginListing(false)
+	if from == nil && err == nil {
+		if from, err = c.Env.snapshot(ctx, c.Session.DB, c.levels()); from != nil {
+			defer from.Close()
+		}
+	}
+	if c.Err = err; err != nil {
+		return
+	}
 	var body [][]byte
 	size, total := 0, 0
-	for cursor := uint64(0); ; {
-		page, err := c.scan(ctx, ScanQuery{Cursor: cursor, Count: keysPage, Pattern: c.Args[1]})
-		if err != nil {
-			c.Err = err
-			return
-		}
-		matching := appendBulks(nil, page.Keys)
-		if c.Err = budget.Await(ctx, len(matching)); c.Err != nil {
-			return
-		}
-		body, size, total = append(body, matching), size+len(matching), total+len(page.Keys)
-		if cursor = page.Cursor; cursor == 0 {
-			break
-		}
+	c.Err = c.eachPage(ctx, from, ScanQuery{Pattern: c.Args[1], Slots: c.slots()}, func(keys [][]byte) error {
+		matching := appendBulks(nil, keys)
+		body, size, total = append(body, matching), size+len(matching), total+len(keys)
+		return budget.Await(ctx, len(matching))
+	})
+	if c.Err != nil {
+		return
 	}
 	if c.Err = budget.Await(ctx, size); c.Err != nil {
 		return
@@ -140,6 +161,10 @@ func runKeys(ctx context.Context, c *Ctx) {
 }
 
 func runRandomKey(ctx context.Context, c *Ctx) {
+	if c.hasFlushed() {
+		c.Null()
+		return
+	}
 	key, err := c.Env.Cluster.RandomKey(ctx, ScanQuery{DB: c.Session.DB, Slots: c.slots(), Levels: c.levels()})
 	if err == nil {
 		key, err = c.correctKey(ctx, key)

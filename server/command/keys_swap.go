@@ -7,11 +7,12 @@ import (
 	"slices"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
 	"kvstore/resp"
 )
 
 // swapCommand returns SWAPDB. The database is part of where a key is stored, so the keys are copied.
-// A name has the same slot in both databases, so a failed commit swaps each name whole or not at all.
+// A name has the same slot in both, so even a sloppy commit that fails swaps each name whole or not at all.
 func (m *mover) swapCommand() *Command {
 	return &Command{
 		Name: "swapdb", Databases: argumentsFrom(1), Arity: 3, Flags: Write | Fast, Since: "4.0.0", Categories: CatKeyspace | CatDangerous,
@@ -79,19 +80,23 @@ func (m *mover) swapKeys(c *Ctx, a, b uint8) error {
 
 // namesIn returns the distinct names in some databases, if a transaction can use them in each.
 func namesIn(c *Ctx, dbs ...uint8) ([]string, error) {
+	paused, err := c.beginListing(true)
+	if err != nil {
+		return nil, err
+	}
+	defer func(selected uint8) { c.Session.DB = selected }(c.Session.DB)
 	names, size := make(map[string]bool), 0
 	for _, c.Session.DB = range dbs {
-		for cursor, more := uint64(0), true; more; more = cursor != 0 {
-			page, err := c.scan(c.Tx.Context(), ScanQuery{Cursor: cursor, Count: keysPage})
-			if err != nil {
-				return nil, err
-			}
-			for _, key := range page.Keys {
+		if err := c.eachPage(c.Tx.Context(), paused, ScanQuery{Slots: ring.AllSlots()}, func(keys [][]byte) error {
+			for _, key := range keys {
 				names[string(key)], size = true, size+len(key)
 			}
-			if cursor = page.Cursor; len(names)*len(dbs) > op.MaxTxnKeys || size > op.MaxTxnBytes {
-				return nil, op.ErrTxnTooLarge
+			if len(names)*len(dbs) > op.MaxTxnKeys || size > op.MaxTxnBytes {
+				return op.TooLargeError(paused != nil)
 			}
+			return nil
+		}); err != nil {
+			return nil, err
 		}
 	}
 	return slices.Sorted(maps.Keys(names)), nil

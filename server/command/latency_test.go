@@ -27,7 +27,7 @@ func TestCommandsAboutTheDisk(t *testing.T) {
 	f := newFamily(t, 3)
 	f.env.SyncLog = func() error { return errors.New("the disk has failed") }
 	f.script(`
-		SAVE           => -ERR the disk has failed
+		BGREWRITEAOF   => -ERR the disk has failed
 		CONFIG REWRITE => -ERR The server is running without a config file
 		WAITAOF 0 1 0  => *2 :0 :0
 		WAITAOF 1 0 0  => -ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.
@@ -37,7 +37,7 @@ func TestCommandsAboutTheDisk(t *testing.T) {
 	f.env.SyncLog = func() error { return nil }
 	f.config.values["storage.fsync"], f.env.Info.ConfigFile = "always", "/etc/kvstore.toml"
 	f.script(`
-		SAVE           => +OK
+		BGREWRITEAOF   => +OK
 		CONFIG REWRITE => -ERR Rewriting config file: kvstore never writes it; put the changed settings into /etc/kvstore.toml
 		WAITAOF 1 2 0  => *2 :1 :1`)
 }

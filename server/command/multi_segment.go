@@ -70,7 +70,7 @@ func runSegment(c *Ctx) {
 	if !t.unchanged(c.Args[1]) {
 		return
 	}
-	c.Out = append(c.Out, segmentRan)
+	c.Out, t.commands = append(c.Out, segmentRan), c.Args[2]
 	var redoKeys []*redoKey
 	if t.run.MayRedo() && t.levels.Mode == op.Sloppy {
 		redoKeys = t.env.Table.redoKeys(c.Args[1], c.Args[2])

@@ -104,9 +104,6 @@ func TestMovesIgnoreWhatTheStoreDoes(t *testing.T) {
 	c.happen(t, "RPUSH k v")
 	fetched := c.onKey(m.fetch, []byte("move-fetch"))
 	c.happen(t, "carry")
-	if batch := c.onKey(appendIntPair(nil, 0, 1), fetched[8:fetchedHead], nil); len(batch) == 0 {
-		t.Error("a new term stops a copy in batches")
-	}
 	if c.onKey(m.drop, dropArgs("rename_from", fetched)...); c.do("EXISTS", "k") != c.do("EXISTS", "missing") {
 		t.Error("a new term keeps the source of RENAME")
 	}

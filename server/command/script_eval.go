@@ -121,7 +121,7 @@ type scriptHost struct {
 func (h *scriptHost) stop(err error) {
 	switch h.Discard(); {
 	case errors.Is(err, budget.ErrShort), errors.Is(err, budget.ErrTooLarge):
-		h.short = err
+		h.refusal = err
 	case err != lua.ErrMemory:
 		h.run.Abort()
 	}

@@ -27,7 +27,6 @@ type Stats struct {
 	Rate        atomic.Int64 // commands per second
 	InputRate   atomic.Int64 // bytes per second
 	OutputRate  atomic.Int64
-	Saved       atomic.Int64               // the Unix second of the last SAVE
 	keptCounts  atomic.Pointer[keptCounts] // for INFO
 	// ExpiredAtReset is the number of expired keys at the last reset of the counters.
 	ExpiredAtReset atomic.Int64

@@ -7,7 +7,6 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/types/stream"
-	"kvstore/tests/need"
 )
 
 func TestStreamsAtTheirLimits(t *testing.T) {
@@ -69,25 +68,6 @@ func TestLoweringTheLastID(t *testing.T) {
 		XADD k 2 f v                             => $3 2-0
 		XADD k 6 f v                             => $3 6-0
 		XREADGROUP GROUP g c STREAMS k >         => *1 *2 $1 k *1 *2 $3 6-0 *2 $1 f $1 v`)
-}
-
-func TestStreamIsCopiedInBatches(t *testing.T) {
-	need.Long(t)
-	c := newFakeClient(t)
-	for i := range 300 {
-		c.do("XADD", "from", strconv.Itoa(i+1), "f", string(make([]byte, 1000)))
-	}
-	group := string(make([]byte, 1000))
-	c.do("XGROUP", "CREATE", "from", group, "0")
-	c.do("XREADGROUP", "GROUP", group, "c", "STREAMS", "from", ">")
-	ctx := &Ctx{Session: c.session, Env: c.env, Args: [][]byte{nil, []byte("from")}}
-	fetched, _ := newMover().fetchSource(t.Context(), ctx)
-	if copied, err := putBatches(t.Context(), ctx, "copy_to", 0, []byte("to"), fetched, false); !copied || err != nil {
-		t.Fatal(copied, err)
-	}
-	if got := c.do("XINFO", "STREAM", "to", "FULL", "COUNT", "0"); got != c.do("XINFO", "STREAM", "from", "FULL", "COUNT", "0") || len(got) < 300_000 {
-		t.Errorf("the copy differs: %.200q", got)
-	}
 }
 
 func TestOptionsOfRedis8(t *testing.T) {

@@ -1,44 +1,20 @@
 package command
 
 import (
-	"context"
-	"time"
-
 	"kvstore/cluster/ring"
 	"kvstore/resp"
 )
 
-// toolCommands returns commands that monitoring tools expect. Most reply like a Redis without
-// snapshots and latency monitoring.
+// toolCommands returns commands that monitoring tools expect. Most reply like a Redis without latency
+// monitoring.
 func toolCommands() []*Command {
 	const flags = Admin | NoScript | Loading | Stale
 	return []*Command{
-		{
-			Name: "lastsave", Arity: 1, Flags: Loading | Stale | Fast, Since: "1.0.0", Categories: CatAdmin | CatDangerous,
-			Complexity: "O(1)", Tips: []string{"nondeterministic_output"},
-			Summary: "Returns the time of the last `SAVE` or `BGSAVE`, or of the node's start. There are no snapshots, because all writes are in the log.",
-			Local:   func(c *Ctx) { c.Int(c.Env.lastSave()) },
-		},
 		{
 			Name: "monitor", Arity: 1, Flags: flags, Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Shows all commands of the clients within `server.scope` as they run, and the calls of their scripts, until RESET or the end of the connection.",
 			Local:   runMonitor,
 			Spread:  &Spread{Serve: serveMonitor},
-		},
-		{
-			Name: "save", Arity: 1, Flags: Admin | NoScript | NoAsyncLoading | NoMulti, Since: "1.0.0", Complexity: "O(N) in the writes that are not on the disk yet",
-			Summary: "Waits until the disk of this node has all that the node has stored. It writes no snapshot; `kvstore backup` does.",
-			Wait:    runSave,
-		},
-		{
-			Name: "bgsave", Arity: -1, Flags: Admin | NoScript | NoAsyncLoading, Since: "1.0.0", Complexity: "O(N) in the writes that are not on the disk yet",
-			Summary: "Is `SAVE`, which delays no other client. It replies `OK` when it is done, and writes no snapshot.",
-			Args:    []Arg{tokenArg("schedule", "SCHEDULE").since("3.2.2").optional()}, Wait: runSave,
-		},
-		{
-			Name: "bgrewriteaof", Arity: 1, Flags: Admin | NoScript | NoAsyncLoading, Since: "1.0.0", Complexity: "O(N) in the writes that are not on the disk yet",
-			Summary: "Is `SAVE`, and replies `OK`. There is nothing to rewrite: a node replaces its log by tables all the time.",
-			Wait:    runSave,
 		},
 		{
 			Name: "lolwut", Arity: -1, Flags: ReadOnly | Fast, Since: "5.0.0", Complexity: "O(1)",
@@ -81,21 +57,6 @@ func toolCommands() []*Command {
 		},
 	}
 }
-
-func runSave(_ context.Context, c *Ctx) {
-	if len(c.Args) > 2 || len(c.Args) == 2 && !equalFold(c.Args[1], "schedule") {
-		c.Error(resp.ErrTextSyntax)
-		return
-	}
-	c.Err = c.Env.SyncLog()
-	if c.Err == nil {
-		c.Env.Stats.Saved.Store(time.Now().Unix())
-		c.OK()
-	}
-}
-
-// lastSave returns a Unix second. Tools wait after BGSAVE until it changes.
-func (e *Env) lastSave() int64 { return max(e.Info.Started.Unix(), e.Stats.Saved.Load()) }
 
 // runMonitor does not answer a client that monitors already, which would take the reply for a command.
 func runMonitor(c *Ctx) {

@@ -10,6 +10,7 @@ import (
 
 // Topology is the part of Cluster that covers whole databases, the ring and the nodes.
 type Topology interface {
+	Snapshots
 	// Scan returns a page of live keys in token order. It blocks.
 	Scan(ctx context.Context, q ScanQuery) (ScanPage, error)
 	// RandomKey returns a random live key in the scope of q, or nil if there is none.

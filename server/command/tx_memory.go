@@ -14,6 +14,10 @@ func (t *Tx) reserve(bytes int) error {
 	if _, inSeries := t.run.(*shortRun); inSeries && bytes > op.LargeReply {
 		return t.Detach()
 	}
+	held := t.reserved
+	if !t.script.running { // the replies of a script's calls become garbage
+		t.reserved += bytes
+	}
 	if !forScript && budget.TryReserve(bytes) == nil {
 		return nil
 	}
@@ -25,7 +29,7 @@ func (t *Tx) reserve(bytes int) error {
 			return err
 		}
 	}
-	return budget.Await(t.Context(), bytes)
+	return budget.AwaitMore(t.Context(), held, bytes)
 }
 
 // reserveReplies reserves for the copy of the steps' replies in that of the command, and for a message that
@@ -40,8 +44,7 @@ func (t *Tx) reserveReplies(steps []op.Step) error {
 	}
 	err := t.reserve(2 * size)
 	if err != nil && t.Detached() {
-		t.Discard()
-		t.short = err
+		t.refuse(err)
 	}
 	return err
 }

@@ -52,6 +52,11 @@ func PeekKey(record []byte) (t Type, deadline int64) {
 	return t, deadline
 }
 
+// AppendProperty appends an auxiliary field. Readers skip those that they do not know.
+func AppendProperty(file []byte, name, value string) []byte {
+	return AppendString(AppendString(append(file, recordProperty), []byte(name)), []byte(value))
+}
+
 // AppendLibrary appends the code of a library of functions. Redis 6 loads no file that has one.
 func AppendLibrary(file, code []byte) []byte { return AppendString(append(file, recordLibrary), code) }
 

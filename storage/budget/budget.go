@@ -148,6 +148,18 @@ func Await(ctx context.Context, n int) error {
 	return Retry(ctx, func() error { return TryReserve(n) })
 }
 
+// AwaitMore is Await for a request that holds some bytes already. It does not wait for memory that only the end of that
+// request could free.
+func AwaitMore(ctx context.Context, held, n int) error {
+	if int64(held+n) <= Room() {
+		return Await(ctx, n)
+	}
+	if Reserve(n) != nil {
+		return ErrTooLarge
+	}
+	return nil
+}
+
 // Retry calls try until it returns something else than ErrShort, for up to Patience or until ctx ends.
 func Retry(ctx context.Context, try func() error) error {
 	err := try()

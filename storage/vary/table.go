@@ -94,7 +94,7 @@ var thresholds = [...]struct {
 	Previewed:      {"Previewed", 1},
 	ShortRecord:    {"ShortRecord", 1},
 	RepeatedReply:  {"RepeatedReply", 1},
-	Entries:        {"Entries", 100},
+	Entries:        {"Entries", 40},
 }
 
 // FastPath is a way to run a command that only saves time.

@@ -11,7 +11,7 @@ import (
 func TestLargeTransactionIsWholeOrRefused(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
-	const refusal = "-ERR a transaction or script may use 250000 keys, write 128 MiB"
+	const refusal = "-ERR a strict command, transaction or script may use 250000 keys and write 128 MiB"
 	nodes := process.Cluster(t, 3)
 	for _, n := range nodes[:2] { // one of them forwards
 		c := process.Dial(t, n.Client)

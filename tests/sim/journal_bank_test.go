@@ -24,6 +24,7 @@ type bank struct {
 	audits   []audit
 	readings []int                   // the GETs of clocks in World.commands
 	watching map[int]watchedTransfer // by client
+	auditor  *auditor                // or nil
 	// mayForget reports whether a power failure may undo an acknowledged payment. It is nil if none can.
 	mayForget func(payment) bool
 }
@@ -105,7 +106,7 @@ func (b *bank) run() {
 			b.allow(at+i*60*time.Millisecond, 6)
 		}
 	}
-	if b.runPlan() && b.endFaults() {
+	if b.audit(b.c.Plan.Length); b.runPlan() && b.endFaults() {
 		b.verify()
 	}
 }
@@ -247,6 +248,7 @@ func (b *bank) verify() {
 			b.fail("atomic", "a transaction has seen a part of another one: %v", c)
 		}
 	}
+	b.auditor.verify()
 	if b.verifyClocks(); !b.awaitEmptyJournals() {
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"math/bits"
 	"regexp"
+	"strings"
 	"testing"
 
 	"kvstore/storage/vary"
@@ -11,17 +12,22 @@ import (
 
 var variesAll = flag.Bool("vary", false, "vary the thresholds in every run of random commands, instead of half")
 
+var overflowsAll = flag.Bool("overflows", false, "vary them so that each transaction on several keys needs an overflow record")
+
 // randomFamilies matches the tests that draw their commands and faults. Scenes count round trips, or steer single
 // messages, and so need the real thresholds.
-var randomFamilies = regexp.MustCompile(`^Test(Sim|Bank|Order|Strict|Failover|Elements|Streams|Evictions|Resets|Documents|Centres|PipelineRaces|Replay)(/|$)`)
+var randomFamilies = regexp.MustCompile(`^Test(Sim|Bank|BlackoutLosesNothing|Order|Strict|Failover|Elements|Streams|Evictions|Resets|Documents|Centres|PipelineRaces|Replay)(/|$)`)
 
 // varyThresholds lets the seed of a run choose the thresholds, and returns the function that ends that.
 func varyThresholds(t *testing.T, seed uint64) (end func()) {
-	isChosen := *variesAll || bits.OnesCount64(seed)%2 == 1 // other properties of a run go by remainders
+	overflows := *overflowsAll || seed%3 == 2 && strings.HasPrefix(t.Name(), "TestB") // the bank, and its blackouts
+	isChosen := *variesAll || overflows || bits.OnesCount64(seed)%2 == 1              // other properties of a run go by remainders
 	if !isChosen || !randomFamilies.MatchString(t.Name()) {
 		return func() {}
 	}
+	for vary.Set(seed); overflows && vary.Entries.Or(0) == 0; vary.Set(seed) {
+		seed += 1 << 32
+	}
 	t.Log(vary.Describe(seed))
-	vary.Set(seed)
 	return func() { vary.Set(0) }
 }

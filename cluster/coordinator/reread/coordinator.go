@@ -10,11 +10,15 @@ import (
 	"kvstore/cluster/flush"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
+	"kvstore/storage/budget"
 	"kvstore/storage/invariant"
 )
 
 // Method is the method of wire.Branch that carries a question.
 const Method = 32
+
+// readCopies is about the memory of a run for each byte of its request: its keys, their steps, questions and answers.
+const readCopies = 12
 
 var (
 	errNeedsClaims = op.Internal("the program has to run as a transaction")
@@ -47,7 +51,7 @@ func New(node *nodestate.Node, r *reads.Coordinator, w *writes.Coordinator) *Coo
 // Submit begins a request that may only read, if it gains by that. It does not block. After false it has done nothing.
 func (c *Coordinator) Submit(v *quorum.View, req *op.Request) bool {
 	size := inflight.SizeOf(req.Key, req.Args)
-	if size > op.Large {
+	if size > op.Large && budget.Poll(readCopies*size) != nil {
 		return false
 	}
 	p, gains := c.programOf(v, req)
@@ -56,7 +60,9 @@ func (c *Coordinator) Submit(v *quorum.View, req *op.Request) bool {
 	}
 	r := c.newRun(p)
 	key := r.keep(req)
-	if req.Out = r.runOnce(req.Out[:0]); r.err == errNeedsClaims || r.meetsBusyKey() {
+	if size > op.Large {
+		r.runState = runState{err: errWouldWait}
+	} else if req.Out = r.runOnce(req.Out[:0]); r.err == errNeedsClaims || r.meetsBusyKey() {
 		r.release()
 		return false
 	}

@@ -242,6 +242,14 @@ func (r *run) Abort() { r.aborted = true }
 // Flush implements op.Tx.
 func (r *run) Flush(int, bool, func() error) error { return r.giveUp() }
 
+// List implements op.Tx.
+func (r *run) List(writes bool, _ func() (op.Pause, error)) error {
+	if writes {
+		return r.giveUp()
+	}
+	return r.err
+}
+
 // CommitLast implements op.Tx.
 func (r *run) CommitLast(uint8, []byte) { r.err = errNeedsClaims }
 

@@ -26,6 +26,7 @@ type run struct {
 	order     eventOrder
 
 	flushWatch flushWatch
+	listing
 	guessing
 	redoing
 	runVotes

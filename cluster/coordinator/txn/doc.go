@@ -4,8 +4,8 @@
 // replicas that run their writes), and a script names its keys only as it goes. So a transaction is a program (its body,
 // op.Programs) that one node runs against working copies (private, buffered versions of the keys; copy.go). A step is one
 // operation on one key. The working copies at one node are a branch (a participant). Nothing is stored until the program
-// has ended, so a run (one attempt) that meets a conflict is dropped, and the program runs again. Only FLUSHDB and
-// FLUSHALL take effect within a run (flush.go).
+// has ended, so a run (one attempt) that meets a conflict is dropped, and the program runs again. Only a plain flush
+// takes effect within a run (flush.go).
 //
 // # Example
 //
@@ -46,6 +46,7 @@
 //     (a quorum read that may write back) gets them (copy_probe.go).
 //   - A read loads nothing if the client's node has a preview (an optimistic read) of that version (copy_preview.go).
 //   - A script that is likely to only read first runs without claims (detached_reread.go).
+//   - A run that lists keys and writes keeps all other strict writes waiting (pause.go).
 //   - All branches see one instant (read timestamp), so they agree on which deadlines (expiry times) have passed
 //     (instant.go). A run may have to wait out the clock skew to an earlier leader (expiry.go).
 //

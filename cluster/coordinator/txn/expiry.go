@@ -43,6 +43,6 @@ func (d *detached) awaitExpiry(runBegan time.Time) {
 		d.expiry.nextTime = d.local.now
 	}
 	d.job.NoteIdle()
-	d.pause(writes.LookAtExpiry)
+	d.sleep(writes.LookAtExpiry)
 	d.excuse(time.Since(runBegan))
 }

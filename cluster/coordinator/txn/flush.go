@@ -23,6 +23,9 @@ func (d *detached) flush(db int, repeatable bool, flush func() error) error {
 	if d.isUnwanted() {
 		return op.ErrTimeout
 	}
+	if err := d.checkListings(true); err != nil {
+		return err
+	}
 	if err := d.checkGuesses(); err != nil {
 		return err
 	}

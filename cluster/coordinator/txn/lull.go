@@ -62,9 +62,12 @@ func (l *lulls) isOn() bool {
 	}
 }
 
-// commitUnlessLull is commit for a run that a backup could tear.
-func (d *detached) commitUnlessLull(plan commitPlan) error {
-	l := &d.c.lulls
+// commitUnlessLull commits a run, unless a backup could tear it.
+func (d *detached) commitUnlessLull(s shape) error {
+	l, plan := &d.c.lulls, planCommit(s)
+	if s.effect != strictEffect || !s.severalKeys {
+		return d.commit(plan)
+	}
 	l.committing.Add(1)
 	defer l.committing.Add(-1)
 	if l.isOn() && !d.flushed {

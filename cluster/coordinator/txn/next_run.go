@@ -34,6 +34,7 @@ const (
 	runAfterTick                // a conflict ends with time, and a run may not wait for anything
 	runAfterRing                // nodes need time to agree on a ring or a lead
 	runAfterLull
+	runAfterPause
 	runAfterFlush
 	runAfterExpiry
 	runInRoom
@@ -46,6 +47,8 @@ func planNextRun(r endedRun) (nextRun, error) {
 		return noRun, r.err
 	case r.err == errLull:
 		return runAfterLull, nil
+	case r.err == errPaused:
+		return runAfterPause, nil
 	case r.err == errNoRoom:
 		return runInRoom, nil
 	case r.err == errFlush:

@@ -25,6 +25,8 @@
 // client once its copy and the leader's are a majority. No replica stores effects with the entry: after a power
 // failure its copy may be the only one, which decides nothing. The effects follow the vote, and share the next flush.
 //
+// Large effects go into the partition's overflow record before the vote, and the entry has only their stamps.
+//
 // # Failures
 //
 // A new leader reads the journal from a majority and carries it into its term, before it runs any strict

@@ -19,6 +19,7 @@ import (
 type Pending struct {
 	keys   atomic.Int32 // of all shards, so that most nodes never look at one
 	shards [64]pendingShard
+	noted  atomic.Uint64 // entries with effects
 
 	mu   sync.Mutex          // comes before that of a shard
 	runs map[ring.Token][]ID // guarded by mu: those with effects in each stored journal, by its token
@@ -85,6 +86,7 @@ func (p *Pending) NoteJournal(journal ring.Token, entries []Entry, each func(eff
 		}
 		if runs = append(runs, e.ID); !slices.Contains(p.runs[journal], e.ID) {
 			now := time.Now()
+			p.noted.Add(1)
 			each(e.Effects, func(t ring.Token, at Stamp) {
 				p.add(t, pendingEffect{Stamp: at, run: e.ID, journal: journal, noted: now})
 			})
@@ -126,24 +128,46 @@ func (p *Pending) Watch(maxAge time.Duration) (lacks func() bool) {
 }
 
 func (p *Pending) youngRuns(maxAge time.Duration) (runs []ID) {
+	now := time.Now()
+	p.eachLacking(func(e *pendingEffect) {
+		if now.Sub(e.noted) < maxAge && !slices.Contains(runs, e.run) {
+			runs = append(runs, e.run)
+		}
+	})
+	return runs
+}
+
+// Noted counts the entries with effects that the replica has got.
+func (p *Pending) Noted() uint64 { return p.noted.Load() }
+
+// JournalsAhead returns the tokens of the journals that have an effect which the replica lacks.
+func (p *Pending) JournalsAhead() (journals []ring.Token) {
+	p.eachLacking(func(e *pendingEffect) {
+		if !slices.Contains(journals, e.journal) {
+			journals = append(journals, e.journal)
+		}
+	})
+	return journals
+}
+
+// eachLacking calls fn for the effects that a journal still has.
+func (p *Pending) eachLacking(fn func(*pendingEffect)) {
 	if p.keys.Load() == 0 {
-		return nil
+		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now := time.Now()
+	var e pendingEffect
 	for i := range p.shards {
 		s := &p.shards[i]
 		s.mu.Lock()
-		for _, e := range s.effects {
-			isYoung := now.Sub(e.noted) < maxAge
-			if isYoung && !slices.Contains(runs, e.run) && slices.Contains(p.runs[e.journal], e.run) {
-				runs = append(runs, e.run)
+		for _, e = range s.effects {
+			if slices.Contains(p.runs[e.journal], e.run) {
+				fn(&e)
 			}
 		}
 		s.mu.Unlock()
 	}
-	return runs
 }
 
 // Expire forgets the effects whose entries have been gone for longer than a read takes. Such a run was aborted,

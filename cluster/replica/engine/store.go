@@ -212,7 +212,21 @@ func (s Store) ScanAll(lower, upper []byte, fn func(key, value []byte) bool) err
 
 // ScanEncodedHeads implements replica.HeadStore.
 func (s Store) ScanEncodedHeads(q *replica.HeadScan, fn func(key, head []byte) bool) error {
-	it, err := s.DB.NewHeadIter(storage.IterOptions{Lower: q.Lower, Upper: q.Upper, Left: q.Left}, replica.Describer{}, uint32(q.Tags))
+	return scanHeads(s.DB, q, fn)
+}
+
+// ScanEncodedHeads implements replica.HeadStore.
+func (s snapshot) ScanEncodedHeads(q *replica.HeadScan, fn func(key, head []byte) bool) error {
+	return scanHeads(s.Snapshot, q, fn)
+}
+
+// headSource is the engine, or a snapshot of it.
+type headSource interface {
+	NewHeadIter(o storage.IterOptions, heads storage.Heads, tags uint32) (*storage.HeadIter, error)
+}
+
+func scanHeads(from headSource, q *replica.HeadScan, fn func(key, head []byte) bool) error {
+	it, err := from.NewHeadIter(storage.IterOptions{Lower: q.Lower, Upper: q.Upper, Left: q.Left}, replica.Describer{}, uint32(q.Tags))
 	if q.Opened != nil {
 		q.Opened()
 	}

@@ -7,7 +7,7 @@
 //   - no write of a key gets a timestamp (replica.Replica.WaitForFlush), and
 //   - a transaction or a read of several keys that ends is repeated (Set.HasHeldSince).
 //
-// So each request takes effect wholly before the flush, or wholly after it.
+// So each request takes effect wholly before the flush, or wholly after it. A Pause does the like for a snapshot.
 //
 // All methods may be called concurrently. Those of Set take no lock while nothing is held.
 package hold
@@ -42,6 +42,7 @@ type Mark uint64
 // Set is the holds of a node. The zero Set has none.
 type Set struct {
 	Answered Answered
+	Pause    Pause
 
 	held atomic.Uint64 // the Databases of all holds
 	ends atomic.Uint64 // the holds that have ended

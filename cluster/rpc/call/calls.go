@@ -328,10 +328,9 @@ func (c *Calls) Tell(to ring.NodeID, method Method, body []byte) {
 // maxPrompt bounds a call on the foreground connection, where requests on keys queue behind it.
 const maxPrompt = 32 << 10
 
-// classOf returns the connection for a call or its answer. Writes wait for leads and terms, so
-// those do not queue behind large values.
+// classOf returns the connection for a call or its answer. One for which writes wait does not queue behind large values.
 func classOf(m *wire.Message) rpc.Class {
-	if method := Method(m.Method); (method == Lead || method == Terms) && len(m.Body) <= maxPrompt {
+	if method := Method(m.Method); method.holdsUpWrites() && len(m.Body) <= maxPrompt {
 		return rpc.Foreground
 	}
 	return rpc.Bulk

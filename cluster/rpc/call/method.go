@@ -129,6 +129,9 @@ const (
 	// Hold and Unhold begin and end the hold of a flush; see package keyspace. Since protocol 12.
 	Hold   Method = 150
 	Unhold Method = 151
+	// Snapshot takes a step of a snapshot, and ReadSnapshot reads a part of one; see package keyspace. Since protocol 17.
+	Snapshot     Method = 152
+	ReadSnapshot Method = 153
 	// Reaches asks which nodes the callee can pass a call to, and Detour makes it do so; see detour.go. Since protocol 13.
 	Reaches Method = 160
 	Detour  Method = 161
@@ -157,18 +160,21 @@ const (
 func (m Method) endsWithVerdict() bool {
 	switch m {
 	case Scan, Count, Query, Links, Terms, Scripts, Clients, Reaches, Hot, HintsOf, Report, Spans, Vitals,
-		Hold, Unhold, Users, Functions, Prefixes, Settings:
+		Hold, Unhold, Snapshot, ReadSnapshot, Users, Functions, Prefixes, Settings:
 		return true
 	}
 	return false
 }
+
+// holdsUpWrites reports whether the writes of clients wait for a call.
+func (m Method) holdsUpWrites() bool { return m == Lead || m == Terms || m == Snapshot }
 
 // requestNeeds returns the position for which a call waits; see package flush. Most calls may rest on anything that the
 // caller has stored. Those of reads do not, and neither do those that tell of a node whose disk may hang. A
 // candidate flushes its own promise while the voters flush theirs.
 func (m Method) requestNeeds() flush.Position {
 	switch m {
-	case Scan, Count, Flush, Lead, Terms:
+	case Scan, ReadSnapshot, Count, Flush, Lead, Terms:
 		return flush.None
 	}
 	return m.answerNeeds()
@@ -178,7 +184,7 @@ func (m Method) requestNeeds() flush.Position {
 // whose handler waits for its key.
 func (m Method) answerNeeds() flush.Position {
 	switch m {
-	case Query, Links, Waive, Hold, Unhold, Scripts,
+	case Query, Links, Waive, Hold, Unhold, Snapshot, Scripts,
 		Election, Opinions, Watch, Owed, Stranded, Pressure, Parting, Reaches, Greet, Ring,
 		Hot, Vitals, Clients, Report, Spans, Configured, Configuration:
 		return flush.None

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"kvstore/cluster/ring"
@@ -162,6 +163,7 @@ func (d *decoder) args(args [][]byte) [][]byte {
 		d.bad = true
 		return args[:0]
 	}
+	args = slices.Grow(args, int(n))
 	for range n {
 		a := d.bytes()
 		if d.bad {

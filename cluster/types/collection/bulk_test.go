@@ -5,7 +5,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"testing"
 
 	"kvstore/cluster/vclock"
@@ -162,17 +161,4 @@ func TestTrimOfManyItems(t *testing.T) {
 			t.Errorf("after a trim of %s the heads differ", tc.name)
 		}
 	}
-}
-
-func TestIndexAfter(t *testing.T) {
-	newStored(t).run(vclock.TypeHash, func(c *Copy) {
-		for i := range 200 {
-			c.Put([]byte(strconv.Itoa(i)), nil)
-		}
-		name := c.At(77).Name
-		before := c.IndexAfter(name)
-		if c.Remove(name); before != 78 || c.IndexAfter(name) != 77 {
-			t.Errorf("the index after field 77 is %d, and %d once that is removed", before, c.IndexAfter(name))
-		}
-	})
 }

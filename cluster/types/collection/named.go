@@ -50,9 +50,6 @@ func (c *Copy) Stored(from, n int) iter.Seq[Element] {
 	}
 }
 
-// IndexAfter returns the index for Stored of what follows a name, which need not exist.
-func (c *Copy) IndexAfter(name []byte) int { return c.RankOfKey(successor(c.keyOf(name))) }
-
 // lookUp returns the key of a name and its element, which is nil if there is none. Both are valid
 // until the next call or change.
 func (c *Copy) lookUp(name []byte) (key, object []byte) {

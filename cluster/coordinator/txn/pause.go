@@ -1,0 +1,104 @@
+package txn
+
+import (
+	"time"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/op"
+	"kvstore/cluster/replica/hold"
+)
+
+// Claims protect the keys that a run has used, but not its knowledge that no other key exists. So a run that lists keys
+// and writes pauses all other strict writes, from its first listing to the end of its commit; see hold.Pause. Most
+// programs that list keys only read. So the first run goes without a pause, unless its program asks for one.
+
+var errPaused = op.Internal("the transaction has met the pause of another one")
+
+// listing is what a run has done with lists of keys.
+type listing struct {
+	hasListed bool
+	pause     op.Pause // nil unless the run has one
+}
+
+// List implements Tx.
+func (t *txn) List(writes bool, begin func() (op.Pause, error)) error {
+	if t.Detach() == nil {
+		t.err = t.slow.list(writes, begin)
+	}
+	return t.err
+}
+
+func (d *detached) list(writes bool, begin func() (op.Pause, error)) (err error) {
+	d.flushWatch.dbs = hold.All
+	switch {
+	case d.pause != nil:
+		return nil
+	case !writes && !d.needsPause:
+		d.hasListed = true
+		return nil
+	case d.hasListed:
+		return d.learnOfPause()
+	}
+	began := time.Now()
+	d.c.node.Options.EndTurn()
+	d.pause, err = begin()
+	d.excuse(time.Since(began))
+	d.noteWait(began)
+	return err
+}
+
+// learnOfPause voids a run that has listed keys without the pause that it needs.
+func (d *detached) learnOfPause() error {
+	d.needsPause = true
+	return message.ErrConflict
+}
+
+// checkListings returns nil if the run may store effects that rest on its listings.
+func (d *detached) checkListings(writes bool) error {
+	switch {
+	case d.pause == nil && d.hasListed && writes:
+		return d.learnOfPause()
+	case d.pause != nil && d.pause.Check(d.Context()) != nil:
+		return message.ErrUndecided
+	}
+	return nil
+}
+
+// checkPause is checkListings for a branch that has been busy since.
+func (b *branch) checkPause() error {
+	if b.txn == nil || b.txn.slow == nil {
+		return nil
+	}
+	return b.txn.slow.checkListings(true)
+}
+
+// commitUnlessPaused commits a run, except during the pause of another one. The run then gives up its keys, which that
+// one may need. If it meets a pause again it waits with its claims, or frequent pauses would never let a long run end.
+func (d *detached) commitUnlessPaused(s shape) error {
+	if s.effect != strictEffect || d.pause != nil || d.flushed {
+		return d.commitUnlessLull(s)
+	}
+	pause := &d.c.node.Options.Replica.Holds().Pause
+	for pause.BeginCommit() != nil {
+		if !d.hasMetPause || d.local.isShared {
+			return errPaused
+		}
+		d.awaitPause()
+	}
+	defer pause.EndCommit()
+	return d.commitUnlessLull(s)
+}
+
+// awaitPause waits for the end of the present pause.
+func (d *detached) awaitPause() {
+	began := time.Now()
+	d.c.node.Options.EndTurn()
+	if over := d.c.node.Options.Replica.Holds().Pause.Over(); over != nil {
+		<-over
+	}
+	d.hasMetPause = true
+	d.excuse(time.Since(began))
+}
+
+// HoldsKeys reports whether this node leads a journal whose entries it has not applied.
+func (c *Coordinator) HoldsKeys() bool { return c.journals.held.Load() > 0 }

@@ -1,0 +1,228 @@
+package keyspace
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"sync"
+	"time"
+
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/hold"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/vclock/hlc"
+)
+
+// step is the first byte of a request about a snapshot; see snapshot.go.
+type step uint8
+
+// The steps of call.Snapshot, with what their requests have.
+const (
+	stepProbe step = iota + 1
+	stepTurn       // the members (8 each)
+	stepPause      // likewise
+	stepSettle
+	stepTake // the epoch of the ring (8); the answer has the sum of the horizons (8), and a byte for each partition
+	stepCheck
+	stepResume
+	stepRenew
+	stepClose
+)
+
+// What an image has of a partition.
+const (
+	copyNone     = iota
+	copyDoubtful // it may have lost writes
+	copyVotes
+)
+
+const flushesSize = 8
+
+var errSnapshotLost = errors.New("the node has lost its part of the snapshot")
+
+// images are this node's parts of the open snapshots.
+type images struct {
+	mu   sync.Mutex
+	open map[hold.ID]*keptImage // guarded by mu
+}
+
+type keptImage struct {
+	image   *replica.Image // nil before stepTake
+	entries uint64         // nodestate.Node.EntriesNoted at stepSettle
+	lease   *time.Timer
+}
+
+func encodeMembers(ids []ring.NodeID) (b []byte) {
+	for _, id := range ids {
+		b = binary.BigEndian.AppendUint64(b, uint64(id))
+	}
+	return b
+}
+
+func readRequest(body []byte) (step, hold.ID, *codec.Reader) {
+	in := codec.NewReader(body)
+	return step(in.Byte()), hold.ID{Node: ring.NodeID(in.Uint64()), Number: in.Uint64()}, &in
+}
+
+// serveSnapshot takes a step of a snapshot.
+func (k *Keyspace) serveSnapshot(ctx context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
+	step, id, in := readRequest(body)
+	if in.Failed() {
+		return nil, call.ErrMalformed
+	}
+	pause := &k.o.Replica.Holds().Pause
+	switch step {
+	case stepProbe:
+		return nil, k.await(ctx, func() { k.awaitWrites(); k.o.Requests.AwaitEffects() })
+	case stepTurn:
+		return nil, k.beginPause(ctx, id, in)
+	case stepPause:
+		return nil, k.pauseAndDrain(ctx, id, in)
+	case stepSettle:
+		k.openImage(id)
+		return nil, k.await(ctx, k.o.Requests.AwaitEffects)
+	case stepTake:
+		return k.takeImage(id, ring.Epoch(in.Uint64()))
+	case stepCheck:
+		return nil, k.checkPause(id)
+	case stepResume:
+		defer pause.End(id)
+		return nil, k.checkPause(id)
+	case stepRenew:
+		pause.Renew(id, pauseLease+k.roundTrips())
+		k.withImage(id, func(i *keptImage) { i.lease.Reset(imageLease) })
+		return nil, nil
+	case stepClose:
+		k.closeImage(id)
+		return nil, nil
+	}
+	return nil, call.ErrMalformed
+}
+
+// await calls a function that blocks, and waits for it until a context ends.
+func (k *Keyspace) await(ctx context.Context, blocks func()) error {
+	done := make(chan struct{})
+	k.o.Work.TryGo(func() { blocks(); close(done) })
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-k.o.Work.Done():
+		return k.o.Work.Err()
+	}
+}
+
+// awaitWrites returns when the single writes that have their timestamps are stored.
+func (k *Keyspace) awaitWrites() { k.o.Replica.AwaitKeys(func(ring.Token) bool { return true }) }
+
+func (k *Keyspace) beginPause(ctx context.Context, id hold.ID, in *codec.Reader) error {
+	var members []ring.NodeID
+	for in.More() {
+		members = append(members, ring.NodeID(in.Uint64()))
+	}
+	return k.o.Replica.Holds().Pause.Begin(ctx, id, members, pauseLease+k.roundTrips())
+}
+
+// pauseAndDrain serves stepPause.
+func (k *Keyspace) pauseAndDrain(ctx context.Context, id hold.ID, in *codec.Reader) error {
+	if err := k.beginPause(ctx, id, in); err != nil {
+		return err
+	}
+	if err := k.await(ctx, k.awaitWrites); err != nil {
+		return err
+	}
+	for wait := 50 * time.Microsecond; k.o.Replica.Holds().Pause.HasCommits() || k.o.Transactions.HoldsKeys(); wait = min(2*wait, inflight.Tick) {
+		if time.Sleep(wait); ctx.Err() != nil {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+func (k *Keyspace) openImage(id hold.ID) {
+	k.images.mu.Lock()
+	defer k.images.mu.Unlock()
+	if k.images.open[id] == nil {
+		k.images.open[id] = &keptImage{entries: k.o.Requests.EntriesNoted(), lease: time.AfterFunc(imageLease, func() { k.closeImage(id) })}
+	}
+}
+
+// withImage calls fn if this node has a part of a snapshot.
+func (k *Keyspace) withImage(id hold.ID, fn func(*keptImage)) {
+	k.images.mu.Lock()
+	defer k.images.mu.Unlock()
+	if i := k.images.open[id]; i != nil {
+		fn(i)
+	}
+}
+
+// closeImage ends this node's part of a snapshot.
+func (k *Keyspace) closeImage(id hold.ID) {
+	k.o.Replica.Holds().Pause.End(id)
+	var image *replica.Image
+	k.withImage(id, func(i *keptImage) {
+		i.lease.Stop()
+		image = i.image
+		delete(k.images.open, id)
+	})
+	if image != nil {
+		image.Close()
+	}
+}
+
+// takeImage serves stepTake. A copy counts if it is whole before and after that.
+func (k *Keyspace) takeImage(id hold.ID, epoch ring.Epoch) ([]byte, error) {
+	v := k.o.Requests.View()
+	if v == nil || v.Epoch != epoch {
+		return nil, errDisturbed
+	}
+	before, image := k.describeCopies(v), k.o.Replica.NewImage()
+	defer image.Close()
+	var flushes hlc.Timestamp
+	for db := range uint8(replica.Databases) {
+		flushes += image.Horizon(db)
+	}
+	if k.o.Requests.View().Epoch != epoch || !bytes.Equal(before, k.describeCopies(v)) {
+		return nil, errDisturbed
+	}
+	k.withImage(id, func(i *keptImage) { // otherwise the next step fails
+		if i.image == nil {
+			i.image = image.Share()
+		}
+	})
+	return append(binary.BigEndian.AppendUint64(nil, uint64(flushes)), before...), nil
+}
+
+// describeCopies returns what this node has of each partition.
+func (k *Keyspace) describeCopies(v *quorum.View) []byte {
+	n, copies := k.o.Requests, make([]byte, v.Ring.Q)
+	for p := range ring.Partition(v.Ring.Q) {
+		switch {
+		case v.Local[p] < 0, n.Lacks(v, p) != 0:
+		case n.Votes(p):
+			copies[p] = copyVotes
+		default:
+			copies[p] = copyDoubtful
+		}
+	}
+	for _, journal := range n.JournalsAhead() {
+		copies[v.Ring.PartitionOf(journal)] = copyNone
+	}
+	return copies
+}
+
+// checkPause renews a pause, and returns errDisturbed unless it has kept all writes away.
+func (k *Keyspace) checkPause(id hold.ID) error {
+	isQuiet := false
+	k.withImage(id, func(i *keptImage) { isQuiet = i.image != nil && i.entries == k.o.Requests.EntriesNoted() })
+	if !isQuiet || !k.o.Replica.Holds().Pause.Renew(id, pauseLease+k.roundTrips()) {
+		return errDisturbed
+	}
+	return nil
+}

@@ -1,0 +1,115 @@
+package hold
+
+import (
+	"context"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"kvstore/cluster/ring"
+)
+
+// Pause stops the strict writes of a node while the cluster takes a snapshot, or while a transaction that has listed keys
+// runs. A node has one pause at a time. Unlike the hold of a flush it repeats nothing. Meanwhile:
+//
+//   - no command on strict keys begins (server),
+//   - no single write gets a timestamp (replica.Replica.WaitForPause), and
+//   - no transaction begins its commit, except the one that has the pause (BeginCommit).
+//
+// The zero Pause stops nothing.
+type Pause struct {
+	present    atomic.Pointer[pause] // nil between two pauses
+	committing atomic.Int64
+
+	once sync.Once
+	turn *semaphore.Weighted
+}
+
+type pause struct {
+	id       ID
+	members  []ring.NodeID
+	began    time.Time
+	over     chan struct{}
+	lease    *time.Timer
+	isBroken atomic.Bool
+}
+
+// maxRest bounds the time between two pauses in which the waiting writes go on. They get as long as they have waited.
+const maxRest = 20 * time.Millisecond
+
+// Begin waits for the end of other pauses, and begins one that lasts for a lease. members are all nodes that have it.
+// It does nothing if that pause stands.
+func (p *Pause) Begin(ctx context.Context, id ID, members []ring.NodeID, lease time.Duration) error {
+	if p.find(id) != nil {
+		return nil
+	}
+	p.once.Do(func() { p.turn = semaphore.NewWeighted(1) })
+	if err := p.turn.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	next := &pause{id: id, members: members, began: time.Now(), over: make(chan struct{})}
+	next.lease = time.AfterFunc(math.MaxInt64, func() { p.End(id) })
+	p.present.Store(next)
+	next.lease.Reset(lease)
+	return nil
+}
+
+func (p *Pause) find(id ID) *pause {
+	if present := p.present.Load(); present != nil && present.id == id {
+		return present
+	}
+	return nil
+}
+
+// Renew gives a pause a new lease, and reports whether it has stood without a break so far.
+func (p *Pause) Renew(id ID, lease time.Duration) bool {
+	present := p.find(id)
+	if present == nil {
+		return false
+	}
+	present.lease.Reset(lease)
+	return !present.isBroken.Load() && p.present.Load() == present
+}
+
+// End ends a pause, if it stands.
+func (p *Pause) End(id ID) {
+	if present := p.find(id); present != nil && p.present.CompareAndSwap(present, nil) {
+		present.lease.Stop()
+		close(present.over)
+		time.AfterFunc(min(time.Since(present.began), maxRest), func() { p.turn.Release(1) })
+	}
+}
+
+// Over returns nil, or a channel that is closed at the end of the present pause.
+func (p *Pause) Over() <-chan struct{} {
+	if present := p.present.Load(); present != nil {
+		return present.over
+	}
+	return nil
+}
+
+// NoteWriter takes the sender of a message that changes keys. A node that is no member breaks the present pause.
+func (p *Pause) NoteWriter(from ring.NodeID) {
+	if present := p.present.Load(); present != nil && !slices.Contains(present.members, from) {
+		present.isBroken.Store(true)
+	}
+}
+
+// BeginCommit counts a commit until EndCommit. During a pause it counts nothing, and returns the channel of Over.
+func (p *Pause) BeginCommit() (over <-chan struct{}) {
+	p.committing.Add(1)
+	if over = p.Over(); over != nil {
+		p.EndCommit()
+	}
+	return over
+}
+
+// EndCommit follows a BeginCommit that has returned nil.
+func (p *Pause) EndCommit() { p.committing.Add(-1) }
+
+// HasCommits reports whether a commit is under way.
+func (p *Pause) HasCommits() bool { return p.committing.Load() > 0 }

@@ -1,0 +1,88 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
+	"kvstore/storage/key"
+)
+
+// A flush is a time that all nodes store, so it cannot commit together with other writes. A strict transaction that has
+// any deletes the keys by name instead.
+
+var errFlushCrossesLine = errors.New("FLUSHALL would delete the sloppy keys of database 252, which a strict transaction cannot do " +
+	"beside other writes; nothing was written")
+
+// flushInTx empties a database within the command's transaction, or all if db is negative.
+func (c *Ctx) flushInTx(ctx context.Context, db int) error {
+	t := c.Tx
+	if t.script.stopped != "" {
+		return t.script.stopped
+	}
+	if t.refusal != nil {
+		return t.refusal
+	}
+	if !c.Env.hasSnapshots(c.Session.DB) {
+		return t.flushAtOnce(ctx, db)
+	}
+	if t.writesOnce() {
+		t.listing.flushed = append(t.listing.flushed, db)
+		return t.flushAtOnce(ctx, db)
+	}
+	err := c.flushByName(ctx, db)
+	if err != nil {
+		t.refuse(err)
+	}
+	return err
+}
+
+// writesOnce reports whether at most one command of the transaction can write.
+func (t *Tx) writesOnce() bool {
+	writers := 0
+	for list := t.commands; len(list) > 0; {
+		_, args := list.take(nil)
+		if cmd := t.env.Table.resolveSent(args); cmd != nil && (cmd.Writes() || cmd.RunsScript() && cmd.Flags&ReadOnly == 0) {
+			writers++
+		}
+	}
+	return writers <= 1
+}
+
+// flushAtOnce flushes before the run commits.
+func (t *Tx) flushAtOnce(ctx context.Context, db int) error {
+	flushed := func(key storedKey) bool { return db < 0 || int(key.db) == db }
+	maps.DeleteFunc(t.own.keys, func(key storedKey, _ ownWrite) bool { return flushed(key) })
+	t.own.changed = slices.DeleteFunc(t.own.changed, flushed)
+	return t.run.Flush(db, len(t.counted) == 0, func() error { return t.env.Cluster.FlushDB(ctx, db) })
+}
+
+// flushByName deletes the keys as steps of the run.
+func (c *Ctx) flushByName(ctx context.Context, db int) error {
+	dbs := []uint8{uint8(db)}
+	if db < 0 {
+		all := ScanQuery{DB: key.Sloppy, Slots: ring.AllSlots(), Levels: c.Env.LevelsIn(key.Sloppy, c.levels())}
+		if sloppy, err := c.Env.Cluster.Count(ctx, all); err != nil || sloppy.Living > 0 {
+			return cmp.Or(err, errFlushCrossesLine)
+		}
+		dbs = slices.DeleteFunc(c.databasesWithData(ctx, all), func(db uint8) bool { return db == key.Sloppy })
+	}
+	for _, db := range dbs {
+		names, err := namesIn(c, db)
+		if err != nil {
+			return err
+		}
+		steps, args := make([]op.Step, len(names)), [][]byte{[]byte(opFlushKey.Name)}
+		for i, name := range names {
+			steps[i] = op.Step{Op: opFlushKey, DB: db, Key: []byte(name), Args: args}
+		}
+		if err := c.Tx.do(steps); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,91 @@
+package command
+
+import (
+	"context"
+	"slices"
+
+	"kvstore/cluster/keyspace"
+	"kvstore/cluster/op"
+)
+
+// Snapshots is the part of Cluster that reads the strict databases at one moment; see package keyspace.
+type Snapshots interface {
+	// Snapshot delays writes only for a moment.
+	Snapshot(ctx context.Context) (*Snapshot, error)
+	// PauseWrites keeps them waiting until the snapshot is closed.
+	PauseWrites(ctx context.Context) (*Snapshot, error)
+}
+
+// Snapshot is the strict databases at one moment.
+type Snapshot = keyspace.Snapshot
+
+// hasSnapshots reports whether a database can be read at one moment.
+func (e *Env) hasSnapshots(db uint8) bool {
+	return e.isStrict(db) && e.Cluster.AllSpeak(keyspace.SnapshotProtocol)
+}
+
+// snapshot returns a snapshot for a read of a database, or nil if the database or the levels promise less.
+func (e *Env) snapshot(ctx context.Context, db uint8, levels op.Levels) (*Snapshot, error) {
+	if !e.hasSnapshots(db) {
+		return nil, nil
+	}
+	if n, configured := e.Cluster.Replication(); !levels.Or(configured).R.IsMajority(n) {
+		return nil, nil
+	}
+	return e.Cluster.Snapshot(ctx)
+}
+
+// listing is what a run knows of the keys that it lists.
+type listing struct {
+	paused  *Snapshot // nil while other clients write
+	listed  int       // keys
+	flushed []int     // the databases that a plain flush has emptied; negative for all
+}
+
+// beginListing comes before a command lists the keys of the selected database. It returns nil unless the command is part
+// of a transaction that keeps all other writes waiting. writes says that the command needs that in any case.
+func (c *Ctx) beginListing(writes bool) (*Snapshot, error) {
+	t := c.Tx
+	if t == nil || !c.Env.hasSnapshots(c.Session.DB) {
+		return nil, nil
+	}
+	err := t.run.List(writes, func() (_ op.Pause, err error) {
+		if t.listing.paused, err = c.Env.Cluster.PauseWrites(t.Context()); err != nil {
+			return nil, err
+		}
+		return t.listing.paused, nil
+	})
+	return t.listing.paused, err
+}
+
+// scanPaused reads a page for a transaction that keeps all other writes waiting. The listed keys count as its own.
+func (t *Tx) scanPaused(q ScanQuery) (ScanPage, error) {
+	page, err := t.listing.paused.Scan(t.Context(), q)
+	if t.listing.listed += len(page.Keys); err == nil && t.listing.listed > op.MaxTxnKeys {
+		err = op.ErrStrictTooLarge
+	}
+	if err != nil {
+		t.refuse(err)
+	}
+	return page, err
+}
+
+// hasFlushed reports whether the command's transaction has emptied the selected database, and writes nothing else.
+func (c *Ctx) hasFlushed() bool {
+	isSelected := func(db int) bool { return db < 0 || db == int(c.Session.DB) }
+	return c.Tx != nil && slices.ContainsFunc(c.Tx.listing.flushed, isSelected)
+}
+
+// eachPage calls fn with the pages of a query on the selected database, as the command's transaction sees it. from may
+// be nil.
+func (c *Ctx) eachPage(ctx context.Context, from *Snapshot, q ScanQuery, fn func(keys [][]byte) error) error {
+	for q.Count = keysPage; ; {
+		page, err := c.scanAt(ctx, from, q)
+		if err == nil {
+			err = fn(page.Keys)
+		}
+		if q.Cursor = page.Cursor; err != nil || q.Cursor == 0 {
+			return err
+		}
+	}
+}
