@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"kvstore/cluster/ring"
 	"kvstore/server/rdb"
@@ -133,11 +134,16 @@ func TestLoadKeepsBatchesUnderWay(t *testing.T) {
 			file = new(rdb.Output).End(file)
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
+				defer time.Sleep(time.Minute) // so the loads can end
 				defer cancel()
 				var underWay atomic.Int64
 				go func() { // ends with ctx, before it connects
 					from := snapshot{file: bytes.NewReader(file), size: int64(len(file))}
-					_ = new(target).session(ctx).load(from, c.loads, nil, func(batch) { underWay.Add(1); <-ctx.Done() })
+					_ = new(target).session(ctx).load(from, c.loads, nil, func(batch) {
+						underWay.Add(1)
+						<-ctx.Done()
+						time.Sleep(time.Second) // until the contexts of the connections have ended too
+					})
 				}()
 				if synctest.Wait(); underWay.Load() != int64(c.want) {
 					t.Errorf("%d batches are under way, want %d", underWay.Load(), c.want)
