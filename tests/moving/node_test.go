@@ -109,7 +109,7 @@ func TestStartLikeRedis(t *testing.T) {
 
 	// Only a socket, which the dead process has left behind. A node that is not new starts beside a dump.
 	writeFile(t, filepath.Join(dir, "dump.rdb"), "REDIS0009")
-	node = kvstore(t, dir, append([]string{"server", "--port", "0", "--unixsocket", socket, "--dir", ".", "--cluster-enabled", "yes"}, own...)...)
+	kvstore(t, dir, append([]string{"server", "--port", "0", "--unixsocket", socket, "--dir", ".", "--cluster-enabled", "yes"}, own...)...)
 	if got := appearance(dial(t, "unix://"+socket)); !strings.HasPrefix(got, "cluster") {
 		t.Errorf("the node appears as %q", got)
 	}

@@ -12,12 +12,13 @@ import (
 func TestLongReadsOfAStreamAreWholeOrRefused(t *testing.T) {
 	need.Release(t)
 	n := process.Single(t, "storage.fsync=never")
-	c, value := process.Dial(t, n.Client), strings.Repeat("x", 16<<20)
-	for i := range 9 {
-		c.Do("XADD", "k", strconv.Itoa(i+1), "f", value)
+	c, value := process.Dial(t, n.Client), strings.Repeat("x", 1<<20)
+	var ids []string
+	for i := range 130 {
+		ids = append(ids, c.Do("XADD", "k", strconv.Itoa(i+1), "f", value))
 	}
 	c.Expect("XGROUP CREATE k g 0", "OK")
-	for _, read := range []string{"XREAD STREAMS k other 0 0", "XREADGROUP GROUP g c STREAMS k >", "XCLAIM k g c 0 1 2 3 4 5 6 7 8 9 FORCE"} {
+	for _, read := range []string{"XREAD STREAMS k other 0 0", "XREADGROUP GROUP g c STREAMS k >", "XCLAIM k g c 0 " + strings.Join(ids, " ") + " FORCE"} {
 		if got := c.Do(strings.Fields(read)...); !strings.HasPrefix(got, "-ERR the reply would have 128 MiB") {
 			t.Errorf("%s: %.100s", read, got)
 		}
