@@ -108,7 +108,16 @@ func (k *Keyspace) holdersNow(r *ring.Ring, p ring.Partition, l op.Level, mode o
 
 // scanAt scans a range at as many of its holders as needed. It asks another holder in place of one
 // that fails. Fallbacks alone suffice only if no replica is among the holders.
-func (k *Keyspace) scanAt(ctx context.Context, holders, replicas []ring.NodeID, need int, method call.Method, body []byte) ([]foundList, error) {
+func (k *Keyspace) scanAt(ctx context.Context, holders, replicas []ring.NodeID, need int, method call.Method, body []byte) (lists []foundList, err error) {
+	err = call.UntilEnough(ctx, func(ctx context.Context) (err error) {
+		lists, err = k.askHolders(ctx, holders, replicas, need, method, body)
+		return err
+	})
+	return lists, err
+}
+
+// askHolders is one attempt of scanAt.
+func (k *Keyspace) askHolders(ctx context.Context, holders, replicas []ring.NodeID, need int, method call.Method, body []byte) ([]foundList, error) {
 	if len(holders) < need {
 		return nil, op.ErrNoQuorum
 	}
@@ -141,7 +150,7 @@ func (k *Keyspace) scanAt(ctx context.Context, holders, replicas []ring.NodeID, 
 		return nil, refusal(err)
 	}
 	if !byReplica.Load() && slices.Contains(replicas, holders[0]) {
-		return nil, op.ErrNoQuorum
+		return nil, refusal(call.ErrLost)
 	}
 	return lists, nil
 }
@@ -154,7 +163,7 @@ func (k *Keyspace) scanEach(ctx context.Context, replicas []ring.NodeID, q scanR
 	answers := make([][]foundList, len(replicas))
 	var wg sync.WaitGroup
 	for i := range replicas {
-		wg.Go(func() { answers[i], _ = k.scanAt(ctx, replicas[i:i+1], replicas, 1, call.Scan, q.append(nil)) }) // the other lists stand without it
+		wg.Go(func() { answers[i], _ = k.askHolders(ctx, replicas[i:i+1], replicas, 1, call.Scan, q.append(nil)) }) // the other lists stand without it
 	}
 	wg.Wait()
 	return slices.Concat(answers...)

@@ -93,6 +93,23 @@ func TestChangesOfUsersWaitForNoLostNode(t *testing.T) {
 	})
 }
 
+// Both other nodes are lost for a moment, and no request can do without them.
+func TestStallOfAMajorityFailsNoScanAndNoChange(t *testing.T) {
+	wardScene(t, 1, wardsOf(3)[2], 0, func(s *scene, spared *machine) {
+		for _, m := range s.machinesBut(spared) {
+			s.net.Pause(m.index)
+			s.loop.after(1200*time.Millisecond, func() { s.net.Resume(m.index) })
+		}
+		node, changed := spared.up(), make(chan error, 1)
+		s.background.Go(func() { changed <- changeEntry(s.t.Context(), node.Users()) })
+		s.listen(spared.index).expectReply("scan 0", "*2")
+		s.await(time.Minute, "the change", func() bool { return len(changed) > 0 })
+		if err := <-changed; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // The second node has no request of its own while the first one waits for the verdict.
 func TestEachNodeJudgesASilentPeer(t *testing.T) {
 	wardScene(t, 1, wardsOf(3)[0], 0, func(s *scene, hung *machine) {

@@ -2,13 +2,16 @@ package registry
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"kvstore/cluster/liveness"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 const (
@@ -148,12 +151,31 @@ type votes struct {
 func (v votes) isMajority() bool { return 2*len(v.ids) > v.voters }
 
 // sendAll sends entries to all members, also to those without a vote.
-func (r *Registry) sendAll(known *ring.Ring, list entries) votes {
+func (r *Registry) sendAll(known *ring.Ring, list entries) (saved votes) {
+	_ = call.UntilEnough(r.o.Work.Context(), func(ctx context.Context) error { // the votes tell the outcome
+		var hasLost atomic.Bool
+		saved = r.collect(known, func(id ring.NodeID) (message, error) {
+			answer, err := r.sendIn(ctx, id, 0, list)
+			if errors.Is(err, call.ErrLost) {
+				hasLost.Store(true)
+			}
+			return answer, err
+		})
+		if !saved.isMajority() && hasLost.Load() {
+			return call.ErrLost
+		}
+		return nil
+	})
+	return saved
+}
+
+// collect asks all members, and waits for a majority and a little longer.
+func (r *Registry) collect(known *ring.Ring, ask func(ring.NodeID) (message, error)) votes {
 	members := slices.DeleteFunc(slices.Clone(known.Members), func(m ring.Member) bool { return m.State == ring.Removed })
 	results := make(chan ring.NodeID, len(members)) // 0 for no vote
 	for _, m := range members {
 		started := r.o.Work.TryGo(func() {
-			if answer, err := r.send(m.ID, 0, list); err != nil || answer.flags&unsaved != 0 || !m.IsVoter() {
+			if answer, err := ask(m.ID); err != nil || answer.flags&unsaved != 0 || !m.IsVoter() {
 				m.ID = 0
 			}
 			results <- m.ID

@@ -126,10 +126,15 @@ func (r *Registry) complete(id ring.NodeID, answer message) (_ message, err erro
 
 // send sends entries to a member, and merges those of its answer.
 func (r *Registry) send(to ring.NodeID, flags byte, list entries) (message, error) {
+	return r.sendIn(r.o.Work.Context(), to, flags, list)
+}
+
+// sendIn is send with a context.
+func (r *Registry) sendIn(ctx context.Context, to ring.NodeID, flags byte, list entries) (message, error) {
 	if to != r.o.Self && !r.o.Connected(to) {
 		return message{}, errUnreachable
 	}
-	ctx, cancel := context.WithTimeout(r.o.Work.Context(), askWithin)
+	ctx, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()
 	body, err := r.o.Ask(ctx, to, message{flags, r.state.Load().digest, list}.encode())
 	if err != nil {

@@ -195,10 +195,10 @@ func (c *Calls) ask(ctx context.Context, to ring.NodeID, method Method, body []b
 	}
 	c.o.EndTurn()
 	// Lost may have run before the call was registered.
-	if !c.transport.Connected(to) || c.isGivenUp(to, method) {
+	if !c.transport.Connected(to) || c.heedsVerdict(ctx, method) && c.o.UntilLost(to) == 0 {
 		return reply, ErrLost
 	}
-	if method.endsWithVerdict() && c.o.UntilLost != nil {
+	if c.heedsVerdict(ctx, method) {
 		return c.await(ctx, answer, liveness.PingEvery, c.untilVerdict(to))
 	}
 	first := liveness.PingEvery
@@ -229,11 +229,6 @@ func (c *Calls) ping(to ring.NodeID) {
 	if c.o.Ping != nil {
 		c.o.Ping(to)
 	}
-}
-
-// isGivenUp reports whether a call that has been sent needs no wait at all.
-func (c *Calls) isGivenUp(to ring.NodeID, method Method) bool {
-	return method.endsWithVerdict() && c.o.UntilLost != nil && c.o.UntilLost(to) == 0
 }
 
 // await waits for the answer to a call. After the time first it calls overdue, which returns the time until its next
