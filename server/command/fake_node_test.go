@@ -44,19 +44,12 @@ func newFakeNode() *fakeNode {
 	return &fakeNode{id: 1, now: testNow, objects: map[fakeKey]*vclock.Object{}}
 }
 
-func (n *fakeNode) Do(_ context.Context, r *op.Request) (err error) {
+func (n *fakeNode) Do(_ context.Context, r *op.Request) error {
 	if n.fail != nil {
 		if err := n.fail(r); err != nil {
 			return err
 		}
 	}
-	defer func() {
-		if raised := recover(); raised == op.ErrLongRead {
-			err = op.ErrLongRead
-		} else if raised != nil {
-			panic(raised)
-		}
-	}()
 	r.Out = n.run(r)
 	return nil
 }

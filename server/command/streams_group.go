@@ -303,7 +303,7 @@ func (c *claim) take(p stream.Pending, isNew bool) {
 
 // hasRoom reports whether the reply may have another entry.
 func (c *claim) hasRoom() bool {
-	return len(c.claimed)+len(c.removed) <= longestReply.Entries && c.bytes < longestReply.Bytes
+	return len(c.claimed)+len(c.removed) <= maxReplyEntries && c.bytes < maxReplyBytes
 }
 
 func (c *claim) replyClaimed() {

@@ -14,13 +14,16 @@ import (
 	"kvstore/resp"
 )
 
-// longestReply bounds a reply that cannot leave in pages, for each stream. A longer one is refused, because clients take
-// fewer entries than their COUNT for the end of the stream. Only tests change it.
-var longestReply = stream.Budget{Entries: 1_000_000, Bytes: maxResult}
+// A reply that cannot leave in pages has these bounds for each stream. A longer one is refused, because clients take
+// fewer entries than their COUNT for the end of the stream.
+const (
+	maxReplyEntries = 1_000_000
+	maxReplyBytes   = maxResult
+)
 
 // replyBudget ends a read at its COUNT, or at the entry with which fitsReply refuses it.
 func replyBudget(count int) stream.Budget {
-	return stream.Budget{Entries: min(count, longestReply.Entries+1), Bytes: longestReply.Bytes}
+	return stream.Budget{Entries: min(count, maxReplyEntries+1), Bytes: maxReplyBytes}
 }
 
 // fitsReply refuses a read that may have ended at the bounds, and takes back its edits. One entry always fits.
@@ -29,7 +32,7 @@ func (c streamCall) fitsReply(entries []stream.Entry) bool {
 	for _, e := range entries {
 		size += len(e.Fields)
 	}
-	if len(entries) <= 1 || len(entries) <= longestReply.Entries && size < longestReply.Bytes {
+	if len(entries) <= 1 || len(entries) <= maxReplyEntries && size < maxReplyBytes {
 		c.ReserveReply(size)
 		return true
 	}

@@ -1,12 +1,7 @@
 package command
 
 import (
-	"strconv"
-	"strings"
 	"testing"
-
-	"kvstore/cluster/op"
-	"kvstore/cluster/types/stream"
 )
 
 func TestStreamsAtTheirLimits(t *testing.T) {
@@ -94,28 +89,4 @@ func TestOptionsOfRedis8(t *testing.T) {
 		BITFIELD_RO to GET u8 0                    => *1 :6
 		ZADD z 7 m                                 => :1
 		ZINTER 2 z z AGGREGATE COUNT WITHSCORES    => *2 $1 m $1 2`)
-}
-
-func TestReadsAreWholeOrRefused(t *testing.T) {
-	defer func(usual stream.Budget) { longestReply = usual }(longestReply)
-	for _, longestReply = range []stream.Budget{{Entries: 2, Bytes: 1000}, {Entries: 9, Bytes: 250}} {
-		c, value := newFakeClient(t), strings.Repeat("x", 100)
-		for i := range 4 {
-			c.do("XADD", "k", strconv.Itoa(i+1), "f", value)
-		}
-		c.script("XGROUP CREATE k g 0 => +OK")
-		for _, step := range [][2]string{
-			{"XREAD COUNT 4 STREAMS k other 0 0", op.ErrLongRead.Error()},
-			{"XREAD COUNT 2 STREAMS k other 0 0", "2-0"},
-			{"XREADGROUP GROUP g c COUNT 2 STREAMS k >", "2-0"},
-			{"XREADGROUP GROUP g c COUNT 2 STREAMS k >", "4-0"},
-			{"XREADGROUP GROUP g c STREAMS k 0", op.ErrLongRead.Error()},
-			{"XREADGROUP GROUP g c CLAIM 0 STREAMS k >", op.ErrLongRead.Error()},
-			{"XCLAIM k g other 0 1 2 3 4", op.ErrLongRead.Error()},
-		} {
-			if got := c.do(strings.Fields(step[0])...); !strings.Contains(got, step[1]) {
-				t.Errorf("%s: %.100s", step[0], got)
-			}
-		}
-	}
 }

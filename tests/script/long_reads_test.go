@@ -10,7 +10,8 @@ import (
 )
 
 func TestLongReadsOfAStreamAreWholeOrRefused(t *testing.T) {
-	need.Release(t)
+	need.Long(t)
+	t.Parallel()
 	n := process.Single(t, "storage.fsync=never")
 	c, value := process.Dial(t, n.Client), strings.Repeat("x", 1<<20)
 	var ids []string
