@@ -159,6 +159,15 @@ func (r *Replica) goOnLong(j *job, block blocking) {
 	})
 }
 
+// prepare is Wait.Prepare. A job gives up its place during a long wait, which may end only after other long work.
+func (r *Replica) prepare(j *job, wait *Wait) bool {
+	if wait.isLong && j.isLong {
+		<-r.long
+		defer func() { r.long <- struct{}{} }()
+	}
+	return wait.Prepare()
+}
+
 // runParked loads a key's block into the cache without the lock. Then it runs the tasks parked on
 // the key in order, each under the lock.
 func (r *Replica) runParked(j *job) {
@@ -219,7 +228,7 @@ func (r *Replica) runParked(j *job) {
 				r.goOnLong(j, block)
 				return
 			}
-			if prepared++; !wait.Prepare() || prepared == maxPrepared {
+			if prepared++; !r.prepare(j, wait) || prepared == maxPrepared {
 				block = blockForPages
 			}
 			continue
