@@ -115,7 +115,11 @@ func (s *Snapshot) stampsOf(ctx context.Context, db uint8, versions []*found) ([
 	for _, f := range versions {
 		names = message.AppendString(names, f.name)
 	}
-	answer, err := s.k.o.Calls.Ask(ctx, versions[0].holder, call.ReadSnapshot, s.request(stepStamps, names))
+	var answer []byte
+	err := call.UntilEnough(ctx, func(ctx context.Context) (err error) {
+		answer, err = s.k.o.Calls.Ask(ctx, versions[0].holder, call.ReadSnapshot, s.request(stepStamps, names))
+		return err
+	})
 	if err == nil && len(answer) != stampSize*len(versions) {
 		err = call.ErrMalformed
 	}

@@ -12,7 +12,7 @@ type excuse string
 
 // The excuses. No other difference is tolerated.
 const (
-	listingsSeeWrites excuse = "`SCAN`, `KEYS`, `DBSIZE` and keyspace events are not linearizable"
+	listingsSeeWrites excuse = "`SCAN`, `DBSIZE` and keyspace events are not linearizable"
 	countLags         excuse = "`DBSIZE` is wrong until the replicas have caught up"
 	flushMeetsFailure excuse = "`FLUSHDB` and `FLUSHALL` [fail](differences.md#flushes) midway"
 	oldFunction       excuse = "The node runs the old code of a [function]"
