@@ -59,9 +59,8 @@ type Snapshot struct {
 	open     context.Context
 	close    context.CancelFunc
 
-	now     int64    // the Unix millisecond by which keys have expired
-	copies  []copies // by partition
-	asksAll bool     // it also finds the writes that were not acknowledged yet
+	now    int64    // the Unix millisecond by which keys have expired
+	copies []copies // by partition
 }
 
 // copies are the members whose images have a partition, this node first. Any need of them have all its keys.
@@ -75,9 +74,10 @@ func (k *Keyspace) Snapshot(ctx context.Context) (*Snapshot, error) {
 	return k.takeSnapshot(ctx, (*Snapshot).resume)
 }
 
-// Pause is Snapshot, but strict writes wait until Close. Nothing that it shows counts before Check has succeeded.
+// Pause is Snapshot, but strict writes wait until Close. Nothing that it shows counts before Check has
+// succeeded, not even the error of a read.
 func (k *Keyspace) Pause(ctx context.Context) (*Snapshot, error) {
-	return k.takeSnapshot(ctx, func(s *Snapshot, _ context.Context) error { s.asksAll = true; return nil })
+	return k.takeSnapshot(ctx, func(*Snapshot, context.Context) error { return nil })
 }
 
 // takeSnapshot makes attempts, each of which ends with a last step.
@@ -180,7 +180,7 @@ func (s *Snapshot) take(ctx context.Context, within time.Duration) error {
 
 // probe leaves out the members that do not answer, while no client waits for them.
 func (s *Snapshot) probe(ctx context.Context) error {
-	answers := s.ask(ctx, s.members, stepProbe, nil)
+	answers := s.ask(ctx, s.members, call.Snapshot, s.request(stepProbe, nil))
 	var living []ring.NodeID
 	for i, a := range answers {
 		if a.err == nil {
@@ -228,6 +228,9 @@ func (s *Snapshot) findCopies(answers []answer) error {
 
 // Check returns nil if no other strict write has happened since Pause. The pause then has a new lease.
 func (s *Snapshot) Check(ctx context.Context) error {
+	if s.open.Err() != nil {
+		return errDisturbed
+	}
 	_, err := s.askAll(ctx, s.members, stepCheck, nil)
 	return err
 }
@@ -277,9 +280,9 @@ type answer struct {
 	err  error
 }
 
-// askAll is ask, and returns the first error too.
+// askAll sends a step to some members, and returns their answers or the first error.
 func (s *Snapshot) askAll(ctx context.Context, ids []ring.NodeID, step step, body []byte) ([]answer, error) {
-	answers := s.ask(ctx, ids, step, body)
+	answers := s.ask(ctx, ids, call.Snapshot, s.request(step, body))
 	for _, a := range answers {
 		if a.err != nil {
 			return nil, a.err
@@ -288,13 +291,13 @@ func (s *Snapshot) askAll(ctx context.Context, ids []ring.NodeID, step step, bod
 	return answers, nil
 }
 
-// ask sends a step to some members at once.
-func (s *Snapshot) ask(ctx context.Context, ids []ring.NodeID, step step, body []byte) []answer {
-	answers, request := make([]answer, len(ids)), s.request(step, body)
+// ask calls some members at once.
+func (s *Snapshot) ask(ctx context.Context, ids []ring.NodeID, method call.Method, request []byte) []answer {
+	answers := make([]answer, len(ids))
 	var asking sync.WaitGroup
 	for i, id := range ids {
 		asking.Go(func() {
-			answers[i].body, answers[i].err = s.k.o.Calls.AskBy(ctx, s.detours, id, call.Snapshot, request)
+			answers[i].body, answers[i].err = s.k.o.Calls.AskBy(ctx, s.detours, id, method, request)
 		})
 	}
 	asking.Wait()

@@ -15,14 +15,16 @@ import (
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
+	"kvstore/storage/key"
 	"kvstore/storage/pieces"
 )
 
 // The steps of call.ReadSnapshot, with what their requests have. A time is a Unix millisecond (8).
 const (
-	stepList   step = iota + 1 // the time ‖ a scanRequest; the answer is a foundList
-	stepStamps                 // a database (1) ‖ names; the answer has term (8) and time (8) for each
-	stepRun                    // the time ‖ 1 if the reply may be paged ‖ an op.Step; the answer is a ticket (8) ‖ the reply
+	stepList      step = iota + 1 // the time ‖ a scanRequest; the answer is a foundList
+	stepStamps                    // a database (1) ‖ names; the answer has term (8) and time (8) for each
+	stepRun                       // the time ‖ 1 if the reply may be paged ‖ an op.Step; the answer is a ticket (8) ‖ the reply
+	stepDatabases                 // the answer has a byte for each
 )
 
 const stampSize = 16
@@ -30,7 +32,29 @@ const stampSize = 16
 // Scan is Keyspace.Scan at the moment of the snapshot. It ignores the levels of the query.
 func (s *Snapshot) Scan(ctx context.Context, q Query) (Page, error) {
 	q.at = s
-	return s.k.Scan(ctx, q)
+	page, err := s.k.Scan(ctx, q)
+	return page, s.endPauseAfter(err)
+}
+
+// endPauseAfter takes the outcome of a read. After a failure no client waits any longer for a pause, whose Check then
+// fails. The next one does without a member that is lost.
+func (s *Snapshot) endPauseAfter(err error) error {
+	if err != nil && s.isPaused.Load() {
+		s.Close()
+	}
+	return err
+}
+
+// Databases returns the strict databases in which any member has a key. It reads the heads of all records.
+func (s *Snapshot) Databases(ctx context.Context) ([]uint8, error) {
+	var dbs []uint8
+	for _, a := range s.ask(ctx, s.members, call.ReadSnapshot, s.request(stepDatabases, nil)) {
+		if dbs = append(dbs, a.body...); a.err != nil {
+			return nil, s.endPauseAfter(refusal(a.err))
+		}
+	}
+	slices.Sort(dbs)
+	return slices.Compact(dbs), nil
 }
 
 // sameHolders returns the end of the run of partitions, from that of a token on, that the same images have.
@@ -49,11 +73,12 @@ func (s *Snapshot) sameHolders(t ring.Token) ring.Token {
 // list returns what enough images have of a range. Where they differ, each list gets the newest version.
 func (s *Snapshot) list(ctx context.Context, q scanRequest) ([]foundList, error) {
 	c := s.copies[s.ring.PartitionOf(q.lo)]
-	if s.asksAll {
-		c.need = len(c.holders)
+	ask := s.k.scanAt
+	if s.isPaused.Load() { // all holders, for the writes that are not acknowledged yet, and no wait for a lost one
+		c.need, ask = len(c.holders), s.k.askHolders
 	}
 	request := s.request(stepList, q.append(binary.BigEndian.AppendUint64(nil, uint64(s.now))))
-	lists, err := s.k.scanAt(ctx, c.holders, c.holders, c.need, call.ReadSnapshot, request)
+	lists, err := ask(ctx, c.holders, c.holders, c.need, call.ReadSnapshot, request)
 	if err != nil {
 		return nil, err
 	}
@@ -178,10 +203,25 @@ func (k *Keyspace) serveImage(ctx context.Context, _ ring.NodeID, body []byte) (
 		return k.list(ctx, &lister{k: k, from: image, q: q, now: now})
 	case stepStamps:
 		return stampsIn(image, in)
+	case stepDatabases:
+		return databasesIn(image)
 	case stepRun:
 		return k.runOn(image, in)
 	}
 	return nil, call.ErrMalformed
+}
+
+// databasesIn serves stepDatabases.
+func databasesIn(image *replica.Image) (dbs []byte, _ error) {
+	all := replica.HeadScan{Lower: key.AppendToken(nil, 0), Upper: key.AppendToken(nil, uint64(ring.TokenEnd))}
+	err := image.Heads(&all, func(_ []byte, h *replica.Head) bool {
+		db := h.Key.DB
+		if isStrict := key.IsOfClients(db) && db != key.Sloppy; isStrict && !h.Deleted && !slices.Contains(dbs, db) {
+			dbs = append(dbs, db)
+		}
+		return true
+	})
+	return dbs, err
 }
 
 // stampsIn serves stepStamps.

@@ -112,8 +112,6 @@ func (c *Ctx) scanAt(ctx context.Context, from *Snapshot, q ScanQuery) (page Sca
 		return page, nil
 	case from == nil:
 		page, err = c.Env.Cluster.Scan(ctx, q)
-	case c.Tx != nil && from == c.Tx.listing.paused:
-		page, err = c.Tx.scanPaused(q)
 	default:
 		page, err = from.Scan(ctx, q)
 	}

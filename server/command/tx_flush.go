@@ -1,7 +1,6 @@
 package command
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -34,11 +33,11 @@ func (c *Ctx) flushInTx(ctx context.Context, db int) error {
 		t.listing.flushed = append(t.listing.flushed, db)
 		return t.flushAtOnce(ctx, db)
 	}
-	err := c.flushByName(ctx, db)
-	if err != nil {
+	if err := c.checkFlushByName(ctx, db); err != nil {
 		t.refuse(err)
+		return err
 	}
-	return err
+	return c.flushByName(ctx, db)
 }
 
 // writesOnce reports whether at most one command of the transaction can write.
@@ -61,15 +60,41 @@ func (t *Tx) flushAtOnce(ctx context.Context, db int) error {
 	return t.run.Flush(db, len(t.counted) == 0, func() error { return t.env.Cluster.FlushDB(ctx, db) })
 }
 
+// checkFlushByName refuses what it can before other clients wait.
+func (c *Ctx) checkFlushByName(ctx context.Context, db int) error {
+	counts, err := c.Env.Cluster.CountAll(ctx, ScanQuery{Slots: ring.AllSlots(), Levels: c.levels()})
+	keys := int64(0)
+	for each, count := range counts {
+		switch {
+		case db >= 0 && each != db:
+		case each == key.Sloppy && count.Living > 0:
+			return errFlushCrossesLine
+		default:
+			keys += count.Living
+		}
+	}
+	if keys > op.MaxTxnKeys {
+		return op.ErrStrictTooLarge
+	}
+	return err
+}
+
 // flushByName deletes the keys as steps of the run.
 func (c *Ctx) flushByName(ctx context.Context, db int) error {
+	paused, err := c.beginListing(true)
+	if err != nil {
+		return err
+	}
 	dbs := []uint8{uint8(db)}
 	if db < 0 {
-		all := ScanQuery{DB: key.Sloppy, Slots: ring.AllSlots(), Levels: c.Env.LevelsIn(key.Sloppy, c.levels())}
-		if sloppy, err := c.Env.Cluster.Count(ctx, all); err != nil || sloppy.Living > 0 {
-			return cmp.Or(err, errFlushCrossesLine)
+		if dbs, err = paused.Databases(ctx); err != nil {
+			return err
 		}
-		dbs = slices.DeleteFunc(c.databasesWithData(ctx, all), func(db uint8) bool { return db == key.Sloppy })
+		for written := range c.Tx.own.keys {
+			dbs = append(dbs, written.db)
+		}
+		slices.Sort(dbs)
+		dbs = slices.Compact(dbs)
 	}
 	for _, db := range dbs {
 		names, err := namesIn(c, db)

@@ -37,9 +37,9 @@ func (e *Env) snapshot(ctx context.Context, db uint8, levels op.Levels) (*Snapsh
 
 // listing is what a run knows of the keys that it lists.
 type listing struct {
-	paused  *Snapshot // nil while other clients write
-	listed  int       // keys
-	flushed []int     // the databases that a plain flush has emptied; negative for all
+	paused  *Snapshot       // nil while other clients write
+	counts  map[uint8]int64 // of the keys in paused, by database
+	flushed []int           // the databases that a plain flush has emptied; negative for all
 }
 
 // beginListing comes before a command lists the keys of the selected database. It returns nil unless the command is part
@@ -58,16 +58,34 @@ func (c *Ctx) beginListing(writes bool) (*Snapshot, error) {
 	return t.listing.paused, err
 }
 
-// scanPaused reads a page for a transaction that keeps all other writes waiting. The listed keys count as its own.
-func (t *Tx) scanPaused(q ScanQuery) (ScanPage, error) {
-	page, err := t.listing.paused.Scan(t.Context(), q)
-	if t.listing.listed += len(page.Keys); err == nil && t.listing.listed > op.MaxTxnKeys {
-		err = op.ErrStrictTooLarge
+// isPausedAt reports whether a snapshot is the one for which the command's transaction keeps other writes waiting.
+func (c *Ctx) isPausedAt(s *Snapshot) bool {
+	return s != nil && c.Tx != nil && s == c.Tx.listing.paused
+}
+
+// countPaused counts the stored keys of the selected database. Only a list is exact enough for a transaction that writes.
+func (c *Ctx) countPaused(ctx context.Context) (n int64, err error) {
+	l := &c.Tx.listing
+	if n, isKnown := l.counts[c.Session.DB]; isKnown {
+		return n, nil
 	}
-	if err != nil {
-		t.refuse(err)
+	for q := (ScanQuery{DB: c.Session.DB, Count: keysPage, Slots: c.slots()}); ; {
+		page, err := l.paused.Scan(ctx, q)
+		if n += int64(len(page.Keys)); err == nil && n > op.MaxTxnKeys {
+			err = op.ErrStrictTooLarge
+		}
+		if err != nil {
+			return 0, err
+		}
+		if q.Cursor = page.Cursor; q.Cursor == 0 {
+			break
+		}
 	}
-	return page, err
+	if l.counts == nil {
+		l.counts = make(map[uint8]int64)
+	}
+	l.counts[c.Session.DB] = n
+	return n, nil
 }
 
 // hasFlushed reports whether the command's transaction has emptied the selected database, and writes nothing else.
@@ -79,8 +97,12 @@ func (c *Ctx) hasFlushed() bool {
 // eachPage calls fn with the pages of a query on the selected database, as the command's transaction sees it. from may
 // be nil.
 func (c *Ctx) eachPage(ctx context.Context, from *Snapshot, q ScanQuery, fn func(keys [][]byte) error) error {
-	for q.Count = keysPage; ; {
+	q.Count = keysPage
+	for listed := 0; ; {
 		page, err := c.scanAt(ctx, from, q)
+		if listed += len(page.Keys); listed > op.MaxTxnKeys && c.isPausedAt(from) {
+			return op.ErrStrictTooLarge
+		}
 		if err == nil {
 			err = fn(page.Keys)
 		}

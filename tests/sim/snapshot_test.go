@@ -167,3 +167,22 @@ func TestFlushCommitsWithTheOtherWrites(t *testing.T) {
 		sloppy.expectReply("dbsize", ":0")
 	})
 }
+
+func TestListingTransactionOutlastsAFollower(t *testing.T) {
+	for delay := time.Duration(0); delay < 200*time.Millisecond; delay += 4 * oneWay {
+		runWithSnapshots(t, func(s *scene) {
+			var reply redcon.RESP
+			c := s.listen(0)
+			c.post(func(r redcon.RESP) { reply = r }, inMulti([]string{"set", "third", "3"}, []string{"dbsize"}, []string{"flushall"}, []string{"dbsize"})...)
+			s.runFor(delay)
+			s.net.Pause(2)
+			defer s.net.Resume(2)
+			if took := s.timeOf(s.machines[1], "get first"); took > time.Second {
+				t.Errorf("after %v a read waits for %v", delay, took)
+			}
+			if s.await(time.Minute, "the transaction", func() bool { return len(c.waiting) == 0 }); string(reply.Raw) != "*4\r\n+OK\r\n:3\r\n+OK\r\n:0\r\n" {
+				t.Errorf("after %v: %q", delay, reply.Raw)
+			}
+		})
+	}
+}

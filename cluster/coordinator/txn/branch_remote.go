@@ -152,8 +152,8 @@ func (r *remote) send(method uint8, payload []byte) {
 // await returns the rest of the answer to the last request. It gives up on a silent node as early as a
 // forwarded write does, which leaves time for another run. The caller has ended the turn.
 func (r *remote) await() (codec.Reader, error) {
-	node, awaited := r.d.c.node, nodestate.Awaited{To: r.node, Partition: r.part, Since: r.sent.Add(r.extra)}
-	awaited.StoresNothing = storesNothing(r.method)
+	node := r.d.c.node
+	awaited := nodestate.Awaited{To: r.node, Partition: r.part, Since: r.sent.Add(r.extra), StoresNothing: storesNothing(r.method)}
 	waits := node.Deadline(r.sent, r.timeout, r.d.local.levels.Limit)
 	answer, err := r.call.Await(time.Until(r.sent.Add(min(r.timeout, liveness.PingEvery))), func() time.Duration {
 		if !r.call.IsRunning() && !node.IsArriving(r.node) {
