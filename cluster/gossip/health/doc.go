@@ -19,6 +19,7 @@
 //
 // A judge that waits for a processor, or whose clients wait for their turn, excuses a node that waits for a processor
 // too, unless that node does much less work. Under too much load the leader is late, and each other one would be.
+// Likewise, a judge whose own disk was lately about as slow excuses a slow disk.
 //
 // A judge that is short of processor time in a large cluster finds no answer late. It would measure its own delays,
 // and its pings and opinions would be further work for all nodes.

@@ -107,6 +107,20 @@ func slowTo(id ring.NodeID, d time.Duration) func(from, to ring.NodeID) time.Dur
 
 var three = []string{"a", "a", "a"}
 
+// Idle nodes report no wait, however slow their disks are.
+func TestEquallySlowDisksMakeNoOutlier(t *testing.T) {
+	inWard(t, three, func(t *testing.T, w *ward) {
+		slow := Report{Disk: time.Second}
+		w.reports = map[ring.NodeID]Report{1: slow, 2: slow, 3: slow}
+		w.pass(time.Second)
+		w.reports = map[ring.NodeID]Report{1: slow}
+		w.pass(liveness.Limit / 2)
+		w.expect(t, "beside disks that were as slow")
+		w.pass(liveness.Limit)
+		w.expect(t, "once that is long ago", Finding{Node: 1, Cause: Disk})
+	})
+}
+
 func TestWhatMakesAnOutlier(t *testing.T) {
 	const slow = 50 * time.Millisecond
 	between := func(isSlow func(from, to ring.NodeID) bool) func(from, to ring.NodeID) time.Duration {

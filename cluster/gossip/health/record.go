@@ -71,6 +71,25 @@ func diskNormOf(others []*record) (n norm, ok bool) {
 // limit returns the time after which an answer is late.
 func (n norm) limit() time.Duration { return max(liveness.LeastLate, liveness.LateFactor*n.usual) }
 
+// longestWait is the longest that a judge has lately waited for its own disk, if that was slow. An idle node reports no
+// wait, so without this memory the only node that has work would look ill among equally slow disks.
+type longestWait struct {
+	wait time.Duration
+	at   time.Time
+}
+
+func (l *longestWait) note(now time.Time, wait time.Duration) {
+	if now.Sub(l.at) >= liveness.Limit {
+		*l = longestWait{}
+	}
+	if wait >= max(liveness.SlowWrite, l.wait/2) {
+		*l = longestWait{max(wait, l.wait), now}
+	}
+}
+
+// excuse returns the wait of another disk that is no worse. The judge has only samples of its own.
+func (l *longestWait) excuse() time.Duration { return 2 * l.wait }
+
 // usual returns the time that three quarters of the answers keep to.
 func (r *record) usual(timeOf func(answer) time.Duration) time.Duration {
 	var times [liveness.Window]time.Duration
