@@ -27,7 +27,9 @@ var Mark = rdb.AppendProperty(nil, "written-by", "kvstore")
 
 var (
 	// ErrBusy refuses a save beside another one. It has the text of Redis.
-	ErrBusy = errors.New("Background save already in progress") //nolint:staticcheck // clients match it
+	//
+	//lint:ignore ST1005 clients match the text
+	ErrBusy = errors.New("Background save already in progress")
 	// ErrNoRoom ends a save that would take more of the disk than it leaves free.
 	ErrNoRoom = errors.New("the disk has too little free space for the dump")
 )

@@ -93,6 +93,7 @@ func TestSetAboveTheLimitOfATransaction(t *testing.T) {
 		t.Errorf("SUNION has %d members: %.200s", len(got.Items), got.Text)
 	}
 	const tooLarge = "ERR the result is larger than 128 MiB"
+	const notCopied = "ERR a command may copy 128 MiB of a collection; nothing was written"
 	for step := range slices.Chunk([]string{
 		"SADD large a b", "2",
 		"SADD small b c d", "3",
@@ -103,14 +104,14 @@ func TestSetAboveTheLimitOfATransaction(t *testing.T) {
 		"EVAL return(redis.call('SDIFF','large','small')) 0", tooLarge,
 		"SORT large ALPHA STORE to", tooLarge,
 		"EXPIREAT large 4000000000", "1",
-		"EVAL return(redis.call('RENAME','large','new')) 0", "ERR a collection above 128 MiB cannot be copied within",
-		"RENAME large small", "ERR a collection above 128 MiB cannot replace a key",
-		"COPY large small", "0",
-		"RENAME large new", "OK",
-		"EXISTS large", "0",
-		"SCARD new", "131",
-		"SISMEMBER new 77" + padding, "1",
-		"EXPIRETIME new", "4000000000",
+		"EVAL return(redis.call('RENAME','large','new')) 0", notCopied,
+		"RENAME large small", notCopied,
+		"COPY large new", notCopied,
+		"RENAME large new", notCopied,
+		"EXISTS new", "0",
+		"SCARD large", "131",
+		"SISMEMBER large 77" + padding, "1",
+		"EXPIRETIME large", "4000000000",
 		"SCARD small", "3",
 	}, 2) {
 		if got := exchange(t, conn, strings.Fields(step[0]))[0]; got.Text != step[1] && !(got.Error && strings.HasPrefix(got.Text, step[1])) {

@@ -22,7 +22,7 @@ func TestCommandsOfOperators(t *testing.T) {
 			t.Errorf("%.200q lacks %q", got, want)
 		}
 	}
-	c.Expect("BGSAVE SCHEDULE", "OK")
+	c.Expect("BGSAVE SCHEDULE", "Background saving started")
 	c.Expect("BGREWRITEAOF", "OK")
 	c.Expect("MEMORY PURGE", "OK")
 	c.Expect("CLUSTER REPLICAS "+c.Do("CLUSTER", "MYID"), "[]")

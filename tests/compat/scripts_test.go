@@ -215,7 +215,7 @@ func exceedScriptLimits(t *testing.T, nodes []*process.Node) {
 	const write = `redis.call("set", "limited", 1) `
 	c := process.Dial(t, nodes[0].Client) // a script without keys runs at the client's node
 	if len(nodes) == 1 {                  // the limit is for each node
-		expectCall(t, c, "-ERR a transaction or script may use", "EVAL", write+`for i = 1, 1e6 do redis.pcall("set", i, 1) end`, "0")
+		expectCall(t, c, "-ERR a strict command, transaction or script may use 250000 keys", "EVAL", write+`for i = 1, 1e6 do redis.pcall("set", i, 1) end`, "0")
 	}
 	c.Expect("CONFIG SET script.memory_limit 4MiB", "OK")
 	expectCall(t, c, "-OOM Script needs more memory", "EVAL", write+`local s = "x" for i = 1, 24 do s = s .. s end`, "0")

@@ -107,14 +107,14 @@ func TestFailoverRules(t *testing.T) {
 	}
 }
 
-// A transaction that cannot promise to take effect whole does not run again.
-func TestWaivedTransactionRunsOnce(t *testing.T) {
+// A transaction with overflow records outlasts its leader like any other: it takes effect once, and has its reply.
+func TestLargeTransactionRunsOnce(t *testing.T) {
 	need.Long(t)
 	playFailover(t, 1, 0, func(s *failover) {
-		const tooLarge = "redis.call('set', KEYS[1], string.rep('x', 4300000)) return redis.call('incr', KEYS[2])"
+		const large = "redis.call('set', KEYS[1], string.rep('x', 4300000)) return redis.call('incr', KEYS[2])"
 		s.hold(func(to int, m *wire.Message) bool { return to == s.c && s.isFromA() && m.Kind != wire.Control })
-		sent := s.command(s.c, "eval", tooLarge, "2", "{x}large", "{x}n")
-		if s.dieBefore(sent); sent.Outcome != Unknown {
+		sent := s.command(s.c, "eval", large, "2", "{x}large", "{x}n")
+		if s.dieBefore(sent); !strings.HasPrefix(sent.Reply, ":1") {
 			s.fail("once", "%v", sent)
 		}
 		s.expect(sent, "get Kn", "1")
