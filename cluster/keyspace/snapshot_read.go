@@ -216,7 +216,8 @@ func databasesIn(image *replica.Image) (dbs []byte, _ error) {
 	all := replica.HeadScan{Lower: key.AppendToken(nil, 0), Upper: key.AppendToken(nil, uint64(ring.TokenEnd))}
 	err := image.Heads(&all, func(_ []byte, h *replica.Head) bool {
 		db := h.Key.DB
-		if isStrict := key.IsOfClients(db) && db != key.Sloppy; isStrict && !h.Deleted && !slices.Contains(dbs, db) {
+		isStrict := key.IsOfClients(db) && db != key.Sloppy
+		if isStrict && !h.Deleted && !slices.Contains(dbs, db) {
 			dbs = append(dbs, db)
 		}
 		return true

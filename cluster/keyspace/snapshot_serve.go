@@ -34,7 +34,7 @@ const (
 	stepClose
 )
 
-// What an image has of a partition.
+// The states of a partition's copy in an image.
 const (
 	copyNone     = iota
 	copyDoubtful // it may have lost writes

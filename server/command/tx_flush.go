@@ -45,7 +45,12 @@ func (t *Tx) writesOnce() bool {
 	writers := 0
 	for list := t.commands; len(list) > 0; {
 		_, args := list.take(nil)
-		if cmd := t.env.Table.resolveSent(args); cmd != nil && (cmd.Writes() || cmd.RunsScript() && cmd.Flags&ReadOnly == 0) {
+		cmd := t.env.Table.resolveSent(args)
+		if cmd == nil {
+			continue
+		}
+		isWritingScript := cmd.RunsScript() && cmd.Flags&ReadOnly == 0
+		if cmd.Writes() || isWritingScript {
 			writers++
 		}
 	}
