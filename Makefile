@@ -113,7 +113,7 @@ test-moving: ## import, move and export with Redis 6.2, Redis 8.8, Valkey 9.1, K
 		go test -tags moving ./tests/moving -run . -count=1 -timeout 0 -large -servers="$$servers" -kvrocks="$$kvrocks"
 
 test-s3: ## back up three nodes with MB=8 each to SeaweedFS on loopback, and restore them, through kills of the store for AWAY=45s; needs micromamba
-	weed=$$(tests/s3/server); $(TEST) -tags invariants,s3 ./tests/s3 -run . -count=1 -v -timeout 0 -weed="$$weed" -mb=$(or $(MB),8) -away=$(or $(AWAY),45s)
+	weed=$$(tests/s3/server); $(TEST) -tags invariants,s3 ./tests/s3 -run . -count=1 $(if $(MB),-v) -timeout 0 -weed="$$weed" -mb=$(or $(MB),8) -away=$(or $(AWAY),45s)
 
 test-s3-large: ## the same with 2 GB at each node; needs 20 GB of disk
 	$(MAKE) test-s3 MB=2000

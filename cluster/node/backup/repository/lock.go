@@ -24,8 +24,8 @@ const (
 	lockAttempts, lockJitter = 4, 200 * time.Millisecond
 	// maxLapses lets a change wait for Patience.
 	maxLapses = int(Patience / holdFor)
-	// releaseWithin bounds the last renewal of a lock, and its deletion. Otherwise it becomes stale.
-	releaseWithin = 5 * time.Second
+	// deleteWithin bounds the deletion of a lock. Otherwise it becomes stale.
+	deleteWithin = 5 * time.Second
 	// maxPurpose bounds the content of a lock.
 	maxPurpose = 200
 )
@@ -91,9 +91,13 @@ func (l *Lock) take() (*tenure, error) {
 	}
 }
 
+// write stores the lock. The end of a tenure does not cancel it, because a store may carry out a cancelled write much
+// later. After the release, that would bring the lock back.
+func (l *Lock) write() error { return l.r.write(l.ctx, l.name, []byte(l.purpose)) }
+
 func (l *Lock) try() (_ *tenure, err error) {
 	began := time.Now()
-	if err := l.r.write(l.ctx, l.name, []byte(l.purpose)); err != nil {
+	if err := l.write(); err != nil {
 		return nil, err
 	}
 	t := newTenure(l.ctx, began)
@@ -193,7 +197,7 @@ func (l *Lock) renew(t *tenure) error {
 	if err := cmp.Or(err, t.check()); err != nil {
 		return err
 	}
-	if err := l.r.write(t.ctx, l.name, []byte(l.purpose)); err != nil {
+	if err := l.write(); err != nil {
 		return err
 	}
 	return t.prolong(began)
@@ -223,9 +227,9 @@ func (l *Lock) Explain(err error) error {
 	return err
 }
 
-// Release ends the lock. It lets a renewal finish first, because a cancelled one may reach the store after the deletion.
+// Release ends the lock. It lets a renewal finish first; see write.
 func (l *Lock) Release() {
-	overdue := time.AfterFunc(releaseWithin, func() { l.end(nil) })
+	overdue := time.AfterFunc(holdFor, func() { l.end(nil) })
 	l.stopRenewing()
 	l.renewer.Wait()
 	overdue.Stop()
@@ -234,7 +238,7 @@ func (l *Lock) Release() {
 }
 
 func (l *Lock) delete() {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(l.ctx), releaseWithin)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(l.ctx), deleteWithin)
 	defer cancel()
 	_ = l.r.store.Delete(ctx, l.name) // otherwise it becomes stale
 }
