@@ -12,7 +12,7 @@ const (
 	// absentWithin bounds the two rounds if a key has no record. After a longer time it may have been written and
 	// deleted, and have lost its tombstone: the least repair.tombstone_age is a second, and clocks differ by half of that.
 	absentWithin = 500 * time.Millisecond
-	// staleAfter is the age from which answers do not count for the first round any more. It is also when a script is
+	// staleAfter is the age from which answers then do not count for the first round. It is also when a script is
 	// first checked, since versions that do not belong together may have led it into an endless loop.
 	staleAfter = absentWithin / 4
 )
@@ -104,7 +104,7 @@ func (r *run) planRounds() int {
 		return 0
 	case len(r.keys) == 1:
 		return 1
-	case time.Since(r.since) > staleAfter:
+	case time.Since(r.since) > staleAfter && r.hasAbsentKey():
 		r.forgetAnswers()
 		r.since = time.Now()
 	case r.inOneBatch:
@@ -135,8 +135,13 @@ func (r *run) isUndisturbed() bool {
 		return true
 	}
 	isLate := len(r.keys) > 1 && time.Since(r.since) > absentWithin
-	if isLate && slices.ContainsFunc(r.keys, func(k key) bool { return k.version == 0 }) {
+	if isLate && r.hasAbsentKey() {
 		return false
 	}
 	return !r.c.node.Options.Replica.Holds().HasHeldSince(r.holds, r.dbs)
+}
+
+// hasAbsentKey reports whether a key has no record. Only that version can come back.
+func (r *run) hasAbsentKey() bool {
+	return slices.ContainsFunc(r.keys, func(k key) bool { return k.version == 0 })
 }
