@@ -46,8 +46,8 @@ func (k *Keeper) Enter(ctx context.Context, n ring.Partition, from []ring.NodeID
 			failure = errors.Join(failure, fmt.Errorf("node %s: %w", k.o.Peers.Name(s.id), errBehind))
 			continue
 		}
-		c := k.newPair(n, s.id, s.state)
-		c.deathHorizon, c.skipRecheck, c.moved, c.limit = best.collected, true, moved, k.moveLimit
+		c := k.newCopyPair(n, s.id, s.state)
+		c.deathHorizon, c.moved = best.collected, moved
 		var others []copyState
 		if i == 0 {
 			c.replaceUpTo, others = best.collected, k.equalSources(r, best, whole)
@@ -227,8 +227,8 @@ func (k *Keeper) give(ctx context.Context, r *ring.Ring, n ring.Partition, to ri
 	case unfit(s) != nil:
 		return unfit(s)
 	}
-	c := k.newPair(n, to, s)
-	c.deathHorizon, c.skipRecheck, c.oneWay, c.moved, c.limit = s.collected, true, true, moved, k.moveLimit
+	c := k.newCopyPair(n, to, s)
+	c.deathHorizon, c.oneWay, c.moved = s.collected, true, moved
 	if own := k.partitionState(n); own.cleanUpTo() < s.collected {
 		c.sendAfter = s.collected
 	}

@@ -466,3 +466,16 @@ func TestOldHintDuringFill(t *testing.T) {
 		})
 	}
 }
+
+func TestMovedKeysDoNotCountAsDifferences(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, p, a, b, out := outsider(t)
+		for _, name := range w.names(p, 20) {
+			w.set(name, "v", a, b)
+		}
+		keys, err := w.enter(p, out, 1, a)
+		if differing := w.nodes[out].keeper.Metrics.Differing.Load(); err != nil || keys != 20 || differing != 0 {
+			t.Errorf("%d keys moved, %d differed: %v", keys, differing, err)
+		}
+	})
+}

@@ -202,9 +202,9 @@ func (f *filling) copyFrom(ctx context.Context, id ring.NodeID, replaceUpTo hlc.
 	if err := s.unreliable(); err != nil && !isPartial {
 		return err
 	}
-	c := k.newPair(f.n, id, s)
-	c.deathHorizon, c.replaceUpTo, c.skipRecheck, c.moved = f.horizon, replaceUpTo, true, k.addCopied
-	c.limit, c.passed, c.contest = k.moveLimit, f.pass, k.contestOf(f.n, replaceUpTo)
+	c := k.newCopyPair(f.n, id, s)
+	c.deathHorizon, c.replaceUpTo, c.moved = f.horizon, replaceUpTo, k.addCopied
+	c.passed, c.contest = f.pass, k.contestOf(f.n, replaceUpTo)
 	if f.moved != nil {
 		c.moved = func(keys int, bytes int64) {
 			k.addCopied(keys, bytes)
@@ -220,7 +220,6 @@ func (f *filling) copyFrom(ctx context.Context, id ring.NodeID, replaceUpTo hlc.
 	if err != nil {
 		return err
 	}
-	k.Metrics.Keys.Add(uint64(c.tally.Keys))
 	now, err := k.states(ctx, id, []ring.Partition{f.n}, c.tally)
 	if err == nil {
 		err = now[0].checkEdition(c.edition)

@@ -40,6 +40,8 @@ type pair struct {
 	tally          *Tally
 	// skipRecheck skips the wait for writes in progress. Extra records are merged without harm.
 	skipRecheck bool
+	// isCopy says that the records go to a new or emptied copy. It lacks them by design, so Metrics.Differing omits them.
+	isCopy bool
 	// skipPaged makes fetch leave out large collections.
 	skipPaged bool
 	// oneWay makes the exchange one-way: it only sends records, and of these only data from later
@@ -71,6 +73,13 @@ const (
 // newPair returns a pair of this node's present copy and that of a node with the given state.
 func (k *Keeper) newPair(n ring.Partition, id ring.NodeID, s state) pair {
 	return pair{k: k, p: n, own: k.partitionState(n).edition, peer: id, edition: s.edition, tally: new(Tally)}
+}
+
+// newCopyPair is newPair for a move or a fill.
+func (k *Keeper) newCopyPair(n ring.Partition, id ring.NodeID, s state) pair {
+	c := k.newPair(n, id, s)
+	c.isCopy, c.skipRecheck, c.limit = true, true, k.moveLimit
+	return c
 }
 
 // records returns the head of a request for records.
@@ -297,7 +306,9 @@ func (c *pair) divide(ctx context.Context, spans []span, s span) ([]span, error)
 func (c *pair) count(compared, differing int) {
 	c.tally.Keys += int64(compared)
 	c.tally.Differing += int64(differing)
-	c.k.Metrics.Differing.Add(uint64(differing))
+	if !c.isCopy {
+		c.k.Metrics.Differing.Add(uint64(differing))
+	}
 }
 
 // listing is a page of the other copy's list of some spans.
