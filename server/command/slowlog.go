@@ -1,7 +1,9 @@
 package command
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +20,7 @@ type SlowLog struct {
 	mu      sync.Mutex
 	next    int64         // guarded by mu; the ID of the next entry
 	entries []slowCommand // guarded by mu; oldest first
+	longest []slowCommand // guarded by mu; see keepIfLong
 	size    *int          // guarded by mu; nil means maxSlowEntries
 }
 
@@ -37,6 +40,13 @@ const (
 	maxSlowEntries  = 128 // until SetSize
 	maxSlowArgs     = 32  // arguments per entry; the last one may give the number of omitted arguments
 	maxSlowArgBytes = 128 // bytes per argument
+)
+
+// One command that runs long makes many others wait, and their entries would push it out of the log. So the log also
+// keeps the maxLongest entries that ran longest within longestFor.
+const (
+	maxLongest = 10
+	longestFor = time.Minute
 )
 
 // SetLimit changes the threshold; 0 disables the log.
@@ -82,7 +92,21 @@ func (l *SlowLog) Add(c *Command, s *Session, args [][]byte, more int, took, ran
 	e.id = l.next
 	l.next++
 	l.entries = append(l.entries, e)
+	l.keepIfLong(e)
 	l.trim()
+}
+
+// keepIfLong adds a new entry to longest if its own run was slow, and among the longest. The caller holds mu.
+func (l *SlowLog) keepIfLong(e slowCommand) {
+	if !l.Slow(e.ran) {
+		return
+	}
+	l.longest = slices.DeleteFunc(l.longest, func(old slowCommand) bool { return e.at.Sub(old.at) > longestFor })
+	l.longest = append(l.longest, e)
+	if len(l.longest) > maxLongest {
+		shortest := slices.MinFunc(l.longest, func(a, b slowCommand) int { return cmp.Compare(a.ran, b.ran) })
+		l.longest = slices.DeleteFunc(l.longest, func(x slowCommand) bool { return x.id == shortest.id })
+	}
 }
 
 // scriptName returns the SHA-1 of the script that the first argument of a call names, or the name of its function.
@@ -120,11 +144,17 @@ type SlowEntry struct {
 	Addr, Name   string // of the client
 }
 
-// Last returns the last entries, oldest first: as many as a log of the default size has.
+// Last returns the last entries, oldest first: as many as a log of the default size has. Before them come the
+// longest runs that these have pushed out.
 func (l *SlowLog) Last() (list []SlowEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, e := range l.entries[max(0, len(l.entries)-maxSlowEntries):] {
+	if len(l.entries) == 0 {
+		return nil
+	}
+	last := l.entries[max(0, len(l.entries)-maxSlowEntries):]
+	pushedOut := slices.DeleteFunc(slices.Clone(l.longest), func(e slowCommand) bool { return e.id >= last[0].id })
+	for _, e := range append(pushedOut, last...) {
 		list = append(list, SlowEntry{e.at, e.took, e.ran, e.command.title(), e.key, e.addr, cutArgument([]byte(e.name), len(e.name))})
 	}
 	return list
@@ -173,7 +203,7 @@ func slowlogCommand() *Command {
 					l := c.Env.Slow
 					l.mu.Lock()
 					defer l.mu.Unlock()
-					l.entries = nil
+					l.entries, l.longest = nil, nil
 					c.OK()
 				},
 			},
