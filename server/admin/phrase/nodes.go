@@ -40,7 +40,8 @@ func Moving(m *admin.NodeMoving) string {
 	return strings.Join(parts, "; ")
 }
 
-// MovedPart returns the progress of a member's transfers, from 0 to 1.
+// MovedPart returns the progress of a member's transfers, from 0 to 1. Sizes are estimates, so it stays below 1 until the
+// last partition has moved.
 func MovedPart(m *admin.NodeMoving) float64 {
 	if m.Planned <= m.Done {
 		return 1
@@ -49,7 +50,7 @@ func MovedPart(m *admin.NodeMoving) float64 {
 	if m.AllBytes > 0 {
 		part += float64(m.Moving-m.Copied) * min(float64(m.Bytes)/float64(m.AllBytes), 1)
 	}
-	return min(part/float64(m.Planned), 1)
+	return min(part/float64(m.Planned), 0.99)
 }
 
 func movingProgress(m *admin.NodeMoving) string {
