@@ -26,7 +26,7 @@ groups:
         annotations:
           summary: Half of the nodes or more are unreachable
           description: "{{ $labels.instance }} cannot reach {{ $value | humanizePercentage }} of the nodes: they are down, or the cluster is split"
-          guide: docs/failures.md#the-cluster-is-split
+          guide: docs/failures.md#too-few-replicas-answer
 
       - alert: KvstoreNotReady
         expr: kvstore_ready == 0

@@ -18,6 +18,7 @@ type counters struct {
 	refused       uint64 // those of them whose reply was a refusal
 	processed     int64  // commands not yet added to stats
 	reads, writes int64  // served commands on keys, not yet added to stats
+	others        int64  // other commands whose reply was no error, not yet added to stats
 	hits, misses  int64  // lookups not yet added to stats
 
 	sampler command.Sampler // of the commands that complete at once
@@ -67,6 +68,7 @@ func (n *counters) publish() {
 	moveCount(&n.processed, &n.stats.Processed)
 	moveCount(&n.reads, &n.stats.Reads)
 	moveCount(&n.writes, &n.stats.Writes)
+	moveCount(&n.others, &n.stats.Others)
 	moveCount(&n.hits, &n.stats.Hits)
 	moveCount(&n.misses, &n.stats.Misses)
 }
@@ -113,6 +115,8 @@ func (n *counters) complete(cmd *command.Command, reply []byte, took time.Durati
 		n.reads++
 	case cmd.Writes() || cmd.RunsScript():
 		n.writes++
+	default:
+		n.others++
 	}
 }
 

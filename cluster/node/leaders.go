@@ -97,15 +97,38 @@ func (n *Node) Leaders() map[ring.NodeID]int {
 	}
 	_, levels := n.Replication()
 	for p := range ring.Partition(v.Ring.Q) {
-		place := &v.Placements[p]
-		usable, prompt, unknown := v.SurveyAt(p, levels.W)
-		lacksMajority := levels.Mode == op.Strict && 2*bits.OnesCount64(usable&place.All()) <= place.N
-		if unknown != 0 || lacksMajority {
-			continue
-		}
-		if member, _ := n.state.SoftPrimary(v, p, levels, usable, prompt&place.All(), 0, 0); member >= 0 {
-			counts[v.Ring.Members[v.MemberAt(p, member)].ID]++
+		if id, _ := n.leaderAt(v, p, levels); id != 0 {
+			counts[id]++
 		}
 	}
 	return counts
+}
+
+// LeaderOf returns the member to which this node sends the writes of a key at the default levels, or 0; see Leaders.
+// isRefused says that the writes are strict, and lack a majority. name may be only the beginning of the key.
+func (n *Node) LeaderOf(t ring.Token, db uint8, name []byte) (leader ring.NodeID, isRefused bool) {
+	v := n.state.View()
+	if v == nil {
+		return 0, false
+	}
+	levels := n.state.LevelsFor(db, name, n.state.Defaults())
+	if n.state.IsSloppy(db) {
+		levels.Mode = op.Sloppy
+	}
+	return n.leaderAt(v, v.Ring.PartitionOf(t), levels)
+}
+
+func (n *Node) leaderAt(v *quorum.View, p ring.Partition, levels op.Levels) (leader ring.NodeID, isRefused bool) {
+	place := &v.Placements[p]
+	usable, prompt, unknown := v.SurveyAt(p, levels.W)
+	if unknown != 0 {
+		return 0, false
+	}
+	if levels.Mode == op.Strict && 2*bits.OnesCount64(usable&place.All()) <= place.N {
+		return 0, true
+	}
+	if member, _ := n.state.SoftPrimary(v, p, levels, usable, prompt&place.All(), 0, 0); member >= 0 {
+		leader = v.Ring.Members[v.MemberAt(p, member)].ID
+	}
+	return leader, false
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+
+	"kvstore/server/console"
 )
 
 // Right is what a request needs.
@@ -88,9 +90,31 @@ func needsPassword(r *http.Request) bool {
 	return rightFor(r) == Operate || r.URL.Path == loginPath || r.URL.Path == metricsPath
 }
 
-func askForLogin(w http.ResponseWriter, why string) {
-	w.Header().Set(challengeHeader, challenge)
-	reply(w, http.StatusUnauthorized, problem{why + "; set KVSTORE_USER and KVSTORE_PASSWORD for the kvstore command, or reload the page in a browser"})
+// isFromPage reports whether a script of the console has sent a request.
+func isFromPage(r *http.Request) bool { return r.Header.Get("X-Requested-With") != "" }
+
+// isVisit reports whether a browser will show the response as a page.
+func isVisit(r *http.Request) bool { return strings.Contains(r.Header.Get("Accept"), "text/html") }
+
+// refuse answers with an error, in the form that the sender of the request can show.
+func refuse(w http.ResponseWriter, r *http.Request, status int, why string) {
+	if isVisit(r) {
+		console.WriteRefusal(w, status, why)
+	} else {
+		reply(w, status, problem{why})
+	}
+}
+
+// askForLogin refuses a request, and makes a browser open its dialog. A script's request gets no dialog, because its
+// timeout would close it. The console goes to loginPath instead.
+func askForLogin(w http.ResponseWriter, r *http.Request, why string) {
+	if !isFromPage(r) {
+		w.Header().Set(challengeHeader, challenge)
+	}
+	if !isVisit(r) {
+		why += "; set KVSTORE_USER and KVSTORE_PASSWORD for the kvstore command"
+	}
+	refuse(w, r, http.StatusUnauthorized, why)
 }
 
 // authenticate returns a handler that finds the viewer by HTTP basic authentication.
@@ -109,13 +133,15 @@ func authenticate(users Users, next http.Handler) http.Handler {
 		serve := func(v viewer) { next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), seesAll, v))) }
 		switch {
 		case errors.Is(err, ErrLogin) && !required && needsPassword(r):
-			askForLogin(w, "the node has a password, and this needs it")
+			askForLogin(w, r, "the node has a password, and this needs it")
 		case errors.Is(err, ErrLogin) && !required:
 			serve(anonymous)
 		case errors.Is(err, ErrLogin):
-			askForLogin(w, "the cluster has users, so this needs a valid name and password")
+			askForLogin(w, r, "the cluster has users, so this needs a valid name and password")
+		case err != nil && path == loginPath: // the browser would go on sending this user
+			askForLogin(w, r, err.Error())
 		case err != nil:
-			reply(w, http.StatusForbidden, problem{err.Error()})
+			refuse(w, r, http.StatusForbidden, err.Error())
 		case seesKeys:
 			serve(seesAll)
 		default:

@@ -84,23 +84,24 @@ type NodeWeight struct {
 
 // Plan is the effect of a change, and the response of POST /v1/cluster/plan.
 type Plan struct {
-	Epoch     uint64      `json:"epoch"` // of the ring that the plan is based on; for Change.Epoch
-	Changes   bool        `json:"changes"`
-	Before    string      `json:"replication_before"` // configured replicas: "3" or "east=3,west=3"
-	After     string      `json:"replication_after"`
-	Nodes     []PlanShare `json:"nodes"`
-	Transfers int         `json:"transfers"`
-	Moves     int         `json:"moves"`       // transfers that copy a replica to a node
-	LeastMove int         `json:"least_moves"` // minimum number of moves for these shares
-	Keys      int64       `json:"keys"`        // to be copied
-	Bytes     int64       `json:"bytes"`
-	Rate      int64       `json:"rate"`     // transfer.rate of the slowest node in bytes per second
-	Measured  bool        `json:"measured"` // Rate is measured, because the node is copying already
-	Parallel  int         `json:"parallel"` // its transfer.moves
-	Seconds   float64     `json:"seconds"`  // estimate from the fields above
-	Unsized   int         `json:"unsized"`  // number of Moves whose size no holder reported
-	Paused    bool        `json:"paused"`   // no transfer starts until the cluster is resumed
-	Notes     []string    `json:"notes"`
+	Epoch      uint64      `json:"epoch"` // of the ring that the plan is based on; for Change.Epoch
+	Changes    bool        `json:"changes"`
+	Before     string      `json:"replication_before"` // configured replicas: "3" or "east=3,west=3"
+	After      string      `json:"replication_after"`
+	Partitions int         `json:"partitions"` // of the ring once the change is made
+	Nodes      []PlanShare `json:"nodes"`
+	Transfers  int         `json:"transfers"`
+	Moves      int         `json:"moves"`       // transfers that copy a replica to a node
+	LeastMove  int         `json:"least_moves"` // minimum number of moves for these shares
+	Keys       int64       `json:"keys"`        // to be copied
+	Bytes      int64       `json:"bytes"`
+	Rate       int64       `json:"rate"`     // transfer.rate of the slowest node in bytes per second
+	Measured   bool        `json:"measured"` // Rate is measured, because the node is copying already
+	Parallel   int         `json:"parallel"` // its transfer.moves
+	Seconds    float64     `json:"seconds"`  // estimate from the fields above
+	Unsized    int         `json:"unsized"`  // number of Moves whose size no holder reported
+	Paused     bool        `json:"paused"`   // no transfer starts until the cluster is resumed
+	Notes      []string    `json:"notes"`
 }
 
 // PlanShare is the effect of a plan on one node.

@@ -24,7 +24,7 @@ type Guard struct {
 func (g *Guard) wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if why := g.rejection(r); why != "" {
-			reply(w, http.StatusForbidden, problem{why})
+			refuse(w, r, http.StatusForbidden, why)
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -20,6 +21,12 @@ const (
 	Good     Severity = "good"
 )
 
+// byUrgency orders severities, the most urgent first.
+func byUrgency(a, b Severity) int {
+	order := []Severity{Critical, Warning, Info, Good}
+	return cmp.Compare(slices.Index(order, a), slices.Index(order, b))
+}
+
 // Condition is a kind of problem.
 type Condition struct {
 	Name     string   `json:"name"` // its alert is "Kvstore" + Name
@@ -30,7 +37,7 @@ type Condition struct {
 
 var (
 	allDown       = Condition{"AllDown", Critical, "All nodes are down", "failures.md#all-nodes-are-down"} // only Prometheus can see it
-	majorityLost  = Condition{"MajorityLost", Critical, "Half of the nodes or more are unreachable", "failures.md#the-cluster-is-split"}
+	majorityLost  = Condition{"MajorityLost", Critical, "Half of the nodes or more are unreachable", "failures.md#too-few-replicas-answer"}
 	notReady      = Condition{"NotReady", Critical, "A node is not ready", "failures.md#a-node-is-not-ready"}
 	noQuorum      = Condition{"NoQuorum", Critical, "Requests find too few replicas", "failures.md#too-few-replicas-answer"}
 	clockWrong    = Condition{"ClockWrong", Critical, "A clock is wrong", "failures.md#a-clock-is-wrong"}
@@ -75,7 +82,7 @@ func Conditions() []Condition {
 		hintsWaiting, clientsWait, scriptsWait}
 }
 
-// Finding is one case of a condition.
+// Finding is one case of a condition. It may have a lower severity than its condition.
 type Finding struct {
 	Condition
 	Text string `json:"text"`
@@ -100,17 +107,27 @@ func (f findings) has(c Condition) bool {
 	return slices.ContainsFunc(f, func(x Finding) bool { return x.Name == c.Name })
 }
 
+// lower gives a lower severity to the critical findings that isMild selects.
+func (f findings) lower(to Severity, isMild func(Condition) bool) {
+	for i := range f {
+		if f[i].Severity == Critical && isMild(f[i].Condition) {
+			f[i].Severity = to
+		}
+	}
+}
+
 // maxCases limits the cases of a problem, so that the loss of a data centre fits on a screen.
 const maxCases = 5
 
-// problems groups the findings by condition.
+// problems groups the findings by condition. A problem has the severity of its most urgent finding.
 func (f findings) problems() []Problem {
 	list := []Problem{}
 	for _, c := range Conditions() {
 		var cases []string
+		var severities []Severity
 		for _, x := range f {
 			if x.Name == c.Name {
-				cases = append(cases, x.Text)
+				cases, severities = append(cases, x.Text), append(severities, x.Severity)
 			}
 		}
 		slices.Sort(cases)
@@ -118,9 +135,11 @@ func (f findings) problems() []Problem {
 			cases = append(cases[:maxCases], fmt.Sprintf("and %d more", more))
 		}
 		if len(cases) > 0 {
+			c.Severity = slices.MinFunc(severities, byUrgency)
 			list = append(list, Problem{c, cases})
 		}
 	}
+	slices.SortStableFunc(list, func(a, b Problem) int { return byUrgency(a.Severity, b.Severity) })
 	return list
 }
 

@@ -13,13 +13,14 @@
 //
 // # What the figures may claim
 //
-// A command with an error reply counts as an error, and never as a request. A total that lacks a
+// A command with an error reply counts as an error, and never as a request. Only the rates of hot
+// keys include refused requests, and the page says so while there are any. A total that lacks a
 // member names that member, also if its release does not report the figure.
 //
 // # Words
 //
 // Conditions is the one list of what can be wrong. The page, kvstore status and deploy/alerts.yml
-// use its titles and guides.
+// use its titles and guides. During an outage, Overview.Outlook comes before them.
 //
 // # The page
 //

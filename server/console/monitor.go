@@ -21,6 +21,8 @@ const (
 	watchedFor = 10 * time.Second
 	// findingTime is how long an error remains a finding.
 	findingTime = time.Minute
+	// acuteTime is how long an error remains critical. After it, an outage that has ended is only a warning.
+	acuteTime = 5 * time.Second
 	// rateTime is the least period over which rates are averaged.
 	rateTime = time.Second
 	// tickJitter allows for the ticks that are a little early or late, where their times are compared.
@@ -29,7 +31,7 @@ const (
 	agreeWithin = 6 * time.Second
 	// lackingTime is how long a node may lack copies without a finding. Each partition that moves does for a moment.
 	lackingTime = 3 * time.Second
-	// startTime is how long a new process may be not ready without an event.
+	// startTime is how long a new process may be not ready without an event, and without an alarm.
 	startTime = 10 * time.Second
 	// leadTime is how long a member must lead before an event says so. When two nodes fail together, the last one is
 	// named until it has noticed the second failure.
@@ -64,7 +66,6 @@ type Sample struct {
 	NoBackup               string   // likewise, for how long the node has waited for its first one
 	Expiring               string   // names a certificate whose renewal is overdue, or is ""
 	ToPrefer               string   // the best member to prefer as primary; "" if one is preferred
-	Lacking                int      // copies that do not count towards a quorum
 	WaitsToStop            string   // why server.stop_wait lasts, or ""
 	LostRanges             int      // that wait for a repair
 	LevelsOverMemory       float64  // see storage.Metrics
@@ -77,6 +78,8 @@ type Sample struct {
 type Counters struct {
 	Errors                 map[string]uint64 // by their codes
 	Failures, Hits, Misses uint64            // see Figures
+
+	Others uint64 // see Figures
 
 	Reads, SiblingReads, Writes, NoQuorum, Timeouts, Overloaded, Damage, HintsDropped uint64
 	Transactions, SpreadScripts                                                       uint64   // all, and the scripts with keys of other primaries
@@ -118,6 +121,7 @@ type Monitor struct {
 	rates     rates
 	lead      lead
 	wholeAt   time.Time // when the node last lacked no copy
+	lacking   int       // Figures.Lacking, or 0 until lackingTime has passed
 	findings  findings
 	recorded  findings // those of which own tells
 	seen, own journal  // events of the view, and of this node
@@ -214,9 +218,12 @@ func (m *Monitor) sample() {
 	}
 	m.history = m.history[m.readingBefore(now, findingTime):]
 	found := nodeFindings(name, &s, m.history[0].Counters)
-	m.findings = found
+	acute := nodeFindings(name, &s, m.history[m.readingBefore(now, acuteTime)].Counters)
+	found.lower(Warning, func(c Condition) bool { return !acute.has(c) })
+	m.findings, m.lacking = found, s.Lacking
 	if now.Sub(m.began) < startTime {
 		found = slices.DeleteFunc(slices.Clone(found), func(f Finding) bool { return f.Condition == notReady })
+		m.findings.lower(Info, func(c Condition) bool { return c == notReady })
 	}
 	m.own.compareFindings(name, m.recorded, found)
 	m.recorded = found
@@ -244,7 +251,7 @@ func (m *Monitor) vitals() *Vitals {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.rates.fill(&v.Figures)
-	v.Findings, v.Events = m.findings, slices.Clone(m.own.events)
+	v.Findings, v.Lacking, v.Events = m.findings, m.lacking, slices.Clone(m.own.events)
 	for _, member := range m.view.Members {
 		if member.State == dead {
 			v.Dead = append(v.Dead, member.ID)
@@ -300,6 +307,7 @@ func (m *Monitor) Overview(ctx context.Context, known uint64) Overview {
 	}
 	o.Events = append(o.Events, m.seen.events...)
 	o.Problems = append(found, memberFindings(&o.View)...).problems()
+	o.Outlook = o.outlook()
 	o.addComparison()
 	o.rank()
 	return o

@@ -163,7 +163,7 @@ func TestOverviewCombinesMembers(t *testing.T) {
 		equal(t, got, "b is not ready", "c is dead", "cluster.remove_after has passed for 1 node",
 			"hangs does not report its figures", "refuses does not report its figures", "refuses is dead for b, but alive for a",
 			"other nodes store 7 hints for c")
-		if got := fmt.Sprint(o.Hot); got != "[{2 both 0 40 0} {1 here 0 30 0}]" || o.Members[4].Figures != nil {
+		if got := fmt.Sprint(o.Hot); got != "[{2 both 0 40 0  false} {1 here 0 30 0  false}]" || o.Members[4].Figures != nil {
 			t.Errorf("hot keys %s, member %+v", got, o.Members[4])
 		}
 	})
@@ -195,7 +195,7 @@ func TestAdviceToDouble(t *testing.T) {
 }
 
 func TestNoFurtherNodeMayStop(t *testing.T) {
-	for s, want := range map[*Sample]bool{{}: false, {Lacking: 1}: true, {WaitsToStop: "b is down"}: true} {
+	for s, want := range map[*Sample]bool{{}: false, {Figures: Figures{Lacking: 1}}: true, {WaitsToStop: "b is down"}: true} {
 		if got := nodeFindings("a", s, Counters{}).has(noSpareNode); got != want {
 			t.Errorf("%+v: %v", s, got)
 		}

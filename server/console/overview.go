@@ -28,7 +28,9 @@ const (
 // Overview is the state of the cluster, and the response of GET /v1/overview.
 type Overview struct {
 	View
-	Now      time.Time     `json:"now"`
+	Now time.Time `json:"now"`
+	// Outlook says during an outage whether data is at risk, and what to do first. It is empty at other times.
+	Outlook  string        `json:"outlook,omitempty"`
 	Problems []Problem     `json:"problems"` // the most severe first
 	Work     []Work        `json:"work"`
 	Hot      []HotKey      `json:"hot"`    // busiest first
@@ -59,6 +61,8 @@ type View struct {
 	// Leader is the name of the member that leads most partitions of such a ring. The Monitor sets it.
 	Leader  string  `json:"leader,omitempty"`
 	Quorums Quorums `json:"quorums"`
+	// SloppyCopies is how many nodes acknowledge a write at the default level, or 0 if the default mode is strict.
+	SloppyCopies int `json:"-"`
 	// DataCentres is absent if there is only one.
 	DataCentres []DataCentre `json:"datacenters,omitempty"`
 	// Backups has lines of text, such as "last backup: 3h ago".
@@ -137,17 +141,21 @@ type Move struct {
 // Figures are the measurements of one node.
 type Figures struct {
 	Version      string           `json:"version"`
-	Mode         string           `json:"mode,omitempty"` // replication.mode
-	Reads        float64          `json:"reads_a_second"` // commands whose reply was no error, as Writes
+	Console      string           `json:"console,omitempty"` // the address of the node's page
+	Mode         string           `json:"mode,omitempty"`    // replication.mode
+	Reads        float64          `json:"reads_a_second"`    // commands whose reply was no error, as Writes
 	SiblingReads float64          `json:"sibling_reads_a_second,omitempty"`
 	Writes       float64          `json:"writes_a_second"`
+	Others       float64          `json:"others_a_second,omitempty"` // commands such as PING
 	Clients      int              `json:"clients"`
 	DiskStored   int64            `json:"disk_stored"`
 	DiskFree     int64            `json:"disk_free"`
 	Hints        map[string]int64 `json:"hints,omitempty"` // stored for other members, by their IDs
 	Compared     uint64           `json:"compared"`        // keys since the start, as Repaired
 	Repaired     uint64           `json:"repaired"`
-	Unsettled    int              `json:"unsettled"` // partitions that other nodes may have written without this one
+	Moved        uint64           `json:"moved,omitempty"`   // keys that moves of partitions have copied since the start
+	Lacking      int              `json:"lacking,omitempty"` // copies that do not count towards a quorum
+	Unsettled    int              `json:"unsettled"`         // partitions that other nodes may have written without this one
 	MemoryBudget int64            `json:"memory_budget,omitempty"`
 	Memory       map[string]int64 `json:"memory,omitempty"`      // bytes by their use
 	CacheLimit   int64            `json:"cache_limit,omitempty"` // cache.max_size
@@ -189,13 +197,16 @@ type Work struct {
 	Guide  string  `json:"guide"`
 }
 
-// HotKey is a busy key.
+// HotKey is a busy key. Its rates count requests as they arrive, whatever their replies.
 type HotKey struct {
 	Token    uint64  `json:"token,string"`
 	Key      string  `json:"key"` // may be truncated; bytes that are not text are escaped
 	Database int     `json:"database"`
 	Reads    float64 `json:"reads_a_second"`
 	Writes   float64 `json:"writes_a_second"`
+	Leader   string  `json:"leader,omitempty"` // the name of the member that runs its writes
+	// IsRefused says that the key is strict and lacks a majority, so that no write can succeed.
+	IsRefused bool `json:"refused,omitempty"`
 }
 
 // SlowCommand is an entry of a node's slow log. It has no values, because the admin port may be open

@@ -3,6 +3,8 @@ package console
 import (
 	"bytes"
 	"embed"
+	"fmt"
+	"html"
 	"net/http"
 	"time"
 
@@ -33,6 +35,26 @@ func HandlePage(mux Router) {
 	serve("GET /{$}", "page/index.html")
 	serve("GET /console/{file}", "page/")
 	mux.HandleFunc("GET /console/guides/{file}", serveGuide)
+}
+
+// refusalPage needs no further file, because the node would refuse that too.
+const refusalPage = `<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta name="color-scheme" content="light dark">
+<title>No access · kvstore</title>
+<h1>No access</h1>
+<p>The node says: %s.</p>
+<p><a href="login">Log in</a></p>
+`
+
+// WriteRefusal answers with a page that tells a visitor why the console is closed.
+func WriteRefusal(w http.ResponseWriter, status int, why string) {
+	w.Header().Set("Content-Security-Policy", policy)
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.WriteHeader(status)
+	fmt.Fprintf(w, refusalPage, html.EscapeString(why))
 }
 
 // serveGuide answers with the Markdown of a guide. Guide-Page says where the manual has it.

@@ -7,10 +7,11 @@ import (
 
 // rates are the Figures that follow from the growth of a node's Counters.
 type rates struct {
-	reads, siblingReads, writes float64
-	failures, hits, misses      float64
-	errors                      map[string]float64 // never nil; see Figures.Errors
-	latency                     []int64
+	reads, siblingReads    float64
+	writes, others         float64
+	failures, hits, misses float64
+	errors                 map[string]float64 // never nil; see Figures.Errors
+	latency                []int64
 }
 
 // ratesBetween returns the rates of the period between two readings.
@@ -24,7 +25,7 @@ func ratesBetween(before, now *Counters, period time.Duration) rates {
 	r := rates{
 		reads: rate(before.Reads, now.Reads), siblingReads: rate(before.SiblingReads, now.SiblingReads), writes: rate(before.Writes, now.Writes),
 		failures: rate(before.Failures, now.Failures), hits: rate(before.Hits, now.Hits), misses: rate(before.Misses, now.Misses),
-		errors: map[string]float64{}, latency: slices.Clone(now.Latency),
+		others: rate(before.Others, now.Others), errors: map[string]float64{}, latency: slices.Clone(now.Latency),
 	}
 	for code, count := range now.Errors {
 		if count != before.Errors[code] {
@@ -40,5 +41,6 @@ func ratesBetween(before, now *Counters, period time.Duration) rates {
 // fill copies the rates into the figures of their node.
 func (r *rates) fill(f *Figures) {
 	f.Reads, f.SiblingReads, f.Writes, f.Latency = r.reads, r.siblingReads, r.writes, r.latency
+	f.Others = r.others
 	f.Errors, f.Failures, f.Hits, f.Misses = r.errors, r.failures, r.hits, r.misses
 }

@@ -9,17 +9,22 @@ import (
 	"kvstore/server/console"
 )
 
-// quorums returns console.View.Quorums. members are those of the ring, in its order.
-func (w watched) quorums(r *ring.Ring, members []console.Member) console.Quorums {
+// quorumCount returns the count for the default levels of the node. members are those of the ring, in its order.
+func (w watched) quorumCount(r *ring.Ring, members []console.Member) *quorumCount {
 	_, levels := w.node.Replication()
-	c := quorumCount{ring: r, levels: levels, home: w.node.Self().DC, up: map[ring.NodeID]bool{}}
+	c := &quorumCount{ring: r, levels: levels, home: w.node.Self().DC, up: map[ring.NodeID]bool{}}
 	for _, n := range w.node.Nodes() {
 		if i, isMember := r.Index(n.ID); isMember {
 			c.up[n.ID] = n.Connected && (n.State == "alive" || members[i].Illness != "") // a degraded node is suspect, and still answers
 		}
 	}
+	return c
+}
+
+// quorums returns console.View.Quorums. It may remove the members without votes from c.
+func (w watched) quorums(c *quorumCount) console.Quorums {
 	reached, abstaining := c.quorums(), w.node.Abstaining()
-	if levels.Mode != op.Strict || len(abstaining) == 0 {
+	if c.levels.Mode != op.Strict || len(abstaining) == 0 {
 		return reached
 	}
 	maps.DeleteFunc(c.up, func(id ring.NodeID, _ bool) bool { return abstaining[id] > 0 })
@@ -59,6 +64,19 @@ func (c *quorumCount) quorums() (q console.Quorums) {
 	}
 	q.HangsOnOne = slices.Contains(slices.Collect(maps.Values(neededBy)), c.ring.Q-q.Lost)
 	return q
+}
+
+// sloppyCopies returns console.View.SloppyCopies.
+func (c *quorumCount) sloppyCopies() (copies int) {
+	if c.levels.Mode == op.Strict {
+		return 0
+	}
+	writes := *c
+	writes.levels.R = c.levels.W
+	for _, d := range writes.demands(c.ring.Replicas(0)) {
+		copies = max(copies, d.answers)
+	}
+	return copies
 }
 
 // needed returns the members that the quorum of a partition cannot do without, if there is a quorum.

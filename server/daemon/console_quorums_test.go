@@ -53,5 +53,9 @@ func TestQuorumsAfterFailures(t *testing.T) {
 		if got := count.quorums(); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", c.name, got, c.want)
 		}
+		copies := map[op.Levels]int{sloppy: 2, local: 2, each: 2, at(op.Sloppy, op.One, op.One): 1}[c.levels]
+		if got := count.sloppyCopies(); got != copies {
+			t.Errorf("%s: a sloppy write has %d copies, want %d", c.name, got, copies)
+		}
 	}
 }

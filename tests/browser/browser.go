@@ -34,6 +34,7 @@ type Page struct {
 	in       *bufio.Reader
 	session  string
 	lastID   int
+	dialogs  []Dialog // that AwaitDialog has not returned yet
 }
 
 // Start starts chromium from PATH, or the program in the variable CHROMIUM. It ends with the test.
@@ -91,18 +92,10 @@ type message struct {
 // Call calls a method of the protocol, and decodes its result unless result is nil.
 func (p *Page) Call(method string, params Params, result any) {
 	p.t.Helper()
-	p.lastID++
-	call := Params{"id": p.lastID, "method": method, "params": params}
-	if p.session != "" {
-		call["sessionId"] = p.session
-	}
-	text, err := json.Marshal(call)
-	p.check(err)
-	_, err = p.to.Write(append(text, 0))
-	p.check(err)
+	id := p.send(method, params)
 	p.check(p.from.SetReadDeadline(time.Now().Add(patience)))
 	m := p.receive()
-	for m.ID != p.lastID {
+	for m.ID != id {
 		m = p.receive()
 	}
 	if m.Error != nil {
@@ -113,6 +106,21 @@ func (p *Page) Call(method string, params Params, result any) {
 	}
 }
 
+// send calls a method without waiting for its answer, and returns the ID of that.
+func (p *Page) send(method string, params Params) (id int) {
+	p.t.Helper()
+	p.lastID++
+	call := Params{"id": p.lastID, "method": method, "params": params}
+	if p.session != "" {
+		call["sessionId"] = p.session
+	}
+	text, err := json.Marshal(call)
+	p.check(err)
+	_, err = p.to.Write(append(text, 0))
+	p.check(err)
+	return p.lastID
+}
+
 func (p *Page) receive() (m message) {
 	p.t.Helper()
 	text, err := p.in.ReadBytes(0)
@@ -121,6 +129,8 @@ func (p *Page) receive() (m message) {
 	switch m.Method {
 	case "Runtime.exceptionThrown", "Page.javascriptDialogOpening":
 		p.t.Fatalf("%s: %s", m.Method, m.Params)
+	case "Fetch.requestPaused", "Fetch.authRequired":
+		p.intercept(m)
 	case "Network.loadingFailed":
 		p.t.Logf("%s: %s", m.Method, m.Params)
 	case "Network.requestWillBeSent":

@@ -111,6 +111,7 @@ func TestConsoleFollowsCluster(t *testing.T) {
 	n3.Kill()
 	s.follows("#problems", "n3 is dead")
 	s.follows("#problems", "hints for n3")
+	s.follows("#outlook", "No data is at risk")
 	p.Await("#ring .node.dead", "n3")
 	hints := p.Text("#total-hints")
 	process.Await(t, func() bool { return p.Text("#total-hints") != hints }, func() string { return "the hints do not grow: " + hints })
@@ -130,6 +131,7 @@ func TestConsoleFollowsCluster(t *testing.T) {
 	p.Await("#events", markup+" joined the cluster")
 	p.Await("#nodes", markup)
 	p.Await("#events", "No partition is left to move")
+	p.Await("#work", "Moves have copied ")
 	s.tryPlan()
 
 	for _, here := range []*lab.Node{n1, n2} {
@@ -168,9 +170,11 @@ func (s *scene) tryPlan() {
 	tabTo(s.t, s.Page, "[name=kind]")
 	s.Press("d", "Tab", "<", "Tab", "Enter")
 	s.Await("#plan code", "--decommission='"+markup+"'")
+	s.Await("#plan tbody tr:first-child", "32 → 050% → 0%") // of the partitions, as in the table of nodes
 	s.Await("#work", "No partition moves")
 	shell(s.Text("#plan code") + " --yes")
 	s.Await("#work", "transfers left, paused")
+	s.Await("#plan", "The ring has changed since this plan.")
 	s.follows("#work", "n1 moves partitions")
 	inspect(s.t, s.Page, "plan")
 }

@@ -64,6 +64,8 @@ func TestConsoleOfOneRedis(t *testing.T) {
 	p.Await("#tiles:not(:has(.caveat))", "no missed write is waiting")
 	p.Await("#total-p50 strong", "s")
 	p.Await("#total-p99 strong", "s")
+	p.Await("#hot", "database 0 · leader "+leader.Name)
+	p.Await("#total-requests", " others") // MULTI
 	const turns = `[...document.querySelectorAll('.band')].map((b) => (b.getTotalLength() / Math.PI / b.getBBox().width).toFixed(2)).join()`
 	if got := p.Eval(turns); !strings.Contains(got, "1.00,1.00,1.00") {
 		t.Errorf("the replicas of the one partition cover %s of the ring", got)
@@ -75,6 +77,7 @@ func TestConsoleOfOneRedis(t *testing.T) {
 	p.Await("#events", "took the lead from "+leader.Name)
 	p.Await("#total-living.warning", "one more failure would stop the cluster")
 	p.Await("#problems", "one more failure would stop the cluster")
+	p.Await("#outlook", "No data is at risk: the other nodes have every write that was acknowledged at the default level. Start "+leader.Name)
 	p.Await("#total-stored", "no figure from "+leader.Name)
 	p.Await("#total-keys", "Keys20in all databasesestimated: no figure from "+leader.Name)
 	inspect(t, p, "redis-one-dead")
@@ -87,6 +90,9 @@ func TestConsoleOfOneRedis(t *testing.T) {
 	p.Await("#total-hints.warning .caveat", "no figure from n")
 	p.Await("#total-stored strong", "≥")
 	p.Await("#nodes", " fail")
+	p.Await("#outlook", "do not return with their disks")
+	p.Await("#hot", "These rates include requests that fail.")
+	p.Await("#hot li:nth-child(3)", "No quorum: its writes are refused.")
 	if facts := p.Text("#facts"); strings.Contains(facts, "leader") {
 		t.Errorf("the last node shows %q", facts)
 	}
@@ -94,4 +100,28 @@ func TestConsoleOfOneRedis(t *testing.T) {
 	tabTo(t, p, "#total-p99 [data-guide]")
 	p.Press("Enter")
 	p.Await("#guide[open]", "go down this table")
+	p.Await("#problems li:first-child", "Half of the nodes or more are unreachable")
+	p.Eval("document.querySelector('#problems [data-guide]').click()")
+	p.Await("#guide[open]", "Start the dead nodes")
+}
+
+// TestConsoleWithoutKeys has a client that only checks the health, while one node after another dies.
+func TestConsoleWithoutKeys(t *testing.T) {
+	need.Root(t)
+	need.Machine(t, "Chromium")
+	network, p := start(t)
+	nodes := startRedis(t, network, p)
+	first, last := nodes[0], nodes[1]
+	repeat(t, last.Client, func(int) [][]string { return [][]string{{"ping"}} })
+	p.Open("http://" + first.Admin + "/")
+	p.Await("#total-requests", " others")
+	p.Await("#tiles:not(:has(.caveat))", "in the server, without the network")
+
+	first.Kill()
+	p.Await("#summary", first.Name+" does not answer")
+	p.Await("#offline a[href='http://"+last.Admin+"/']", last.Name)
+
+	nodes[2].Kill()
+	p.Open("http://" + last.Admin + "/")
+	p.Await("#total-p50", "–no request is served")
 }

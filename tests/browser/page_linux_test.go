@@ -59,16 +59,28 @@ func start(t *testing.T) (*lab.Net, *Page) {
 	return network, p
 }
 
-// inspect checks that the page fits a phone and a desk, and follows the colour scheme.
+// brokenHeadings is an expression for the headings of tables that are too narrow for one of their words.
+const brokenHeadings = `[...document.querySelectorAll('main th')].filter((th) => th.scrollWidth > th.clientWidth ||
+	[...th.textContent.matchAll(/\w+/g)].some((word) => {
+		const range = new Range();
+		range.setStart(th.firstChild, word.index);
+		range.setEnd(th.firstChild, word.index + word[0].length);
+		return range.getClientRects().length > 1;
+	})).map((th) => th.textContent)`
+
+// inspect checks that the page fits a phone, a tablet and a desk, and follows the colour scheme.
 func inspect(t *testing.T, p *Page, scene string) {
 	t.Helper()
 	backgrounds := map[string]bool{}
-	for _, width := range []int{375, 1360} {
+	for _, width := range []int{375, 900, 1360} {
 		for _, scheme := range []string{"light", "dark"} {
 			p.Screen(width, scheme)
 			backgrounds[p.Eval("getComputedStyle(document.body).backgroundColor")] = true
 			if p.Eval(fmt.Sprint("document.documentElement.scrollWidth > ", width)) != "false" {
 				t.Errorf("%s: the page is wider than %d pixels", scene, width)
+			}
+			if broken := p.Eval(brokenHeadings); broken != "" {
+				t.Errorf("%s: at %d pixels, these headings lack room: %s", scene, width, broken)
 			}
 			if *shots != "" {
 				p.Screenshot(filepath.Join(*shots, fmt.Sprintf("%s-%d-%s.png", scene, width, scheme)))

@@ -20,8 +20,16 @@ export const missing = (o, field = 'version') => o.members.filter((m) => m.role 
 // The sum of a field over the members that have reported it.
 export const total = (o, field) => sum(o.members, (m) => m.figures?.[field]);
 
-// Whether all requests at some members fail. The replies that are left, such as PONG and QUEUED, make no latency worth showing.
-export const servesNothing = (members) => members.some((m) => m.figures?.failures_a_second > 0) && sum(members, (m) => requests(m.figures)) === 0;
+// Whether some members serve no key: their requests fail, or would fail. The replies that are left, such as PONG and
+// QUEUED, make no rate or latency worth showing.
+export function servesNothing(o, members = o.members) {
+  const refuses = members.some((m) => m.figures?.failures_a_second > 0) || (o.epoch > 0 && o.quorums.lost === o.partitions);
+  return refuses && sum(members, (m) => requests(m.figures)) === 0;
+}
+
+// The commands a second that some members serve, with or without keys.
+export const served = (o, members = o.members) =>
+  (servesNothing(o, members) ? 0 : sum(members, (m) => requests(m.figures) + (m.figures?.others_a_second ?? 0)));
 
 // The time in seconds within which a part of the commands at some members had their replies; 0 without commands.
 export function latency(members, part) {

@@ -26,8 +26,8 @@ function inline(text, file) {
     if (i % 2 === 0) return part;
     if (part.startsWith('!')) return null;
     if (part.startsWith('`')) return html('code', {}, part.slice(1, -1));
-    if (part.startsWith('**')) return html('strong', {}, part.slice(2, -2));
-    if (part.startsWith('*')) return html('em', {}, part.slice(1, -1));
+    if (part.startsWith('**')) return html('strong', {}, inline(part.slice(2, -2), file));
+    if (part.startsWith('*')) return html('em', {}, inline(part.slice(1, -1), file));
     const [, words, target] = part.match(/\[(.+)\]\((.+)\)/s);
     const guide = target.startsWith('#') ? file + target : target.match(embedded)?.[1];
     return guide ? guideLink(guide, inline(words, file)) : inline(words, file);
@@ -38,28 +38,49 @@ function block(text, file) {
   const lines = text.split('\n');
   const items = () => text.split(/^(?:-|\d+\.) /m).slice(1).map((item) => html('li', {}, inline(item, file)));
   if (text.startsWith('```')) return html('pre', {}, lines.slice(1, -1).join('\n'));
-  if (text.startsWith('#')) return html('h3', {}, text.replace(/^#+ /, ''));
+  if (text.startsWith('#')) return html('h3', {}, inline(text.replace(/^#+ /, ''), file));
   if (text.startsWith('- ')) return html('ul', {}, items());
   if (/^\d+\. /.test(text)) return html('ol', { start: parseInt(text) }, items());
   if (!text.startsWith('|')) return html('p', {}, inline(text, file));
   const [head, , ...rows] = lines.map((line) => line.split(/(?<!\\)\|/).slice(1, -1));
-  return table(head, rows.map((row) => ({ cells: row.map((cell) => inline(cell, file)) })));
+  return table(head.map((cell) => cell.replace(/`|\*\*|\[|\]\([^)]*\)/g, '')), rows.map((row) => ({ cells: row.map((cell) => inline(cell.replaceAll('\\|', '|'), file)) })));
 }
+
+// The elements for one section of the text of a guide.
+export const blocksOf = (text, file, name) => section(text, name).map((part) => block(part, file));
 
 // The path of a section in the manual, and its blocks.
 async function load(file, name) {
   const response = await get(`console/guides/${file}`, 3000);
-  const blocks = section(await response.text(), name).map((part) => block(part, file));
+  const blocks = blocksOf(await response.text(), file, name);
   return [html('small', {}, response.headers.get('Guide-Page') + (name ? `#${name}` : '')), ...blocks];
 }
 
-document.addEventListener('click', async (event) => {
+// Shows the guide of the current entry of the browser's history, or the console if it has none.
+async function followHistory() {
+  const guide = history.state?.guide;
+  if (!guide) {
+    dialog.close();
+    return;
+  }
+  const content = await load(...guide.split('#')).catch((error) => html('p', {}, error.message));
+  if (guide !== history.state?.guide) return;
+  render($('#guide article'), content);
+  if (!dialog.open) dialog.showModal();
+  $('#guide > button').focus();
+}
+
+// Each section is an entry of the history, so that Back leads to the section before. `opened` counts the entries
+// since the console.
+document.addEventListener('click', (event) => {
   if (event.target.matches('#guide, #guide > button')) dialog.close();
   const guide = event.target.closest('[data-guide]')?.dataset.guide;
   if (!guide) return;
   event.preventDefault();
-  const [file, name] = guide.split('#');
-  render($('#guide article'), await load(file, name).catch((error) => html('p', {}, error.message)));
-  if (!dialog.open) dialog.showModal();
-  $('#guide > button').focus();
+  history.pushState({ guide, opened: (history.state?.opened ?? 0) + 1 }, '');
+  followHistory();
 });
+
+dialog.addEventListener('close', () => history.state?.opened && history.go(-history.state.opened));
+window.addEventListener('popstate', followHistory);
+followHistory();

@@ -1,12 +1,14 @@
 // Polls the overview and shows it.
 
 import { get } from './api.js';
+import { showLive, showStale } from './connection.js';
 import { $, render } from './dom.js';
-import { byText, clock, plural } from './format.js';
+import { byText, plural } from './format.js';
 import './guide.js';
 import { centres, events, hotKeys, nodes, problems, slowCommands, work } from './panels.js';
-import { offerMembers } from './plan.js';
+import { followRing } from './plan.js';
 import { ring } from './ring.js';
+import './theme.js';
 import { remember, tiles } from './tiles.js';
 
 const pollEvery = 400; // milliseconds, as pollTimeout
@@ -37,6 +39,8 @@ function show(o) {
   $('#summary').className = o.problems[0]?.severity ?? 'good';
   render($('#facts'), o.profile && `profile ${o.profile} · `, o.leader && `leader ${o.leader} · `,
     o.epoch > 0 && `${plural(o.partitions, 'partition')} · replicas: ${o.replicas} · ring epoch ${o.epoch} · `, (o.backups ?? []).map((line) => `${line} · `).join(''), `as seen by ${o.self}`);
+  $('#outlook').hidden = !o.outlook;
+  render($('#outlook'), o.outlook);
   render($('#tiles'), tiles(o));
   render($('#problems'), problems(o));
   $('#centres-card').hidden = !o.datacenters;
@@ -46,17 +50,7 @@ function show(o) {
   render($('#hot'), hotKeys(o));
   render($('#slow'), slowCommands(o));
   showMembers();
-  offerMembers(o);
-}
-
-function showConnection(error) {
-  document.body.classList.toggle('stale', Boolean(error));
-  $('#live').className = `badge ${error ? 'critical' : 'good'}`;
-  render($('#live'), error ? 'no answer' : 'live');
-  $('#offline').hidden = !error;
-  if (!error) return;
-  document.title = 'no answer · kvstore';
-  render($('#offline'), `${error.message}.`, overview && ` The page shows the state of ${clock(overview.now)}.`);
+  followRing(o);
 }
 
 // Asks for an overview. knownEpoch is that of the table which the page has, or 0.
@@ -67,11 +61,14 @@ async function poll(knownEpoch) {
       knownEpoch = overview.epoch;
       remember(overview);
       show(overview);
-      showConnection();
+      showLive();
     } catch (error) {
       knownEpoch = 0; // another cluster may answer next
-      showConnection(error);
-      if (error.status === 401) return; // each further request would ask for the password again
+      showStale(error, overview);
+      if (error.status === 401) {
+        location.assign('login'); // the browser's dialog waits there for as long as the operator needs
+        return;
+      }
     }
   }
   setTimeout(poll, pollEvery, knownEpoch);
@@ -106,11 +103,5 @@ document.addEventListener('keydown', (event) => {
 });
 
 $('#filter').addEventListener('input', showMembers);
-
-$('#theme').addEventListener('click', () => {
-  const { style } = document.documentElement;
-  const dark = style.colorScheme ? style.colorScheme === 'dark' : matchMedia('(prefers-color-scheme: dark)').matches;
-  style.colorScheme = dark ? 'light' : 'dark';
-});
 
 poll(0);

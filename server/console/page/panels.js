@@ -1,7 +1,7 @@
 // The lists of the page. Each is a function of the overview.
 
 import { bar, html, table } from './dom.js';
-import { clock, count, delay, duration, latency, missing, names, percent, plural, requests, servesNothing, size, stall, sum, total } from './format.js';
+import { clock, count, delay, duration, latency, missing, names, percent, plural, requests, served, servesNothing, size, stall, sum, total } from './format.js';
 import { guideLink } from './guide.js';
 
 const note = (text) => html('li', { class: 'muted' }, text);
@@ -21,9 +21,10 @@ export function problems(o) {
 
 export function work(o) {
   const left = sum(o.moves, (move) => move.count);
+  const moved = total(o, 'moved');
   const moves = left ? `${plural(left, 'transfer')} left${o.paused ? ', paused' : ''}.` : 'No partition moves.';
   return [
-    note(`${moves} Repair has compared ${plural(total(o, 'compared'), 'key')}; ${count(total(o, 'repaired'))} differed.`),
+    note(`${moves}${moved > 0 ? ` Moves have copied ${plural(moved, 'key')}.` : ''} Repair has compared ${plural(total(o, 'compared'), 'key')}; ${count(total(o, 'repaired'))} differed.`),
     caveat(o),
     o.work.map((w) => html('li', { class: 'job info' },
       guideLink(w.guide, w.title), html('b', {}, percent(w.done)), bar(w.done), html('small', {}, w.detail))),
@@ -57,7 +58,7 @@ export function nodes(o, filter, selected) {
   const matches = (m) => words.every((word) => [m.name, m.address, m.dc, m.rack, m.state, m.role].join(' ').toLowerCase().includes(word));
   const shown = o.placed.filter(matches).sort((a, b) => (a.state === 'alive') - (b.state === 'alive'));
   if (shown.length === 0) return html('p', { class: 'muted' }, 'No node matches.');
-  const busiest = Math.max(1, ...o.members.map((m) => requests(m.figures)));
+  const busiest = Math.max(1, ...o.members.map((m) => served(o, [m])));
   const largest = Math.max(...o.members.map((m) => m.share));
   const silent = missing(o);
   const noHints = (m) => (silent.some((other) => other !== m) ? html('span', { class: 'muted' }, 'unknown') : '0');
@@ -67,8 +68,8 @@ export function nodes(o, filter, selected) {
       m.name === o.leader && html('span', { class: 'badge info' }, 'leader')],
     [m.dc, html('small', {}, m.rack)],
     [percent(m.share), bar(m.share / largest)],
-    f ? [count(requests(f)), bar(requests(f) / busiest), failures(f)] : html('span', { class: 'muted' }, 'no answer'),
-    [servesNothing([m]) ? '–' : delay(latency([m], 0.99)), stall([m]) && html('small', {}, `no reply for ${stall([m])}`)],
+    f ? [count(served(o, [m])), bar(served(o, [m]) / busiest), failures(f)] : html('span', { class: 'muted' }, 'no answer'),
+    [servesNothing(o, [m]) ? '–' : delay(latency([m], 0.99)), stall([m]) && html('small', {}, `no reply for ${stall([m])}`)],
     f ? count(f.clients) : '–',
     f?.memory ? memory(f) : '–',
     f ? [size(f.disk_stored), html('small', {}, `${size(f.disk_free)} free`),
@@ -81,11 +82,18 @@ export function nodes(o, filter, selected) {
   })));
 }
 
+const hotKey = (k, busiest) =>
+  html('li', { class: k.refused ? 'critical' : 'c0' },
+    html('code', {}, k.key), html('b', {}, `${count(requests(k))}/s`), bar(requests(k) / busiest),
+    html('small', {}, `${count(k.reads_a_second)} reads · ${count(k.writes_a_second)} writes · database ${k.database}`, k.leader && ` · leader ${k.leader}`),
+    k.refused && html('small', { class: 'caveat' }, 'No quorum: its writes are refused.'));
+
 export function hotKeys(o) {
   if (o.withheld) return note(withheld(o));
-  return [caveat(o), o.hot.length === 0 && note('No key is much busier than others.'), o.hot.map((k) => html('li', { class: 'c0' },
-    html('code', {}, k.key), html('b', {}, `${count(requests(k))}/s`), bar(requests(k) / requests(o.hot[0])),
-    html('small', {}, `${count(k.reads_a_second)} reads · ${count(k.writes_a_second)} writes · database ${k.database}`)))];
+  if (o.hot.length === 0) return [caveat(o), note('No key is much busier than others.')];
+  const hasFailures = total(o, 'failures_a_second') > 0;
+  return [caveat(o), hasFailures && html('li', { class: 'caveat critical' }, 'These rates include requests that fail.'),
+    o.hot.map((k) => hotKey(k, requests(o.hot[0])))];
 }
 
 export function slowCommands(o) {

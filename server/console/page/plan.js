@@ -30,8 +30,20 @@ function showFields() {
 }
 
 let offered = {}; // the overview whose members the form has
+let plannedEpoch = Infinity; // of the ring from which the shown plan starts
 
-export function offerMembers(o) {
+// Keeps the form and its plan in step with the ring of an overview.
+export function followRing(o) {
+  offerMembers(o);
+  if (o.epoch > plannedEpoch) showPlan(html('p', { class: 'muted' }, 'The ring has changed since this plan. Show the plan again to see what is left.'));
+}
+
+function showPlan(content, epoch = Infinity) {
+  plannedEpoch = epoch;
+  render($('#plan'), content);
+}
+
+function offerMembers(o) {
   if (o.table === offered.table) return;
   offered = o;
   const ambiguous = (m) => m.name.includes('=') || o.members.some((other) => other !== m && other.name === m.name);
@@ -48,13 +60,14 @@ function plan(trial) {
   const summary = html('ul', { class: 'muted' }, trial.summary.map((line) => html('li', {}, line)));
   if (!trial.changes) return summary;
   const difference = (n) => Math.abs(n.after - n.before);
-  const largest = Math.max(...trial.nodes.map((n) => n.after_share));
+  const share = (partitions) => percent(partitions / trial.partitions);
+  const largest = Math.max(...trial.nodes.map((n) => n.after));
   const rows = trial.nodes.sort((a, b) => difference(b) - difference(a) || byText(a.name, b.name)).map((n) => ({
     cells: [html('strong', {}, n.name), n.state, `${n.before} → ${n.after}`,
-      [`${percent(n.before_share)} → ${percent(n.after_share)}`, bar(n.after_share / largest)], size(n.in_bytes), size(n.out_bytes)],
+      [`${share(n.before)} → ${share(n.after)}`, bar(n.after / largest)], size(n.in_bytes), size(n.out_bytes)],
   }));
   return [
-    html('div', { class: 'scroll info' }, table(['Node', 'State', 'Partitions', 'Of all replicas', 'Receives', 'Sends'], rows)),
+    html('div', { class: 'scroll info' }, table(['Node', 'State', 'Partitions', 'Share', 'Receives', 'Sends'], rows)),
     summary,
     html('p', {}, `Nothing has moved. To do it, run this on the machine of ${offered.self}:`),
     html('div', { class: 'command' }, html('code', {}, trial.command), html('button', { type: 'button' }, 'Copy')),
@@ -66,7 +79,7 @@ let attempt = 0; // counts edits and requests, so that a late plan does not stan
 form.addEventListener('input', () => {
   attempt++;
   showFields();
-  render($('#plan'));
+  showPlan();
 });
 
 form.addEventListener('submit', async (event) => {
@@ -74,10 +87,13 @@ form.addEventListener('submit', async (event) => {
   const values = Object.fromEntries(new FormData(form));
   const query = new URLSearchParams({ change: JSON.stringify(kinds[values.kind].change(values)) });
   const mine = ++attempt;
-  render($('#plan'), html('p', { class: 'muted' }, 'Planning…'));
-  const result = await get(`v1/overview/plan?${query}`).then((response) => response.json()).then(plan)
-    .catch((error) => html('p', { class: 'problem critical' }, error.message));
-  if (mine === attempt) render($('#plan'), result);
+  showPlan(html('p', { class: 'muted' }, 'Planning…'));
+  try {
+    const trial = await (await get(`v1/overview/plan?${query}`)).json();
+    if (mine === attempt) showPlan(plan(trial), trial.epoch);
+  } catch (error) {
+    if (mine === attempt) showPlan(html('p', { class: 'problem critical' }, error.message));
+  }
 });
 
 $('#plan').addEventListener('click', async ({ target }) => {

@@ -1,7 +1,7 @@
 // The totals of the cluster, with their course over the last minute. A total names the members that it lacks.
 
 import { html, svg } from './dom.js';
-import { count, delay, latency, missing, names, percent, plural, servesNothing, size, stall, sum, total } from './format.js';
+import { count, delay, latency, missing, names, percent, plural, served, servesNothing, size, stall, sum, total } from './format.js';
 
 const period = 60_000; // milliseconds
 const shownCodes = 2; // of errors
@@ -26,11 +26,11 @@ function keysOf(o) {
 export function remember(o) {
   const at = performance.now();
   const lookups = total(o, 'hits_a_second') + total(o, 'misses_a_second');
-  const isStopped = servesNothing(o.members);
+  const isStopped = servesNothing(o);
   history = history.filter((point) => at - point.at < period);
   history.push({
     at,
-    requests: total(o, 'reads_a_second') + total(o, 'writes_a_second'),
+    requests: served(o),
     errors: sum(errorsOf(o), ([, rate]) => rate),
     p50: isStopped ? null : latency(o.members, 0.5),
     p99: isStopped ? null : latency(o.members, 0.99),
@@ -68,15 +68,17 @@ const rate = (n) => count(n > 0 ? Math.max(n, 1) : 0);
 function trafficTiles(o) {
   const silent = without(missing(o));
   const failing = total(o, 'failures_a_second') > 0;
-  const stopped = servesNothing(o.members);
+  const stopped = servesNothing(o);
   const met = total(o, 'sibling_reads_a_second');
-  const kinds = `${rate(total(o, 'reads_a_second'))} reads · ${rate(total(o, 'writes_a_second'))} writes${met > 0 ? ` · ${rate(met)} with siblings` : ''}`;
+  const others = total(o, 'others_a_second');
+  const kinds = [`${rate(total(o, 'reads_a_second'))} reads`, `${rate(total(o, 'writes_a_second'))} writes`,
+    others > 0 && `${rate(others)} others`, met > 0 && `${rate(met)} with siblings`].filter(Boolean).join(' · ');
   const codes = errorsOf(o).slice(0, shownCodes).map(([code, n]) => `${rate(n)} ${code}`).join(' · ');
   const noErrors = silent ? 'none is reported' : 'no reply is an error';
-  const timed = failing ? 'refusals do not count' : 'as clients see it';
+  const timed = failing ? 'refusals do not count' : 'in the server, without the network';
   const waited = stall(o.members);
   return [
-    tile('requests', 'Requests a second', rate, stopped ? 'critical' : 'c0', stopped ? 'every request fails' : kinds, silent),
+    tile('requests', 'Requests a second', rate, stopped ? 'critical' : 'c0', stopped ? (failing ? 'every request fails' : 'no request is served') : kinds, silent),
     tile('errors', 'Errors a second', rate, failing ? 'critical' : 'c7',
       codes ? html('a', { href: '#', 'data-guide': 'errors.md#errors-and-timeouts' }, codes) : noErrors, silent),
     tile('p50', 'Latency, p50', delay, 'c3', stopped ? 'no request is served' : timed, silent),
