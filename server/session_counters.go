@@ -111,7 +111,7 @@ func (n *counters) complete(cmd *command.Command, reply []byte, took time.Durati
 	case len(reply) > 0 && reply[0] == '-':
 		of.Failed.Add(1)
 		n.fail(reply)
-	case cmd.Flags&command.ReadOnly != 0:
+	case cmd.Flags&command.ReadOnly != 0 && len(cmd.KeySpecs) > 0:
 		n.reads++
 	case cmd.Writes() || cmd.RunsScript():
 		n.writes++

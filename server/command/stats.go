@@ -34,7 +34,7 @@ type Stats struct {
 	Latency Timings
 	// Reads and Writes count the commands on keys whose reply was no error. Reset leaves them.
 	Reads, Writes atomic.Int64
-	// Others counts the remaining commands whose reply was no error, such as PING.
+	// Others counts the remaining commands whose reply was no error, such as PING and DBSIZE.
 	Others atomic.Int64
 
 	byCode [len(errorCodes)]atomic.Int64 // error replies

@@ -112,7 +112,7 @@ func TestConsoleWithoutKeys(t *testing.T) {
 	network, p := start(t)
 	nodes := startRedis(t, network, p)
 	first, last := nodes[0], nodes[1]
-	repeat(t, last.Client, func(int) [][]string { return [][]string{{"ping"}} })
+	repeat(t, last.Client, func(int) [][]string { return [][]string{{"ping"}, {"dbsize"}} })
 	p.Open("http://" + first.Admin + "/")
 	p.Await("#total-requests", " others")
 	p.Await("#tiles:not(:has(.caveat))", "in the server, without the network")
