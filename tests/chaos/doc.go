@@ -50,7 +50,7 @@
 //   - log: APPEND. The value contains every appended piece at the offset of its reply.
 //
 // These guarantees hold only while no node is down and no node considers another down
-// (docs/use/guarantees.md, The promise of dynamo). The logs of the nodes tell when that was
+// (docs/use/dynamo.md, The promise of dynamo). The logs of the nodes tell when that was
 // (pipelines_absence.go). Violations at other times are counted and do not fail the test. But no
 // increment may ever be lost; the end of the test checks that.
 //

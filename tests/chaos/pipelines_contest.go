@@ -25,7 +25,7 @@ type contest struct {
 	// next returns the next commands of a client on a key. number differs in each call.
 	next func(random *rand.Rand, client int, key string, number int) [][]string
 	// check verifies all replies about a key against its final value. The replies of each client
-	// are in order. The guarantee holds only while no node is down (docs/use/guarantees.md,
+	// are in order. The guarantee holds only while no node is down (docs/use/dynamo.md,
 	// The promise of dynamo).
 	check func(answers []*answer, left lab.Reply) error
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -67,18 +68,23 @@ func TestANewCommandNeedsNoForms(t *testing.T) {
 	}
 }
 
-func TestEachExcuseHasItsRow(t *testing.T) {
-	page, err := os.ReadFile("../../docs/use/guarantees.md")
-	if err != nil {
-		t.Fatal(err)
+func TestEachExcuseIsInTheManual(t *testing.T) {
+	pages, _ := filepath.Glob("../../docs/use/*.md") // fails only for a bad pattern
+	var manual []byte
+	for _, page := range pages {
+		text, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		manual = append(manual, text...)
 	}
 	source, err := os.ReadFile("excuses.go")
 	if n := strings.Count(string(source), " excuse = "); err != nil || n != len(excuses) {
 		t.Errorf("%d excuses are declared, and %d listed; %v", n, len(excuses), err)
 	}
 	for _, e := range excuses {
-		if n := strings.Count(string(page), "\n| "+string(e)); n != 1 {
-			t.Errorf("%d rows of the exceptions begin with %q", n, e)
+		if n := strings.Count(string(manual), string(e)); n != 1 {
+			t.Errorf("%d passages of the manual say %q", n, e)
 		}
 	}
 }

@@ -7,31 +7,31 @@ import (
 	"kvstore/server/command"
 )
 
-// excuse is a difference from Redis that docs/use/guarantees.md states. Its value is the beginning of its row.
+// excuse is a difference from Redis that the manual states. Its value is a quotation from a page of docs/use.
 type excuse string
 
 // The excuses. No other difference is tolerated.
 const (
-	listingsSeeWrites excuse = "`SCAN`, `DBSIZE` and keyspace events are not linearizable"
-	countLags         excuse = "`DBSIZE` is wrong until the replicas have caught up"
-	flushMeetsFailure excuse = "`FLUSHDB` and `FLUSHALL` [fail](differences.md#flushes) midway"
-	oldFunction       excuse = "The node runs the old code of a [function]"
-	flushOfOthers     excuse = "`EXEC` replies null after a flush of other keys"
-	keysInTurn        excuse = "A blocking command examines its keys"
+	listingsSeeWrites excuse = "`SCAN` and `DBSIZE` see concurrent writes, also in a transaction that only reads"
+	countLags         excuse = "`DBSIZE` can be wrong until it has caught up"
+	flushMeetsFailure excuse = "They [can fail midway](differences.md#flushes)"
+	oldFunction       excuse = "runs the old code until it has the change"
+	flushOfOthers     excuse = "A flush of many new keys can make `EXEC` reply null"
+	keysInTurn        excuse = "The keys of one command are examined one after another"
 	flushShowsEarly   excuse = "Plain reads see the flush of a transaction"
-	noFlushInScripts  excuse = "Scripts cannot flush"
+	noFlushInScripts  excuse = "A script cannot call `FLUSHDB` or `FLUSHALL`"
 	watchSeesEffects  excuse = "`WATCH` goes by effects"
-	olderVersion      excuse = "Texts of errors, digits of coordinates"
-	anyOrder          excuse = "Hashes and sets have another order"
-	streamFigures     excuse = "Streams have another `lag`"
-	noCachedCount     excuse = "`PFCOUNT` stores no count"
-	ownClientsLose    excuse = "Its own clients lose their connections"
-	othersTimeOut     excuse = "Clients of other nodes get `TIMEOUT`"
+	olderVersion      excuse = "kvstore follows 7.2 for what that version has"
+	anyOrder          excuse = "Hashes and sets have [another order than in Redis]"
+	streamFigures     excuse = "Details of [streams](types.md#how-streams-differ-from-redis)"
+	noCachedCount     excuse = "neither uses nor stores the count that Redis caches"
+	ownClientsLose    excuse = "They lose their connections, and the outcome of their running commands is unknown"
+	othersTimeOut     excuse = "They rarely get `TIMEOUT`"
 	longReplyEnds     excuse = "A long reply ends with a closed connection"
 	collectionLags    excuse = "A large collection gives `NOQUORUM`"
-	sideWithoutQuorum excuse = "Requests get `NOQUORUM`, and write nothing"
-	messagesGetLost   excuse = "Its last [Pub/Sub messages and keyspace events]"
-	modesMix          excuse = "A client uses a [strict key]"
+	sideWithoutQuorum excuse = "Its requests get `NOQUORUM`, and write nothing"
+	messagesGetLost   excuse = "A node that dies loses some messages and events unnoticed"
+	modesMix          excuse = "**Use one mode for each key.**"
 )
 
 var excuses = []excuse{
