@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/owner/term"
+	"kvstore/storage/vary"
 	"kvstore/tests/need"
 )
 
@@ -47,4 +48,22 @@ func TestBank(t *testing.T) {
 	if p.seeds >= len(strictProfiles()) && 2*outcomes[Acknowledged] < outcomes[Unknown]+outcomes[Refused] {
 		t.Error("less than a third of the payments were acknowledged, so the runs prove little")
 	}
+}
+
+// A group probes the keys of transactions that it then puts back. In this seed one of them is in a partition without
+// a step. If the run did not list that partition, its entry there would stay for ever, which an invariant detects.
+func TestRunListsThePartitionsThatItHasProbed(t *testing.T) {
+	need.Long(t)
+	const seed = 12
+	vary.Set(seed)
+	defer vary.Set(0)
+	c := bankConfig(seed)
+	c.mayDouble(false)
+	c.mayUseRedis(true)
+	var b *bank
+	inBubble(t, c, func(_ *testing.T, c Config) {
+		b = newBank(c)
+		b.run()
+	})
+	b.report(t)
 }

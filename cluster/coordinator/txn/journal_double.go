@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
+	"kvstore/storage/invariant"
 )
 
 // An entry names partitions, and holds keys of both halves of its own. So no entry outlasts a doubling: by the
@@ -27,6 +28,9 @@ func (b *branch) mayVote() bool {
 // predatesDoubling reports whether the branch, or the list of its run, has the partitions of a smaller ring than r.
 func (b *branch) predatesDoubling(r *ring.Ring) bool {
 	isUnlisted := func(p *partitionWrite) bool { return !slices.Contains(b.run.Partitions, p.to.Partition) }
+	if invariant.Enabled && r.Doublings == 0 && slices.ContainsFunc(b.partitions, isUnlisted) {
+		panic("txn: a branch votes in a partition that its run does not list")
+	}
 	return r.Q != b.v.Ring.Q || r.Doublings > 0 && slices.ContainsFunc(b.partitions, isUnlisted)
 }
 
