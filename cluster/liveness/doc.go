@@ -23,7 +23,7 @@
 //
 // A node reports on itself, and never judges itself. Its answer to a ping says how late its timers fire, and how long its
 // disk takes. The answer also states the node's patience with the asker, its Support, much as the store liveness of
-// CockroachDB does. A loaded peer gets long support from a node whose own timers were late too, so that load on all
+// CockroachDB does. A loaded peer gets long support if a second node was late too, so that load on many
 // makes no node lost. A degraded peer gets none for one lease, so that the others can give up their requests to it without its bad link.
 //
 // A node relies on that support twice. It begins a forwarded write only while the sender cannot have given it up

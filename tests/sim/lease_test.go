@@ -34,6 +34,32 @@ func TestLeadsEndOnlyWithTheLease(t *testing.T) {
 	}
 }
 
+// Two of three nodes have been late, and then stand still together. The third cannot do without them, so it waits.
+func TestLateMajorityIsNotLostEarly(t *testing.T) {
+	runScene(t, withListeners, func(s *scene) {
+		s.awaitSettled()
+		calm := s.machines[s.preferenceList("k")[2]]
+		client, late := s.listen(calm.index), s.machinesBut(calm)
+		client.do("set k 1")
+		s.showLoad(late...)
+		for _, m := range late {
+			s.net.Pause(m.index)
+		}
+		var reply redcon.RESP
+		client.send("set k 2", func(r redcon.RESP) { reply = r })
+		s.runFor(liveness.LongLapseAfter - liveness.QuietAfter)
+		for _, m := range late {
+			if state := calm.up().State(m.nodeID); state != gossip.Alive.String() {
+				t.Errorf("n%d is %s", m.index, state)
+			}
+			s.net.Resume(m.index)
+		}
+		if s.runFor(liveness.LongLostAfter); reply.String() != "OK" {
+			t.Errorf("the write gets %q", reply.Raw)
+		}
+	})
+}
+
 // pausePrimary pauses the primary of a key, and lets another node send it a write.
 func (s *scene) pausePrimary(length time.Duration, isLoaded bool) (wasLost, hasLeads bool) {
 	s.awaitSettled()
