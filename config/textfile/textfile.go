@@ -7,43 +7,18 @@ package textfile
 import (
 	"bytes"
 	"crypto/tls"
-	"encoding/binary"
 	"os"
-	"slices"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 const mark = "\ufeff"
 
 // Decode returns the content of a file in UTF-8, without marks. Content without a mark stays as it is.
 func Decode(content []byte) []byte {
-	switch hasPrefix := func(prefix string) bool { return bytes.HasPrefix(content, []byte(prefix)) }; {
-	case hasPrefix("\xff\xfe\x00\x00"):
-		content = fromUTF32(content, binary.LittleEndian)
-	case hasPrefix("\x00\x00\xfe\xff"):
-		content = fromUTF32(content, binary.BigEndian)
-	case hasPrefix("\xff\xfe"):
-		content = fromUTF16(content, binary.LittleEndian)
-	case hasPrefix("\xfe\xff"):
-		content = fromUTF16(content, binary.BigEndian)
-	}
-	return bytes.ReplaceAll(bytes.TrimPrefix(content, []byte(mark)), []byte("\n"+mark), []byte("\n"))
-}
-
-func fromUTF16(content []byte, order binary.ByteOrder) []byte {
-	var units []uint16
-	for unit := range slices.Chunk(content[:len(content)&^1], 2) {
-		units = append(units, order.Uint16(unit))
-	}
-	return []byte(string(utf16.Decode(units)))
-}
-
-func fromUTF32(content []byte, order binary.ByteOrder) []byte {
-	var runes []rune
-	for unit := range slices.Chunk(content[:len(content)&^3], 4) {
-		runes = append(runes, rune(order.Uint32(unit)))
-	}
-	return []byte(string(runes))
+	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), content) // bad UTF-16 becomes U+FFFD, and is no error
+	return bytes.ReplaceAll(text, []byte("\n"+mark), []byte("\n"))
 }
 
 // Read is os.ReadFile with Decode.
