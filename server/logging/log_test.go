@@ -3,6 +3,7 @@ package logging
 import (
 	"errors"
 	"fmt"
+	"os"
 	"regexp"
 	"strings"
 	"sync"
@@ -157,4 +158,15 @@ func TestCloseIsBounded(t *testing.T) {
 		}
 		close(out.read)
 	})
+}
+
+func TestNullDeviceIsNoTerminal(t *testing.T) {
+	null, err := os.Open(os.DevNull)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer null.Close()
+	if IsTerminal(null) {
+		t.Errorf("%s counts as a terminal", os.DevNull)
+	}
 }
