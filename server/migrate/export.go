@@ -14,6 +14,7 @@ import (
 	"kvstore/resp/client"
 	"kvstore/server/rdb"
 	storagekey "kvstore/storage/key"
+	"kvstore/storage/vfs"
 )
 
 // Export writes the keys of a cluster to an RDB file. The file gets its name only once it is whole, and Export then
@@ -80,7 +81,7 @@ func Export(ctx context.Context, from client.Address, path string, selection Sel
 // syncName puts the name of a file on the disk. It only warns of a directory that cannot be synced at all, because the
 // user may not read it, or its file system lacks that call.
 func syncName(path string, warnings io.Writer) error {
-	err := syncDir(filepath.Dir(path))
+	err := vfs.OS{}.SyncDir(filepath.Dir(path))
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
 		fmt.Fprintf(warnings, "warning: %s is complete, but a loss of power in the next moments can lose it: %v\n", path, err)
 		return nil

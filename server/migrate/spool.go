@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"kvstore/storage/vfs"
 )
 
 // segmentSize is the size at which the stream goes on in a new file, so that applied ones can be deleted.
@@ -90,7 +92,7 @@ func (s *spool) beginSegment() (err error) {
 	if s.tail, err = os.OpenFile(s.segment(s.end), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600); err != nil {
 		return err
 	}
-	return syncDir(s.dir)
+	return vfs.OS{}.SyncDir(s.dir)
 }
 
 // Write appends to the stream.
@@ -183,26 +185,15 @@ func readJSON(path string, v any) error {
 
 // writeJSON replaces a file in one step.
 func writeJSON(path string, v any, durable bool) error {
-	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	b, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
-	if err = json.NewEncoder(f).Encode(v); durable {
-		err = cmp.Or(err, f.Sync())
+	if durable {
+		return vfs.WriteFile(vfs.OS{}, path, b)
 	}
-	if err = cmp.Or(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err == nil && durable {
-		err = syncDir(filepath.Dir(path))
-	}
-	return err
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
+	if err := os.WriteFile(path+".tmp", b, 0o600); err != nil {
 		return err
 	}
-	return cmp.Or(dir.Sync(), dir.Close())
+	return os.Rename(path+".tmp", path)
 }
