@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/ring"
 )
 
@@ -103,7 +104,7 @@ func (k *Keeper) forget(ctx context.Context, r *ring.Ring, n ring.Partition) err
 			anyWhole = anyWhole || s.whole()
 		}
 		damaged, again = damaged || !anyWhole, again || !anyWhole
-		if again && !sleep(ctx, fillAgain) {
+		if again && !work.Sleep(ctx.Done(), fillAgain) {
 			return ctx.Err()
 		}
 	}

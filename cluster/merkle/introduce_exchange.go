@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
 )
@@ -89,7 +90,7 @@ func (k *Keeper) runExchanges(id ring.NodeID) {
 		slices.Sort(e.ps)
 		e.knows, e.err = k.exchangeKnown(id, slices.Compact(e.ps))
 		close(e.done)
-		sleep(k.ctx, restAfter(time.Since(began), len(k.o.Ring().Members)))
+		work.Sleep(k.ctx.Done(), restAfter(time.Since(began), len(k.o.Ring().Members)))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/internal/pace"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
@@ -131,7 +132,7 @@ func (c *pair) repair(ctx context.Context, l leafRange) error {
 	}
 	// Writes in progress arrive during the pause.
 	if !c.skipRecheck {
-		if !sleep(ctx, c.k.o.Recheck) {
+		if !work.Sleep(ctx.Done(), c.k.o.Recheck) {
 			return ctx.Err()
 		}
 		if leaves, err = c.recheck(ctx, leaves); err != nil || len(leaves) == 0 {

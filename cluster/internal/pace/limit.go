@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"kvstore/cluster/internal/work"
 )
 
 // Kind is a kind of work whose bytes are limited.
@@ -96,7 +98,7 @@ func (l *Limit) Take(ctx context.Context, n int) error {
 	for own := l.taken; l.allowed < own && ctx.Err() == nil; rate = l.advance() {
 		wait := time.Duration((own - l.allowed) / rate * float64(time.Second))
 		l.mu.Unlock()
-		sleep(ctx.Done(), min(wait+shortestRest, adaptEvery))
+		work.Sleep(ctx.Done(), min(wait+shortestRest, adaptEvery))
 		l.mu.Lock()
 	}
 	if ctx.Err() != nil {

@@ -23,6 +23,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"kvstore/cluster/internal/work"
 )
 
 const (
@@ -88,7 +90,7 @@ func (p *Pacer) restAfter(stop <-chan struct{}, isUrgent bool, took time.Duratio
 		return
 	}
 	if rest := p.charge(time.Now(), took, load); rest >= shortestRest {
-		sleep(stop, rest)
+		work.Sleep(stop, rest)
 	}
 }
 
@@ -152,12 +154,5 @@ func Slices[T any](ctx context.Context, p *Pacer, records []T) iter.Seq[[]T] {
 			}
 			task.Rest()
 		}
-	}
-}
-
-func sleep(stop <-chan struct{}, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-stop:
 	}
 }

@@ -305,15 +305,3 @@ func (d *Driver) pause(fails int) time.Duration {
 func jitter(d time.Duration) time.Duration {
 	return d*3/4 + rand.N(d/2+1)
 }
-
-// sleep waits for d. It returns false if ctx ends earlier.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
-	}
-}

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/ring"
 )
 
@@ -32,7 +33,7 @@ func (d *Driver) dropForeign() {
 		if fails > 0 {
 			wait = max(wait, d.pause(fails))
 		}
-		if !sleep(d.ctx, wait) {
+		if !work.Sleep(d.ctx.Done(), wait) {
 			return
 		}
 	}

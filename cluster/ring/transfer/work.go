@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/ring"
 )
 
@@ -144,7 +145,7 @@ func (d *Driver) repeatWork(ctx context.Context, t task, m *move) {
 		if fails == manyFailures || fails%64 == 0 {
 			d.o.Logger.Warn().Err(err).Uint16("partition", uint16(t.Partition)).Msg("transfer keeps failing")
 		}
-		if !sleep(ctx, d.pause(fails)) {
+		if !work.Sleep(ctx.Done(), d.pause(fails)) {
 			return
 		}
 	}
