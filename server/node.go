@@ -13,7 +13,7 @@ import (
 	"kvstore/server/command"
 )
 
-// Node is all that a server uses of its cluster, and what the program passes as Env.Cluster. cluster.Node describes
+// Node is all that a server uses of its cluster, and what the program passes as Env.Cluster. node.Node describes
 // the methods. New also takes a plain command.Cluster, and supplies the parts that it lacks (node_plain.go).
 type Node interface {
 	command.Cluster

@@ -57,7 +57,7 @@ type benchNode struct {
 	done bool
 }
 
-func (n *benchNode) Complete(*Request) { n.done = true }
+func (n *benchNode) Complete(*op.Request) { n.done = true }
 
 func (n *benchNode) Send(to ring.NodeID, m *wire.Message) error {
 	n.all.queue = wire.Append(append(n.all.queue, byte(n.id), byte(to)), m)
@@ -125,19 +125,19 @@ func newBenchCluster(b *testing.B) *benchCluster {
 // BenchmarkRequests measures requests at each of three replicas, including the work of the other
 // two.
 func BenchmarkRequests(b *testing.B) {
-	for _, op := range []string{"set", "get"} {
+	for _, name := range []string{"set", "get"} {
 		for pos, role := range []string{"primary", "second", "third"} {
-			b.Run(op+"/"+role, func(b *testing.B) {
+			b.Run(name+"/"+role, func(b *testing.B) {
 				w := newBenchCluster(b)
 				v := w.nodes[0].node.View()
 				key, value := []byte("k"), make([]byte, 100)
 				id := v.Ring.Replicas(v.Ring.PartitionOf(ring.TokenOf(0, key)))[pos]
 				n := w.nodes[id-1]
-				r := &Request{Owner: n, Key: key, Args: [][]byte{[]byte("set"), key, value}}
+				r := &op.Request{Owner: n, Key: key, Args: [][]byte{[]byte("set"), key, value}}
 				var m wire.Message
-				run := func(op string) {
+				run := func(name string) {
 					n.done = false
-					r.Op = n.node.Options.Ops[op]
+					r.Op = n.node.Options.Ops[name]
 					n.Submit(r)
 					w.deliverAll(b, &m)
 					if !n.done || r.Err != nil {
@@ -147,7 +147,7 @@ func BenchmarkRequests(b *testing.B) {
 				run("set")
 				b.ReportAllocs()
 				for b.Loop() {
-					run(op)
+					run(name)
 				}
 			})
 		}

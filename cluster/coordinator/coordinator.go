@@ -30,6 +30,9 @@ type Coordinator struct {
 	setsRing atomic.Bool // only where invariants are checked
 }
 
+// Options configure a Coordinator.
+type Options = nodestate.Options
+
 // New returns a coordinator without a ring. It refuses every request until SetRing.
 func New(o Options) *Coordinator {
 	c := &Coordinator{node: nodestate.New(o)}

@@ -198,10 +198,10 @@ func (tc *testCluster) preferenceList(key string) (list []*testNode) {
 type clientRequest struct {
 	done        chan struct{}
 	completions int
-	Request
+	op.Request
 }
 
-func (a *clientRequest) Complete(*Request) {
+func (a *clientRequest) Complete(*op.Request) {
 	a.completions++
 	if a.completions > 1 {
 		panic("a request was completed twice")
@@ -233,7 +233,7 @@ func (n *testNode) submitAt(l op.Levels, op string, args ...string) *clientReque
 }
 
 // Submit submits a request in a turn of its own.
-func (n *testNode) Submit(r *Request) {
+func (n *testNode) Submit(r *op.Request) {
 	n.Coordinator.Submit(r)
 	n.endTurn()
 }

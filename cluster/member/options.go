@@ -21,7 +21,7 @@ import (
 	"kvstore/config/profile"
 )
 
-// Options configure a Member. cluster.Options explains the settings.
+// Options configure a Member. node.Options explains the settings.
 type Options struct {
 	Self   gossip.Meta    // the node's name, place, weight and addresses
 	Ring   ring.Options   // of a cluster that the node founds

@@ -9,21 +9,8 @@ import (
 	"kvstore/cluster/node/backup"
 	"kvstore/cluster/node/backup/job"
 	"kvstore/cluster/node/backup/repository"
-	"kvstore/cluster/node/backup/restore"
 	"kvstore/cluster/node/flushed"
 	"kvstore/storage"
-)
-
-// The types of the packages below backup, as callers of Node name them.
-type (
-	// Backup is a backup under way, or the last one.
-	Backup job.Backup
-	// RepositoryBackup is a backup of the cluster to a repository.
-	RepositoryBackup job.RepositoryBackup
-	// RestoreOptions say what a directory is made of, and what it is to be.
-	RestoreOptions restore.Options
-	// Restored is what became of a backup.
-	Restored restore.Restored
 )
 
 // openBackups connects the backups to the node.
@@ -58,7 +45,7 @@ func (n *Node) needsSpace() bool {
 func (n *Node) StartBackup(dir string) error { return n.backups.Start(dir) }
 
 // LastBackup returns the backup under way or the last one, nil when there was none since the start.
-func (n *Node) LastBackup() *Backup { return (*Backup)(n.backups.Last()) }
+func (n *Node) LastBackup() *job.Backup { return n.backups.Last() }
 
 // StreamBackup writes a backup of this node, or of all members that are up, as an archive of package backup.
 // Once the parts are complete and fit together, it calls open for the writer.
@@ -68,8 +55,8 @@ func (n *Node) StreamBackup(ctx context.Context, all bool, open func(parts []*ba
 
 // BackUpTo has all members that are up send their backups to a repository. It returns the backup, and how
 // many bytes the repository lacked. If ctx ends, the nodes stop, and the next call continues their work.
-func (n *Node) BackUpTo(ctx context.Context, o RepositoryBackup) (_ *repository.Backup, sent int64, err error) {
-	return n.backups.BackUpTo(ctx, job.RepositoryBackup(o))
+func (n *Node) BackUpTo(ctx context.Context, o job.RepositoryBackup) (_ *repository.Backup, sent int64, err error) {
+	return n.backups.BackUpTo(ctx, o)
 }
 
 // BackedUp returns the time up to which the last good backup has the writes. It is zero if none is known.

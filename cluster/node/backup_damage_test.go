@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvstore/cluster/node/backup"
+	"kvstore/cluster/node/backup/job"
 	"kvstore/cluster/node/backup/restore"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/storage/key"
@@ -73,7 +74,7 @@ func TestDamagedTableIsNotBackedUp(t *testing.T) {
 	for name, backUp := range map[string]func(*Node) error{
 		"directory": func(n *Node) error { _, err := n.backUp(t, "/backup"); return err },
 		"repository": func(n *Node) error {
-			_, _, err := n.BackUpTo(t.Context(), RepositoryBackup{Location: t.TempDir(), Progress: func(string, int64, int64) {}})
+			_, _, err := n.BackUpTo(t.Context(), job.RepositoryBackup{Location: t.TempDir(), Progress: func(string, int64, int64) {}})
 			return err
 		},
 	} {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"kvstore/cluster/node/backup/job"
 	"kvstore/cluster/node/backup/repository"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
@@ -40,7 +41,7 @@ func (s *watchedStore) backUp(t *testing.T, n *Node, before func(ctx context.Con
 	if _, err := n.db.Set(key.AppendUser(nil, 1, 0, []byte("k")), []byte("v")); err != nil {
 		t.Fatal(err)
 	}
-	_, _, err := n.BackUpTo(t.Context(), RepositoryBackup{Location: "bucket", Progress: func(string, int64, int64) {}})
+	_, _, err := n.BackUpTo(t.Context(), job.RepositoryBackup{Location: "bucket", Progress: func(string, int64, int64) {}})
 	return err
 }
 

@@ -9,25 +9,25 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster"
+	"kvstore/cluster/node"
 	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
 // alone opens a node that is a ring by itself, on the real file system.
-func alone(t testing.TB) *cluster.Node {
+func alone(t testing.TB) *node.Node {
 	t.Helper()
 	return aloneAt(t, "127.0.0.1:0")
 }
 
 // aloneAt is alone at an address of gossip.
-func aloneAt(t testing.TB, gossip string) *cluster.Node {
+func aloneAt(t testing.TB, gossip string) *node.Node {
 	t.Helper()
-	o := cluster.Options{
+	o := node.Options{
 		Dir: t.TempDir(), Name: "alone", RPC: "127.0.0.1:0", Gossip: gossip, Client: "127.0.0.1:0",
 		Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 	}
-	n, err := cluster.Open(o)
+	n, err := node.Open(o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ type finished struct {
 func (f *finished) Complete(*op.Request) { f.ended.Store(true) }
 
 // run runs a command again and again on a few keys that are in memory.
-func run(t testing.TB, n *cluster.Node, name string, words ...string) (again func()) {
+func run(t testing.TB, n *node.Node, name string, words ...string) (again func()) {
 	operation := command.NewTable().Lookup([]byte(name)).Op
 	const keys = 1000
 	commands := make([][][]byte, keys)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/cluster/keyspace"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -212,7 +213,7 @@ func TestRemovalsOfLongStringsReadOnlyHeads(t *testing.T) {
 }
 
 func (b *bigNode) scanSmall() {
-	page, err := b.Scan(b.t.Context(), ScanQuery{DB: 1, Slots: ring.AllSlots(), Count: 10})
+	page, err := b.Scan(b.t.Context(), keyspace.Query{DB: 1, Slots: ring.AllSlots(), Count: 10})
 	if len(page.Keys) != 1 || page.Cursor != 0 || err != nil {
 		b.t.Errorf("the scan returns %v, %v", page, err)
 	}
@@ -300,7 +301,7 @@ func TestAScanPassesOtherKeysInSteps(t *testing.T) {
 	if answer, err := n.calls.Ask(t.Context(), n.id.Node, call.Scan, body); err != nil || answer[0] != 1 {
 		t.Errorf("one request has read all records: %v", err)
 	}
-	if page, err := n.Scan(t.Context(), ScanQuery{Slots: ring.AllSlots(), Count: 1000}); len(page.Keys) != 300 {
+	if page, err := n.Scan(t.Context(), keyspace.Query{Slots: ring.AllSlots(), Count: 1000}); len(page.Keys) != 300 {
 		t.Errorf("%d keys, %v", len(page.Keys), err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"kvstore/cluster/keyspace"
 	"kvstore/cluster/ring"
 	"kvstore/tests/need"
 )
@@ -20,7 +21,7 @@ func TestScanReturnsEachKeyOnceAndCursorsOf46Bits(t *testing.T) {
 	}
 	for _, count := range []int{1, 10, 3000} {
 		found := map[string]int{}
-		q := ScanQuery{Slots: []ring.SlotRange{{First: slot, Last: slot}}, Count: count}
+		q := keyspace.Query{Slots: []ring.SlotRange{{First: slot, Last: slot}}, Count: count}
 		for pages := 0; ; pages++ {
 			page, err := n.Scan(t.Context(), q)
 			if err != nil || pages > 2*keys {
@@ -54,7 +55,7 @@ func TestTokensAsCursors(t *testing.T) {
 	for i := range 100 {
 		n.put(t, 0, fmt.Sprint(i), nil)
 	}
-	q := ScanQuery{Slots: ring.AllSlots(), Count: 1000}
+	q := keyspace.Query{Slots: ring.AllSlots(), Count: 1000}
 	all, err := n.Scan(t.Context(), q)
 	if err != nil || len(all.Keys) != 100 {
 		t.Fatalf("%d keys, %v", len(all.Keys), err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/hints"
+	"kvstore/cluster/member"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
@@ -99,7 +100,7 @@ func TestASnapshotPutBackIsOld(t *testing.T) {
 			shut(t, m)
 			o.Storage.FS, o.location.File = disk, file
 			m = openAt(t, o)
-			ends(t, m, ErrOldPlace)
+			ends(t, m, member.ErrOldPlace)
 			shut(t, m)
 			m = openAt(t, o)
 			defer shut(t, m)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster"
+	"kvstore/cluster/node"
 	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
@@ -37,7 +37,7 @@ func BenchmarkJoin(b *testing.B) {
 	b.SetBytes(int64(len("key:000000000000") + len(value64)))
 	before := processorTime(b)
 	b.ResetTimer()
-	m, err := cluster.Open(cluster.Options{
+	m, err := node.Open(node.Options{
 		Dir: b.TempDir(), Name: "beside", RPC: "127.0.0.1:0", Gossip: "127.0.0.1:0", Client: "127.0.0.1:1", Join: []string{gossip},
 		Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 	})

@@ -12,7 +12,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/keyspace/evict"
-	"kvstore/cluster/member"
 	"kvstore/cluster/node/backup/repository"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
@@ -50,10 +49,10 @@ type Options struct {
 	// AwaitCommit has this node, when it joins, hold no data until an operator commits the plan.
 	AwaitCommit bool
 	// KeptOut is how long a node that has yet to join may be refused because of its name, its
-	// cluster's name or its secret. After that it ends with ErrRefused. 0 means for ever.
+	// cluster's name or its secret. After that it ends with member.ErrRefused. 0 means for ever.
 	KeptOut time.Duration
 	// ListenFirst is how long a node without a ring and without Join listens for the members of a former cluster.
-	// If one calls, the start fails with ErrExpected. Otherwise the node founds a cluster.
+	// If one calls, the start fails with member.ErrExpected. Otherwise the node founds a cluster.
 	ListenFirst time.Duration
 	// RemoveAfter is how long a member may be dead before it is removed; see package removal. 0 means
 	// for ever.
@@ -105,7 +104,7 @@ type Options struct {
 	// Loops, when set, are the event loops of the front end, which then also read the messages of
 	// other nodes. They must last until Shutdown has returned, and call EndTurn at the end of their
 	// turns.
-	Loops Loops
+	Loops rpc.Loops
 
 	// CPUTime, when set, returns the processor time that the process has used. It tells a busy node from an ill one.
 	CPUTime func() time.Duration
@@ -168,13 +167,6 @@ type Options struct {
 	TrustsPreviews bool
 }
 
-// What Options.Loops is made of; see package rpc.
-type (
-	Loops   = rpc.Loops
-	Stream  = rpc.Stream
-	Watched = rpc.Watched
-)
-
 // Replication says how many copies there are and how many must answer.
 //
 // N and PerDC count only in a cluster that this node founds. The ring of an existing cluster has
@@ -207,14 +199,6 @@ type Pinger interface {
 	Ping(id ring.NodeID)
 	Silent(id ring.NodeID) time.Duration
 }
-
-// Errors of Open, Refused and Recover that a person has to act on; package member explains them.
-var (
-	ErrExpected                             = member.ErrExpected
-	ErrOtherCluster, ErrOldPlace, ErrRejoin = member.ErrOtherCluster, member.ErrOldPlace, member.ErrRejoin
-	ErrPlaceTaken, ErrNoPart, ErrLeft       = member.ErrPlaceTaken, member.ErrNoPart, member.ErrLeft
-	ErrRefused, ErrMajority                 = member.ErrRefused, member.ErrMajority
-)
 
 // ensureDefaults fills in what is zero.
 func (o *Options) ensureDefaults() {

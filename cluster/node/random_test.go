@@ -7,7 +7,9 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/keyspace"
 	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
@@ -69,12 +71,12 @@ func TestExpiredKeysAreNeitherCountedNorInTheWay(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return k == Keys{Living: live}
+		return k == replica.Keys{Living: live}
 	})
 	if n.Expired() != gone/2 {
 		t.Errorf("%d keys have expired", n.Expired())
 	}
-	q := ScanQuery{Slots: ring.AllSlots()}
+	q := keyspace.Query{Slots: ring.AllSlots()}
 	found := map[string]bool{}
 	if err := n.db.Flush(); err != nil {
 		t.Fatal(err)

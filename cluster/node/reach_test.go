@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/cluster/keyspace"
 	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/ring"
@@ -83,7 +84,7 @@ func TestARestartedNodeWaitsForTheReplicas(t *testing.T) {
 		go func() { replies <- do(n, operation, "mine") }()
 	}
 	go func() {
-		page, err := n.Scan(t.Context(), ScanQuery{Count: 1000, Slots: ring.AllSlots()})
+		page, err := n.Scan(t.Context(), keyspace.Query{Count: 1000, Slots: ring.AllSlots()})
 		if err != nil || len(page.Keys) != 1 {
 			t.Errorf("%d keys, %v", len(page.Keys), err)
 		}

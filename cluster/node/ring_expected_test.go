@@ -6,6 +6,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/member"
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc"
 	"kvstore/storage"
@@ -35,7 +36,7 @@ func TestFirstNodeWithANewDiskFoundsNoSecondCluster(t *testing.T) {
 	if err := first.Shutdown(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if n, err := Open(again); !errors.Is(err, ErrExpected) {
+	if n, err := Open(again); !errors.Is(err, member.ErrExpected) {
 		t.Errorf("the start: %v", err)
 		if err == nil {
 			_ = n.Shutdown(t.Context())

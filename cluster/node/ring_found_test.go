@@ -9,6 +9,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/member"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/rpc/call"
@@ -73,7 +74,7 @@ func TestNodesThatNameEachOtherFoundACluster(t *testing.T) {
 	f.shut(0)
 	o[0].Storage.FS = vfs.NewMem()
 	f.open(0)
-	ends(t, f.nodes[0], ErrOldPlace)
+	ends(t, f.nodes[0], member.ErrOldPlace)
 	f.shut(0)
 	f.open(0)
 	soon(t, "the first node to be filled", f.whole)

@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/hints"
+	"kvstore/cluster/member"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/datadir"
@@ -58,7 +59,7 @@ func TestAnEmptiedDirectoryTakesItsOldPlace(t *testing.T) {
 
 	o.Storage.FS = vfs.NewMem()
 	m = open()
-	ends(t, m, ErrOldPlace)
+	ends(t, m, member.ErrOldPlace)
 	shut(m)
 	m = open()
 	defer shut(m)
@@ -83,7 +84,7 @@ func TestAnEmptiedDirectoryTakesItsOldPlace(t *testing.T) {
 	o.Storage.FS, o.RPC, o.Gossip = oldDisk, "127.0.0.1:0", "127.0.0.1:0"
 	old := open()
 	defer shut(old)
-	if err := ends(t, old, ErrPlaceTaken); !strings.Contains(err.Error(), "this directory is old") {
+	if err := ends(t, old, member.ErrPlaceTaken); !strings.Contains(err.Error(), "this directory is old") {
 		t.Error(err)
 	}
 	if old.rpc.Connected(n.id.Node) {
@@ -100,7 +101,7 @@ func TestAnEmptiedDirectoryTakesItsOldPlaceElsewhere(t *testing.T) {
 	f.shut(2)
 	f.o[2].Storage.FS, f.o[2].Gossip, f.o[2].RPC, f.o[2].Join = vfs.NewMem(), "127.0.0.1:0", "127.0.0.1:0", []string{f.o[0].Gossip}
 	f.open(2)
-	ends(t, f.nodes[2], ErrOldPlace)
+	ends(t, f.nodes[2], member.ErrOldPlace)
 	f.shut(2)
 	f.open(2)
 	soon(t, "the node to have its place", f.whole)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/member"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
@@ -161,7 +162,7 @@ func TestTheMajorityIsLost(t *testing.T) {
 	t.Parallel()
 	f := openFleet(t, 3, inMemory)
 	n := f.nodes[0]
-	if err := n.Recover(t.Context()); !errors.Is(err, ErrMajority) {
+	if err := n.Recover(t.Context()); !errors.Is(err, member.ErrMajority) {
 		t.Fatalf("all are there: %v", err)
 	}
 	f.shut(1)
@@ -186,14 +187,14 @@ func TestTheMajorityIsLost(t *testing.T) {
 		t.Errorf("the ring is frozen as before: %v", err)
 	}
 	f.open(1)
-	if err := ends(t, f.nodes[1], ErrNoPart); !strings.Contains(err.Error(), "n1 was removed from the cluster") {
+	if err := ends(t, f.nodes[1], member.ErrNoPart); !strings.Contains(err.Error(), "n1 was removed from the cluster") {
 		t.Error(err)
 	}
 	if n.rpc.Connected(f.nodes[1].id.Node) {
 		t.Error("it was let in")
 	}
 	f.open(2)
-	ends(t, f.nodes[2], ErrNoPart)
+	ends(t, f.nodes[2], member.ErrNoPart)
 }
 
 // After a loss of power all nodes have new incarnations, and none loses its vote. The ring
@@ -239,7 +240,7 @@ func TestARemovedNodeEnds(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if err := ends(t, f.nodes[2], ErrNoPart); !strings.Contains(err.Error(), "start it with an empty data directory") {
+	if err := ends(t, f.nodes[2], member.ErrNoPart); !strings.Contains(err.Error(), "start it with an empty data directory") {
 		t.Error(err)
 	}
 	if f.nodes[0].rpc.Connected(gone) {
@@ -247,7 +248,7 @@ func TestARemovedNodeEnds(t *testing.T) {
 	}
 	f.shut(2)
 	f.open(2) // it does not know from its disk
-	ends(t, f.nodes[2], ErrNoPart)
+	ends(t, f.nodes[2], member.ErrNoPart)
 }
 
 // Nodes that do not fit are refused, and the ring does not change.
@@ -261,7 +262,7 @@ func TestJoinsThatAreRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := ends(t, m, ErrRefused); !strings.Contains(err.Error(), "16 partitions") {
+	if err := ends(t, m, member.ErrRefused); !strings.Contains(err.Error(), "16 partitions") {
 		t.Error(err)
 	}
 	if err := m.Shutdown(context.Background()); err != nil {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/cluster/keyspace"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
@@ -45,7 +46,7 @@ func TestAScanGoesOnWithoutADamagedReplica(t *testing.T) {
 	m := openBeside(t, n)
 	n.put(t, 0, "k", []byte{0xff})
 	m.put(t, 0, "k", nil)
-	q := ScanQuery{Slots: ring.AllSlots(), Count: 10, Levels: op.Levels{R: op.One}}
+	q := keyspace.Query{Slots: ring.AllSlots(), Count: 10, Levels: op.Levels{R: op.One}}
 	keys := map[string]bool{}
 	soon(t, "a whole scan", func() bool { // on a busy machine the two may lose each other for a moment
 		page, err := n.Scan(t.Context(), q)
@@ -58,7 +59,7 @@ func TestAScanGoesOnWithoutADamagedReplica(t *testing.T) {
 	if len(keys) != 1 || !keys["k"] {
 		t.Errorf("found %v", keys)
 	}
-	q = ScanQuery{Slots: ring.AllSlots(), Count: 10, Levels: op.Levels{R: op.All}}
+	q = keyspace.Query{Slots: ring.AllSlots(), Count: 10, Levels: op.Levels{R: op.All}}
 	if _, err := n.Scan(t.Context(), q); err == nil {
 		t.Error("all replicas are asked for, and one is damaged")
 	}

@@ -14,14 +14,8 @@ import (
 	"kvstore/storage/key"
 )
 
-// ErrAlone is an error of Open and of Node.Refused.
-var ErrAlone = member.ErrAlone
-
-// Seed is a result of Node.Seeds.
-type Seed = member.Seed
-
 // Seeds returns the last answers of the other nodes of Options.Join.
-func (n *Node) Seeds() []Seed { return n.member.Seeds() }
+func (n *Node) Seeds() []member.Seed { return n.member.Seeds() }
 
 // openEngine opens the engine. If the node has only run alone and stores nothing, and is now meant to be with others,
 // the directory first becomes that of a new node.

@@ -31,9 +31,6 @@ type Transfer struct {
 	Moves int   // partitions at a time; 0 for the default
 }
 
-// Progress is how far a node is with the transfers that it drives.
-type Progress = transfer.Progress
-
 // copies is this node's data as package transfer moves it; see transfer.Copies.
 type copies struct {
 	*merkle.Keeper

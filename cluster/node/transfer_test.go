@@ -13,6 +13,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/member"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
@@ -235,7 +236,7 @@ func TestARingMovesUnderWrites(t *testing.T) {
 	f.forget(first) // its clients are told to use others
 	f.replan(fourth, ring.Decommission{ID: first.id.Node})
 	f.rest(3)
-	if err := <-first.Refused(); !errors.Is(err, ErrNoPart) || !errors.Is(err, ErrLeft) {
+	if err := <-first.Refused(); !errors.Is(err, member.ErrNoPart) || !errors.Is(err, member.ErrLeft) {
 		t.Error("it was not told that it has left")
 	}
 	if err := first.Shutdown(context.Background()); err != nil {

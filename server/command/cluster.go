@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"kvstore/cluster/keyspace"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/resp"
@@ -168,7 +169,7 @@ func runCountKeysInSlot(ctx context.Context, c *Ctx) {
 	if !ok {
 		return
 	}
-	n, err := c.Env.Cluster.Count(ctx, ScanQuery{Slots: c.ownSlot(slot), Levels: c.levels()})
+	n, err := c.Env.Cluster.Count(ctx, keyspace.Query{Slots: c.ownSlot(slot), Levels: c.levels()})
 	if err != nil {
 		c.Err = err
 		return
@@ -197,7 +198,7 @@ func runGetKeysInSlot(ctx context.Context, c *Ctx) {
 	want := int(min(limit, maxKeysInSlot))
 	var body []byte
 	n := 0
-	for q := (ScanQuery{DB: c.Session.DB, Slots: c.ownSlot(slot), Levels: c.levels()}); n < want; {
+	for q := (keyspace.Query{DB: c.Session.DB, Slots: c.ownSlot(slot), Levels: c.levels()}); n < want; {
 		q.Count = want - n
 		page, err := c.Env.Cluster.Scan(ctx, q)
 		if err != nil {

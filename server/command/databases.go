@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 
+	"kvstore/cluster/keyspace"
 	"kvstore/resp"
 	"kvstore/storage/key"
 )
@@ -34,7 +35,7 @@ func (e *Env) parseDB(arg []byte) (db uint8, text string) {
 
 // databasesWithData returns the databases that may have keys: those that a client can select, and those that a higher
 // setting has left behind and INFO shows.
-func (c *Ctx) databasesWithData(ctx context.Context, q ScanQuery) (dbs []uint8) {
+func (c *Ctx) databasesWithData(ctx context.Context, q keyspace.Query) (dbs []uint8) {
 	ctx, cancel := context.WithTimeout(ctx, exportSilence)
 	defer cancel()
 	counts, _ := c.Env.Cluster.CountAll(ctx, q) // a node that has just started may count for long

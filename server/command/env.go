@@ -62,11 +62,11 @@ type Env struct {
 	HasRing func() bool
 	// IsLeaving reports whether the node is about to stop, and wants no new clients. It may be nil.
 	IsLeaving func() bool
-	// CutOff returns why clients should go to other nodes; see cluster.Node.CutOff. It may be nil.
+	// CutOff returns why clients should go to other nodes; see node.Node.CutOff. It may be nil.
 	CutOff func() error
-	// Serves and TakesClients are those of cluster.Node. nil stands for no objection.
+	// Serves and TakesClients are those of node.Node. nil stands for no objection.
 	Serves, TakesClients func() error
-	// MissingVotes explains why strict requests fail; see cluster.Node.MissingVotes. It may be nil.
+	// MissingVotes explains why strict requests fail; see node.Node.MissingVotes. It may be nil.
 	MissingVotes func() string
 	// OnFlush is told who has sent FLUSHDB or FLUSHALL, before it runs. It must not block, and may be nil.
 	OnFlush func(command string, db uint8, user, addr string)

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/keyspace"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/types/collection"
@@ -36,8 +37,8 @@ type exportFile struct {
 	c       *Ctx // with a session of its own
 	dialect rdb.Dialect
 	slots   []ring.SlotRange
-	strict  *Snapshot // nil if the keys are read one by one
-	page    ScanPage  // that is being written
+	strict  *Snapshot     // nil if the keys are read one by one
+	page    keyspace.Page // that is being written
 	send    func(part []byte) error
 	sum     rdb.Output
 	part    []byte
@@ -52,8 +53,8 @@ func (f *exportFile) write(ctx context.Context, fields []byte) ([]byte, error) {
 	}
 	var selected uint8
 	f.part = rdb.AppendDatabase(f.part, 0)
-	for _, db := range f.c.databasesWithData(ctx, ScanQuery{Slots: f.slots, Levels: f.levels()}) {
-		for q := (ScanQuery{DB: db, Count: keysPage, Slots: f.slots, Levels: f.levels()}); ; {
+	for _, db := range f.c.databasesWithData(ctx, keyspace.Query{Slots: f.slots, Levels: f.levels()}) {
+		for q := (keyspace.Query{DB: db, Count: keysPage, Slots: f.slots, Levels: f.levels()}); ; {
 			page, err := f.scan(ctx, q)
 			if len(page.Keys) > 0 && db != selected { // Redis refuses a file that selects a database which it lacks
 				selected, f.part = db, rdb.AppendDatabase(f.part, storagekey.DatabaseNumber(db))
@@ -94,7 +95,7 @@ func (f *exportFile) close() {
 func (f *exportFile) hasSnapshotOf(db uint8) bool { return f.strict != nil && db != storagekey.Sloppy }
 
 // scan makes the next page of keys the present one.
-func (f *exportFile) scan(ctx context.Context, q ScanQuery) (ScanPage, error) {
+func (f *exportFile) scan(ctx context.Context, q keyspace.Query) (keyspace.Page, error) {
 	scan := f.c.Env.Cluster.Scan
 	if f.hasSnapshotOf(q.DB) {
 		scan = f.strict.Scan

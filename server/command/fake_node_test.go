@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/cluster/keyspace"
 	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/ring"
@@ -119,9 +120,9 @@ func (n *fakeNode) nextDot() vclock.Dot {
 func (*fakeNode) Ring() *ring.Ring { return nil }
 
 // Scan returns a page of keys in alphabetical order. The cursor is a position in that order.
-func (n *fakeNode) Scan(_ context.Context, q ScanQuery) (ScanPage, error) {
+func (n *fakeNode) Scan(_ context.Context, q keyspace.Query) (keyspace.Page, error) {
 	if n.scanErr != nil {
-		return ScanPage{}, n.scanErr
+		return keyspace.Page{}, n.scanErr
 	}
 	var keys []string
 	anyName := q
@@ -133,7 +134,7 @@ func (n *fakeNode) Scan(_ context.Context, q ScanQuery) (ScanPage, error) {
 		}
 	}
 	slices.Sort(keys)
-	var page ScanPage
+	var page keyspace.Page
 	for i := int(min(q.Cursor, uint64(len(keys)))); i < len(keys); i++ {
 		if len(page.Keys) == q.Count {
 			page.Cursor = uint64(i)
@@ -145,7 +146,7 @@ func (n *fakeNode) Scan(_ context.Context, q ScanQuery) (ScanPage, error) {
 	return page, nil
 }
 
-func (n *fakeNode) RandomKey(ctx context.Context, q ScanQuery) ([]byte, error) {
+func (n *fakeNode) RandomKey(ctx context.Context, q keyspace.Query) ([]byte, error) {
 	q.Count = 1
 	page, err := n.Scan(ctx, q)
 	if err != nil || len(page.Keys) == 0 {

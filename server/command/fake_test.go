@@ -9,7 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/cluster/keyspace"
+	"kvstore/cluster/node"
 	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/config"
 	"kvstore/resp"
@@ -23,18 +26,18 @@ type fakeCluster struct {
 	*fakeNode
 	ring    *ring.Ring
 	self    ring.Member
-	nodes   []NodeStatus
+	nodes   []node.NodeStatus
 	levels  op.Levels
 	ready   error
-	counts  map[uint8]Keys
+	counts  map[uint8]replica.Keys
 	flushed []int
 	asked   []ring.SlotRange // the slots of the last Count
 }
 
-func (f *fakeCluster) Ring() *ring.Ring    { return f.ring }
-func (f *fakeCluster) Self() ring.Member   { return f.self }
-func (f *fakeCluster) Nodes() []NodeStatus { return f.nodes }
-func (f *fakeCluster) Ready() error        { return f.ready }
+func (f *fakeCluster) Ring() *ring.Ring         { return f.ring }
+func (f *fakeCluster) Self() ring.Member        { return f.self }
+func (f *fakeCluster) Nodes() []node.NodeStatus { return f.nodes }
+func (f *fakeCluster) Ready() error             { return f.ready }
 
 func (*fakeCluster) Ranked(r *ring.Ring, p ring.Partition) []uint16 { return r.ReplicaIndexes(p) }
 
@@ -49,20 +52,20 @@ func (f *fakeCluster) FlushDB(_ context.Context, db int) error {
 	return nil
 }
 
-func (f *fakeCluster) Count(_ context.Context, q ScanQuery) (Keys, error) {
+func (f *fakeCluster) Count(_ context.Context, q keyspace.Query) (replica.Keys, error) {
 	db, slots := q.DB, q.Slots
 	if f.ready != nil {
-		return Keys{}, op.ErrNoQuorum
+		return replica.Keys{}, op.ErrNoQuorum
 	}
 	if f.asked = slots; len(slots) == 1 && slots[0].First == slots[0].Last {
-		return Keys{Living: int64(slots[0].First)}, nil
+		return replica.Keys{Living: int64(slots[0].First)}, nil
 	}
 	return f.counts[db], nil
 }
 
-func (f *fakeCluster) CountAll(ctx context.Context, q ScanQuery) (all []Keys, err error) {
+func (f *fakeCluster) CountAll(ctx context.Context, q keyspace.Query) (all []replica.Keys, err error) {
 	for db := range uint8(16) {
-		n, err := f.Count(ctx, ScanQuery{DB: db, Slots: q.Slots})
+		n, err := f.Count(ctx, keyspace.Query{DB: db, Slots: q.Slots})
 		if err != nil {
 			return nil, err
 		}
@@ -71,19 +74,21 @@ func (f *fakeCluster) CountAll(ctx context.Context, q ScanQuery) (all []Keys, er
 	return all, nil
 }
 
-func (f *fakeCluster) EstimateKeys(ScanQuery) []Keys { return []Keys{2: {Living: 7}} }
+func (f *fakeCluster) EstimateKeys(keyspace.Query) []replica.Keys {
+	return []replica.Keys{2: {Living: 7}}
+}
 
-func (f *fakeCluster) KeyInfo(_ context.Context, _ uint8, key []byte) (KeyInfo, error) {
+func (f *fakeCluster) KeyInfo(_ context.Context, _ uint8, key []byte) (node.KeyInfo, error) {
 	slot := ring.SlotOf(key)
 	p := f.ring.OfSlot(slot)
-	info := KeyInfo{Slot: int(slot), Partition: int(p), Epoch: f.ring.Epoch}
+	info := node.KeyInfo{Slot: int(slot), Partition: int(p), Epoch: f.ring.Epoch}
 	for i, id := range f.ring.Replicas(p) {
 		m := f.ring.Member(id)
 		role := "replica"
 		if i == 0 {
 			role = "primary"
 		}
-		info.Replicas = append(info.Replicas, ReplicaInfo{ID: id, Name: m.Name, Addr: m.Client, DC: m.DC, Rack: m.Rack, Role: role, State: stateAlive})
+		info.Replicas = append(info.Replicas, node.ReplicaInfo{ID: id, Name: m.Name, Addr: m.Client, DC: m.DC, Rack: m.Rack, Role: role, State: stateAlive})
 	}
 	return info, nil
 }
@@ -161,7 +166,7 @@ type family struct {
 func newFamily(t testing.TB, members int) *family {
 	t.Helper()
 	f := &family{fakeClient: newFakeClient(t)}
-	f.cluster = &fakeCluster{fakeNode: f.node, counts: map[uint8]Keys{},
+	f.cluster = &fakeCluster{fakeNode: f.node, counts: map[uint8]replica.Keys{},
 		levels: op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Strict}}
 	f.cluster.self = testMember(1)
 	if members > 0 {
@@ -197,7 +202,7 @@ func testMember(i int) ring.Member {
 		RPC: fmt.Sprintf("10.0.0.%d:7947", i), Gossip: fmt.Sprintf("10.0.0.%d:7946", i), Client: fmt.Sprintf("10.0.0.%d:6379", i)}
 }
 
-func testRing(t testing.TB, members int) (*ring.Ring, []NodeStatus) {
+func testRing(t testing.TB, members int) (*ring.Ring, []node.NodeStatus) {
 	t.Helper()
 	var all []ring.Member
 	for i := range members {
@@ -207,9 +212,9 @@ func testRing(t testing.TB, members int) (*ring.Ring, []NodeStatus) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var nodes []NodeStatus
+	var nodes []node.NodeStatus
 	for _, m := range all {
-		nodes = append(nodes, NodeStatus{Member: m, State: stateAlive, Heartbeat: time.UnixMilli(testNow), Connected: true, Epoch: r.Epoch})
+		nodes = append(nodes, node.NodeStatus{Member: m, State: stateAlive, Heartbeat: time.UnixMilli(testNow), Connected: true, Epoch: r.Epoch})
 	}
 	return r, nodes
 }

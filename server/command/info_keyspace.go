@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"time"
 
+	"kvstore/cluster/keyspace"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/storage/key"
 )
@@ -24,13 +26,13 @@ const (
 // keptCounts is the result of a count of all slots.
 type keptCounts struct {
 	at     time.Time
-	counts []Keys
+	counts []replica.Keys
 }
 
 func infoKeyspace(ctx context.Context, c *Ctx, w *infoWriter) {
 	counts, err := c.countForInfo(ctx)
 	if err != nil && c.Env.Cluster.Ring() != nil { // no lines would say that all keys are gone
-		counts = c.Env.Cluster.EstimateKeys(ScanQuery{Slots: c.slots()})
+		counts = c.Env.Cluster.EstimateKeys(keyspace.Query{Slots: c.slots()})
 		defer w.flag("keys_estimated", true)
 	}
 	for db, n := range counts {
@@ -41,7 +43,7 @@ func infoKeyspace(ctx context.Context, c *Ctx, w *infoWriter) {
 }
 
 // countForInfo returns the counts of all databases. A client that names the section gets new ones.
-func (c *Ctx) countForInfo(ctx context.Context) ([]Keys, error) {
+func (c *Ctx) countForInfo(ctx context.Context) ([]replica.Keys, error) {
 	r, kept := c.Env.Cluster.Ring(), &c.Env.Stats.keptCounts
 	isKept := r != nil && len(r.Members) > ring.FewMembers && !c.redirects()
 	isNamed := slices.ContainsFunc(c.Args, func(arg []byte) bool { return bytes.EqualFold(arg, []byte("keyspace")) })
@@ -51,7 +53,7 @@ func (c *Ctx) countForInfo(ctx context.Context) ([]Keys, error) {
 	ctx, cancel := context.WithTimeout(ctx, keyspaceTimeout)
 	defer cancel()
 	began := time.Now()
-	counts, err := c.Env.Cluster.CountAll(ctx, ScanQuery{Slots: c.slots(), Levels: c.levels()})
+	counts, err := c.Env.Cluster.CountAll(ctx, keyspace.Query{Slots: c.slots(), Levels: c.levels()})
 	if err == nil && isKept {
 		kept.Store(&keptCounts{began, counts})
 	}

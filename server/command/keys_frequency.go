@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster"
+	"kvstore/cluster/node"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
@@ -20,7 +20,7 @@ const leastFrequency = 5
 
 // KeyRates are the requests per second of the busiest keys of the cluster.
 type KeyRates struct {
-	Node *cluster.Node
+	Node *node.Node
 
 	mu    sync.Mutex
 	rates map[ring.Token]float64 // guarded by mu

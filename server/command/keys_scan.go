@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"kvstore/cluster/keyspace"
 	"kvstore/cluster/op"
 	"kvstore/resp"
 	"kvstore/storage/budget"
@@ -75,10 +76,10 @@ func runScan(ctx context.Context, c *Ctx) {
 		c.Error(text)
 		return
 	}
-	var page ScanPage
+	var page keyspace.Page
 	if !o.typed || o.kind != op.None {
 		var err error
-		page, err = c.scan(ctx, ScanQuery{Cursor: o.cursor, Count: o.count, Pattern: o.pattern, Type: o.kind})
+		page, err = c.scan(ctx, keyspace.Query{Cursor: o.cursor, Count: o.count, Pattern: o.pattern, Type: o.kind})
 		if err != nil {
 			c.Err = err
 			return
@@ -87,7 +88,7 @@ func runScan(ctx context.Context, c *Ctx) {
 	c.replyPage(page)
 }
 
-func (c *Ctx) replyPage(page ScanPage) {
+func (c *Ctx) replyPage(page keyspace.Page) {
 	c.Array(2)
 	c.BulkString(strconv.FormatUint(page.Cursor, 10))
 	c.Array(len(page.Keys))
@@ -95,17 +96,17 @@ func (c *Ctx) replyPage(page ScanPage) {
 }
 
 // scan reads a page of the selected database, as the command's transaction sees it.
-func (c *Ctx) scan(ctx context.Context, q ScanQuery) (ScanPage, error) {
+func (c *Ctx) scan(ctx context.Context, q keyspace.Query) (keyspace.Page, error) {
 	paused, err := c.beginListing(false)
 	if err != nil {
-		return ScanPage{}, err
+		return keyspace.Page{}, err
 	}
 	q.Slots = c.slots()
 	return c.scanAt(ctx, paused, q)
 }
 
 // scanAt is scan at a snapshot, or at present for nil.
-func (c *Ctx) scanAt(ctx context.Context, from *Snapshot, q ScanQuery) (page ScanPage, err error) {
+func (c *Ctx) scanAt(ctx context.Context, from *Snapshot, q keyspace.Query) (page keyspace.Page, err error) {
 	q.DB, q.Levels, q.AnyType = c.Session.DB, c.levels(), c.mayHaveWritten
 	switch {
 	case c.hasFlushed():
@@ -140,7 +141,7 @@ func runKeys(ctx context.Context, c *Ctx) {
 	}
 	var body [][]byte
 	size, total := 0, 0
-	c.Err = c.eachPage(ctx, from, ScanQuery{Pattern: c.Args[1], Slots: c.slots()}, func(keys [][]byte) error {
+	c.Err = c.eachPage(ctx, from, keyspace.Query{Pattern: c.Args[1], Slots: c.slots()}, func(keys [][]byte) error {
 		matching := appendBulks(nil, keys)
 		body, size, total = append(body, matching), size+len(matching), total+len(keys)
 		return budget.Await(ctx, len(matching))
@@ -163,7 +164,7 @@ func runRandomKey(ctx context.Context, c *Ctx) {
 		c.Null()
 		return
 	}
-	key, err := c.Env.Cluster.RandomKey(ctx, ScanQuery{DB: c.Session.DB, Slots: c.slots(), Levels: c.levels()})
+	key, err := c.Env.Cluster.RandomKey(ctx, keyspace.Query{DB: c.Session.DB, Slots: c.slots(), Levels: c.levels()})
 	if err == nil {
 		key, err = c.correctKey(ctx, key)
 	}

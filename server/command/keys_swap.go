@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"kvstore/cluster/keyspace"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/resp"
@@ -87,7 +88,7 @@ func namesIn(c *Ctx, dbs ...uint8) ([]string, error) {
 	defer func(selected uint8) { c.Session.DB = selected }(c.Session.DB)
 	names, size := make(map[string]bool), 0
 	for _, c.Session.DB = range dbs {
-		if err := c.eachPage(c.Tx.Context(), paused, ScanQuery{Slots: ring.AllSlots()}, func(keys [][]byte) error {
+		if err := c.eachPage(c.Tx.Context(), paused, keyspace.Query{Slots: ring.AllSlots()}, func(keys [][]byte) error {
 			for _, key := range keys {
 				names[string(key)], size = true, size+len(key)
 			}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/config"
 )
@@ -28,7 +29,7 @@ func TestServer(t *testing.T) {
 	`
 	both(t, same, same)
 	f := newFamily(t, 3)
-	f.cluster.counts[3] = Keys{Living: 42}
+	f.cluster.counts[3] = replica.Keys{Living: 42}
 	f.script(`
 		select 3 => +OK
 		dbsize => :42
@@ -171,7 +172,7 @@ func (f *family) info(args ...string) map[string]map[string]string {
 
 func TestInfoFields(t *testing.T) {
 	f := newFamily(t, 3)
-	f.cluster.counts[0], f.cluster.counts[5] = Keys{Living: 7}, Keys{Living: 8, Expiring: 2, Left: 3000}
+	f.cluster.counts[0], f.cluster.counts[5] = replica.Keys{Living: 7}, replica.Keys{Living: 8, Expiring: 2, Left: 3000}
 	f.env.Stats.Rate.Store(11)
 	f.cluster.levels.Mode = op.Sloppy
 	f.env.Storage = func() [][2]string { return [][2]string{{"levels", "7"}, {"odd", "a\r\nb"}} }
@@ -222,7 +223,7 @@ func TestInfoOfALargeClusterCountsSeldom(t *testing.T) {
 				after         time.Duration
 			}{{"default", "keys=1,", 0}, {"default", want, 0}, {"keyspace", "keys=3,", 0}, {"default", "keys=4,", keepCountsFor}} {
 				time.Sleep(step.after)
-				f.cluster.counts = map[uint8]Keys{0: {Living: int64(i + 1)}}
+				f.cluster.counts = map[uint8]replica.Keys{0: {Living: int64(i + 1)}}
 				if got := f.info(step.section)["keyspace"]["db0"]; !strings.HasPrefix(got, step.want) {
 					t.Errorf("%d members, INFO number %d: %q, want %q", members, i+1, got, step.want)
 				}

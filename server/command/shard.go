@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"kvstore/cluster/keyspace"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/config/profile"
@@ -70,10 +71,10 @@ func (c *Ctx) flushSlots(ctx context.Context, db int, slots []ring.SlotRange) er
 		return nil
 	}
 	if db < 0 {
-		dbs = c.databasesWithData(ctx, ScanQuery{Slots: slots, Levels: c.Env.LevelsIn(0, c.levels())})
+		dbs = c.databasesWithData(ctx, keyspace.Query{Slots: slots, Levels: c.Env.LevelsIn(0, c.levels())})
 	}
 	for _, db := range dbs {
-		for q := (ScanQuery{DB: db, Count: keysPage, Slots: slots, Levels: c.Env.LevelsIn(db, c.levels())}); ; {
+		for q := (keyspace.Query{DB: db, Count: keysPage, Slots: slots, Levels: c.Env.LevelsIn(db, c.levels())}); ; {
 			page, err := c.Env.Cluster.Scan(ctx, q)
 			if err == nil {
 				err = c.flushKeys(ctx, db, page.Keys, q.Levels)

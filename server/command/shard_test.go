@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/cluster/keyspace"
 	"kvstore/cluster/ring"
 	"kvstore/config/profile"
 )
@@ -20,9 +21,9 @@ func (c changing) Ring() *ring.Ring {
 	return r
 }
 
-func (c changing) Scan(context.Context, ScanQuery) (ScanPage, error) {
+func (c changing) Scan(context.Context, keyspace.Query) (keyspace.Page, error) {
 	c.meanwhile()
-	return ScanPage{}, nil
+	return keyspace.Page{}, nil
 }
 
 func TestFlushOfAShardFailsIfSlotsMove(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"kvstore/cluster/keyspace"
 	"kvstore/cluster/ring"
 )
 
@@ -13,12 +14,12 @@ type scanned struct {
 	slots []ring.SlotRange
 }
 
-func (s *scanned) Scan(ctx context.Context, q ScanQuery) (ScanPage, error) {
+func (s *scanned) Scan(ctx context.Context, q keyspace.Query) (keyspace.Page, error) {
 	s.slots = q.Slots
 	return s.fakeCluster.Scan(ctx, q)
 }
 
-func (s *scanned) RandomKey(ctx context.Context, q ScanQuery) ([]byte, error) {
+func (s *scanned) RandomKey(ctx context.Context, q keyspace.Query) ([]byte, error) {
 	s.slots = q.Slots
 	return s.fakeCluster.RandomKey(ctx, q)
 }

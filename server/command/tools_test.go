@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"kvstore/cluster/replica"
 )
 
 func TestToolCommands(t *testing.T) {
@@ -56,7 +58,7 @@ func TestToolCommands(t *testing.T) {
 
 func TestMemoryCommand(t *testing.T) {
 	f := newFamily(t, 3)
-	f.cluster.counts[2] = Keys{Living: 5}
+	f.cluster.counts[2] = replica.Keys{Living: 5}
 	f.clients.list[1].OutputBytes = 10 << 20
 	stats := map[string]string{}
 	for list := parseReply(t, f.do("memory", "stats")).list; len(list) > 0; list = list[2:] {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"kvstore/cluster/keyspace"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/storage/key"
@@ -67,7 +68,7 @@ func (t *Tx) flushAtOnce(ctx context.Context, db int) error {
 
 // checkFlushByName refuses what it can before other clients wait.
 func (c *Ctx) checkFlushByName(ctx context.Context, db int) error {
-	counts, err := c.Env.Cluster.CountAll(ctx, ScanQuery{Slots: ring.AllSlots(), Levels: c.levels()})
+	counts, err := c.Env.Cluster.CountAll(ctx, keyspace.Query{Slots: ring.AllSlots(), Levels: c.levels()})
 	keys := int64(0)
 	for each, count := range counts {
 		switch {

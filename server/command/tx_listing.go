@@ -69,7 +69,7 @@ func (c *Ctx) countPaused(ctx context.Context) (n int64, err error) {
 	if n, isKnown := l.counts[c.Session.DB]; isKnown {
 		return n, nil
 	}
-	for q := (ScanQuery{DB: c.Session.DB, Count: keysPage, Slots: c.slots()}); ; {
+	for q := (keyspace.Query{DB: c.Session.DB, Count: keysPage, Slots: c.slots()}); ; {
 		page, err := l.paused.Scan(ctx, q)
 		if n += int64(len(page.Keys)); err == nil && n > op.MaxTxnKeys {
 			err = op.ErrStrictTooLarge
@@ -96,7 +96,7 @@ func (c *Ctx) hasFlushed() bool {
 
 // eachPage calls fn with the pages of a query on the selected database, as the command's transaction sees it. from may
 // be nil.
-func (c *Ctx) eachPage(ctx context.Context, from *Snapshot, q ScanQuery, fn func(keys [][]byte) error) error {
+func (c *Ctx) eachPage(ctx context.Context, from *Snapshot, q keyspace.Query, fn func(keys [][]byte) error) error {
 	q.Count = keysPage
 	for listed := 0; ; {
 		page, err := c.scanAt(ctx, from, q)

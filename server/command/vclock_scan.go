@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"kvstore/cluster/coordinator/lineage"
+	"kvstore/cluster/keyspace"
 	"kvstore/cluster/op"
 	"kvstore/resp"
 )
@@ -23,8 +24,8 @@ func runVClockScan(ctx context.Context, c *Ctx) {
 	case o.typed:
 		c.Error(resp.ErrTextSyntax)
 	default:
-		var page ScanPage
-		if page, c.Err = c.scan(ctx, ScanQuery{Cursor: o.cursor, Count: o.count, Pattern: o.pattern, Dead: true}); c.Err != nil {
+		var page keyspace.Page
+		if page, c.Err = c.scan(ctx, keyspace.Query{Cursor: o.cursor, Count: o.count, Pattern: o.pattern, Dead: true}); c.Err != nil {
 			return
 		}
 		if page.Keys, c.Err = c.withoutMarkers(ctx, page.Keys); c.Err == nil {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster"
+	"kvstore/cluster/node"
 	"kvstore/cluster/node/settings"
 	"kvstore/cluster/ring"
 	"kvstore/config"
@@ -34,7 +34,7 @@ const (
 
 // Options configure a Keeper. All fields are required.
 type Options struct {
-	Node *cluster.Node
+	Node *node.Node
 	// Config is the configuration of the start, and Live the present one.
 	Config *config.Config
 	Live   *config.Live

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"kvstore/cluster"
+	"kvstore/cluster/member"
 	"kvstore/config"
 	"kvstore/server/logging"
 )
@@ -110,7 +110,7 @@ func Run(p Process) (err error) {
 		}
 		stopped := end.stop(n)
 		end.finish()
-		if stopped == nil && errors.Is(end.rejected, cluster.ErrOldPlace) {
+		if stopped == nil && errors.Is(end.rejected, member.ErrOldPlace) {
 			log.Warn().Err(end.rejected).Msg("the node starts again in its old place and is filled by the others")
 			continue
 		}
@@ -118,11 +118,11 @@ func Run(p Process) (err error) {
 			log.Info().Str("profile", live.Config().Cluster.Profile).Msg("the node starts again with the profile of its cluster")
 			continue
 		}
-		if stopped == nil && errors.Is(end.rejected, cluster.ErrRejoin) {
+		if stopped == nil && errors.Is(end.rejected, member.ErrRejoin) {
 			log.Warn().Err(end.rejected).Msg("the node starts again without its data")
 			continue
 		}
-		if errors.Is(end.rejected, cluster.ErrLeft) && stopped == nil {
+		if errors.Is(end.rejected, member.ErrLeft) && stopped == nil {
 			log.Close(logTimeout) // so that the next line is the last one
 			fmt.Fprintf(p.Stderr, "kvstore: %s was decommissioned and has left the cluster; all its data has moved, and its directory %s can be deleted\n", c.Node.Name, c.Storage.Dir)
 			return nil
@@ -143,7 +143,7 @@ func (n *node) await(signals <-chan os.Signal, service systemd, c *config.Config
 		case <-n.shutdownRequested:
 			return "SHUTDOWN", nil
 		case err := <-n.cluster.Refused():
-			if errors.Is(err, cluster.ErrLeft) {
+			if errors.Is(err, member.ErrLeft) {
 				return "decommissioned", err
 			}
 			if errors.Is(err, errOtherDefaults) {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"kvstore/cluster"
+	clusternode "kvstore/cluster/node"
 	"kvstore/cluster/node/spare"
 	"kvstore/cluster/ring"
 	"kvstore/server/admin"
@@ -44,7 +44,7 @@ func (n *node) allowStop(ctx context.Context) admin.StopAllowed {
 }
 
 // spareSampler emits the metrics that tell whether the cluster can do without a node or a rack.
-func spareSampler(n *cluster.Node, stopObstacle func() string) admin.Sampler {
+func spareSampler(n *clusternode.Node, stopObstacle func() string) admin.Sampler {
 	return func(emit func(admin.Sample)) {
 		gauge := func(name, help string, v int) {
 			emit(admin.Sample{Name: "kvstore_" + name, Help: help, Kind: admin.Gauge, Value: float64(v)})

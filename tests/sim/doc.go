@@ -3,7 +3,7 @@
 //
 // # What is real
 //
-// Each machine runs cluster.Open with the commands of the server, and everything below:
+// Each machine runs node.Open with the commands of the server, and everything below:
 // coordinator, replica, storage engine, gossip. If clients pipeline, it also runs package server
 // with its sessions. These parts are simulated:
 //

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster"
+	"kvstore/cluster/node"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/tests/need"
@@ -178,7 +178,7 @@ func TestValuesCrossOnce(t *testing.T) {
 func (l *line) readFirst() {
 	reader := l.machines[0].up()
 	l.await(time.Minute, "the line", func() bool {
-		return !slices.ContainsFunc(reader.Nodes(), func(n cluster.NodeStatus) bool { return !n.Connected })
+		return !slices.ContainsFunc(reader.Nodes(), func(n node.NodeStatus) bool { return !n.Connected })
 	})
 	for _, key := range l.keys {
 		reader.Submit(&op.Request{Op: l.ops["get"], Proto: 2, Key: []byte(key), Args: [][]byte{[]byte("get"), []byte(key)}, Levels: eachOne, Owner: &sceneRequest{s: l.scene}})

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"kvstore/cluster"
+	"kvstore/cluster/member"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/vfs"
 )
@@ -88,24 +88,24 @@ func (m *machine) handleRefusal(p *process, err error) {
 	m.w.note("%s has to end: %v", m.name(), err)
 	p.refusal = err
 	switch {
-	case errors.Is(err, cluster.ErrRefused) && !m.w.formed: // the test knows the reason
-	case m.w.dynamicMembership() && (errors.Is(err, cluster.ErrNoPart) || errors.Is(err, cluster.ErrRefused) && m.w.isExcluded(m)):
+	case errors.Is(err, member.ErrRefused) && !m.w.formed: // the test knows the reason
+	case m.w.dynamicMembership() && (errors.Is(err, member.ErrNoPart) || errors.Is(err, member.ErrRefused) && m.w.isExcluded(m)):
 		// A node that died after joining, before it stored a ring, is refused like a new node.
 		m.leaving = true
 		end := time.Now().Add(ringKnownWithin)
 		m.stop(func() { m.retire(end, err) })
-	case errors.Is(err, cluster.ErrRefused) && (m.w.clocksWrong() || m.w.skewExplains(err)):
+	case errors.Is(err, member.ErrRefused) && (m.w.clocksWrong() || m.w.skewExplains(err)):
 		m.stop(func() { m.w.loop.after(5*time.Second, m.restart) })
-	case errors.Is(err, cluster.ErrRejoin):
+	case errors.Is(err, member.ErrRejoin):
 		m.rejoin()
-	case errors.Is(err, cluster.ErrOldPlace):
+	case errors.Is(err, member.ErrOldPlace):
 		m.stop(m.restart)
-	case errors.Is(err, cluster.ErrPlaceTaken) && m.previousDisk.disk != nil:
+	case errors.Is(err, member.ErrPlaceTaken) && m.previousDisk.disk != nil:
 		m.stop(func() {
 			m.swapDisk(m.previousDisk)
 			m.restart()
 		})
-	case errors.Is(err, cluster.ErrPlaceTaken) && m.hasOldImage && !m.w.lastStep.IsZero():
+	case errors.Is(err, member.ErrPlaceTaken) && m.hasOldImage && !m.w.lastStep.IsZero():
 		// The image knows nothing of a lead, so its new incarnation can seem earlier than the last. The error says to empty it.
 		m.stop(func() {
 			m.insertDisk(image{disk: newDisk()})

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster"
+	"kvstore/cluster/member"
 	"kvstore/tests/need"
 )
 
@@ -44,7 +44,7 @@ func TestReplacedDiskIsFenced(t *testing.T) {
 					s.net.Unblock(1, 2)
 				}
 				s.await(time.Minute, "the old disk to be refused", func() bool { return old.refusal != nil && s.whole() })
-				if !errors.Is(old.refusal, cluster.ErrPlaceTaken) {
+				if !errors.Is(old.refusal, member.ErrPlaceTaken) {
 					t.Errorf("refused with %v", old.refusal)
 				}
 				s.runFor(introduction)

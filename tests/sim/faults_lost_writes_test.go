@@ -7,7 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster"
+	"kvstore/cluster/keyspace"
+	"kvstore/cluster/node"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/tests/need"
@@ -35,8 +36,8 @@ func (s *scene) startBoth(a, b int) {
 	s.machines[a].start()
 	s.machines[b].start()
 	uses := func(m, other int) bool {
-		node := s.machines[m].up()
-		return node != nil && slices.ContainsFunc(node.Nodes(), func(n cluster.NodeStatus) bool { return n.Connected && n.ID == s.machines[other].nodeID })
+		up := s.machines[m].up()
+		return up != nil && slices.ContainsFunc(up.Nodes(), func(n node.NodeStatus) bool { return n.Connected && n.ID == s.machines[other].nodeID })
 	}
 	s.await(time.Minute, "a connection", func() bool { return uses(a, b) && uses(b, a) })
 }
@@ -81,11 +82,11 @@ func TestAScanAsksTheThirdReplica(t *testing.T) {
 		s.leaveOneCopy(missed, lost, (*machine).cutPower, func() { s.request(whole, l, "set", "{k}", "set", "{k}", "a") })
 		s.net.Slow(whole, lateAnswers)
 		s.startBoth(missed, lost)
-		var page cluster.ScanPage
+		var page keyspace.Page
 		var err error
 		node, done := s.machines[lost].up(), false
 		s.background.Go(func() {
-			page, err = node.Scan(context.Background(), cluster.ScanQuery{Levels: l, Count: 100, Slots: []ring.SlotRange{{Last: ring.Slots - 1}}})
+			page, err = node.Scan(context.Background(), keyspace.Query{Levels: l, Count: 100, Slots: []ring.SlotRange{{Last: ring.Slots - 1}}})
 			s.loop.after(0, func() { done = true })
 		})
 		s.await(time.Minute, "the scan", func() bool { return done })

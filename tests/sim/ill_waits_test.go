@@ -12,7 +12,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster"
+	"kvstore/cluster/node"
 	"kvstore/cluster/node/backup"
 	"kvstore/cluster/node/registry"
 	"kvstore/cluster/op"
@@ -66,22 +66,22 @@ var waits = []struct {
 	{"level all", true, sends("quorum call all all set everywhere v")},
 	{"message", false, (*cacheScene).passMessage},
 	{"blocked client", false, sends("blpop nothing 0.01")},
-	{"users", false, invokes(func(ctx context.Context, n *cluster.Node) error { return changeEntry(ctx, n.Users()) })},
-	{"functions", false, invokes(func(ctx context.Context, n *cluster.Node) error { return changeEntry(ctx, n.Functions()) })},
-	{"scripts", false, invokes(func(ctx context.Context, n *cluster.Node) error {
+	{"users", false, invokes(func(ctx context.Context, n *node.Node) error { return changeEntry(ctx, n.Users()) })},
+	{"functions", false, invokes(func(ctx context.Context, n *node.Node) error { return changeEntry(ctx, n.Functions()) })},
+	{"scripts", false, invokes(func(ctx context.Context, n *node.Node) error {
 		for range n.AskScripts(ctx, nil) {
 		}
 		return nil
 	})},
-	{"settings", false, invokes(func(ctx context.Context, n *cluster.Node) error { return changeEntry(ctx, n.Settings().Registry) })},
+	{"settings", false, invokes(func(ctx context.Context, n *node.Node) error { return changeEntry(ctx, n.Settings().Registry) })},
 	{"clients", false, sends("client kill id 123456789")},
-	{"reports", false, invokes(func(ctx context.Context, n *cluster.Node) error {
+	{"reports", false, invokes(func(ctx context.Context, n *node.Node) error {
 		n.Reports(ctx, true)
 		n.Hot(ctx, 1)
 		_, err := n.KeyInfo(ctx, 0, []byte("a"))
 		return err
 	})},
-	{"backup", false, invokes(func(ctx context.Context, n *cluster.Node) error {
+	{"backup", false, invokes(func(ctx context.Context, n *node.Node) error {
 		return n.StreamBackup(ctx, true, func([]*backup.Manifest) io.Writer { return io.Discard })
 	})},
 	{"flush", false, func(s *cacheScene) error {
@@ -91,14 +91,14 @@ var waits = []struct {
 		}
 		return err
 	}},
-	{"checkpoints", true, invokes(func(ctx context.Context, n *cluster.Node) error { _, err := n.DropFlushed(ctx); return err })},
+	{"checkpoints", true, invokes(func(ctx context.Context, n *node.Node) error { _, err := n.DropFlushed(ctx); return err })},
 	{"full cache", false, (*cacheScene).churn},
-	{"finalize", true, invokes(func(ctx context.Context, n *cluster.Node) error { _, err := n.Finalize(ctx); return err })},
-	{"ring", false, invokes(func(ctx context.Context, n *cluster.Node) error {
+	{"finalize", true, invokes(func(ctx context.Context, n *node.Node) error { _, err := n.Finalize(ctx); return err })},
+	{"ring", false, invokes(func(ctx context.Context, n *node.Node) error {
 		_, err := n.Change(ctx, ring.Renew)
 		return err
 	})},
-	{"doubling", true, invokes(func(ctx context.Context, n *cluster.Node) error { _, err := n.Double(ctx, n.Ring().Q); return err })},
+	{"doubling", true, invokes(func(ctx context.Context, n *node.Node) error { _, err := n.Double(ctx, n.Ring().Q); return err })},
 	{"writes after a doubling", false, writesSome},
 	{"writes during a move", false, (*cacheScene).writeDuringMove},
 }
@@ -135,7 +135,7 @@ func sends(commands ...string) func(*cacheScene) error {
 }
 
 // invokes returns a wait for a method of the node.
-func invokes(call func(context.Context, *cluster.Node) error) func(*cacheScene) error {
+func invokes(call func(context.Context, *node.Node) error) func(*cacheScene) error {
 	return func(s *cacheScene) error {
 		node, result := s.machines[0].up(), make(chan error, 1)
 		s.background.Go(func() { result <- call(s.t.Context(), node) })

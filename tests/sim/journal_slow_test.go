@@ -7,7 +7,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/op"
 	"kvstore/tests/need"
 )
@@ -56,11 +56,11 @@ func TestSlowRunOfAFailedNodeIsRecovered(t *testing.T) {
 	}
 }
 
-func votes(m *coordinator.Metrics) uint64      { return m.JournalVotes.Load() }
-func recoveries(m *coordinator.Metrics) uint64 { return m.JournalRecoveries.Load() }
+func votes(m *nodestate.Metrics) uint64      { return m.JournalVotes.Load() }
+func recoveries(m *nodestate.Metrics) uint64 { return m.JournalRecoveries.Load() }
 
 // sum adds up a counter of the machines that run.
-func (s *largeScene) sum(counter func(*coordinator.Metrics) uint64) (n uint64) {
+func (s *largeScene) sum(counter func(*nodestate.Metrics) uint64) (n uint64) {
 	for _, m := range s.machines {
 		if node := m.up(); node != nil {
 			n += counter(node.Requests())

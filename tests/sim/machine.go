@@ -14,7 +14,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster"
+	"kvstore/cluster/member"
+	"kvstore/cluster/node"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -45,11 +46,11 @@ type machine struct {
 	nodeID    ring.NodeID // ID of its node, once the node has opened
 	excluded  ring.NodeID // ID of its last node that a forced recovery has excluded
 	starts    int
-	ended     *cluster.Node // of the last process, until the next one starts
-	shouldRun bool          // the machine should be up
-	out       bool          // the machine is not part of the cluster; see members.go
-	leaving   bool          // its node has reported that it is not part of the cluster
-	lastRing  *ring.Ring    // latest ring of the node
+	ended     *node.Node // of the last process, until the next one starts
+	shouldRun bool       // the machine should be up
+	out       bool       // the machine is not part of the cluster; see members.go
+	leaving   bool       // its node has reported that it is not part of the cluster
+	lastRing  *ring.Ring // latest ring of the node
 	lostAt    time.Time
 	killedAt  time.Time
 	joining   bool // in the last ring that has the node
@@ -71,7 +72,7 @@ type machine struct {
 type process struct {
 	machine  *machine
 	number   int
-	node     *cluster.Node // nil until it has opened
+	node     *node.Node // nil until it has opened
 	rpc      *Transport
 	gossip   *gossipEnd
 	frontend *frontend // nil until it serves pipeliners
@@ -100,18 +101,18 @@ func machineAt(addr string) int {
 const directory = "/data"
 
 // options returns the options of a machine's server.
-func (m *machine) options(p *process) cluster.Options {
+func (m *machine) options(p *process) node.Options {
 	w := m.w
-	o := cluster.Options{
+	o := node.Options{
 		Dir: directory, Storage: w.c.Storage, CPUTime: m.cpu.cpuTime,
 		Name: m.name(), ClusterName: "sim", Rack: m.rack(), DC: m.centre(), AwaitCommit: w.c.AwaitCommit && w.formed,
 		Gossip: m.addr("7946"), RPC: m.addr("7000"), Client: m.addr("6379"),
 		Partitions: w.c.Partitions, Ops: w.served, Logger: zerolog.Nop(),
-		Replication: cluster.Replication{StrictPrefixes: w.c.StrictPrefixes,
+		Replication: node.Replication{StrictPrefixes: w.c.StrictPrefixes,
 			N: w.c.N, ReadTimeout: w.c.Timeout, WriteTimeout: w.c.Timeout,
 			Levels: op.Levels{R: w.c.defaultLevel(), W: w.c.defaultLevel(), Mode: cmp.Or(w.c.Mode, op.Strict)},
 		},
-		Transport: func(_ rpc.Handler, o rpc.Options) (cluster.Transport, error) {
+		Transport: func(_ rpc.Handler, o rpc.Options) (node.Transport, error) {
 			if p.killed {
 				return nil, errDead
 			}
@@ -121,7 +122,7 @@ func (m *machine) options(p *process) cluster.Options {
 			}
 			return p.rpc, nil
 		},
-		Repair:          cluster.Repair{Period: w.c.Period, Delay: w.c.Delay},
+		Repair:          node.Repair{Period: w.c.Period, Delay: w.c.Delay},
 		RemoveAfter:     w.c.RemoveAfter,
 		HintBytes:       w.c.HintBytes,
 		GossipTransport: p.gossip,
@@ -219,12 +220,12 @@ func (m *machine) start() {
 	o := m.options(p)
 	m.w.note("%s starts", m.name())
 	m.w.background.Go(func() {
-		node, err := cluster.Open(o)
+		node, err := node.Open(o)
 		m.w.loop.after(0, func() { m.opened(p, node, err) })
 	})
 }
 
-func (m *machine) opened(p *process, node *cluster.Node, err error) {
+func (m *machine) opened(p *process, node *node.Node, err error) {
 	if p.killed {
 		if node != nil {
 			m.w.shutDown(node)
@@ -236,7 +237,7 @@ func (m *machine) opened(p *process, node *cluster.Node, err error) {
 	case m.isDamaged(err):
 		m.repairStorage(p, err)
 		return
-	case errors.Is(err, cluster.ErrNoPart) && m.w.dynamicMembership(): // it was killed as it left
+	case errors.Is(err, member.ErrNoPart) && m.w.dynamicMembership(): // it was killed as it left
 		m.terminate(time.Millisecond)
 		m.leaving = true
 		m.retire(time.Now().Add(ringKnownWithin), err)
@@ -266,7 +267,7 @@ func (m *machine) opened(p *process, node *cluster.Node, err error) {
 }
 
 // up returns the node of the machine, or nil if it takes no requests.
-func (m *machine) up() *cluster.Node {
+func (m *machine) up() *node.Node {
 	if p := m.process; p != nil && p.node != nil && p.node.Ring() != nil {
 		return p.node
 	}
@@ -366,13 +367,13 @@ func (m *machine) stop(done func()) {
 
 // shutDown ends the goroutines of a killed process. Its disk and network reject all their
 // operations.
-func (w *World) shutDown(node *cluster.Node) {
+func (w *World) shutDown(node *node.Node) {
 	w.background.Go(func() { _ = w.end(node) })
 }
 
 // end shuts a node down. The simulation could never finish with a node that does not end, so it stops
 // here.
-func (w *World) end(node *cluster.Node) error {
+func (w *World) end(node *node.Node) error {
 	stuck := time.AfterFunc(endsWithin, func() {
 		panic(fmt.Sprintf("seed %d: a node has not ended after %v", w.c.Seed, endsWithin))
 	})

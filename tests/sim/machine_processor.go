@@ -47,7 +47,7 @@ func (p *processor) charge(price time.Duration, bytes int) {
 	}
 }
 
-// cpuTime implements cluster.Options.CPUTime.
+// cpuTime implements node.Options.CPUTime.
 func (p *processor) cpuTime() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()

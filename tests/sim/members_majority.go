@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster"
+	"kvstore/cluster/member"
 	"kvstore/cluster/ring"
 )
 
@@ -95,7 +95,7 @@ func (w *World) recoverCluster(s Strike, generation uint64, lost map[*machine]ri
 		w.loop.after(0, func() {
 			w.checkRings() // see operate
 			switch {
-			case errors.Is(err, cluster.ErrMajority) && !w.ending:
+			case errors.Is(err, member.ErrMajority) && !w.ending:
 				w.fail("ring", "%v", err)
 			case err != nil:
 				w.note("operator at %s: recover: %v", at.name(), err)

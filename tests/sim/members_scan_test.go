@@ -5,7 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster"
+	"kvstore/cluster/keyspace"
+	"kvstore/cluster/node"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/tests/need"
@@ -29,8 +30,8 @@ func TestScanBesideADecommission(t *testing.T) {
 	})
 }
 
-func countByScan(n *cluster.Node) (keys int, err error) {
-	for q := (cluster.ScanQuery{Count: 100, Slots: ring.AllSlots(), Levels: op.Levels{R: op.All}}); ; {
+func countByScan(n *node.Node) (keys int, err error) {
+	for q := (keyspace.Query{Count: 100, Slots: ring.AllSlots(), Levels: op.Levels{R: op.All}}); ; {
 		page, err := n.Scan(context.Background(), q)
 		if keys, q.Cursor = keys+len(page.Keys), page.Cursor; q.Cursor == 0 {
 			return keys, err

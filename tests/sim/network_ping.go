@@ -139,7 +139,7 @@ func (t *Transport) noteMessage(from ring.NodeID, m *wire.Message) {
 	rpc.NoteMessage(t.pinger(from), m)
 }
 
-// Ping implements cluster.Transport.
+// Ping implements node.Transport.
 func (t *Transport) Ping(id ring.NodeID) {
 	t.net.mu.Lock()
 	defer t.net.mu.Unlock()
@@ -148,7 +148,7 @@ func (t *Transport) Ping(id ring.NodeID) {
 	}
 }
 
-// Silent implements cluster.Transport.
+// Silent implements node.Transport.
 func (t *Transport) Silent(id ring.NodeID) time.Duration {
 	t.net.mu.Lock()
 	defer t.net.mu.Unlock()

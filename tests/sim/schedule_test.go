@@ -11,7 +11,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster"
+	"kvstore/cluster/keyspace"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
@@ -418,13 +418,13 @@ func TestScanReturnsAllKeys(t *testing.T) {
 }
 
 // scan requests one page from a machine.
-func (s *scene) scan(m *machine, cursor uint64, count int) (page cluster.ScanPage, err error) {
+func (s *scene) scan(m *machine, cursor uint64, count int) (page keyspace.Page, err error) {
 	done := false
 	node := m.up()
 	s.background.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
-		page, err = node.Scan(ctx, cluster.ScanQuery{Cursor: cursor, Count: count, Slots: ring.AllSlots(), Levels: quorums})
+		page, err = node.Scan(ctx, keyspace.Query{Cursor: cursor, Count: count, Slots: ring.AllSlots(), Levels: quorums})
 		s.loop.after(0, func() { done = true })
 	})
 	s.await(time.Minute, "a page", func() bool { return done })
