@@ -86,13 +86,6 @@ func (c *Coordinator) SetRing(r *ring.Ring, settled bool) {
 	}
 }
 
-// Busy reports whether so many requests wait, for other nodes or for their keys, that further concurrent
-// requests would not raise the throughput.
-func (c *Coordinator) Busy() bool {
-	queued, _ := c.writes.QueuedJobs()
-	return c.node.Waiting() > inflight.BusyAbove || queued > inflight.BusyAbove
-}
-
 // Lost tells all waiting requests that the connection to a node broke. The node becomes Down,
 // unless its reach is Unknown.
 func (c *Coordinator) Lost(id ring.NodeID) {

@@ -18,14 +18,13 @@ func (s *leadScene) queueSets(n int, value func(i int) string) (sets []*clientRe
 	return sets, ask
 }
 
-// Connections that pipeline have to slow down while their SETs wait for the lead. Otherwise they would
-// fill the queues.
+// SETs that wait for the lead count as queued, and keep their order.
 func TestSetsQueueUpDuringHandover(t *testing.T) {
 	inLeadScene(t, func(s *leadScene) {
 		const queued = inflight.BusyAbove + 1
 		sets, resume := s.queueSets(queued, strconv.Itoa)
-		if !s.a.Busy() {
-			t.Error("the node is not busy")
+		if jobs, _ := s.a.writes.QueuedJobs(); jobs < queued {
+			t.Errorf("%d of %d SETs are queued", jobs, queued)
 		}
 		resume()
 		s.await(sets...)
@@ -34,9 +33,9 @@ func TestSetsQueueUpDuringHandover(t *testing.T) {
 				t.Fatalf("SET %d: %v", i, r.Err)
 			}
 		}
-		_, left := s.a.writes.QueuedJobs()
-		if got := s.getFromAll(s.c, "k"); got != strconv.Itoa(queued) || s.a.Busy() || left != 0 {
-			t.Errorf("the value is %s; busy: %v; %d bytes are queued", got, s.a.Busy(), left)
+		jobs, left := s.a.writes.QueuedJobs()
+		if got := s.getFromAll(s.c, "k"); got != strconv.Itoa(queued) || jobs != 0 || left != 0 {
+			t.Errorf("the value is %s; %d jobs with %d bytes are queued", got, jobs, left)
 		}
 	})
 }

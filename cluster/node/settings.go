@@ -89,9 +89,8 @@ func (n *Node) serveConfigured(_ context.Context, _ ring.NodeID, request []byte)
 	return nil, nil
 }
 
-// PollConfigurations asks the voters what they have given to settings.Store.Publish. The node must have a ring. The
-// second argument has no effect, and stays for programs that pass it.
-func (n *Node) PollConfigurations(ctx context.Context, _ map[string][]string) (poll settings.Poll) {
+// PollConfigurations asks the voters what they have given to settings.Store.Publish. The node must have a ring.
+func (n *Node) PollConfigurations(ctx context.Context) (poll settings.Poll) {
 	ctx, cancel := context.WithTimeout(ctx, configuredWithin)
 	defer cancel()
 	voters := n.ring.Load().Voters()

@@ -30,7 +30,7 @@ func (k *Keeper) reconcile(ctx context.Context) error {
 		return err
 	}
 	r := round{Keeper: k, before: store.Memos(), after: map[string]string{}} // before the poll, so that no memo is newer
-	r.Poll = k.o.Node.PollConfigurations(ctx, nil)
+	r.Poll = k.o.Node.PollConfigurations(ctx)
 	decided, err := r.decideAll(ctx)
 	if err == nil {
 		err = store.ChangeMemos(ctx, r.before, r.after)

@@ -169,9 +169,6 @@ func Heap(n int) Handle {
 // Data returns the block, aligned to eight bytes. It may be written only between Alloc and Publish.
 func (h *Handle) Data() []byte { return h.data }
 
-// Held reports whether the handle holds a block.
-func (h *Handle) Held() bool { return h.data != nil }
-
 // Release releases the block. A second call does nothing.
 func (h *Handle) Release() {
 	if h.rec != nil {

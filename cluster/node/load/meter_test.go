@@ -13,7 +13,6 @@ import (
 // requests are those of a node without clients.
 type requests struct{ strained bool }
 
-func (r *requests) Busy() bool           { return false }
 func (r *requests) Waiting() int         { return 0 }
 func (r *requests) Strained() bool       { return r.strained }
 func (r *requests) SetStrained(yes bool) { r.strained = yes }

@@ -70,12 +70,6 @@ func (r *Registry) updatePeers(digest uint64) {
 	}
 }
 
-// Exchange gives this node and a connected member the newer entries of each other.
-func (r *Registry) Exchange(id ring.NodeID) error {
-	_, err := r.exchange(id)
-	return err
-}
-
 // Greet returns the request for Serve of a member that has connected. finish takes the answer, and gives both
 // nodes the newer entries of each other.
 func (r *Registry) Greet(id ring.NodeID) (request []byte, finish func(context.Context, []byte) error) {

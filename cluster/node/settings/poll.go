@@ -13,8 +13,6 @@ import (
 type Poll struct {
 	Answers []map[string]string // the values of each voter that has answered, by name
 	Silent  int                 // the number of the others
-	// IsPartial is always false. It stays for programs that read it.
-	IsPartial bool
 }
 
 // Publish sets what ServePublished answers. The caller must not change the map any more.
