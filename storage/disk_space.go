@@ -55,10 +55,10 @@ func (d *DB) baseSize(v *version) int64 {
 	const freeShare = 8
 	o := &d.options
 	size := slices.Max(v.weights[1:]) / int64(o.LevelRatio)
-	if o.MaxLevelSize <= o.LevelSize {
+	if o.maxLevelSize <= o.LevelSize {
 		return o.LevelSize
 	}
-	most := max(min(o.MaxLevelSize, d.freeSpace()/freeShare), o.LevelSize)
+	most := max(min(o.maxLevelSize, d.freeSpace()/freeShare), o.LevelSize)
 	for size > most {
 		size /= int64(o.LevelRatio)
 	}
@@ -69,7 +69,7 @@ func (d *DB) baseSize(v *version) int64 {
 // each table with the reclaimer's part of the reserve.
 func (d *DB) tableSize(level int64) int64 {
 	const leastTables = 8
-	size := min(level/leastTables, d.options.MaxTableSize)
+	size := min(level/leastTables, d.options.maxTableSize)
 	if reserve := d.reserve.reclaiming.size; reserve > 0 {
 		size = min(size, reserve*2/3)
 	}

@@ -107,18 +107,13 @@ type Options struct {
 	// BlockSize is the size of a table block before compression, in bytes; default 4 KiB.
 	BlockSize int
 	// TableSize is the approximate size of a table in a small level below 0, in bytes. The default is half
-	// a memtable, but at least 4 and at most 32 MiB.
+	// a memtable, but at least 4 and at most 32 MiB. Tables then grow with their level, up to 32 MiB.
 	TableSize int64
-	// MaxTableSize is the size up to which tables grow with their level. The default is TableSize if that is
-	// set, and 32 MiB otherwise.
-	MaxTableSize int64
 	// LevelSize is the target size in bytes of the first level below level 0 that has data. Each
 	// further level is LevelRatio times larger. The default is four memtables, or two tables if
-	// that is more. A merge of level 0 then rewrites about as much data as it adds.
+	// that is more. A merge of level 0 then rewrites about as much data as it adds. With the default, the
+	// level grows with the tree up to 32 memtables, if the disk has room.
 	LevelSize int64
-	// MaxLevelSize is the size up to which that level grows with the tree, if the disk has room. The default
-	// is LevelSize if that is set, and 32 memtables otherwise.
-	MaxLevelSize int64
 	// LevelRatio is the size ratio of two adjacent levels; default 10.
 	LevelRatio int
 	// L0Trigger is the number of tables in level 0 that starts a compaction; default 4. A merge that would
@@ -131,6 +126,9 @@ type Options struct {
 	CompactionWorkers int
 
 	stageFrom int // tests lower it; see defaultStageFrom
+
+	// maxTableSize and maxLevelSize end the growth of TableSize and LevelSize. A size that is set does not grow.
+	maxTableSize, maxLevelSize int64
 }
 
 // EnsureDefaults replaces zero fields by their defaults.
@@ -151,9 +149,9 @@ func (o *Options) EnsureDefaults() {
 	orDefault(&o.MaxImmutable, 2)
 	orDefault(&o.BlockSize, 4<<10)
 	orDefault(&o.MaxOpenTables, 16384)
-	orDefault(&o.MaxTableSize, cmp.Or(o.TableSize, 32<<20))
+	orDefault(&o.maxTableSize, cmp.Or(o.TableSize, 32<<20))
 	orDefault(&o.TableSize, min(32<<20, max(4<<20, o.MemtableSize/2)))
-	orDefault(&o.MaxLevelSize, cmp.Or(o.LevelSize, 32*o.MemtableSize))
+	orDefault(&o.maxLevelSize, cmp.Or(o.LevelSize, 32*o.MemtableSize))
 	orDefault(&o.LevelSize, max(4*o.MemtableSize, 2*o.TableSize))
 	orDefault(&o.LevelRatio, 10)
 	orDefault(&o.L0Trigger, 4)
@@ -184,7 +182,6 @@ func (o *Options) Validate() error {
 		{"MaxImmutable", int64(o.MaxImmutable), 1, 64},
 		{"BlockSize", int64(o.BlockSize), 128, 1 << 20},
 		{"TableSize", o.TableSize, 1 << 10, 1 << 40},
-		{"MaxTableSize", o.MaxTableSize, 1 << 10, 1 << 40},
 		{"MaxOpenTables", int64(o.MaxOpenTables), 1, 1 << 30},
 		{"LevelSize", o.LevelSize, 1 << 10, 1 << 50},
 		{"LevelRatio", int64(o.LevelRatio), 2, 100},

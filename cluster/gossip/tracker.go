@@ -61,40 +61,13 @@ type Change struct {
 	From, To State
 }
 
-// TrackerOptions configure a Tracker; zero fields select those of package liveness.
-type TrackerOptions struct {
-	// DeadAfter is how long a peer may be disconnected before it is dead without a report of
-	// gossip.
-	DeadAfter time.Duration
-	// HoldMin is how long a peer stays suspect after its second loss. Each further loss doubles the
-	// time, up to HoldMax.
-	HoldMin, HoldMax time.Duration
-	// StableAfter is the time after which the earlier losses of a connected peer are forgotten.
-	StableAfter time.Duration
-}
-
-// EnsureDefaults sets the defaults of zero fields.
-func (o *TrackerOptions) EnsureDefaults() {
-	for _, d := range []struct {
-		v *time.Duration
-		d time.Duration
-	}{
-		{&o.DeadAfter, liveness.DeadAfter}, {&o.StableAfter, liveness.StableAfter},
-		{&o.HoldMin, liveness.LeastFlapHold}, {&o.HoldMax, liveness.MostFlapHold},
-	} {
-		if *d.v == 0 {
-			*d.v = d.d
-		}
-	}
-}
-
 // Tracker computes the state of each peer. It has no goroutine and no clock: each event comes with
 // its time, and Tick updates the states that change by time alone. The first line that holds
 // decides:
 //
 //	it reported that it leaves                        dead
 //	gossip reports it dead, without newer evidence    dead
-//	disconnected for DeadAfter                        dead
+//	disconnected for liveness.DeadAfter               dead
 //	disconnected                                      suspect
 //	on hold after repeated losses                     suspect
 //	lost by its silence, and no answer since          suspect
@@ -105,13 +78,12 @@ func (o *TrackerOptions) EnsureDefaults() {
 // if it still answers requests. Once it is disconnected, gossip counts again.
 //
 // A peer starts disconnected. After the first loss it is alive as soon as it is back. Further
-// losses within StableAfter put it on hold, longer each time.
+// losses within liveness.StableAfter put it on hold, longer each time.
 //
 // State, P95 and Answered take no lock and allocate nothing. All methods may be called
 // concurrently. Callers of the other methods must ensure that the times of their calls do not go
 // back.
 type Tracker struct {
-	o     TrackerOptions
 	peers atomic.Pointer[map[ring.NodeID]*peerState] // replaced, never modified
 	mu    sync.Mutex                                 // guards the replacement of peers, and everything in peerState that is not atomic
 }
@@ -132,9 +104,8 @@ type peerState struct {
 }
 
 // NewTracker returns a Tracker without peers.
-func NewTracker(o TrackerOptions) *Tracker {
-	o.EnsureDefaults()
-	t := &Tracker{o: o}
+func NewTracker() *Tracker {
+	t := &Tracker{}
 	t.peers.Store(&map[ring.NodeID]*peerState{})
 	return t
 }
@@ -236,21 +207,21 @@ func (t *Tracker) apply(p *peerState, now time.Time, e Event) {
 // countLoss counts a loss. It forgets losses from before a stable time. From the second loss on it
 // puts the peer on hold.
 func (t *Tracker) countLoss(p *peerState, now time.Time) {
-	if now.Sub(p.since) >= t.o.StableAfter {
+	if now.Sub(p.since) >= liveness.StableAfter {
 		p.losses = 0
 	}
 	p.losses++
 	if p.losses < 2 {
 		return
 	}
-	hold := t.o.HoldMin
+	hold := liveness.LeastFlapHold
 	for range p.losses - 2 {
-		if hold *= 2; hold >= t.o.HoldMax {
+		if hold *= 2; hold >= liveness.MostFlapHold {
 			break
 		}
 	}
 	// The hold begins with the loss, and never shortens an earlier one.
-	if until := now.Add(min(hold, t.o.HoldMax)); until.After(p.hold) {
+	if until := now.Add(min(hold, liveness.MostFlapHold)); until.After(p.hold) {
 		p.hold = until
 	}
 }
@@ -259,7 +230,7 @@ func (t *Tracker) countLoss(p *peerState, now time.Time) {
 func (t *Tracker) updateState(id ring.NodeID, p *peerState, now time.Time) (c Change, changed bool) {
 	state := Alive
 	switch {
-	case p.parting, p.gossipDead, !p.connected && now.Sub(p.since) >= t.o.DeadAfter:
+	case p.parting, p.gossipDead, !p.connected && now.Sub(p.since) >= liveness.DeadAfter:
 		state = Dead
 	case !p.connected:
 		state = Suspect

@@ -87,7 +87,7 @@ func TestTrackerScripts(t *testing.T) {
 			5.1s tick         -> alive`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			tracker := gossip.NewTracker(gossip.TrackerOptions{})
+			tracker := gossip.NewTracker()
 			for line := range strings.Lines(strings.TrimSpace(script)) {
 				play(t, tracker, strings.Fields(line))
 			}
@@ -131,7 +131,7 @@ func play(t *testing.T, tracker *gossip.Tracker, words []string) {
 }
 
 func TestTrackerUnknownPeer(t *testing.T) {
-	tracker := gossip.NewTracker(gossip.TrackerOptions{})
+	tracker := gossip.NewTracker()
 	if tracker.State(9) != gossip.Dead || tracker.P95(9) != 0 {
 		t.Error("a peer nothing was observed of is not dead")
 	}
@@ -147,7 +147,7 @@ func TestTrackerUnknownPeer(t *testing.T) {
 }
 
 func TestTrackerConcurrently(t *testing.T) {
-	tracker := gossip.NewTracker(gossip.TrackerOptions{})
+	tracker := gossip.NewTracker()
 	now := time.Unix(0, 0)
 	tracker.Observe(now, 1, gossip.Connected)
 	var wg sync.WaitGroup
@@ -170,7 +170,7 @@ func TestTrackerConcurrently(t *testing.T) {
 }
 
 func TestTrackerDoesNotAllocate(t *testing.T) {
-	tracker := gossip.NewTracker(gossip.TrackerOptions{})
+	tracker := gossip.NewTracker()
 	now := time.Unix(0, 0)
 	tracker.Observe(now, 1, gossip.Connected)
 	if n := testing.AllocsPerRun(1000, func() {
@@ -219,7 +219,7 @@ func TestLatencyForgets(t *testing.T) {
 }
 
 func BenchmarkTrackerAnswered(b *testing.B) {
-	tracker := gossip.NewTracker(gossip.TrackerOptions{})
+	tracker := gossip.NewTracker()
 	now := time.Unix(0, 0)
 	tracker.Observe(now, 1, gossip.Connected)
 	b.ReportAllocs()
@@ -229,7 +229,7 @@ func BenchmarkTrackerAnswered(b *testing.B) {
 }
 
 func ExampleTracker() {
-	tracker := gossip.NewTracker(gossip.TrackerOptions{})
+	tracker := gossip.NewTracker()
 	now := time.Unix(0, 0)
 	tracker.Observe(now, 7, gossip.Connected)
 	fmt.Println(tracker.State(7))

@@ -71,7 +71,7 @@ func openOn(t *testing.T, disk vfs.FS) *lone {
 	n.Replica = replica.New(n.Store, replica.Options{})
 	n.Calls = call.New(call.Options{Self: n.ID.Node, Clock: n.Clock, Ring: n.View.Load, Name: n.View.Name, EndTurn: func() {}, Work: n.Work})
 	n.Reach = reach.New(reach.Options{
-		Self: n.ID.Node, Ring: n.View.Load, Tracker: gossip.NewTracker(gossip.TrackerOptions{}), Connected: n.Calls.Connected,
+		Self: n.ID.Node, Ring: n.View.Load, Tracker: gossip.NewTracker(), Connected: n.Calls.Connected,
 		Name: n.View.Name, Alive: func(ring.NodeID) {}, Ping: func(ring.NodeID) {}, Work: n.Work, Logger: n.Logger,
 	})
 	n.Reach.SetRequests(n)

@@ -76,7 +76,7 @@ func (c *reclaimer) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte
 		return nil, err
 	}
 	answer := binary.BigEndian.AppendUint64(nil, c.fence.promise(old.ID))
-	if c.o.Clock.Lead() > hlc.DefaultMaxAhead {
+	if c.o.Clock.Lead() > hlc.MaxAhead {
 		answer = binary.BigEndian.AppendUint64(answer, uint64(c.o.Now().UnixNano()))
 	}
 	return answer, nil
@@ -106,7 +106,7 @@ func (c *reclaimer) askAll(ctx context.Context, peers *gossip.Members, r *ring.R
 		case reply.Status != wire.OK:
 			return 0, &call.Error{Node: m.Name, Status: reply.Status, Text: string(reply.Body)}
 		case len(reply.Body) == 16:
-			if wall := time.Unix(0, int64(binary.BigEndian.Uint64(reply.Body[8:]))); c.o.Now().Sub(wall).Abs() <= hlc.DefaultMaxAhead {
+			if wall := time.Unix(0, int64(binary.BigEndian.Uint64(reply.Body[8:]))); c.o.Now().Sub(wall).Abs() <= hlc.MaxAhead {
 				c.o.Clock.Follow(hlc.Timestamp(reply.Now))
 			}
 		case len(reply.Body) != 8:

@@ -22,7 +22,7 @@ func (k *Keeper) notAhead(t hlc.Timestamp) hlc.Timestamp {
 
 // isAhead reports whether a horizon is further ahead of this machine's clock than nodes may differ.
 func (k *Keeper) isAhead(horizon hlc.Timestamp) bool {
-	return k.notAhead(horizon) < before(horizon, hlc.DefaultMaxAhead)
+	return k.notAhead(horizon) < before(horizon, hlc.MaxAhead)
 }
 
 // ago returns how far timestamps may have been some time before now.

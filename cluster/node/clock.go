@@ -38,9 +38,9 @@ const maxSettle = 5 * hlc.DefaultWindow
 // settle waits until the clock, which continues at the bound of the run before, is no further ahead
 // than other nodes accept.
 func (c *clockKeeper) settle() error {
-	lead := c.clock.Lead() - hlc.DefaultMaxAhead/2
+	lead := c.clock.Lead() - hlc.MaxAhead/2
 	if lead > maxSettle { // the other nodes may go by their slow clocks
-		lead = hlc.Slowdown * (hlc.DefaultWindow - hlc.DefaultMaxAhead/2)
+		lead = hlc.Slowdown * (hlc.DefaultWindow - hlc.MaxAhead/2)
 	}
 	if lead > 0 {
 		c.log.Info().Dur("wait_ms", lead).Msg("the clock waits for what was reserved before the restart")

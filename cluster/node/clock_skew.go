@@ -59,7 +59,7 @@ func (s *clockSkew) judge(others int, now time.Time) (verdict string, changed bo
 	}
 	s.mu.Unlock()
 	tell := func(where string, n int) string {
-		return fmt.Sprintf("this node's clock is more than %v %s those of %d of the %s: check its time (NTP)", hlc.DefaultMaxAhead, where, n, plural.Of(others, "other node"))
+		return fmt.Sprintf("this node's clock is more than %v %s those of %d of the %s: check its time (NTP)", hlc.MaxAhead, where, n, plural.Of(others, "other node"))
 	}
 	switch {
 	case 2*ahead > others:

@@ -79,7 +79,7 @@ func (s *clockSteps) tick(log *zerolog.Logger) {
 	case !s.isLeading && lead > maxSettle:
 		s.isLeading = true
 		log.Warn().Stringer("lead", lead.Round(time.Second)).Msg("the clock was set back: the node serves, but keeps new tombstones until the time has caught up with them")
-	case s.isLeading && lead <= hlc.DefaultMaxAhead:
+	case s.isLeading && lead <= hlc.MaxAhead:
 		s.isLeading = false
 		log.Info().Msg("the time has caught up with the timestamps")
 	}

@@ -160,5 +160,5 @@ func (c *Call) Vanished() hlc.Timestamp {
 // Past returns a time that the stored versions of the key do not exceed, and all later writes do. That
 // also holds for the writes of another soft primary, whose clock may be behind.
 func (c *Call) Past() hlc.Timestamp {
-	return max(c.Object.NewestDot().Time, hlc.FromMillis(c.Now-hlc.DefaultMaxAhead.Milliseconds()))
+	return max(c.Object.NewestDot().Time, hlc.FromMillis(c.Now-hlc.MaxAhead.Milliseconds()))
 }

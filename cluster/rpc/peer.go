@@ -90,13 +90,16 @@ func (p *peer) wakeUp() {
 	}
 }
 
+// backoffMin is the pause after a first failure to connect or to accept.
+const backoffMin = 20 * time.Millisecond
+
 // RedialWithin is the default of Options.BackoffMax: the longest pause before a node dials a member again.
 const RedialWithin = time.Second
 
 // run keeps one connection open until ctx ends.
 func (p *peer) run(ctx context.Context, class Class) {
 	log := p.t.log.With().Stringer("peer", p.id).Logger()
-	backoff, lastError := p.t.o.BackoffMin, ""
+	backoff, lastError := backoffMin, ""
 	for ctx.Err() == nil {
 		dialed := time.Now()
 		conn, r, version, err := p.t.dial(ctx, p.address(), hello{role: rolePeer, expected: p.id, class: class})
@@ -106,7 +109,7 @@ func (p *peer) run(ctx context.Context, class Class) {
 			began := time.Now()
 			err = p.serve(ctx, class, conn, r)
 			if time.Since(began) > p.t.o.BackoffMax {
-				backoff = p.t.o.BackoffMin
+				backoff = backoffMin
 			}
 		} else if class == Foreground && ctx.Err() == nil && !errors.Is(err, ErrRefused) && !errors.Is(err, errReached) {
 			p.t.o.DialFailed(p.id, dialed)

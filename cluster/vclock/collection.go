@@ -180,7 +180,7 @@ func (o *Object) Outlives() bool {
 // IsEarlyFor reports whether a deadline is still to come at a Unix millisecond, and the timestamps of the object cannot
 // tell that. They lead the time after clocks were set back.
 func (o *Object) IsEarlyFor(e Expiry, now int64) bool {
-	leads := o.NewestDot().Time.Millis()-now > 2*hlc.DefaultMaxAhead.Milliseconds()
+	leads := o.NewestDot().Time.Millis()-now > 2*hlc.MaxAhead.Milliseconds()
 	return now != 0 && leads && !Expired(e.At, now)
 }
 

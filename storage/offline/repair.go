@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/rs/zerolog"
-
 	"kvstore/storage"
 	"kvstore/storage/corrupt"
 	"kvstore/storage/key"
@@ -21,8 +19,6 @@ type Options struct {
 	// Forget removes the marks of lost records. Reads there then return the remaining records
 	// instead of an error. Records from sound tables of the quarantine count as remaining.
 	Forget bool
-	// Logger receives the log messages of the engine while it salvages tables.
-	Logger zerolog.Logger
 }
 
 // Report is the result of Repair.
@@ -191,7 +187,7 @@ func (r *repair) contradiction(s *manifest.State) error {
 func (r *repair) tables(ctx context.Context) error {
 	var found []storage.Damage
 	db, err := storage.Open(r.path, storage.Options{
-		FS: r.fs, Logger: r.options.Logger, CacheSize: 1 << 20, CompactionWorkers: 1, MaxOpenTables: maxOpenTables,
+		FS: r.fs, CacheSize: 1 << 20, CompactionWorkers: 1, MaxOpenTables: maxOpenTables,
 		OnDamage: func(d storage.Damage) { found = append(found, d) },
 	})
 	if err != nil {

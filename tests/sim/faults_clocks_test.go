@@ -110,7 +110,7 @@ func TestOneWrongClockLeavesNoTrace(t *testing.T) {
 			s.machines[3].setClock(0)
 			s.awaitWhole("to grow")
 			for _, m := range s.machines[:3] {
-				if lead := m.up().ClockLead(); lead > hlc.DefaultMaxAhead {
+				if lead := m.up().ClockLead(); lead > hlc.MaxAhead {
 					s.t.Errorf("the timestamps of %s are %v ahead", m.name(), lead)
 				}
 			}

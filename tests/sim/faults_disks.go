@@ -125,7 +125,7 @@ func (w *World) clocksWrong() bool {
 // skewExplains reports whether a node was refused for its clock, and the normal skews allow that. A node
 // that has just restarted leads its machine's clock by half of what nodes tolerate, and others follow it.
 func (w *World) skewExplains(err error) bool {
-	return 2*w.c.Skew > hlc.DefaultMaxAhead/2 && strings.Contains(err.Error(), "check its time (NTP)")
+	return 2*w.c.Skew > hlc.MaxAhead/2 && strings.Contains(err.Error(), "check its time (NTP)")
 }
 
 // restart starts a machine's process again, unless the machine should be down.

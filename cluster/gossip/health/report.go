@@ -80,7 +80,7 @@ func (r Report) silentFor(d time.Duration) answer {
 // up to rtt old. If that leaves the answer open, it stays as it was.
 func (r Report) skewAfter(was time.Duration, own Report, rtt time.Duration) time.Duration {
 	least := time.Duration(r.Wall - own.Wall)
-	switch bound := hlc.DefaultMaxAhead; {
+	switch bound := hlc.MaxAhead; {
 	case least > bound:
 		return least
 	case least < -bound-rtt:

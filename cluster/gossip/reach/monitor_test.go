@@ -36,7 +36,7 @@ func (t *told) Pauses() uint64                          { return t.pauses }
 func newMonitor(began time.Time) (*Monitor, *told) {
 	c := &told{reach: make(map[ring.NodeID]quorum.Reach), up: make(map[ring.NodeID]bool)}
 	m := New(Options{
-		Self: 1, Began: began, Tracker: gossip.NewTracker(gossip.TrackerOptions{}),
+		Self: 1, Began: began, Tracker: gossip.NewTracker(),
 		Connected: func(id ring.NodeID) bool { return c.up[id] }, Kick: func(ring.NodeID) {}, Name: ring.NodeID.String,
 		OwesHints: func(ring.NodeID) bool { return c.owes }, Returned: func(ring.NodeID) { c.back++ }, Alive: func(ring.NodeID) {},
 		Ping: func(ring.NodeID) { c.pings++ }, Unanswered: func(ring.NodeID) time.Duration { return c.unanswered },

@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// DefaultMaxAhead is how far another node's clock may be ahead of this one. NTP keeps hosts
+	// MaxAhead is how far another node's clock may be ahead of this one. NTP keeps hosts
 	// within tens of milliseconds, so a larger difference means a broken clock.
-	DefaultMaxAhead = 500 * time.Millisecond
+	MaxAhead = 500 * time.Millisecond
 
 	// DefaultWindow is how far ahead of use timestamps are reserved. A killed node restarts at its
 	// bound, and so up to a window ahead of its physical clock. Peers refuse its writes until its
-	// lead is below their MaxAhead. Two seconds keep that wait about as long as a restart, and let
+	// lead is below MaxAhead. Two seconds keep that wait about as long as a restart, and let
 	// a slow fsync pass without stopping Now.
 	DefaultWindow = 2 * time.Second
 
@@ -59,8 +59,6 @@ type Options struct {
 	// Reserve makes a bound durable before it returns. Calls never overlap, and each bound is
 	// greater than the one before.
 	Reserve func(upTo Timestamp) error
-	// MaxAhead is how far a remote clock may be ahead. Default DefaultMaxAhead.
-	MaxAhead time.Duration
 	// Window is how far ahead of use the bound is kept. Default DefaultWindow. For a slow disk the
 	// clock adds twice the recent duration of Reserve, up to four windows in total.
 	Window time.Duration
@@ -74,11 +72,10 @@ type Options struct {
 
 // Clock issues timestamps. All its methods may be called concurrently.
 type Clock struct {
-	now      func() time.Time
-	system   bool // now is time.Now
-	reserve  func(upTo Timestamp) error
-	maxAhead time.Duration
-	window   time.Duration
+	now     func() time.Time
+	system  bool // now is time.Now
+	reserve func(upTo Timestamp) error
+	window  time.Duration
 	steps
 
 	last  atomic.Uint64 // the greatest timestamp issued or observed
@@ -110,7 +107,6 @@ func New(o Options) *Clock {
 	c := &Clock{
 		now:       o.Now,
 		reserve:   o.Reserve,
-		maxAhead:  o.MaxAhead,
 		window:    o.Window,
 		extending: make(chan struct{}, 1),
 		kept:      o.Kept,
@@ -119,9 +115,6 @@ func New(o Options) *Clock {
 	}
 	if c.now == nil {
 		c.now, c.system = time.Now, true
-	}
-	if c.maxAhead <= 0 {
-		c.maxAhead = DefaultMaxAhead
 	}
 	if c.window <= 0 {
 		c.window = DefaultWindow
@@ -208,8 +201,8 @@ func (c *Clock) Observe(remote Timestamp) error {
 	// A century is long enough for the report, and does not overflow.
 	aheadMillis := min(remote.Millis()-own.Millis(), 100*365*24*3600*1000)
 	ahead := time.Duration(aheadMillis) * time.Millisecond
-	if ahead > c.maxAhead {
-		return &AheadError{Remote: remote, Physical: own.Time(), Ahead: ahead, Max: c.maxAhead}
+	if ahead > MaxAhead {
+		return &AheadError{Remote: remote, Physical: own.Time(), Ahead: ahead, Max: MaxAhead}
 	}
 	for uint64(remote) > last && !c.last.CompareAndSwap(last, uint64(remote)) {
 		last = c.last.Load()

@@ -29,7 +29,7 @@ func (c *Clock) read(now time.Time) (Timestamp, error) {
 		now = time.Now() // Physical is read anew too
 	}
 	physical, uptime := c.Physical(now), now.Sub(c.opened)
-	if c.disputed != nil && c.stepOf(physical, uptime).Abs() > c.maxAhead {
+	if c.disputed != nil && c.stepOf(physical, uptime).Abs() > MaxAhead {
 		return c.judge()
 	}
 	return max(FromTime(physical), c.slowAt(uptime)), nil
@@ -50,7 +50,7 @@ func (c *Clock) slowAt(uptime time.Duration) Timestamp {
 func (c *Clock) judge() (Timestamp, error) {
 	now := time.Now()
 	physical, uptime := c.Physical(now), now.Sub(c.opened)
-	if step := c.stepOf(physical, uptime); step.Abs() > c.maxAhead {
+	if step := c.stepOf(physical, uptime); step.Abs() > MaxAhead {
 		unstepped := FromTime(physical.Add(-step))
 		if c.disputed(physical, now) {
 			return max(unstepped, c.slowAt(uptime)), ErrDisputed
@@ -81,7 +81,7 @@ func (c *Clock) Distrust() {
 // The time is the Present of a node whose physical clock agrees with this one.
 func (c *Clock) Follow(present Timestamp) {
 	now := time.Now()
-	if present.Time().Sub(c.Physical(now)) <= c.maxAhead {
+	if present.Time().Sub(c.Physical(now)) <= MaxAhead {
 		return
 	}
 	origin := present.Time().UnixNano() - int64(now.Sub(c.opened))/Slowdown

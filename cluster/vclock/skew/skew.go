@@ -30,7 +30,7 @@ import (
 const (
 	// MaxMargin is how far the clocks of two leaders can differ. Each agreed with a majority to within the clock skew
 	// that nodes accept.
-	MaxMargin = 2 * hlc.DefaultMaxAhead
+	MaxMargin = 2 * hlc.MaxAhead
 	// jumped is the difference between two leaders from which a majority of the clocks must have jumped. No margin
 	// helps then. It leaves room for the error of a measurement.
 	jumped = 2 * MaxMargin
@@ -122,7 +122,7 @@ func (g *Gauge) Agrees(id ring.NodeID, wall int64, now time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	p, own := g.peerOf(id), g.origin(wall, now)
-	return max(own-p.least, p.most-own) <= hlc.DefaultMaxAhead
+	return max(own-p.least, p.most-own) <= hlc.MaxAhead
 }
 
 // Poll compares a clock with those of the nodes that have answered a ping within some time. It returns the nodes that
@@ -134,7 +134,7 @@ func (g *Gauge) Poll(wall int64, now time.Time, within time.Duration) (against [
 	for id, p := range g.peers {
 		switch {
 		case now.Sub(p.toldAt) > within:
-		case max(own-p.most, p.least-own) > hlc.DefaultMaxAhead:
+		case max(own-p.most, p.least-own) > hlc.MaxAhead:
 			against = append(against, id)
 		default:
 			others++
@@ -149,9 +149,9 @@ func (g *Gauge) Poll(wall int64, now time.Time, within time.Duration) (against [
 func (g *Gauge) NoteCandidate(id ring.NodeID, wall, own int64) {
 	g.mu.Lock()
 	p, now := g.peerOf(id), time.Now()
-	slowest, shown := g.origin(own, now)-hlc.DefaultMaxAhead, g.origin(wall, now)
+	slowest, shown := g.origin(own, now)-hlc.MaxAhead, g.origin(wall, now)
 	// Any other candidate will not count the promise of this node.
-	mayCount := max(shown, p.most) >= slowest && time.Duration(wall-own) <= hlc.DefaultMaxAhead
+	mayCount := max(shown, p.most) >= slowest && time.Duration(wall-own) <= hlc.MaxAhead
 	if mayCount {
 		p.askedAt, p.candidate = now, min(p.candidate, max(shown, slowest))
 	}

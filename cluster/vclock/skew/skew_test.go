@@ -75,7 +75,7 @@ func TestMargin(t *testing.T) {
 
 // A request for a term may have waited for a flush, so its clock may seem far behind.
 func TestNoteCandidate(t *testing.T) {
-	const most, unmeasured, ignored = hlc.DefaultMaxAhead, none, none
+	const most, unmeasured, ignored = hlc.MaxAhead, none, none
 	for name, c := range map[string]struct{ measured, shows, want time.Duration }{
 		"equal":                       {0, 0, 0},
 		"behind":                      {0, -300 * ms, -300 * ms},
@@ -121,7 +121,7 @@ func TestPingTakesTheFlushOutOfALateRequest(t *testing.T) {
 
 // A vote may wait long for a flush, so Agrees compares with the moment at which the poll began.
 func TestAgrees(t *testing.T) {
-	const most = hlc.DefaultMaxAhead
+	const most = hlc.MaxAhead
 	for name, c := range map[string]struct {
 		before func(*Gauge)
 		want   bool
