@@ -64,7 +64,7 @@ func startRegions(ctx context.Context, program, dir string) (_ *regions, err err
 	}
 	for _, n := range r.nodes() { // the comparisons of a new cluster would slow the writes without the delay
 		isLevel := func() bool {
-			return exec.CommandContext(ctx, program, "status", "--level", "--admin.listen="+n.Admin).Run() == nil
+			return exec.CommandContext(ctx, program, "status", "--in-sync", "--admin.listen="+n.Admin).Run() == nil
 		}
 		if err := n.Await(ctx, "it is level", isLevel); err != nil {
 			return nil, err

@@ -112,7 +112,7 @@ of Redis Cluster need --cluster.profile=redis-cluster.
   --in-sync   prints one line for rolling restarts. The exit code is 1 while a
               node is down, the answering node lacks data, or the cluster
               cannot spare some node. Wait for 0 before you restart the next
-              node. Its former name is --level
+              node
   --hot       prints the busiest keys and partitions of the cluster
   --top N     number of keys and partitions (default 10)
   --json      prints JSON

@@ -94,7 +94,7 @@ func (r *release) awaitPods(count int) {
 		}
 		for i := range count {
 			name := fmt.Sprint("shop-", i)
-			if out, err := r.kvstore(name, "status", "--level"); !strings.HasPrefix(out, fmt.Sprintf("level: %d node", count)) {
+			if out, err := r.kvstore(name, "status", "--in-sync"); !strings.HasPrefix(out, fmt.Sprintf("in sync: %d node", count)) {
 				return fmt.Errorf("%s: %s%v", name, out, err)
 			}
 			if out, err := r.kvstore(name, "ring", "--json"); err != nil || strings.Contains(out, `"step"`) {

@@ -36,7 +36,7 @@ func TestMoveFromNewerServer(t *testing.T) {
 		from := s.newerSource()
 		s.source.do("SET", "old", "known")
 		s.start("--from", from, "--check").expect(s, 0, "by PSYNC", "warning: the source writes a newer format", "move --scan")
-		s.follow("--from", from, "--any-version")
+		s.follow("--from", from)
 		s.finish().expect(s, 0, "safe to switch")
 		expectEqual(s, s.target, s.source.conn)
 	}, "an encoding is new": func(s *scene) {

@@ -19,7 +19,7 @@ func awaitLevel(t *testing.T, nodes []*process.Node) {
 	began, last := time.Now(), ""
 	for _, n := range nodes {
 		for err := errors.New(""); err != nil; {
-			last, err = kvstore(t, "status", "--level", "--admin.listen="+n.Admin)
+			last, err = kvstore(t, "status", "--in-sync", "--admin.listen="+n.Admin)
 			if err != nil && time.Since(began) > levelWithin {
 				t.Fatalf("%s is not level: %s", n.Name, last)
 			}
@@ -40,7 +40,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 	for i, n := range nodes {
 		n.Stop()
 		w.awaitWrites(100)
-		if out, err := kvstore(t, "status", "--level", "--admin.listen="+nodes[(i+1)%3].Admin); err == nil || !strings.Contains(out, "not level") {
+		if out, err := kvstore(t, "status", "--in-sync", "--admin.listen="+nodes[(i+1)%3].Admin); err == nil || !strings.Contains(out, "not in sync") {
 			t.Errorf("with %s stopped the cluster is level: %v\n%s", n.Name, err, out)
 		}
 		began := time.Now()

@@ -157,7 +157,7 @@ volumeMounts: [{name: backups, mountPath: /backups}]
 	pods := r.use(network)
 	await(t, "rack=zone-2", pods[0].client("info", "ring")...)
 	await(t, "quorum_mode:strict", pods[0].client("info", "quorum")...)
-	await(t, "level: ", pods[0].exec("kvstore", "status", "--level")...)
+	await(t, "in sync: ", pods[0].exec("kvstore", "status", "--in-sync")...)
 	response, err := kubelet.Post("https://"+pods[0].server.Host.IP+":9121/v1/cluster/double", "application/json", strings.NewReader(`{"partitions": 16}`))
 	check(t, err)
 	if response.Body.Close(); response.StatusCode != http.StatusUnauthorized {
