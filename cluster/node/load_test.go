@@ -25,7 +25,6 @@ func (n *Node) serve(method call.Method, body []byte) ([]byte, error) {
 // mute is a transport over which no node answers.
 type mute struct {
 	Transport
-	Pinger
 	up     []ring.NodeID // the connected nodes
 	told   sync.Map      // by node: the method it was last called for
 	pinged sync.Map      // the nodes that were pinged

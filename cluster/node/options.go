@@ -189,15 +189,10 @@ type Transport interface {
 	Arriving(id ring.NodeID) bool
 	Speaks(id ring.NodeID) uint16
 	Kick(id ring.NodeID)
-	Addr() net.Addr
-	Close() error
-}
-
-// Pinger is a Transport that pings when an answer is overdue. Any other Transport has to ping all the time, as
-// that of package rpc then does.
-type Pinger interface {
 	Ping(id ring.NodeID)
 	Silent(id ring.NodeID) time.Duration
+	Addr() net.Addr
+	Close() error
 }
 
 // ensureDefaults fills in what is zero.

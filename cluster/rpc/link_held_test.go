@@ -98,7 +98,7 @@ func TestNoMessagePassesOneWhoseWaitHasEnded(t *testing.T) {
 func TestPingsPassHeldMessages(t *testing.T) {
 	var pongs atomic.Int64
 	h := newHolder(t, func(o *rpc.Options) {
-		o.PingEvery, o.PingsAlways = time.Millisecond, func() bool { return true }
+		o.PingEvery, o.MaxIdle = time.Millisecond, time.Millisecond
 		o.Pong = func(ring.NodeID, time.Duration, time.Duration, liveness.Support) { pongs.Add(1) }
 	})
 	h.send(1, 5)
@@ -172,7 +172,7 @@ func TestHeldMessageOfARefusedWriteClosesItsConnection(t *testing.T) {
 
 func TestPingsPassALinkFullOfHeldMessages(t *testing.T) {
 	h := newHolder(t, func(o *rpc.Options) {
-		o.PingEvery, o.PingsAlways = 10*time.Millisecond, func() bool { return true }
+		o.PingEvery, o.MaxIdle = 10*time.Millisecond, 10*time.Millisecond
 		o.MaxPendingBytes, o.Silence = 64<<10, time.Second
 	})
 	for h.Send(2, rpc.Foreground, heldAck()) == nil {

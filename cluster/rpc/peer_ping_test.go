@@ -36,14 +36,9 @@ func TestPingsOfIdleConnections(t *testing.T) {
 	o := rpc.Options{}
 	o.EnsureDefaults()
 	members := func() int { return 30 }
-	for _, c := range []struct {
-		class  rpc.Class
-		always bool
-		want   time.Duration
-	}{{rpc.Foreground, true, liveness.QuickEvery}, {rpc.Bulk, true, 4 * liveness.QuickEvery}, {rpc.Foreground, false, 30 * liveness.IdleStep}, {rpc.Bulk, false, 0}} {
-		o.PingsAlways = func() bool { return c.always }
-		if got := o.PingRule(2, c.class, members).Idle(); got != c.want {
-			t.Errorf("class %d, always %v: every %v", c.class, c.always, got)
+	for class, want := range map[rpc.Class]time.Duration{rpc.Foreground: 30 * liveness.IdleStep, rpc.Bulk: 0} {
+		if got := o.PingRule(2, class, members).Idle(); got != want {
+			t.Errorf("class %d: every %v, want %v", class, got, want)
 		}
 	}
 }
