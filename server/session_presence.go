@@ -89,7 +89,7 @@ func (p *presence) HasLeft(pauses uint64) bool {
 	return peer.Closed || peer.Unread >= muchInput && p.checked.Load() < pauses || p.flooded.Load()
 }
 
-// IsGone implements op.Doubted.
+// IsGone implements op.Sender.
 func (p *presence) IsGone() bool { return p.hasGivenUp() || p.isGone() }
 
 func (p *presence) noteGivenUp() (isNew bool) { return !p.gaveUp.Swap(true) }

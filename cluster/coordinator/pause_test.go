@@ -35,6 +35,8 @@ func TestPauseUnsettlesPartitions(t *testing.T) {
 type leavingSender bool
 
 func (s leavingSender) HasLeft(pauses uint64) bool { return bool(s) && pauses > 0 }
+func (s leavingSender) IsGone() bool               { return bool(s) }
+func (leavingSender) NoteIdle()                    {}
 
 // A write waits for a quorum or for a route when the process pauses for less than its timeout.
 func TestWaitingWriteOfAClientThatHasLeft(t *testing.T) {
@@ -168,6 +170,8 @@ func TestTransactionOfAClientThatHasLeftDoesNotRunAgain(t *testing.T) {
 type impatientSender bool
 
 func (s *impatientSender) HasLeft(uint64) bool { return bool(*s) }
+func (s *impatientSender) IsGone() bool        { return bool(*s) }
+func (*impatientSender) NoteIdle()             {}
 
 func TestWaitingWriteOfAClientThatGaveUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -196,6 +200,7 @@ type doubtedSender struct {
 
 func (s *doubtedSender) HasLeft(uint64) bool { return time.Now().Before(s.until) || s.leaves }
 func (s *doubtedSender) IsGone() bool        { return !time.Now().Before(s.until) && s.leaves }
+func (*doubtedSender) NoteIdle()             {}
 
 func TestWriteWaitsWhileItsClientIsInDoubt(t *testing.T) {
 	for _, leaves := range []bool{false, true} {

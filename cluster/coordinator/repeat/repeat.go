@@ -13,7 +13,7 @@
 //
 // Repeats must not feed a spike. So a full queue is final, a client that has left gets none, and the pause between
 // them doubles. A request also keeps its place in the server's window of admitted work meanwhile, unless it is idle
-// (op.Idler).
+// (op.NoteIdle).
 //
 // All methods may be called concurrently.
 package repeat

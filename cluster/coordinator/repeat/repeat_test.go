@@ -29,7 +29,11 @@ type scene struct {
 
 func (s *scene) Complete(r *op.Request) { s.answers <- r }
 
-func (s *scene) HasLeft(uint64) bool {
+func (*scene) NoteIdle() {}
+
+func (s *scene) HasLeft(uint64) bool { return s.IsGone() }
+
+func (s *scene) IsGone() bool {
 	select {
 	case <-s.left:
 		return true

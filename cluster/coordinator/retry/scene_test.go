@@ -103,6 +103,8 @@ type client struct {
 
 func (c *client) Complete(*op.Request) { c.completions++ }
 func (c *client) HasLeft(uint64) bool  { return c.hasLeft }
+func (c *client) IsGone() bool         { return c.hasLeft }
+func (*client) NoteIdle()              {}
 
 // send begins the first attempt of a write. after is the write before it in its pipeline, or nil.
 func (s *scene) send(value string, after *client) *client {

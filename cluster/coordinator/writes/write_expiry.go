@@ -14,7 +14,7 @@ import (
 //	a query         goes back to its client's node, because only few run at a time
 //	a transaction   gives up its claims, and runs again; see package txn
 //
-// Each of them tells its client's session, so that it no longer counts as work under way; see op.Idler.
+// Each of them tells its client's session, so that it no longer counts as work under way; see op.NoteIdle.
 
 // errTurnedAway ends a query whose key is held by such a write.
 var errTurnedAway = op.Internal("a write waits for the end of the key")
