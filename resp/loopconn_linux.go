@@ -20,7 +20,6 @@ type loopConn struct {
 	loop          *eventLoop
 	fd            int
 	session       Session
-	paced         Paced // the session, or nil
 	local, remote net.Addr
 	probing       sync.Mutex  // held by Probe, and while closed is set: the descriptor's number is reused afterwards
 	tls           *listen.TLS // nil for plain TCP
@@ -38,10 +37,10 @@ type loopConn struct {
 	paused        bool
 	hungUp        bool // epoll has reported the close, which may wait behind input
 	inputClosed   bool // the client has closed its half of the connection
-	broken        bool // replies no longer reach the client; see Paced
+	broken        bool // replies no longer reach the client; see Session.Broken
 	closing       bool // Close was called
 	lastFlushed   bool // Close was called, and no reply is left outside unsent
-	dropsInput    bool // the server has closed its half; see Interrupting
+	dropsInput    bool // the server has closed its half; see Session.HasInterrupted
 	closed        bool
 	writeErr      error     // the error of the last write
 	lastProgress  time.Time // the last progress, from which the timeout counts
@@ -53,7 +52,6 @@ func (c *loopConn) descriptor() int { return c.fd }
 func (c *loopConn) open() {
 	c.epollMask = epollInput
 	c.session = c.loop.events.Open(c)
-	c.paced, _ = c.session.(Paced)
 	if c.tls != nil {
 		c.receive(nil) // what has arrived with the handshake
 	}
@@ -111,15 +109,12 @@ func (c *loopConn) ready(events uint32) {
 
 // breakOff notes that the socket takes no more replies. The kernel still has the input that has arrived.
 func (c *loopConn) breakOff(err error) {
-	if c.paced == nil {
-		c.end(err)
-	}
 	if c.closed || c.broken {
 		return
 	}
 	c.broken, c.writeErr, c.unsent, c.records, c.sent = true, err, nil, nil, 0
 	c.updateEpollMask()
-	c.paced.Broken()
+	c.session.Broken()
 }
 
 // socketError returns the pending error of a socket.
@@ -139,15 +134,13 @@ func (c *loopConn) socketError() error {
 
 func (c *loopConn) read() {
 	limit := c.loop.clientLimit
-	if c.paced != nil {
-		limit = min(limit, cmp.Or(c.paced.MaxRead(), limit))
-	}
+	limit = min(limit, cmp.Or(c.session.MaxRead(), limit))
 	n, err := c.loop.read(c.fd, limit)
 	switch {
 	case n > 0 && c.dropsInput:
 		c.lastProgress = time.Now()
 	case n > 0:
-		if c.closing && hasInterrupted(c.session) { // the client reads only when it has sent all
+		if c.closing && c.session.HasInterrupted() { // the client reads only when it has sent all
 			c.lastProgress = time.Now()
 		}
 		c.receive(c.loop.buffer[:n])
@@ -329,7 +322,7 @@ func (c *loopConn) checkTimeout(now time.Time) bool {
 		c.inWithTimeout = false
 	case now.Sub(c.lastProgress) <= c.loop.linger:
 		return true
-	case c.Pending() == 0 && c.paced != nil && c.paced.IsWorking():
+	case c.Pending() == 0 && c.session.IsWorking():
 		c.lastProgress = now
 		return true
 	case c.Pending() == 0: // the client has closed the connection, and its last commands take too long
@@ -373,7 +366,7 @@ func (c *loopConn) flush() {
 
 // finish closes the connection after its last reply.
 func (c *loopConn) finish() {
-	if reason := c.closeReason(); reason != nil || !hasInterrupted(c.session) {
+	if reason := c.closeReason(); reason != nil || !c.session.HasInterrupted() {
 		c.end(reason)
 	} else if !c.dropsInput {
 		c.sayGoodbye()

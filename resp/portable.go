@@ -79,15 +79,14 @@ type portableConn struct {
 	resumed     sync.Cond
 	turn        turn    // guarded by mu
 	session     Session // guarded by mu
-	paced       Paced   // the session, or nil
 	out         []byte  // replies to send
 	sending     int     // number of bytes that the writer is sending
 	touched     bool
 	paused      bool
-	broken      bool // see Paced
+	broken      bool // see Session.Broken
 	closing     bool // Close was called
 	lastFlushed bool // Close was called and all replies are in out: close once out is empty
-	dropsInput  bool // the server has closed its half; see Interrupting
+	dropsInput  bool // the server has closed its half; see Session.HasInterrupted
 	closed      bool
 	reason      error
 }
@@ -105,7 +104,6 @@ func (c *portableConn) open(l *lobby) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.session = c.turn.events.Open(c)
-	c.paced, _ = c.session.(Paced)
 	c.turn.run()
 	return true
 }
@@ -124,7 +122,7 @@ func (c *portableConn) serve() {
 		late = time.AfterFunc(c.linger, func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			if !c.closed && c.Pending() == 0 && c.paced != nil && c.paced.IsWorking() {
+			if !c.closed && c.Pending() == 0 && c.session.IsWorking() {
 				late.Reset(c.linger)
 			} else {
 				c.Abort()
@@ -177,7 +175,7 @@ func (c *portableConn) receive(in []byte) {
 		c.nc.SetReadDeadline(time.Now().Add(c.linger))
 		return
 	}
-	if c.closing && hasInterrupted(c.session) { // the client reads only when it has sent all
+	if c.closing && c.session.HasInterrupted() { // the client reads only when it has sent all
 		c.nc.SetWriteDeadline(time.Now().Add(c.linger))
 	}
 	c.session.Receive(in)
@@ -249,9 +247,9 @@ func (c *portableConn) send(b []byte) error {
 // that has arrived. The caller holds mu.
 func (c *portableConn) breakOff(err error) bool {
 	hasLeft := errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
-	if hasLeft && c.paced != nil && !c.broken && !c.closed {
+	if hasLeft && !c.broken && !c.closed {
 		c.broken, c.out = true, nil
-		c.paced.Broken()
+		c.session.Broken()
 	}
 	return hasLeft && c.broken
 }
@@ -259,7 +257,7 @@ func (c *portableConn) breakOff(err error) bool {
 // finish closes the connection after its last reply. The caller holds mu.
 func (c *portableConn) finish() {
 	half, hasHalves := c.socket.(interface{ CloseWrite() error })
-	if !hasHalves || !hasInterrupted(c.session) || half.CloseWrite() != nil {
+	if !hasHalves || !c.session.HasInterrupted() || half.CloseWrite() != nil {
 		c.end(nil)
 		return
 	}

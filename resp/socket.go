@@ -14,7 +14,8 @@ import (
 )
 
 // Session is the server's side of one connection. The connection's event loop calls all methods,
-// one at a time. Closed is the last call.
+// one at a time. Closed is the last call. A session gets all input that has arrived, even if its
+// client has closed the connection without reading the replies.
 type Session interface {
 	// Receive processes the bytes of one read. in is valid only during the call.
 	Receive(in []byte)
@@ -31,30 +32,17 @@ type Session interface {
 	// Closed reports that the connection is closed. err is nil if the server closed it, and io.EOF
 	// if the client did.
 	Closed(err error)
-}
 
-// Paced is a Session whose input may wait for long. It gets all input that has arrived, even if its client has
-// closed the connection without reading the replies.
-type Paced interface {
 	// MaxRead returns the most bytes that the next Receive should have, or 0 for no limit.
 	MaxRead() int
 	// Broken reports that replies no longer reach the client. Send drops them, and Ended follows the last input.
 	Broken()
 	// IsWorking reports whether the session gets on with its commands. Options.Linger does not run meanwhile.
 	IsWorking() bool
-}
-
-// Interrupting is a Session that may close its connection in the middle of a command. Most clients read nothing before
-// they have sent all, and a close would reset their connection. So the socket only closes its half after the replies,
-// and drops the input until that ends or pauses for Options.Linger.
-type Interrupting interface {
-	// HasInterrupted reports whether the client may still be sending.
+	// HasInterrupted reports whether the session closes in the middle of a command. Most clients read nothing before
+	// they have sent all, and a close would reset their connection. So the socket only closes its half after the
+	// replies, and drops the input until that ends or pauses for Options.Linger.
 	HasInterrupted() bool
-}
-
-func hasInterrupted(s Session) bool {
-	i, is := s.(Interrupting)
-	return is && i.HasInterrupted()
 }
 
 // Events is the interface between the sockets and the server.
@@ -81,6 +69,8 @@ type Conn interface {
 	// Send writes b to the socket and does not keep it. Bytes that the socket does not accept at
 	// once are buffered; Session.Drained reports when all of them are sent.
 	Send(b []byte)
+	// SendAndKeep is Send without a copy. The caller never uses b again.
+	SendAndKeep(b []byte)
 	// Pending returns the number of buffered bytes.
 	Pending() int
 	// Pause stops reading and Resume continues. One more read may arrive after Pause.
@@ -101,12 +91,6 @@ type Conn interface {
 	// Any goroutine may call LocalAddr and RemoteAddr.
 	LocalAddr() net.Addr
 	RemoteAddr() net.Addr
-}
-
-// Keeper is a Conn that can send a long reply without a copy.
-type Keeper interface {
-	// SendAndKeep is Send, but the caller never uses b again.
-	SendAndKeep(b []byte)
 }
 
 // Options configures Listen.

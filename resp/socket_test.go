@@ -125,6 +125,9 @@ func (s *echoSession) answer() {
 	}
 }
 
+func (*echoSession) MaxRead() int       { return 0 }
+func (s *echoSession) Broken()          { s.conn.Resume() }
+func (*echoSession) IsWorking() bool    { return false }
 func (s *echoSession) Drained()         { s.drained <- struct{}{} }
 func (s *echoSession) Closed(err error) { s.echo.ended <- err }
 

@@ -72,10 +72,10 @@ func (o *output) send(c resp.Conn) (hasMore bool) {
 	if !o.isBroken {
 		o.sent += uint64(n)
 	}
-	if keeper := keeperFor(c, n); keeper != nil {
+	if n > maxPooledBuffer {
 		sealed := buf.b[:n:n]
 		buf.b = append([]byte(nil), buf.b[n:]...)
-		keeper.SendAndKeep(sealed)
+		c.SendAndKeep(sealed)
 	} else {
 		c.Send(buf.b[:n])
 		buf.b = buf.b[:copy(buf.b, buf.b[n:])]
@@ -85,14 +85,6 @@ func (o *output) send(c resp.Conn) (hasMore bool) {
 		o.buf = nil
 	}
 	return o.len() > o.held
-}
-
-// keeperFor returns the connection if it takes so many bytes without a copy, or nil.
-func keeperFor(c resp.Conn, bytes int) (keeper resp.Keeper) {
-	if bytes > maxPooledBuffer {
-		keeper, _ = c.(resp.Keeper)
-	}
-	return keeper
 }
 
 func (o *output) close() { o.buf, o.packetEnd, o.held = nil, 0, 0 }

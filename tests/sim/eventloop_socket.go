@@ -115,6 +115,9 @@ func (s *socket) Hold() bool { return false }
 // Send implements resp.Conn. The client reads at once.
 func (s *socket) Send(b []byte) { s.reply(b) }
 
+// SendAndKeep implements resp.Conn.
+func (s *socket) SendAndKeep(b []byte) { s.reply(b) }
+
 // Pending implements resp.Conn.
 func (s *socket) Pending() int { return 0 }
 
