@@ -4,8 +4,7 @@ import "testing"
 
 func TestRequestsAllocateNothing(t *testing.T) {
 	f := newFake()
-	s, p := open(t, f, Options{})
-	partsOf(s).Cluster = f // a node reports its batches, and so needs no owner for each request
+	_, p := open(t, f, Options{})
 	in := []byte(cmd("SET", "k", "some value") + cmd("GET", "k"))
 	run := func() {
 		p.session.Receive(in)

@@ -151,7 +151,7 @@ func TestKeysThatWaitHoldUpNoOthers(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f, s, well := holdingWrites(t)
-			partsOf(s).availability, f.hold = deadKeys{}, func(r *op.Request) bool { return string(r.Key) != "well" }
+			f.availability, f.hold = deadKeys{}, func(r *op.Request) bool { return string(r.Key) != "well" }
 			var others []*pipe
 			for i := range 200 {
 				others = append(others, connect(s))

@@ -15,7 +15,7 @@ func (s *Server) SetOrderedPipelines(on bool) { s.limits.ordered.Store(on) }
 
 // keepsOrder reports whether the commands of the session take effect in their order, whatever their keys.
 func (s *session) keepsOrder() bool {
-	return s.server.limits.ordered.Load() && s.server.hasTransactions && !s.server.isSloppy(s.levels())
+	return s.server.limits.ordered.Load() && !s.server.isSloppy(s.levels())
 }
 
 // awaitsOrder reports whether a command has to wait for the earlier ones. Subscriptions need no order among each other.

@@ -14,7 +14,7 @@ import (
 )
 
 // Node is all that a server uses of its cluster, and what the program passes as Env.Cluster. node.Node describes
-// the methods. New also takes a plain command.Cluster, and supplies the parts that it lacks (node_plain.go).
+// the methods.
 type Node interface {
 	command.Cluster
 	availability

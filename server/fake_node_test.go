@@ -1,0 +1,76 @@
+package server
+
+import (
+	"context"
+	"iter"
+	"time"
+
+	"kvstore/cluster/op"
+	"kvstore/cluster/pubsub"
+	"kvstore/cluster/replica/hold"
+	"kvstore/cluster/ring"
+)
+
+// loneNode has the parts of a node that is alone, and never pauses. Messages reach only the clients of its server.
+type loneNode struct {
+	hub   *pubsub.Hub
+	holds hold.Set
+}
+
+func (n *loneNode) Hub() *pubsub.Hub                                     { return n.hub }
+func (n *loneNode) Holds() *hold.Set                                     { return &n.holds }
+func (*loneNode) ServeClients(func(ring.NodeID, []byte) ([]byte, error)) {}
+func (*loneNode) WatchCrowding(func() bool)                              {}
+func (*loneNode) Distance() time.Duration                                { return 0 }
+func (*loneNode) RoundTrip() time.Duration                               { return 0 }
+func (*loneNode) HasCopy(ring.Token) bool                                { return false }
+func (*loneNode) Pauses(time.Time) uint64                                { return 0 }
+func (*loneNode) Follows(uint8, []byte) bool                             { return false }
+func (*loneNode) HasGroups() bool                                        { return false }
+func (*loneNode) Preview(*op.Request)                                    {}
+func (*loneNode) Rest(op.Ticket) op.Pages                                { return nil }
+func (*loneNode) CountKey(uint8, []byte, bool)                           {}
+func (*loneNode) LevelsFor(_ uint8, _ []byte, asked op.Levels) op.Levels { return asked }
+func (*loneNode) WithdrawGivenUp()                                       {}
+
+func (*loneNode) AskClients(context.Context, []byte) iter.Seq2[ring.NodeID, []byte] {
+	return func(func(ring.NodeID, []byte) bool) {}
+}
+
+type allAvailable struct{}
+
+func (allAvailable) HasUnavailableKeys() bool                    { return false }
+func (allAvailable) IsUnavailable(uint8, []byte, op.Levels) bool { return false }
+
+// fakeTx runs each step of a transaction at once on the map, so it cannot take one back.
+type fakeTx struct {
+	op.Tx // nil, because the programs of these tests use no more
+	f     *fakeCluster
+}
+
+// transact runs the program of a request. The caller holds mu.
+func (f *fakeCluster) transact(r *op.Request) {
+	r.Out = f.programs.Run(fakeTx{f: f}, r.Levels, r.Args, r.Out[:0])
+}
+
+func (fakeTx) Detached() bool           { return true }
+func (fakeTx) Detach() error            { return nil }
+func (fakeTx) MayRedo() bool            { return false }
+func (fakeTx) Context() context.Context { return context.Background() }
+
+func (tx fakeTx) Do(steps []op.Step) error {
+	for i := range steps {
+		s := &steps[i]
+		s.Found = tx.f.data[string(append([]byte{s.DB}, s.Key...))] != nil
+		r := op.Request{Op: s.Op, DB: s.DB, Proto: s.Proto, Key: s.Key, Args: s.Args}
+		if tx.f.run(&r); r.Err != nil {
+			return r.Err
+		}
+		if s.Later != nil {
+			*s.Later = r.Out
+		} else {
+			s.Out = append(s.Out, r.Out...)
+		}
+	}
+	return nil
+}
