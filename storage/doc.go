@@ -40,7 +40,7 @@
 //
 // Three parts keep work from following the size of the data. Tallies count the records of each slot, and
 // are stored like sums (tallies.go). Tables have the heads of their records apart from the values
-// (iter_heads.go). An Ingest adds sorted records as a table (ingest.go). The first two wait for Upgrade.
+// (iter_heads.go). An Ingest adds sorted records as a table (ingest.go).
 //
 // The records that SeparateIf selects go to value tables, and the tree has only references to them (package
 // values). values_separate.go writes them, values.go reads them, values_sweep.go sorts them, and that or

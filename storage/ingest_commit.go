@@ -157,10 +157,9 @@ func (g *Ingest) publish(p Publisher, v *version, leaves sum.Range, last *change
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.sums.isDated = d.sums.isDated || tallies.Dates != nil
-	if d.sums.flushed.Add(sums); d.Upgraded() {
-		last.edit.Tallies = tallies
-		d.sums.tallies.Add(tallies)
-	}
+	d.sums.flushed.Add(sums)
+	last.edit.Tallies = tallies
+	d.sums.tallies.Add(tallies)
 	for page := leaves.Lo / sum.PageLeaves; page*sum.PageLeaves < leaves.Hi; page++ {
 		d.sums.ingests[page]++
 	}

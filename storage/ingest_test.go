@@ -56,7 +56,6 @@ func openCounted(fs vfs.FS, dir string, policy SyncPolicy) (*DB, error) {
 	o.Heads, o.MaxOpenTables = testHeads{}, 3
 	db, err := Open(dir, o)
 	if err == nil {
-		db.Upgrade()
 		db.PatchIf(func(_, value []byte) bool { return value[0]%4 == 0 })
 		db.SeparateIf(func(_, value []byte) bool { return len(value) > 500 })
 	}

@@ -11,13 +11,6 @@ import (
 // Heads describes records without their values; see Options.Heads.
 type Heads = sstable.Heads
 
-// Upgrade lets the engine write the formats of release 0.3.0, which earlier ones cannot read. An engine that
-// has tallies stays upgraded.
-func (d *DB) Upgrade() { d.upgraded.Store(true) }
-
-// Upgraded reports whether the engine writes these formats.
-func (d *DB) Upgraded() bool { return d.upgraded.Load() }
-
 // HeadIter is an Iter that moves only forward, and returns heads in place of values. It reads no values
 // where tables have heads. A key of LostValues still has its head.
 type HeadIter struct {

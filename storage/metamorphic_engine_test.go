@@ -54,9 +54,7 @@ func (e *engine) open() {
 	e.options = draw(e.r, e.disk.View())
 	db, err := Open("/db", e.options)
 	e.check(err)
-	if e.db = db; e.r.IntN(3) > 0 {
-		db.Upgrade()
-	}
+	e.db = db
 	if least := e.r.IntN(60); least < 40 {
 		db.SeparateIf(func(_, value []byte) bool { return len(value) >= least })
 	}

@@ -94,7 +94,7 @@ type Options struct {
 	// when flushes or compactions fall behind.
 	SelfPaced bool
 
-	// Heads, if set, describes records for NewHeadIter. After Upgrade, new tables store these descriptions.
+	// Heads, if set, describes records for NewHeadIter. New tables store these descriptions.
 	Heads Heads
 	// MaxOpenTables is the number of tables whose files stay open; default 16,384.
 	MaxOpenTables int

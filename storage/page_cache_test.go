@@ -85,7 +85,6 @@ func storePartlyCollected(t *testing.T, o Options, keys, size int) {
 	t.Helper()
 	db, err := Open("/db", o)
 	must(t, err)
-	db.Upgrade()
 	db.SeparateIf(fromOneKB)
 	fillWith(t, db, 2*keys, size)
 	for n := range keys {
@@ -129,7 +128,6 @@ func openHinted(t *testing.T, keys, size int, part float64) (*DB, *hintCounter) 
 	o.MemtableSize, o.TableSize, o.Compression = 8<<20, 8<<20, "none"
 	db, err := Open("/db", o)
 	must(t, err)
-	db.Upgrade()
 	db.SeparateIf(fromOneKB)
 	fillWith(t, db, keys, size)
 	must(t, db.Flush())

@@ -168,7 +168,6 @@ func TestPinned030Files(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer d.Close()
-		d.Upgrade()
 		set := func(i int) error {
 			var b Batch
 			b.SetSum(pinnedKey(0, i), bytes.Repeat(pinnedValue(i), 10), 5)
@@ -204,7 +203,6 @@ func TestPinned050Files(t *testing.T) {
 		disk := vfs.NewMem()
 		d, err := Open("db", Options{FS: disk, Heads: initials("stored ")})
 		must(t, err)
-		d.Upgrade()
 		d.SeparateIf(func(_, _ []byte) bool { return true })
 		for _, keys := range [][]int{{0, 1, 2}, {1, 3}} {
 			for _, i := range keys {

@@ -39,7 +39,6 @@ func (d *DB) recover() error {
 		return err
 	}
 	d.tree.state = state
-	d.upgraded.Store(!state.Tallies.Empty())
 	d.nextFile.Store(max(state.Next, files.last+1))
 	if err := d.openTables(); err != nil {
 		return err

@@ -259,7 +259,7 @@ func (b *builder) begin() error {
 	}
 	if b.level == valueLevel {
 		o.IsValues, o.BloomBitsPerKey = true, -1
-	} else if b.db.Upgraded() {
+	} else if b.db.options.Heads != nil {
 		o.Heads = b.db.options.Heads
 		if b.level == 0 {
 			o.BloomBitsPerKey = level0BloomBits

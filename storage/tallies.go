@@ -19,7 +19,7 @@ import (
 
 var errTally = errors.New("the changes of the tallies do not decode")
 
-// Tally adds a list of changes of the tallies. The engine must be Upgraded.
+// Tally adds a list of changes of the tallies.
 func (b *Batch) Tally(changes []byte) {
 	if !tally.Valid(changes) {
 		b.err = cmp.Or(b.err, errTally)
@@ -28,7 +28,7 @@ func (b *Batch) Tally(changes []byte) {
 	}
 }
 
-// SetTallied is SetSum with a list of changes of the tallies. The engine must be Upgraded.
+// SetTallied is SetSum with a list of changes of the tallies.
 func (d *DB) SetTallied(key, value []byte, delta uint64, changes []byte) (LSN, error) {
 	if !tally.Valid(changes) {
 		return 0, errTally

@@ -15,7 +15,6 @@ func TestCalendarFollowsWrites(t *testing.T) {
 		disk := vfs.NewMem()
 		db, err := Open("/db", Options{FS: disk, MemtableSize: 1 << 20, CacheSize: 1 << 20})
 		must(t, err)
-		db.Upgrade()
 		set := func(seconds ...uint32) {
 			changes := (&tally.Row{1: 1}).Append(nil, 0)
 			for _, at := range seconds {

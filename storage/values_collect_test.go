@@ -21,7 +21,6 @@ func TestValueIsNoGarbageWhileItsKeyIsUnreadable(t *testing.T) {
 	db, err := Open("/db", o)
 	must(t, err)
 	defer db.Close()
-	db.Upgrade()
 	db.SeparateIf(fromOneKB)
 	mustSet(t, db, "key", strings.Repeat("v", longSize))
 	must(t, db.Flush())

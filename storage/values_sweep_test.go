@@ -29,7 +29,6 @@ func openSweeping(t *testing.T, fs vfs.FS, memory int64) *DB {
 	t.Helper()
 	db, err := Open("/db", sweepOptions(fs, memory))
 	must(t, err)
-	db.Upgrade()
 	db.SeparateIf(fromOneKB)
 	return db
 }
@@ -146,7 +145,6 @@ func TestSweepLeavesRoomOnTheDisk(t *testing.T) {
 		o.MemtableSize, o.TableSize = 128<<10, 256<<10
 		db, err := Open("/db", o)
 		must(t, err)
-		db.Upgrade()
 		db.SeparateIf(fromOneKB)
 		for n := range keys {
 			mustSet(t, db, string(numbered(n)), string(noise(r, size)))
@@ -168,7 +166,6 @@ func TestSweepLeavesRoomOnTheDisk(t *testing.T) {
 		db, err = Open("/db", o)
 		must(t, err)
 		defer db.Close()
-		db.Upgrade()
 		db.SeparateIf(fromOneKB)
 		disk.SetCapacity(disk.Used() * 3 / 2)
 		engine.Store(db)
@@ -367,7 +364,6 @@ func TestSweepsGoOnDuringALongLoad(t *testing.T) {
 		db, err := Open("/db", o)
 		must(t, err)
 		defer db.Close()
-		db.Upgrade()
 		db.SeparateIf(fromOneKB)
 		now, r := content{}, rand.New(rand.NewPCG(3, 4))
 		for n := range keys {

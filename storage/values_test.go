@@ -70,7 +70,6 @@ func withValues(t *testing.T, test func(t *testing.T, db *DB, disk *vfs.Mem)) {
 		db, err := Open("/db", reclaimOptions(disk, SyncNever))
 		must(t, err)
 		defer db.Close()
-		db.Upgrade()
 		db.SeparateIf(fromOneKB)
 		test(t, db, disk)
 		must(t, auditValues(db))

@@ -73,7 +73,6 @@ func (s *sessions) open() {
 	var err error
 	s.db, err = storage.Open("/db", storage.Options{FS: s.disk, Heads: replica.Describer{}, MemtableSize: 8 << 20, CacheSize: 1 << 20})
 	s.must(err)
-	s.db.Upgrade()
 	s.Replica = replica.New(lossyStore{engine.Store{DB: s.db}, &s.isLost}, replica.Options{Corrupt: func(err error) bool { return errors.Is(err, errLost) }})
 	s.ActLarge()
 	s.SetDeathHorizon(0, ring.Slots-1, s.horizon)

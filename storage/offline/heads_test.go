@@ -22,15 +22,14 @@ func (firstBytes) Tags(_, _ []byte) uint32 { return 1 }
 
 const talliedKeys = 10
 
-// buildUpgraded returns a store with heads in a table, and tallies in the manifest and in the log. The keys
+// buildWithHeads returns a store with heads in a table, and tallies in the manifest and in the log. The keys
 // are four in each slot.
-func buildUpgraded(t *testing.T) (*vfs.Mem, map[int]string) {
+func buildWithHeads(t *testing.T) (*vfs.Mem, map[int]string) {
 	disk, now := vfs.NewMem(), map[int]string{}
 	o := small(disk)
 	o.Heads = firstBytes{}
 	db, err := storage.Open(dir, o)
 	must(t, err)
-	db.Upgrade()
 	for i := range talliedKeys {
 		now[i] = fmt.Sprint(i, strings.Repeat("v", 500))
 		_, err := db.SetTallied(keyOf(i), []byte(now[i]), 1<<i, (&tally.Row{1 << i, 1}).Append(nil, i/4))
@@ -60,7 +59,7 @@ func headsAndTally(t *testing.T, disk *vfs.Mem) (heads int, keys int64, exact bo
 }
 
 func TestDamagedHeadsLoseNothing(t *testing.T) {
-	disk, now := buildUpgraded(t)
+	disk, now := buildWithHeads(t)
 	name := files(t, disk, ".sst")[0]
 	f, size, err := vfs.NewPool(disk.Clone(), 1).Open(name)
 	must(t, err)
@@ -88,7 +87,7 @@ func TestDamagedHeadsLoseNothing(t *testing.T) {
 
 func TestTalliesAfterARepairAreNotExact(t *testing.T) {
 	for _, kind := range []string{".log", "MANIFEST-"} {
-		disk, _ := buildUpgraded(t)
+		disk, _ := buildWithHeads(t)
 		must(t, disk.Flip(files(t, disk, kind)[0], wal.HeaderSize+wal.RecordHeaderSize+1, 1))
 		_, err := Repair(t.Context(), disk, dir, Options{Forget: true})
 		must(t, err)

@@ -72,19 +72,11 @@ func (s Store) Set(key, value []byte, delta uint64) error {
 
 // SetTallied implements replica.Tallier.
 func (s Store) SetTallied(key, value []byte, delta uint64, changes []byte) error {
-	_, err := s.DB.SetTallied(key, value, delta, s.gated(changes))
+	_, err := s.DB.SetTallied(key, value, delta, changes)
 	if errors.Is(err, storage.ErrFull) {
 		return s.Apply(&replica.Change{Key: key, Value: value, Delta: delta, Tally: changes})
 	}
 	return Error(err)
-}
-
-// gated drops changes of tallies while the previous release must be able to read the engine.
-func (s Store) gated(changes []byte) []byte {
-	if !s.DB.Upgraded() {
-		return nil
-	}
-	return changes
 }
 
 // Tally implements replica.Tallier.
@@ -151,7 +143,7 @@ func (s Store) Apply(c *replica.Change) error {
 	b.Grow(size)
 	for c := c; c != nil; c = c.Next {
 		addChange(b, c)
-		b.Tally(s.gated(c.Tally))
+		b.Tally(c.Tally)
 	}
 	_, err := s.DB.Apply(b)
 	if errors.Is(err, storage.ErrFull) && (s.makesRoom(c) || c.Borrows && s.DB.Borrow(size)) {
