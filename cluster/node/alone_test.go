@@ -30,7 +30,7 @@ func openAloneOn(t *testing.T, disk vfs.FS, change ...func(*Options)) *Node {
 	o := Options{
 		Dir: "data", Storage: storage.Options{FS: disk, Logger: zerolog.Nop()}, Name: "alone",
 		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:1", Partitions: 16,
-		BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
+		Testing: Testing{BootID: "boot"}, Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 	}
 	for _, fn := range change {
 		fn(&o)

@@ -30,7 +30,7 @@ func openSkewed(t *testing.T, i int, join ...string) *skewed {
 	n, err := Open(Options{
 		Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: fmt.Sprintf("n%d", i),
 		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: fmt.Sprintf("127.0.0.1:%d", i), Partitions: 16, Join: join,
-		BootID: "boot", Ops: map[string]*op.Op{"set": s.set}, Logger: zerolog.Nop(),
+		Testing: Testing{BootID: "boot"}, Ops: map[string]*op.Op{"set": s.set}, Logger: zerolog.Nop(),
 		Now: func() time.Time { return time.Now().Add(time.Duration(s.shift.Load())) },
 	})
 	if err != nil {
@@ -87,7 +87,7 @@ func TestAWrongClockIsRefused(t *testing.T) {
 	first := openSkewed(t, 1)
 	n, err := Open(Options{
 		Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: "n2",
-		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Join: []string{first.member.Gossip().Self().Gossip}, BootID: "boot", Logger: zerolog.Nop(),
+		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Join: []string{first.member.Gossip().Self().Gossip}, Testing: Testing{BootID: "boot"}, Logger: zerolog.Nop(),
 		Now: func() time.Time { return time.Now().Add(10 * time.Minute) },
 	})
 	if err != nil {
@@ -124,7 +124,7 @@ func TestAFullDiskStopsTheClock(t *testing.T) {
 	n, err := Open(Options{
 		Dir: "data", Storage: storage.Options{FS: disk, Logger: zerolog.Nop()}, Name: "n1",
 		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:1", Partitions: 16,
-		BootID: "boot", Ops: map[string]*op.Op{"set": set}, Logger: zerolog.Nop(),
+		Testing: Testing{BootID: "boot"}, Ops: map[string]*op.Op{"set": set}, Logger: zerolog.Nop(),
 	})
 	if err != nil {
 		t.Fatal(err)

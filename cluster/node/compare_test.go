@@ -46,7 +46,7 @@ func openPair(t *testing.T, keys int) *equalPair {
 		n, err := Open(Options{
 			Dir: "data", Storage: storage.Options{FS: fs, Logger: zerolog.Nop()}, Name: fmt.Sprint("n", i), Join: join,
 			Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: fmt.Sprint("127.0.0.1:", i+1), Partitions: 256,
-			BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
+			Testing: Testing{BootID: "boot"}, Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -62,7 +62,7 @@ func TestASlowFlushOfTheClockOnlyStopsWriteEvents(t *testing.T) {
 		n, err := Open(Options{
 			Dir: "data", Storage: storage.Options{FS: &vfs.Faulty{FS: vfs.NewMem(), Inject: disk.inject}, Logger: zerolog.Nop()}, Name: name,
 			Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: join, Partitions: 16,
-			BootID: "boot", Ops: map[string]*op.Op{"put": put, "get": get}, Logger: zerolog.Nop(),
+			Testing: Testing{BootID: "boot"}, Ops: map[string]*op.Op{"put": put, "get": get}, Logger: zerolog.Nop(),
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -24,7 +24,7 @@ func withOwnOps(ofClients map[string]*op.Op) map[string]*op.Op {
 func (n *Node) openEvictor() {
 	n.evictor = evict.New(evict.Options{
 		Self: n.id.Node, Limit: n.o.Cache, Ring: n.ring.Load, Now: n.o.Now, Replica: n.replica, Requests: n.coord, Ops: n.o.Ops,
-		EndTurn: n.commits.EndTurn, Comparisons: n.keeper, LowOnSpace: n.db.LowOnSpace, Reclaim: n.reclaim, OnEvicted: n.o.OnEvicted,
+		EndTurn: n.commits.EndTurn, Comparisons: n.keeper, LowOnSpace: n.db.LowOnSpace, Reclaim: n.reclaim, OnEvicted: n.o.Testing.OnEvicted,
 		Hints: func() (count int64) {
 			for _, h := range n.Hints() {
 				count += h.Count

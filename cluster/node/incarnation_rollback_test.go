@@ -23,7 +23,7 @@ func besideAt(t *testing.T, n *Node, at datadir.Location) (*Node, Options) {
 	t.Helper()
 	disk := vfs.NewMem()
 	o := aloneOptions(disk)
-	o.Name, o.Join, o.Client, o.location = "beside", []string{n.member.Gossip().Self().Gossip}, "127.0.0.1:2", at
+	o.Name, o.Join, o.Client, o.Testing.location = "beside", []string{n.member.Gossip().Self().Gossip}, "127.0.0.1:2", at
 	m := openAt(t, o)
 	soon(t, "both to be connected", func() bool {
 		return m.ring.Epoch() != 0 && m.ring.Epoch() == n.ring.Epoch() && n.rpc.Connected(m.id.Node) && m.rpc.Connected(n.id.Node)
@@ -55,7 +55,7 @@ func TestARemountedVolumeIsNoCopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.location.File = "9:2"
+	o.Testing.location.File = "9:2"
 	m = openAt(t, o)
 	defer shut(t, m)
 	if _, owes, err := m.db.Get(nil, owed); !owes || err != nil {
@@ -98,7 +98,7 @@ func TestASnapshotPutBackIsOld(t *testing.T) {
 			})
 			id := m.id
 			shut(t, m)
-			o.Storage.FS, o.location.File = disk, file
+			o.Storage.FS, o.Testing.location.File = disk, file
 			m = openAt(t, o)
 			ends(t, m, member.ErrOldPlace)
 			shut(t, m)

@@ -23,7 +23,7 @@ func TestLongValuesGoToValueTables(t *testing.T) {
 	record, k := object.Append(nil), key.AppendUser(nil, 1, 0, []byte("long"))
 	for _, isEarlier := range []bool{true, false} {
 		o := aloneOptions(vfs.NewMem())
-		o.Earlier = isEarlier
+		o.Testing.Earlier = isEarlier
 		n, err := Open(o)
 		if err != nil {
 			t.Fatal(err)

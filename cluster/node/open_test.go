@@ -22,7 +22,7 @@ func aloneOptions(fs vfs.FS) Options {
 	return Options{
 		Dir: "data", Storage: storage.Options{FS: fs, Logger: zerolog.Nop()}, Name: "alone",
 		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:1", Partitions: 16,
-		BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
+		Testing: Testing{BootID: "boot"}, Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 	}
 }
 
@@ -31,7 +31,7 @@ func TestMessagesDuringTheStartWait(t *testing.T) {
 	t.Parallel()
 	received := make(chan struct{})
 	o := aloneOptions(vfs.NewMem())
-	o.Transport = func(h rpc.Handler, o rpc.Options) (Transport, error) {
+	o.Testing.Transport = func(h rpc.Handler, o rpc.Options) (Transport, error) {
 		go func() {
 			defer close(received)
 			h.Receive(1<<63+1, &wire.Message{Kind: wire.Control, ID: 1, Method: uint8(call.Ring)})

@@ -114,10 +114,17 @@ type Options struct {
 	// takes what is free.
 	IdleTime func() time.Duration
 
-	Logger zerolog.Logger
+	// Now, when set, is the node's physical clock.
+	Now func() time.Time
+	// skewed is Now, when it was set.
+	skewed func() time.Time
 
-	// The rest is for simulation.
+	Logger  zerolog.Logger
+	Testing Testing
+}
 
+// Testing has the options that only tests and the simulator set.
+type Testing struct {
 	// Transport, when set, carries messages instead of TCP.
 	Transport func(h rpc.Handler, o rpc.Options) (Transport, error)
 	// GossipTransport, when set, carries gossip instead of UDP and TCP.
@@ -133,23 +140,19 @@ type Options struct {
 	PageCache datadir.PageCache
 	// location is where the directory is on its disk, with BootID.
 	location datadir.Location
-	// Now, when set, is the node's physical clock.
-	Now func() time.Time
 	// weighEvery, when set, is the time between looks at the disk.
 	weighEvery time.Duration
-	// skewed is Now, when it was set.
-	skewed func() time.Time
 	// OnCovered is coordinator.Options.OnCovered.
 	OnCovered func(by, over vclock.Dot)
 	// OnEvicted is evict.Options.OnEvicted.
 	OnEvicted func(k replica.Key, newest vclock.Dot)
-	// OnAbandoned is called when a cache goes on without an absent member; for simulations.
+	// OnAbandoned is called when a cache goes on without an absent member.
 	OnAbandoned func(ring.NodeID)
 	// Stopped, when set, reports whether a signal has stopped the process. A simulation cannot stop
 	// the node's timers, so the parts that look at the clock do nothing meanwhile.
 	Stopped func() bool
 	// LossyTransport says that Transport may lose a message and deliver later ones. Reads do not use
-	// Sync then. Only simulations set it.
+	// Sync then.
 	LossyTransport bool
 	// Earlier makes the node speak and write only what the previous release does.
 	Earlier bool
@@ -161,7 +164,7 @@ type Options struct {
 	Yield func()
 	// HotReads is how many reads a second make a key hot; 0 is hot.EnterRate.
 	HotReads float64
-	// GatherFor is coordinator.Options.BatchFor. Simulations set it.
+	// GatherFor is coordinator.Options.BatchFor.
 	GatherFor time.Duration
 	// TrustsPreviews is coordinator.Options.TrustsPreviews.
 	TrustsPreviews bool

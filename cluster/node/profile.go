@@ -62,7 +62,7 @@ func (n *Node) admitStoredProfile() error {
 
 // foundingProfile returns the profile of a ring that this node founds.
 func (n *Node) foundingProfile() profile.Profile {
-	if n.o.Earlier {
+	if n.o.Testing.Earlier {
 		return profile.None
 	}
 	return n.o.Profile.Own

@@ -39,7 +39,7 @@ func TestExpiredKeysAreNeitherCountedNorInTheWay(t *testing.T) {
 	n, err := Open(Options{
 		Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: "alone",
 		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:1", Partitions: 16,
-		BootID: "boot", Ops: map[string]*op.Op{"set": set, "del": del}, Logger: zerolog.Nop(),
+		Testing: Testing{BootID: "boot"}, Ops: map[string]*op.Op{"set": set, "del": del}, Logger: zerolog.Nop(),
 	})
 	if err != nil {
 		t.Fatal(err)

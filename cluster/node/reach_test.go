@@ -70,7 +70,7 @@ func TestARestartedNodeWaitsForTheReplicas(t *testing.T) {
 	do(f.nodes[1], set, "old")
 	f.shut(0)
 	var transport *choosy
-	f.o[0].Transport = func(h rpc.Handler, o rpc.Options) (Transport, error) {
+	f.o[0].Testing.Transport = func(h rpc.Handler, o rpc.Options) (Transport, error) {
 		inner, err := rpc.New(o)
 		transport = &choosy{Transport: inner, to: func(id ring.NodeID) bool { return !r.Holds(p, id) }}
 		return transport, err
@@ -107,7 +107,7 @@ func TestARestartedNodeMeetsAllBeforeItServes(t *testing.T) {
 	near := f.nodes[1]
 	f.shut(0)
 	var transport *choosy
-	f.o[0].Transport = func(h rpc.Handler, o rpc.Options) (Transport, error) {
+	f.o[0].Testing.Transport = func(h rpc.Handler, o rpc.Options) (Transport, error) {
 		inner, err := rpc.New(o)
 		transport = &choosy{Transport: inner, to: func(id ring.NodeID) bool { return id == near.id.Node }}
 		return transport, err

@@ -31,7 +31,7 @@ func (n *Node) openMember(store engine.Store, found opened) (err error) {
 		AdmitProfile: o.Profile.Admit,
 		CatchUp:      n.spreadRegistries,
 		Grow:         func(ctx context.Context, q int) error { return n.doubler.Grow(ctx, q) },
-		Gossip:       gossip.Options{Bind: o.Gossip, Transport: o.GossipTransport, Stretch: o.GossipStretch, Lookup: o.Lookup, Starved: n.isStarved},
+		Gossip:       gossip.Options{Bind: o.Gossip, Transport: o.Testing.GossipTransport, Stretch: o.Testing.GossipStretch, Lookup: o.Lookup, Starved: n.isStarved},
 		Join:         o.Join, InitialSize: o.InitialSize, AwaitCommit: o.AwaitCommit, KeptOut: o.KeptOut, ListenFirst: o.ListenFirst, Prepare: n.prepareToJoin, Founding: n.gate.Found,
 		Key: n.key, Secrets: n.secrets, Unsecured: o.RejectUnauthenticated,
 		Dir: n.dir, ID: &n.id, View: n.ring, Began: n.began, Now: o.Now, Clock: n.clock, Store: store, Replica: n.replica,

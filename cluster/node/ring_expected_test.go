@@ -18,7 +18,7 @@ func TestFirstNodeWithANewDiskFoundsNoSecondCluster(t *testing.T) {
 	options := func(name, addr string, join ...string) Options {
 		return Options{
 			Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: name, Gossip: "127.0.0.1:0",
-			RPC: addr, Client: "127.0.0.1:2", Join: join, BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
+			RPC: addr, Client: "127.0.0.1:2", Join: join, Testing: Testing{BootID: "boot"}, Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 		}
 	}
 	first, err := Open(options("first", "127.0.0.1:0"))

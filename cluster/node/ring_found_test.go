@@ -36,7 +36,7 @@ func namedNodes(t *testing.T, size int) []Options {
 		all[i] = Options{
 			Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: fmt.Sprint("n", i+1),
 			Gossip: join[i], RPC: "127.0.0.1:0", Client: fmt.Sprintf("127.0.0.1:%d", i+1), Partitions: 16,
-			Join: join, BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
+			Join: join, Testing: Testing{BootID: "boot"}, Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 		}
 	}
 	return all
@@ -148,7 +148,7 @@ func TestStrangersAreRefused(t *testing.T) {
 		o := Options{
 			Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: "stranger",
 			Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.Gossip().Self().Gossip},
-			BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
+			Testing: Testing{BootID: "boot"}, Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 		}
 		m, err := Open(o)
 		if err != nil {

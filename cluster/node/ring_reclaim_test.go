@@ -33,7 +33,7 @@ func TestAnEmptiedDirectoryTakesItsOldPlace(t *testing.T) {
 	o := Options{
 		Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: "beside",
 		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.Gossip().Self().Gossip},
-		BootID: "boot", Ops: map[string]*op.Op{"put": put}, Logger: zerolog.Nop(),
+		Testing: Testing{BootID: "boot"}, Ops: map[string]*op.Op{"put": put}, Logger: zerolog.Nop(),
 	}
 	open := func() *Node { return openAt(t, o) }
 	shut := func(m *Node) {
@@ -133,7 +133,7 @@ func TestACopyOfARunningNodeIsRefused(t *testing.T) {
 	o := Options{
 		Dir: "data", Storage: storage.Options{FS: disk, Logger: zerolog.Nop()}, Name: "beside",
 		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.Gossip().Self().Gossip},
-		BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
+		Testing: Testing{BootID: "boot"}, Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 	}
 	open := func() *Node {
 		m, err := Open(o)
@@ -149,9 +149,9 @@ func TestACopyOfARunningNodeIsRefused(t *testing.T) {
 	}
 	m := open()
 	soon(t, "both to be connected", func() bool { return n.rpc.Connected(m.id.Node) && m.rpc.Connected(n.id.Node) })
-	o.Storage.FS, o.BootID = disk.Clone(), "another machine"
+	o.Storage.FS, o.Testing.BootID = disk.Clone(), "another machine"
 	var refusal atomic.Pointer[error]
-	o.Transport = func(h rpc.Handler, o rpc.Options) (Transport, error) {
+	o.Testing.Transport = func(h rpc.Handler, o rpc.Options) (Transport, error) {
 		o.Displaced = func(_ ring.NodeID, err error) { refusal.Store(&err) }
 		return rpc.New(o)
 	}

@@ -79,7 +79,7 @@ func openFleet(t testing.TB, size int, disk func(i int) vfs.FS, changes ...func(
 		f.o[i] = Options{
 			Dir: "data", Storage: storage.Options{FS: disk(i), Logger: zerolog.Nop()}, Name: fmt.Sprint("n", i),
 			Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: fmt.Sprintf("127.0.0.1:%d", i+1), Partitions: 16,
-			BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
+			Testing: Testing{BootID: "boot"}, Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 		}
 		if b, ok := t.(*testing.B); ok {
 			f.o[i].Dir = b.TempDir()
@@ -205,7 +205,7 @@ func TestAllLosePower(t *testing.T) {
 	disks := []*vfs.Mem{vfs.NewMem(), vfs.NewMem(), vfs.NewMem()}
 	f := openFleet(t, 3, func(i int) vfs.FS { return disks[i] })
 	for i := range f.nodes {
-		f.o[i].Storage.FS, f.o[i].BootID = disks[i].Clone(), "another boot"
+		f.o[i].Storage.FS, f.o[i].Testing.BootID = disks[i].Clone(), "another boot"
 		f.shut(i)
 	}
 	for i := range f.nodes {

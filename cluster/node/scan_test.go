@@ -90,7 +90,7 @@ func countingAtN2(count call.Handler) func(*Options) {
 		if o.Name != "n2" {
 			return
 		}
-		o.Transport = func(h rpc.Handler, o rpc.Options) (Transport, error) {
+		o.Testing.Transport = func(h rpc.Handler, o rpc.Options) (Transport, error) {
 			h.(events).n.calls.Handle(call.Count, count)
 			return rpc.New(o)
 		}
@@ -129,7 +129,7 @@ func TestAFlushWaitsForAMemberThatHasJustJoined(t *testing.T) {
 	var transport *choosy
 	o := aloneOptions(vfs.NewMem())
 	o.Name, o.Join = "beside", []string{n.member.Gossip().Self().Gossip}
-	o.Transport = func(h rpc.Handler, o rpc.Options) (Transport, error) {
+	o.Testing.Transport = func(h rpc.Handler, o rpc.Options) (Transport, error) {
 		inner, err := rpc.New(o)
 		transport = &choosy{Transport: inner, to: func(ring.NodeID) bool { return false }}
 		return transport, err

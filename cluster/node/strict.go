@@ -38,7 +38,7 @@ func (n *Node) StrictKeys() bool { return true }
 func (s *strictKeys) open(n *Node, found opened) {
 	complete := !found.Filled && !found.reborn
 	s.table = term.NewTable(term.TableOptions{
-		Self: n.id.Node, Store: termStore{n.db}, Without: n.o.Without, Incarnation: func() uint64 { return n.id.Incarnation },
+		Self: n.id.Node, Store: termStore{n.db}, Without: n.o.Testing.Without, Incarnation: func() uint64 { return n.id.Incarnation },
 		Synced: n.o.Storage.Fsync == storage.SyncAlways, Original: found.How == datadir.Stayed && !found.Filled,
 		Unused: found.fresh || complete && n.id.Format < datadir.FormatCollections, Clocks: n.clocks,
 	})

@@ -58,7 +58,7 @@ func (f *flock) add() *Node {
 	f.all++
 	o := Options{
 		Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop(), MemtableSize: 1 << 20}, Name: fmt.Sprintf("n%d", f.all),
-		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: fmt.Sprintf("127.0.0.1:%d", f.all), Partitions: 16, BootID: "boot", Logger: zerolog.Nop(),
+		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: fmt.Sprintf("127.0.0.1:%d", f.all), Partitions: 16, Testing: Testing{BootID: "boot"}, Logger: zerolog.Nop(),
 		Replication: Replication{N: 3, WriteTimeout: 5 * time.Second, ReadTimeout: 5 * time.Second},
 		Ops:         map[string]*op.Op{"set": f.set, "get": f.get, "incr": increment, "fill": fillList, "items": readList},
 	}

@@ -27,7 +27,7 @@ func openBeside(t *testing.T, n *Node, change ...func(*Options)) *Node {
 	o := Options{
 		Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: "beside",
 		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.Gossip().Self().Gossip},
-		BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
+		Testing: Testing{BootID: "boot"}, Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 	}
 	for _, fn := range change {
 		fn(&o)

@@ -16,7 +16,7 @@ func (n *Node) watch() {
 		case <-n.work.Done():
 			return
 		case now := <-every.C:
-			if !n.work.AwaitRunning(n.o.Stopped) {
+			if !n.work.AwaitRunning(n.o.Testing.Stopped) {
 				return
 			}
 			n.load.Measure()

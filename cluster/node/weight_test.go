@@ -110,8 +110,8 @@ func TestALowDiskWeighsLess(t *testing.T) {
 	for i := range 4 {
 		o := Options{
 			Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: fmt.Sprint("n", i),
-			Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: fmt.Sprintf("127.0.0.1:%d", i+1), Partitions: 16, BootID: "boot",
-			Ops: map[string]*op.Op{"put": put}, Logger: zerolog.Nop(), AutoWeight: true, weighEvery: 20 * time.Millisecond,
+			Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: fmt.Sprintf("127.0.0.1:%d", i+1), Partitions: 16, Testing: Testing{BootID: "boot", weighEvery: 20 * time.Millisecond},
+			Ops: map[string]*op.Op{"put": put}, Logger: zerolog.Nop(), AutoWeight: true,
 		}
 		if i == 3 {
 			o.Storage.FS = low

@@ -112,6 +112,13 @@ func (m *machine) options(p *process) node.Options {
 			N: w.c.N, ReadTimeout: w.c.Timeout, WriteTimeout: w.c.Timeout,
 			Levels: op.Levels{R: w.c.defaultLevel(), W: w.c.defaultLevel(), Mode: cmp.Or(w.c.Mode, op.Strict)},
 		},
+		Repair:      node.Repair{Period: w.c.Period, Delay: w.c.Delay},
+		RemoveAfter: w.c.RemoveAfter,
+		HintBytes:   w.c.HintBytes,
+		Now:         m.now,
+		Cache:       w.c.Cache,
+	}
+	o.Testing = node.Testing{
 		Transport: func(_ rpc.Handler, o rpc.Options) (node.Transport, error) {
 			if p.killed {
 				return nil, errDead
@@ -122,17 +129,12 @@ func (m *machine) options(p *process) node.Options {
 			}
 			return p.rpc, nil
 		},
-		Repair:          node.Repair{Period: w.c.Period, Delay: w.c.Delay},
-		RemoveAfter:     w.c.RemoveAfter,
-		HintBytes:       w.c.HintBytes,
 		GossipTransport: p.gossip,
 		GossipStretch:   w.c.GossipStretch,
 		BootID:          fmt.Sprintf("boot-%d", m.boots),
 		NewID:           m.nextID,
 		PageCache:       &m.cache,
-		Now:             m.now,
 		Yield:           func() { time.Sleep(time.Duration(m.slowWork.Load())) },
-		Cache:           w.c.Cache,
 		OnEvicted:       w.recordEviction,
 		OnAbandoned:     w.recordAbandoned,
 		OnCovered:       w.recordCovered,
@@ -149,9 +151,9 @@ func (m *machine) options(p *process) node.Options {
 	if w.c.Redis {
 		o.Partitions, o.AutoPartitions, o.PreferPrimary = 0, true, true
 	}
-	o.Earlier = m.index < len(w.c.Earlier) && p.number <= w.c.Earlier[m.index]
-	if m.upgraded = !o.Earlier; w.isUpgraded() {
-		o.WayBack = time.Second
+	o.Testing.Earlier = m.index < len(w.c.Earlier) && p.number <= w.c.Earlier[m.index]
+	if m.upgraded = !o.Testing.Earlier; w.isUpgraded() {
+		o.Testing.WayBack = time.Second
 	}
 	o.Transfer.Rate = m.moveRate
 	o.Storage.ScrubPeriod = w.c.Period

@@ -7,7 +7,7 @@ import (
 // A paused machine models a process stopped by SIGSTOP. It receives and sends nothing. When it
 // resumes, the data that arrived meanwhile is in its socket buffers, and it handles that data as if
 // it were new. Its peers have dropped its connections by then. A bubble cannot stop timers, so
-// node.Options.Stopped hides from the node that its timers still fire. Its periodic tasks get
+// node.Testing.Stopped hides from the node that its timers still fire. Its periodic tasks get
 // their ticks when it resumes.
 
 // pause holds the events of a paused machine.
