@@ -17,7 +17,7 @@ var increment = &op.Op{
 }
 
 // Clients that count up through all nodes never get a number twice, while one node joins, one
-// holds nothing any more, and one stops.
+// holds nothing any more, and one stops. Only the clients of that node may get errors.
 func TestNumbersAreGivenOnce(t *testing.T) {
 	t.Parallel()
 	f := newFlock(t)
@@ -26,10 +26,11 @@ func TestNumbersAreGivenOnce(t *testing.T) {
 	}
 	f.rest(3)
 	var mu sync.Mutex
-	told, failed := make(map[string]int), 0
+	told, failed := make(map[string]int), make(map[*Node][]error)
 	stop := make(chan struct{})
+	const clientCount = 4
 	var clients sync.WaitGroup
-	for c := range 4 {
+	for c := range clientCount {
 		clients.Go(func() {
 			for i := c; ; i++ {
 				select {
@@ -39,10 +40,11 @@ func TestNumbersAreGivenOnce(t *testing.T) {
 				}
 				key := string(rune('a' + i%16))
 				r := op.Request{Op: increment, Key: []byte(key), Args: [][]byte{[]byte("incr")}}
-				err := f.at(i).Do(t.Context(), &r)
+				n := f.at(i)
+				err := n.Do(t.Context(), &r)
 				mu.Lock()
 				if err != nil {
-					failed++
+					failed[n] = append(failed[n], err)
 				} else {
 					told[key+" "+string(r.Out)]++
 				}
@@ -73,7 +75,10 @@ func TestNumbersAreGivenOnce(t *testing.T) {
 			t.Errorf("%s was told %d times", number, times)
 		}
 	}
-	if t.Logf("%d numbers, %d failures", len(told), failed); failed > len(told)/20 {
-		t.Errorf("%d of %d requests failed", failed, len(told))
+	for n, errs := range failed {
+		// The clients send the fourth node no new request once it stops, so each of them has at most one there.
+		if n != fourth || len(errs) > clientCount {
+			t.Errorf("%d requests failed at %s, the first with: %v", len(errs), n.o.Name, errs[0])
+		}
 	}
 }
