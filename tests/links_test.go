@@ -117,7 +117,7 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// testdata/released_guides.txt has each name that a release has served, and each section that its
+// testdata/released_guides.txt has the pages of the previous release, and each section that its
 // console, alerts, dashboard or messages have named. Alerts and `kvstore status` print the sections of
 // failures.md as paths, so that page also keeps its place in the repository and in the packages.
 func TestReleasedLinks(t *testing.T) {

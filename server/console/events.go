@@ -16,13 +16,13 @@ type Event struct {
 
 // The guides of events and of Work. Consoles of the previous release show them too, so they keep its names.
 const (
-	GuideMoving   = "rebalancing.md#moving-data"
-	GuideRepair   = "repair.md#repair"
+	GuideMoving   = "nodes.md#moving-data"
+	GuideRepair   = "nodes.md#repair"
 	GuideFilling  = "failures.md#a-disk-is-lost"
 	guideAdding   = "nodes.md#adding-a-node"
 	guideRemoving = "nodes.md#removing-a-node"
 	guideLeader   = "transactions.md#preferred-primaries"
-	guideReturn   = "repair.md#when-a-node-dies"
+	guideReturn   = "nodes.md#when-a-node-dies"
 )
 
 // journal keeps the last events, in the order of their recording.
