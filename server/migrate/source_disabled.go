@@ -78,9 +78,13 @@ func expectedCommands(from *source, to *session, since map[string]string) ([]str
 	if err != nil {
 		return nil, err
 	}
-	version := replies[0].Fields()["redis_version"]
+	newest := replies[0].Fields()["redis_version"]
+	if isNewer(newest, newestCompared) {
+		newest = newestCompared
+	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(since)), func(name string) bool {
-		return !to.commands[name] || isNewer(since[name], version) || isNewer(since[name], newestCompared)
+		isUnlisted := name == "quit" // Redis 6 runs it, but COMMAND lacks it
+		return isUnlisted || !to.commands[name] || isNewer(since[name], newest)
 	}), nil
 }
 

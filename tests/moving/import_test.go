@@ -42,6 +42,10 @@ func TestImportAndExport(t *testing.T) {
 		kvstore(t, "", "import", file, "--to", node.Client).expect(t, 1, "--replace")
 		kvstore(t, "", "import", file, "--to", node.Client, "--replace").expect(t, 0)
 
+		if !source.has("function") { // the streams of a file have the format of Redis 7
+			deleteStreams(source.conn)
+			deleteStreams(target)
+		}
 		for _, export := range [][]string{{process.Binary(), "export", "dump.rdb", "--from", node.Client}, {"redis-cli", "-u", "redis://" + node.Client, "--rdb", "dump.rdb"}} {
 			dir := t.TempDir()
 			start(t, dir, export...).expect(t, 0)
@@ -50,6 +54,18 @@ func TestImportAndExport(t *testing.T) {
 			expectLibrary(t, back.conn, source)
 		}
 	})
+}
+
+// deleteStreams deletes them in all databases, and selects the first.
+func deleteStreams(c conn) {
+	for db := 15; db >= 0; db-- {
+		c.do("SELECT", db)
+		for _, key := range c.do("KEYS", "*").Items {
+			if string(c.do("TYPE", string(key.Text)).Text) == "stream" {
+				c.do("DEL", string(key.Text))
+			}
+		}
+	}
 }
 
 func expectLibrary(t *testing.T, c conn, source *redis) {

@@ -223,7 +223,8 @@ func TestCallsThatKvstoreLacks(t *testing.T) {
 		s.follow()
 		s.move.await(s, "IDMPAUTO", 1) // which it may use too
 		s.finish("--ignore=xtrim").expect(s, 1, "IDMP")
-		s.finish("--ignore=xadd,xtrim").expect(s, 0)
+		s.finish("--ignore=xadd,xtrim").expect(s, 1, "idempotent producers", "--accept 'values'")
+		s.finish("--ignore=xadd,xtrim", "--accept=values").expect(s, 0)
 		expectEqual(s, s.target, s.source.conn)
 	}, "an option of a read": func(s *scene) {
 		for option, code := range map[string]int{"WITHSCORES": 0, "NEWER": 1} {
