@@ -5,6 +5,7 @@ import (
 	"iter"
 	"time"
 
+	"kvstore/cluster/node/clientpause"
 	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/replica/hold"
@@ -73,4 +74,8 @@ func (tx fakeTx) Do(steps []op.Step) error {
 		}
 	}
 	return nil
+}
+
+func (*loneNode) ClientPause() *clientpause.Keeper {
+	return clientpause.New(clientpause.Options{Now: time.Now})
 }

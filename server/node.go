@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/flush"
+	"kvstore/cluster/node/clientpause"
 	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/replica/hold"
@@ -19,6 +20,7 @@ type Node interface {
 	command.Cluster
 	availability
 	batchReporter
+	clientPauser
 	clientRelay
 	crowdingWatcher
 	distanceReporter
@@ -40,6 +42,9 @@ type availability interface {
 
 // batchReporter calls a function at the end of each batch of completions, so that one call wakes an event loop for all.
 type batchReporter interface{ AfterTurn(fn func()) }
+
+// clientPauser keeps the CLIENT PAUSE that covers all nodes.
+type clientPauser interface{ ClientPause() *clientpause.Keeper }
 
 // clientRelay carries commands on clients, such as CLIENT KILL, between the nodes.
 type clientRelay interface {

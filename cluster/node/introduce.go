@@ -24,7 +24,7 @@ const (
 )
 
 // introduction is what two nodes exchange before requests use their connection. Afterwards both have
-// the same users, functions and flushes, and know up to when each partition is collected.
+// the same users, functions, flushes and CLIENT PAUSE, and know up to when each partition is collected.
 type introduction struct {
 	n        *Node
 	id       ring.NodeID
@@ -54,6 +54,7 @@ func (in *introduction) topics() []greeting.Topic {
 	n := in.n
 	return []greeting.Topic{
 		{Method: call.Users, Open: n.users.Greet},
+		{Method: call.ClientPause, Open: n.clientPause.Greet},
 		{Method: call.Prefixes, Open: n.prefixes.Greet},
 		{Method: call.Settings, Open: n.settings.Greet}, // so a node that returns evicts nothing by an old policy
 		{Method: call.Protected, Open: n.evictor.Greet},

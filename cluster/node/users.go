@@ -113,8 +113,8 @@ func (n *Node) AwaitUsers() {
 	}
 }
 
-// prepareToJoin copies the key of the members, the state of an upgrade, the functions, the prefixes and the users
-// from a member of the cluster that this node is about to join.
+// prepareToJoin copies the key of the members, the state of an upgrade, the functions, the prefixes, CLIENT PAUSE and
+// the users from a member of the cluster that this node is about to join.
 func (n *Node) prepareToJoin(ctx context.Context, m gossip.Meta, r *ring.Ring) error {
 	if err := n.member.Gossip().FetchKey(m.Gossip); err != nil {
 		return err
@@ -128,12 +128,16 @@ func (n *Node) prepareToJoin(ctx context.Context, m gossip.Meta, r *ring.Ring) e
 	if err := n.copyPrefixes(ctx, m); err != nil {
 		return err
 	}
+	n.copyClientPause(ctx, m)
 	return n.users.CopyFrom(func(body []byte) ([]byte, error) {
 		return n.calls.AskAt(ctx, m.Name, m.RPC, call.Users, body)
 	})
 }
 
-// NewRecovery returns what brings the users and the functions up to date after a pause of this process.
+// NewRecovery returns what brings the users, the functions and CLIENT PAUSE up to date after a pause of this process.
 func (n *Node) NewRecovery() *registry.Recovery {
-	return &registry.Recovery{Registries: []*registry.Registry{n.users, n.functions}, Pauses: n.state.Owner.Pauses, Work: n.work}
+	return &registry.Recovery{
+		Self: n.id.Node, Ring: n.ring.Load, Pauses: n.state.Owner.Pauses, Work: n.work,
+		Sources: []registry.Source{n.users, n.functions, n.clientPause},
+	}
 }

@@ -57,29 +57,30 @@ func pauseCommands() []*Command {
 			Args: []Arg{integerArg("timeout"), oneOf("mode", tokenArg("write", "WRITE"), tokenArg("all", "ALL")).
 				since("6.2.0").optional()},
 			Local:  runClientPause,
-			Spread: &Spread{Serve: serveBy(runClientPause)},
+			Spread: &Spread{Begin: beginClusterPause, Join: joinBy(awaitPause), Serve: serveBy(pauseHere)},
 		},
 		{
 			Name: "unpause", Traits: Unpauses, Arity: 2, Flags: flags, Since: "6.2.0", Complexity: "O(N) where N is the number of client connections",
 			Summary: "Resumes the clients after CLIENT PAUSE.",
 			Local:   runClientUnpause,
-			Spread:  &Spread{Serve: serveBy(runClientUnpause)},
+			Spread:  &Spread{Begin: endClusterPause, Join: joinBy(unpauseOwn), Serve: serveBy(unpauseForEarlierNode)},
 		},
 	}
 }
 
-func runClientPause(c *Ctx) {
-	all := true
+// parsePause replies with an error if the arguments are invalid.
+func parsePause(c *Ctx) (d time.Duration, all, ok bool) {
+	all = true
 	if len(c.Args) > 3 {
 		switch mode := c.Args[3]; {
 		case len(c.Args) > 4:
 			c.Error(resp.ErrTextSyntax)
-			return
+			return 0, false, false
 		case equalFold(mode, "write"):
 			all = false
 		case !equalFold(mode, "all"):
 			c.Error("ERR CLIENT PAUSE mode must be WRITE or ALL")
-			return
+			return 0, false, false
 		}
 	}
 	millis, ok := resp.ParseInt64(c.Args[2])
@@ -89,15 +90,69 @@ func runClientPause(c *Ctx) {
 	case millis < 0:
 		c.Error("ERR timeout is negative")
 	default:
-		c.Env.Clients.Pause(time.Duration(millis)*time.Millisecond, all)
-		c.fence(nil)
-		c.OK()
+		return time.Duration(millis) * time.Millisecond, all, true
+	}
+	return 0, false, false
+}
+
+func runClientPause(c *Ctx) {
+	if !c.coversCluster() {
+		pauseHere(c)
+	} else if _, _, ok := parsePause(c); ok { // beginClusterPause has run
+		awaitPause(c)
 	}
 }
 
+func beginClusterPause(c *Ctx) (state []byte) {
+	if d, all, ok := parsePause(c); ok {
+		return c.Env.ClusterPause.Begin(d, all)
+	}
+	return nil
+}
+
+// pauseHere pauses only the clients of this node.
+func pauseHere(c *Ctx) {
+	if d, all, ok := parsePause(c); ok {
+		c.Env.Clients.Pause(d, all)
+		awaitPause(c)
+	}
+}
+
+// awaitPause replies once the writes under way have ended.
+func awaitPause(c *Ctx) {
+	c.fence(nil)
+	c.OK()
+}
+
 func runClientUnpause(c *Ctx) {
+	if !c.coversCluster() {
+		c.Env.ClusterPause.EndHere()
+	}
+	unpauseOwn(c)
+}
+
+func endClusterPause(c *Ctx) (state []byte) { return c.Env.ClusterPause.End() }
+
+// unpauseOwn ends the effect of pauseHere.
+func unpauseOwn(c *Ctx) {
 	c.Env.Clients.Unpause()
 	c.OK()
+}
+
+// unpauseForEarlierNode serves the CLIENT UNPAUSE of a node that keeps no pause of the cluster.
+func unpauseForEarlierNode(c *Ctx) {
+	endClusterPause(c)
+	unpauseOwn(c)
+}
+
+// joinBy returns a Spread.Join that merges a state of Env.ClusterPause, and then answers like serveBy.
+func joinBy(run func(*Ctx)) func(*Ctx, []byte) []byte {
+	return func(c *Ctx, state []byte) []byte {
+		if err := c.Env.ClusterPause.Merge(state); err != nil {
+			return AppendError(nil, err)
+		}
+		return serveBy(run)(c, 0)
+	}
 }
 
 // maxPause is ten years, in milliseconds.

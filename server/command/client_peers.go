@@ -18,6 +18,10 @@ type Spread struct {
 	OnlyNamed bool
 	// NeedsAll says that Ctx.Answers also has the nodes that have not answered although they are not down.
 	NeedsAll bool
+	// Begin, if set, acts before a call that covers the cluster goes to the other nodes. It returns a state for Join.
+	Begin func(c *Ctx) (state []byte)
+	// Join, if set, takes the place of Serve for a call that has a state. A node of release 0.9.0 neither sends nor reads one.
+	Join func(c *Ctx, state []byte) (answer []byte)
 	// Serve runs the call at another node. The answer is empty if that has no such client.
 	Serve func(c *Ctx, from ring.NodeID) (answer []byte)
 }
@@ -42,10 +46,14 @@ func (s *Spread) Question(c Ctx, args [][]byte) (request []byte, isForOne bool) 
 	if len(ids) == 0 {
 		needsOthers = !s.OnlyNamed && c.coversCluster()
 	}
+	var state []byte
+	if needsOthers && s.Begin != nil {
+		state = s.Begin(&c)
+	}
 	if !needsOthers || len(c.Out) > 0 {
 		return nil, false
 	}
-	return callList(nil).add(0, args...), len(ids) == 1
+	return append(callList(nil).add(0, args...), state...), len(ids) == 1
 }
 
 // ServePeer answers the Question of another node, which has checked the rights of its client.
@@ -55,7 +63,11 @@ func (e *Env) ServePeer(from ring.NodeID, request []byte) ([]byte, error) {
 	if cmd == nil || cmd.Spread == nil {
 		return nil, errors.New("the node does not know this command on clients")
 	}
-	return cmd.Spread.Serve(&Ctx{Session: &Session{Proto: 2}, Env: e, Args: args}, from), nil
+	c := &Ctx{Session: &Session{Proto: 2}, Env: e, Args: args}
+	if state := request; len(state) > 0 && cmd.Spread.Join != nil {
+		return cmd.Spread.Join(c, state), nil
+	}
+	return cmd.Spread.Serve(c, from), nil
 }
 
 // serveBy returns a Spread.Serve that runs the command itself. The answer is the failure of its fence, or else its

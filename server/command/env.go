@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/keyspace/evict"
+	"kvstore/cluster/node/clientpause"
 	"kvstore/cluster/op"
 	"kvstore/server/acl"
 	"kvstore/server/dumpfile"
@@ -44,6 +45,8 @@ type Env struct {
 	Single bool
 	// ClusterScope reports that server.scope is cluster.
 	ClusterScope bool
+	// ClusterPause is the CLIENT PAUSE that covers all nodes. Clients has the one of this node alone.
+	ClusterPause *clientpause.Keeper
 	// Redirects reports that the node replies MOVED for keys of other nodes; see Ctx.slots.
 	Redirects bool
 	// Memory returns what the memory budget is used for; may be nil.

@@ -5,8 +5,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"kvstore/cluster/keyspace"
+	"kvstore/cluster/node/clientpause"
 	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/ring"
@@ -167,7 +169,8 @@ func newFakeClient(t testing.TB) *fakeClient {
 	node, table := newFakeNode(), NewTable()
 	broker := push.NewBroker(pubsub.New(pubsub.Options{}))
 	return &fakeClient{t: t, node: node, session: &Session{ID: 1, Proto: 2, Push: broker.Open(1, func() {})},
-		env: &Env{Table: table, Cluster: node, Broker: broker, Stats: NewStats(table), Slow: new(SlowLog), Scripts: lua.NewEngine(lua.Options{Libraries: &fakeLibraries{values: map[string]string{}}})}}
+		env: &Env{Table: table, Cluster: node, Broker: broker, ClusterPause: clientpause.New(clientpause.Options{Now: time.Now}),
+			Stats: NewStats(table), Slow: new(SlowLog), Scripts: lua.NewEngine(lua.Options{Libraries: &fakeLibraries{values: map[string]string{}}})}}
 }
 
 // do runs a command and returns its reply in RESP.

@@ -11,9 +11,11 @@ import (
 
 // Growth is the part of Config for cluster.profile = "redis".
 type Growth struct {
-	Redis      bool            // the nodes have the partitions, the primary and the pipelines of the profile
-	StrictOnly bool            // the setting of that name
-	Joins      []time.Duration // when further machines join
+	Redis      bool // the nodes have the partitions, the primary and the pipelines of the profile
+	StrictOnly bool // the setting of that name
+	// ClusterScope gives the frontends the scope cluster, and lets them wait after a stall as the daemon does.
+	ClusterScope bool
+	Joins        []time.Duration // when further machines join
 }
 
 // grownSize is the number of machines to which a run with Config.Redis grows.

@@ -28,7 +28,11 @@ type frontend struct {
 // serve starts the frontend of an open process.
 func (w *World) serve(p *process) *frontend {
 	env := &command.Env{Table: w.table, Cluster: p.node, Cache: p.node.Cache()}
-	s, err := server.New(server.Options{Env: env, Workers: 1, MaxUnderWay: w.c.MaxUnderWay})
+	o := server.Options{Env: env, Workers: 1, MaxUnderWay: w.c.MaxUnderWay}
+	if w.c.ClusterScope {
+		env.ClusterScope, env.Single, o.IsOutdated = true, true, p.node.NewRecovery().IsDue
+	}
+	s, err := server.New(o)
 	if err != nil {
 		panic(err) // the options are valid
 	}

@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -18,10 +19,24 @@ const (
 	recoverAgain = 10 * time.Millisecond
 )
 
+// Source is a registry, or other state that each member copies.
+type Source interface {
+	// Fetch takes what a member has beyond this node's copy.
+	Fetch(ctx context.Context, id ring.NodeID) error
+}
+
+// Fetch implements Source.
+func (r *Registry) Fetch(ctx context.Context, id ring.NodeID) error {
+	_, err := r.sendIn(ctx, id, 0, nil)
+	return err
+}
+
 // Recovery brings registries up to date after a pause of the process. A change succeeds without a member that is silent
 // for as long as a pause takes, so that member must not use its copy until it has asked a majority.
 type Recovery struct {
-	Registries []*Registry
+	Self    ring.NodeID
+	Ring    func() *ring.Ring
+	Sources []Source
 	// Pauses returns how often the process has paused.
 	Pauses func() uint64
 	Work   *work.Group
@@ -46,8 +61,8 @@ func (c *Recovery) IsDue() bool {
 	}
 	hasBegun := c.Work.TryGo(func() {
 		var all sync.WaitGroup
-		for _, r := range c.Registries {
-			all.Go(r.recover)
+		for _, s := range c.Sources {
+			all.Go(func() { c.recover(s) })
 		}
 		all.Wait()
 		finish()
@@ -58,19 +73,19 @@ func (c *Recovery) IsDue() bool {
 	return hasBegun
 }
 
-// recover exchanges entries with a majority of the voters. Unlike Refresh it waits for no further member.
-func (r *Registry) recover() {
-	known := r.o.Ring()
+// recover fetches from a majority of the voters. Unlike Registry.Refresh it waits for no further member.
+func (c *Recovery) recover(s Source) {
+	known := c.Ring()
 	if known == nil {
 		return
 	}
 	voters := known.Voters()
-	others := slices.DeleteFunc(slices.Clone(voters), func(id ring.NodeID) bool { return id == r.o.Self })
+	others := slices.DeleteFunc(slices.Clone(voters), func(id ring.NodeID) bool { return id == c.Self })
 	answered, ended := make(chan struct{}, len(others)), make(chan struct{})
 	defer close(ended)
 	for _, id := range others {
-		r.o.Work.TryGo(func() {
-			for _, err := r.send(id, 0, nil); err != nil; _, err = r.send(id, 0, nil) {
+		c.Work.TryGo(func() {
+			for s.Fetch(c.Work.Context(), id) != nil {
 				select {
 				case <-time.After(recoverAgain):
 				case <-ended:
@@ -86,7 +101,7 @@ func (r *Registry) recover() {
 		case <-answered:
 		case <-late:
 			return
-		case <-r.o.Work.Done():
+		case <-c.Work.Done():
 			return
 		}
 	}

@@ -9,7 +9,8 @@ import (
 func TestRecoveryAsksAMajorityOnceAfterEachPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, pauses := newWorld(t, 3, 1), uint64(0)
-		recovery := &Recovery{Registries: []*Registry{w.nodes[2].Registry}, Pauses: func() uint64 { return pauses }, Work: w.nodes[2].o.Work}
+		r := w.nodes[2].Registry
+		recovery := &Recovery{Self: r.o.Self, Ring: r.o.Ring, Sources: []Source{r}, Pauses: func() uint64 { return pauses }, Work: r.o.Work}
 		await := func() time.Duration {
 			began := time.Now()
 			for recovery.IsDue() {

@@ -147,6 +147,8 @@ const (
 	Configuration Method = 193
 	// Profile takes a step in a change of the profile; see package transition. Since protocol 17.
 	Profile Method = 194
+	// ClientPause brings or asks for the CLIENT PAUSE of the cluster; see package clientpause. Since protocol 17.
+	ClientPause Method = 195
 	// Greeting carries the first requests of a connection; see package greeting. Since protocol 14.
 	Greeting Method = 230
 	// Spans asks how far apart the keys of recent transactions lie; see package span. Since protocol 13.
@@ -159,7 +161,7 @@ const (
 // each of these, and none does harm if it runs later.
 func (m Method) endsWithVerdict() bool {
 	switch m {
-	case Scan, Count, Query, Links, Terms, Scripts, Clients, Reaches, Hot, HintsOf, Report, Spans, Vitals,
+	case Scan, Count, Query, Links, Terms, Scripts, Clients, ClientPause, Reaches, Hot, HintsOf, Report, Spans, Vitals,
 		Hold, Unhold, Snapshot, ReadSnapshot, Users, Functions, Prefixes, Settings:
 		return true
 	}
@@ -186,7 +188,7 @@ func (m Method) answerNeeds() flush.Position {
 	switch m {
 	case Query, Links, Waive, Hold, Unhold, Snapshot, Scripts,
 		Election, Opinions, Watch, Owed, Stranded, Pressure, Parting, Reaches, Greet, Ring,
-		Hot, Vitals, Clients, Report, Spans, Configured, Configuration:
+		Hot, Vitals, Clients, ClientPause, Report, Spans, Configured, Configuration:
 		return flush.None
 	}
 	return flush.All
