@@ -15,10 +15,11 @@ import (
 // median applies, or the count of the first prompt replica if that is higher: it runs the writes, so it
 // also has those of clients with lower levels. Without such a majority the highest count applies.
 type tally struct {
-	first    ring.NodeID
-	majority int // of the replicas; 0 if writes need none, or if fallbacks count
-	ofFirst  replica.Keys
-	counts   []replica.Keys
+	first         ring.NodeID
+	majority      int  // of the replicas; 0 if writes need none, or if fallbacks count
+	needsMajority bool // fewer counts give no result
+	ofFirst       replica.Keys
+	counts        []replica.Keys
 }
 
 func (t *tally) add(from ring.NodeID, count replica.Keys) {
@@ -27,7 +28,12 @@ func (t *tally) add(from ring.NodeID, count replica.Keys) {
 	}
 }
 
-// result needs at least one count. A replica that was not asked may have the highest one.
+// isEnough reports whether the counts give a result.
+func (t *tally) isEnough() bool {
+	return len(t.counts) > 0 && (!t.needsMajority || len(t.counts) >= t.majority)
+}
+
+// result needs isEnough. A replica that was not asked may have the highest one.
 func (t *tally) result() replica.Keys {
 	slices.SortFunc(t.counts, func(a, b replica.Keys) int { return cmp.Compare(a.Living, b.Living) })
 	rank := len(t.counts)

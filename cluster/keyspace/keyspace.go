@@ -33,7 +33,8 @@
 //     from R replicas and merged, so SCAN finds every key whose write reached W of them. The replicas apply the
 //     pattern, and skip slots without living keys (scan_list.go). They list dead keys only where they disagree (scan_merge.go).
 //   - DBSIZE (count.go). Replicas count their living keys by slot (replica/count.go, replica/expiring.go).
-//     For each partition the median applies, so a replica that lags changes nothing (count_tally.go).
+//     For each partition the median applies, so a replica that lags changes nothing (count_tally.go). In a strict
+//     database, a majority level needs the counts of a majority.
 package keyspace
 
 import (
