@@ -85,6 +85,7 @@ func TestDeletionsFreeSpace(t *testing.T) {
 							t.Fatalf("key %d is %.10q, %v, %v", n, v, found, err)
 						}
 					}
+					time.Sleep(2 * patience) // the last tables may wait so long
 					before := calls.Load()
 					time.Sleep(time.Hour)
 					if n := calls.Load() - before; n != 0 {
