@@ -259,7 +259,11 @@ func TestDeadMemberKeepsNoPasswordAndNoUserValid(t *testing.T) {
 		}
 		awaitReply(t, process.Dial(t, n.Client), "AUTH fresh", "OK")
 		awaitReply(t, process.Dial(t, n.Client), "AUTH leaked", "WRONGPASS")
-		awaitReply(t, process.Dial(t, n.Client), "AUTH intern p", "WRONGPASS")
+		reply := ""
+		process.Await(t, func() bool { // the deletion of the user closes a connection that has logged in
+			reply, _ = process.Dial(t, n.Client).Try("AUTH", "intern", "p")
+			return strings.Contains(reply, "WRONGPASS")
+		}, func() string { return reply })
 	}
 }
 
