@@ -87,9 +87,12 @@ func (m *machine) handleRefusal(p *process, err error) {
 	}
 	m.w.note("%s has to end: %v", m.name(), err)
 	p.refusal = err
+	hasNoPart := func() bool {
+		return errors.Is(err, member.ErrNoPart) || errors.Is(err, member.ErrRefused) && m.w.isExcluded(m)
+	}
 	switch {
 	case errors.Is(err, member.ErrRefused) && !m.w.formed: // the test knows the reason
-	case m.w.dynamicMembership() && (errors.Is(err, member.ErrNoPart) || errors.Is(err, member.ErrRefused) && m.w.isExcluded(m)):
+	case m.w.dynamicMembership() && hasNoPart():
 		// A node that died after joining, before it stored a ring, is refused like a new node.
 		m.leaving = true
 		end := time.Now().Add(ringKnownWithin)
