@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +22,28 @@ func TestPopTimesOutOnlyAtAnEmptyList(t *testing.T) {
 				itemStays, isPrompt := to == "{x}list", second.Done-first.Done < 200*time.Millisecond
 				if !strings.Contains(first.Reply, "item") || strings.Contains(second.Reply, "item") != itemStays || !isPrompt {
 					s.fail("linearizable", "%v\n%v", first, second)
+				}
+			}
+		}
+	}).report(t)
+}
+
+// One push brings an item for each client, and the poll of the last client comes before the others have taken theirs.
+func TestPollPassesNoEarlierClient(t *testing.T) {
+	playJournalScene(t, *fromSeed, 0, func(s *journalScene) {
+		s.net.Steady(5 * time.Millisecond)
+		for lead := 10 * time.Millisecond; lead < 50*time.Millisecond; lead += 5 * time.Millisecond {
+			var pops []*Command
+			for _, node := range []int{s.b, s.c, s.a} {
+				s.runFor(200 * time.Millisecond)
+				pops = append(pops, s.command(node, "blpop", "{x}list", "0"))
+			}
+			s.runFor(time.Second - lead)
+			s.finish(s.command(s.a, "rpush", "{x}list", "item0", "item1", "item2"))
+			for i, pop := range pops {
+				if s.finish(pop); !strings.Contains(pop.Reply, fmt.Sprint("item", i)) {
+					s.fail("order", "client %d, with a push %v before the last poll: %v", i, lead, pop)
+					return
 				}
 			}
 		}
