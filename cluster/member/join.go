@@ -120,10 +120,12 @@ func (j *joiner) ask() error {
 			}
 			return j.adopt(r)
 		case wire.Refused:
-			return refusal(string(reply.Body))
+			err = refusal(string(reply.Body))
+		default:
+			err = &call.Error{Node: m.Name, Status: reply.Status, Text: string(reply.Body)}
 		}
 		j.failures += i + 1
-		return &call.Error{Node: m.Name, Status: reply.Status, Text: string(reply.Body)}
+		return err
 	}
 	return err
 }
@@ -164,7 +166,10 @@ func (j *joiner) askMember(ctx context.Context, m gossip.Meta, method call.Metho
 	return j.calls.CallAt(ctx, m.RPC, method, body, now)
 }
 
-// refusal returns ErrRefused in the words of the node that refused.
+// refusal returns ErrRefused in the words of the node that refused. A provisional refusal is an ordinary error.
 func refusal(text string) error {
+	if call.IsProvisional(text) {
+		return errors.New(text)
+	}
 	return fmt.Errorf("%w: %s", ErrRefused, strings.TrimPrefix(text, ErrRefused.Error()+": "))
 }

@@ -133,3 +133,20 @@ func TestWriteBesideExpireWhileTimestampsLead(t *testing.T) {
 		s.runFor(10 * time.Second)
 	})
 }
+
+// A member that returns after a long time doubts its clock until it hears another one. So it cannot judge a newcomer's.
+func TestDoubtedClockRefusesNoNewcomer(t *testing.T) {
+	inSeriesScene(t, func(c *Config) { c.Machines, c.Members = 4, 3 }, func(s manyKeys) {
+		for _, m := range s.machines[:3] {
+			m.kill()
+		}
+		s.runFor(2 * time.Minute)
+		s.machines[0].start()
+		s.runFor(100 * time.Millisecond)
+		s.machines[3].join()
+		s.runFor(2 * time.Second)
+		s.machines[1].start()
+		s.machines[2].start()
+		s.await(time.Minute, "the newcomer to serve", s.machines[3].serves)
+	})
+}

@@ -27,7 +27,9 @@ func inSeriesScene(t *testing.T, change func(*Config), act func(s manyKeys)) {
 		}
 		s.awaitSettled()
 		s.net.Steady(manyKeysRoundTrip / 2)
-		act(manyKeys{s, s.listen(0)})
+		if act(manyKeys{s, s.listen(0)}); s.failed() {
+			t.Error(s.failures)
+		}
 	})
 }
 

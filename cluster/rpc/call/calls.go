@@ -377,7 +377,7 @@ func (c *Calls) Lost(id ring.NodeID) {
 func (c *Calls) Receive(from ring.NodeID, m *wire.Message) {
 	reply := wire.Message{Kind: wire.ControlReply, ID: m.ID, Method: m.Method, LogFrom: c.logFrom(), Needs: Method(m.Method).answerNeeds()}
 	if err := c.o.Clock.Observe(hlc.Timestamp(m.Now)); err != nil {
-		reply.Status, reply.Body = wire.Refused, []byte(clockRefusal+err.Error())
+		reply.Status, reply.Body = wire.Refused, []byte(clockRefusalOf(err))
 		c.refuse(from, &reply)
 		return
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock/hlc"
 )
 
 var (
@@ -51,6 +52,20 @@ func Refusal(err error) (text string, refused bool) {
 // clockRefusal begins the text that refuses all calls of a node whose clock is ahead. Other nodes
 // match it.
 const clockRefusal = "the node's clock is ahead of the cluster's, check its time (NTP): "
+
+// clockInDoubt ends that text if the callee's own clock is disputed.
+const clockInDoubt = "; but no other node has confirmed ours"
+
+// clockRefusalOf returns the text that refuses a call for an error of hlc.Clock.Observe.
+func clockRefusalOf(err error) string {
+	if ahead, ok := errors.AsType[*hlc.AheadError](err); ok && ahead.InDoubt {
+		return clockRefusal + err.Error() + clockInDoubt
+	}
+	return clockRefusal + err.Error()
+}
+
+// IsProvisional reports whether the text of a refusal comes from a callee that doubts its own clock.
+func IsProvisional(refusal string) bool { return strings.HasSuffix(refusal, clockInDoubt) }
 
 // IsClockRefusal reports whether a callee refused a call because this node's clock is ahead.
 func IsClockRefusal(err error) bool {

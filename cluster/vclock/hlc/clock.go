@@ -42,6 +42,7 @@ type AheadError struct {
 	Physical time.Time     // this node's clock at the refusal
 	Ahead    time.Duration // how far Remote was ahead of Physical
 	Max      time.Duration // the limit for Ahead
+	InDoubt  bool          // this node's clock is disputed, so it may be the wrong one
 }
 
 func (e *AheadError) Error() string {
@@ -202,7 +203,7 @@ func (c *Clock) Observe(remote Timestamp) error {
 	aheadMillis := min(remote.Millis()-own.Millis(), 100*365*24*3600*1000)
 	ahead := time.Duration(aheadMillis) * time.Millisecond
 	if ahead > MaxAhead {
-		return &AheadError{Remote: remote, Physical: own.Time(), Ahead: ahead, Max: MaxAhead}
+		return &AheadError{Remote: remote, Physical: own.Time(), Ahead: ahead, Max: MaxAhead, InDoubt: err != nil}
 	}
 	for uint64(remote) > last && !c.last.CompareAndSwap(last, uint64(remote)) {
 		last = c.last.Load()
