@@ -58,12 +58,13 @@ test-all: test ## run test, test-rest and test-sim; installs what they need
 	$(MAKE) test-rest
 	$(MAKE) test-sim
 
-# Real nodes do not run beside the long unit tests, which keep all processors busy. The longest packages begin first.
+# Real nodes do not run beside the long unit tests, which keep all processors busy. Each package runs a cluster for each
+# processor, so there are no more packages at once than processors. The longest ones begin first.
 test-rest: ## run the long tests, real clients, comparisons with Redis, a browser, moves, upgrades and chaos
 	tests/install
 	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; failed=0; go build -ldflags=-w -o "$$dir/kvstore" .; \
-	KVTEST_BINARY=$$dir/kvstore $(SUITE) long ./tests/operating ./tests/moving $$(go list ./tests/... | grep -vx kvstore/tests/sim) \
-		-vet=off $(SIDE_BY_SIDE) || failed=1; \
+	KVTEST_BINARY=$$dir/kvstore $(SUITE) long ./tests/operating ./tests/compat $$(go list ./tests/... | grep -vx kvstore/tests/sim) \
+		-vet=off -timeout 30m || failed=1; \
 	$(SUITE) long $$(go list ./... | grep -v ^kvstore/tests) -vet=off -timeout 30m || failed=1; exit $$failed
 
 # Yields would double the time. `make sim` has them.
@@ -74,7 +75,7 @@ test-release: ## run what CI leaves out for its time: the suite release, more se
 	tests/install
 	failed=0; $(SUITE) release $$(go list ./... | grep -vx kvstore/tests/sim) -vet=off -timeout 0 || failed=1; \
 	tests/sim/run quick,release -yields=0 -interleaving=$(or $(INTERLEAVING),0) $(MORE_SEEDS) || failed=1; \
-	$(MAKE) --keep-going -j1 sim FROM=1000000 SEEDS=40 race cross test-arm64 test-engines test-packages || failed=1; exit $$failed
+	$(MAKE) --keep-going -j1 sim FROM=1000000 SEEDS=40 replay race cross test-arm64 test-engines test-packages || failed=1; exit $$failed
 
 test-arm64: ## run the program for arm64 under qemu: the demo, its directories, and mixed clusters; needs Debian's qemu-user
 	tests/install
@@ -132,7 +133,7 @@ sim: ## run the simulated cluster; SEEDS=300 says how many schedules, FROM=1 whi
 	wait $$! || failed=1; exit $$failed
 
 replay: ## check that a simulated run repeats exactly, for one seed of each profile; prints their fingerprints
-	go run ./tests/sim/replay -v -run '^TestReplay$$' -seed=1000000 | awk '{ print } /^--- PASS/ { ran = 1 } END { exit !ran }'
+	go run ./tests/sim/replay -v -run '^TestReplay$$' -seed=1000000 $(FLAGS) | awk '{ print } /^--- PASS/ { ran = 1 } END { exit !ran }'
 
 test-memory: ## send every kind of large request with 50 clients to nodes of 256 MiB, and check their peaks
 	go test ./tests/operating -run MemoryBudget -count=1 -v -timeout 0 -memory

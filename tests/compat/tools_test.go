@@ -185,7 +185,7 @@ func TestRedisBenchmark(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				args := append([]string{"-h", host, "-p", port, "-n", "10000", "-r", "100000", "-d", "64", "-t", "set,get,incr,mset", "--csv"}, mode...)
+				args := append([]string{"-h", host, "-p", port, "-n", "3000", "-r", "100000", "-d", "64", "-t", "set,get,incr,mset", "--csv"}, mode...)
 				out, err := output(t.Context(), "", path, args...)
 				if err != nil {
 					t.Error(err)

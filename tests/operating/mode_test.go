@@ -36,7 +36,7 @@ func TestRunningClusterChangesToStrictMode(t *testing.T) {
 
 // A cluster with dynamo changes replication.mode node by node, and status names the nodes that differ.
 func TestModeChangesNodeByNode(t *testing.T) {
-	need.Long(t)
+	need.Release(t)
 	t.Parallel()
 	nodes := process.Cluster(t, 3, smallDynamo...)
 	becomeStrictUnderLoad(t, nodes, func(work func()) {

@@ -28,6 +28,9 @@ type writer struct {
 	wrong map[string]bool // guarded by mu: unexpected replies
 }
 
+// pausePerCommand leaves processor time to the nodes' background work, for which most tests wait.
+const pausePerCommand = 2 * time.Millisecond
+
 // exchange is a command, as words between spaces, and its reply. An empty reply allows any but an error.
 type exchange struct{ command, reply string }
 
@@ -46,7 +49,7 @@ func startWriter(t *testing.T, nodes []*process.Node) *writer {
 func startRounds(t *testing.T, nodes []*process.Node, round func(i int) []exchange) *writer {
 	t.Helper()
 	w := &writer{t: t, round: round, wrong: map[string]bool{}}
-	quit := make(chan struct{})
+	quit, pause := make(chan struct{}), time.Duration(len(round(0)))*pausePerCommand
 	var wg sync.WaitGroup
 	w.stop = sync.OnceFunc(func() { close(quit); wg.Wait() })
 	t.Cleanup(w.stop)
@@ -61,7 +64,7 @@ func startRounds(t *testing.T, nodes []*process.Node, round func(i int) []exchan
 			select {
 			case <-quit:
 				return
-			case <-time.After(time.Millisecond):
+			case <-time.After(pause):
 			}
 			if c == nil {
 				var err error

@@ -14,7 +14,7 @@ import (
 
 // TestPowerRules is TestStrictRules for the flushes of votes and of effects.
 func TestPowerRules(t *testing.T) {
-	need.Long(t)
+	need.Release(t)
 	const maxSeeds = 100
 	limitGC(t)
 	for _, rule := range []term.Rule{term.FlushVote, term.FlushEffects} {
