@@ -6,6 +6,7 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/storage/invariant"
+	"kvstore/storage/vary"
 )
 
 const (
@@ -68,10 +69,23 @@ func (r *run) roundEnded(ok bool) {
 	case !ok:
 		r.finish(false)
 	case r.reply != nil:
-		r.completeReply()
+		r.takeResults()
 	default:
 		r.forgetAnswers()
 		r.nextRound()
+	}
+}
+
+// takeResults follows the round of DoLast. A goroutine builds a long reply, which would hold up the event loop.
+func (r *run) takeResults() {
+	size := 0
+	for i := range r.away {
+		size += len(r.away[i].Out)
+	}
+	if size <= vary.RereadBytes.Or(maxInlineBytes) {
+		r.completeReply()
+	} else if !r.c.node.Tasks.Go(size, r.completeReply) {
+		r.finish(false)
 	}
 }
 

@@ -7,8 +7,9 @@
 // node has none. The run notes the version of each key. Then a quorum confirms that it holds these versions
 // (confirm.go). A round of that has one message for each node (round.go, serve.go).
 //
-// The last steps of a pipeline travel after its program has returned. So it stays on its event loop, and its questions
-// share their packets with those of other clients. Any other program with a step that travels needs a goroutine.
+// The steps of a read such as MGET, and the last steps of a pipeline, travel after the program has returned. So it stays
+// on its event loop, and its questions share their packets with those of other clients. Any other program with a step
+// that travels needs a goroutine.
 //
 // If all agree, the reply counts. Any other outcome has no effect, and the program runs as a transaction.
 //
