@@ -21,7 +21,10 @@ func (s *session) keepsOrder() bool {
 // awaitsOrder reports whether a command has to wait for the earlier ones. Subscriptions need no order among each other.
 func (s *session) awaitsOrder(cmd *command.Command) bool {
 	switch {
-	case s.series != nil, cmd.Has(command.Inert), !s.keepsOrder():
+	case s.series != nil, cmd.Has(command.Inert):
+		return false
+	case !s.keepsOrder():
+		s.flow.allowOverlap() // the connection may have kept the order until now
 		return false
 	case cmd.Messaging == command.Subscribes && s.pipeline.beginsWithSubscription():
 		return false

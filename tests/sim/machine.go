@@ -148,6 +148,9 @@ func (m *machine) options(p *process) node.Options {
 	if w.c.StrictOnly {
 		o.Profile.Own, o.Profile.Named = stored.Redis, stored.Redis
 	}
+	if w.c.Shards {
+		o.Profile.Own, o.Profile.Named = stored.RedisCluster, stored.RedisCluster
+	}
 	if w.c.Redis {
 		o.Partitions, o.AutoPartitions, o.PreferPrimary = 0, true, true
 	}

@@ -13,6 +13,8 @@ import (
 type Growth struct {
 	Redis      bool // the nodes have the partitions, the primary and the pipelines of the profile
 	StrictOnly bool // the setting of that name
+	// Shards gives the nodes the profile redis-cluster. They serve each key that they get, as they do after ASKING.
+	Shards bool
 	// ClusterScope gives the frontends the scope cluster, and lets them wait after a stall as the daemon does.
 	ClusterScope bool
 	Joins        []time.Duration // when further machines join

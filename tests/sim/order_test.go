@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
 	"kvstore/tests/need"
 )
 
@@ -18,6 +19,7 @@ import (
 //
 // The invariant "order" says that one order of all acknowledged requests agrees with the order of each client,
 // with real time, and with the numbers that were read. A write with an unknown outcome may take effect at any time.
+// With Config.Shards, a client has an order in each slot.
 type orderRun struct {
 	*strictRun
 	requests []*access
@@ -29,7 +31,27 @@ type access struct {
 	last   int      // its last command in World.commands; also the number that it writes
 	writes []string // keys
 	reads  []string // keys, in the order of the words of its reply
+	lines  []orderLine
 	before []*access
+}
+
+// orderLine names the requests that keep their order: those of a client, or those of a client in one slot.
+type orderLine struct {
+	client int
+	slot   ring.Slot
+}
+
+func (o *orderRun) linesOf(a *access) (lines []orderLine) {
+	for _, key := range slices.Concat(a.reads, a.writes) {
+		line := orderLine{client: o.commands[a.last].Client}
+		if o.c.Shards {
+			line.slot = ring.SlotOf([]byte(key))
+		}
+		if !slices.Contains(lines, line) {
+			lines = append(lines, line)
+		}
+	}
+	return lines
 }
 
 const (
@@ -71,6 +93,18 @@ func runOrder(t *testing.T, c Config, draw func(*orderRun, *pipeliner) [][]strin
 
 func orderKey(r *rand.Rand, client int) string { return fmt.Sprintf("order%d.%d", client, r.IntN(2)) }
 
+// drawTags returns the hash tags of a request's first and second key. Most requests of cluster clients have one slot.
+func (o *orderRun) drawTags(r *rand.Rand) (first, second string) {
+	if !o.c.Shards {
+		return "", ""
+	}
+	tags := []string{"{a}", "{a}", "{a}", "{b}", "{c}"}
+	if first = tags[r.IntN(len(tags))]; r.IntN(4) == 0 {
+		return first, tags[r.IntN(len(tags))]
+	}
+	return first, first
+}
+
 // drawReadsOrWrite creates one write for two of the clients, and a pipeline of reads for the others.
 func (o *orderRun) drawReadsOrWrite(c *pipeliner) (commands [][]string) {
 	if at, key := len(o.commands), orderKey(c.rand, c.id); c.id < 2 {
@@ -92,7 +126,8 @@ func (o *orderRun) draw(c *pipeliner) (commands [][]string) {
 	}
 	r, kinds := c.rand, []int{5, 12, 12}[c.rand.IntN(3)]
 	for range 1 + r.IntN(o.c.Longest) {
-		own, some, other := orderKey(r, c.id), orderKey(r, r.IntN(orderClients)), orderKey(r, r.IntN(orderClients))
+		tag, otherTag := o.drawTags(r)
+		own, some, other := tag+orderKey(r, c.id), tag+orderKey(r, r.IntN(orderClients)), otherTag+orderKey(r, r.IntN(orderClients))
 		a := &access{last: len(o.commands) + len(commands)}
 		number := func() string { return fmt.Sprintf("%0*d", o.digits, a.last) }
 		switch r.IntN(kinds) {
@@ -108,7 +143,7 @@ func (o *orderRun) draw(c *pipeliner) (commands [][]string) {
 		case 7:
 			a.writes, commands = []string{own}, append(commands, []string{"eval", orderScript, "1", own, number()})
 		case 8:
-			a.writes = slices.Compact([]string{own, orderKey(r, c.id)})
+			a.writes = slices.Compact([]string{own, otherTag + orderKey(r, c.id)})
 			commands = append(commands, []string{"mset", own, number(), a.writes[len(a.writes)-1], number()})
 		default:
 			a.writes, commands = []string{own}, append(commands, []string{"set", own, number()})
@@ -122,14 +157,16 @@ func (o *orderRun) isAcknowledged(a *access) bool { return outcome(o.commands[a.
 
 // verify notes what has to come before each request, and looks for a cycle.
 func (o *orderRun) verify() {
-	previous, written := map[int]*access{}, map[string][]*access{}
+	previous, written := map[orderLine]*access{}, map[string][]*access{}
 	for _, a := range o.requests {
-		c := o.commands[a.last]
-		if earlier := previous[c.Client]; earlier != nil {
-			a.before = append(a.before, earlier)
-		}
-		if o.isAcknowledged(a) {
-			previous[c.Client] = a
+		a.lines = o.linesOf(a)
+		for _, line := range a.lines {
+			if earlier := previous[line]; earlier != nil {
+				a.before = append(a.before, earlier)
+			}
+			if o.isAcknowledged(a) {
+				previous[line] = a
+			}
 		}
 		for _, key := range a.writes {
 			written[key] = append(written[key], a)
@@ -157,15 +194,19 @@ func (o *orderRun) verify() {
 	}
 }
 
-// noteRealTime puts a request behind the last one of each client that was acknowledged when it was sent.
+// noteRealTime puts a request behind the last one of each line that was acknowledged when it was sent.
 func (o *orderRun) noteRealTime(a *access) {
-	var last [orderClients]*access
-	for _, earlier := range o.requests {
-		if c := o.commands[earlier.last]; c.Return < o.commands[a.last].Call && o.isAcknowledged(earlier) {
-			last[c.Client] = earlier
+	var seen []orderLine
+	for _, earlier := range slices.Backward(o.requests) {
+		if o.commands[earlier.last].Return >= o.commands[a.last].Call || !o.isAcknowledged(earlier) {
+			continue
+		}
+		for _, line := range earlier.lines {
+			if !slices.Contains(seen, line) {
+				seen, a.before = append(seen, line), append(a.before, earlier)
+			}
 		}
 	}
-	a.before = append(a.before, slices.DeleteFunc(last[:], func(earlier *access) bool { return earlier == nil })...)
 }
 
 // noWrite is the number of a missing key.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"kvstore/cluster/ring"
 	"kvstore/resp"
 	"kvstore/server"
 	"kvstore/server/command"
@@ -31,6 +32,9 @@ func (w *World) serve(p *process) *frontend {
 	o := server.Options{Env: env, Workers: 1, MaxUnderWay: w.c.MaxUnderWay}
 	if w.c.ClusterScope {
 		env.ClusterScope, env.Single, o.IsOutdated = true, true, p.node.NewRecovery().IsDue
+	}
+	if w.c.Shards {
+		o.Redirect = func(key []byte) (slot int, addr string) { return int(ring.SlotOf(key)), "" }
 	}
 	s, err := server.New(o)
 	if err != nil {
