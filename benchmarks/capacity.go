@@ -9,14 +9,15 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"kvstore/benchmarks/harness"
 	"kvstore/benchmarks/publish"
 )
 
-// This file measures what nine machines serve beside three. A quota of processor time stands for a machine. Both
-// clusters stay up and take short turns, so that a change in the speed of the host meets both.
+// This file measures what four and nine machines serve beside three. A quota of processor time stands for a machine. The
+// clusters stay up and take short turns, so that a change in the speed of the host meets all of them.
 
 const (
 	// machineShare is in cores. Nine machines and their clients fit on two.
@@ -24,17 +25,21 @@ const (
 	// machinePeriod is shorter than the kernel's default. After a pause of 100 ms, nodes would doubt each other.
 	machinePeriod = 20 * time.Millisecond
 	// capacityRounds is large, and a turn is short. The speed of a virtual machine changes several times a second.
-	capacityRounds = 60
+	capacityRounds = 20
 
 	capacityKeys  = 100_000 // of SET and GET
 	capacityPages = 2000    // and as many sessions; memory has them all
 	// drawnCommands is how many commands a load has. Its clients repeat them.
 	drawnCommands = 200_000
-	redisCluster  = "Redis Cluster"
 )
 
-// capacitySizes are the machines of the two clusters.
-var capacitySizes = []int{3, 9}
+// The stores whose clients send each command to the master of its key. The others are profiles with plain clients.
+const shardProfile, redisCluster = "redis-cluster", "Redis Cluster"
+
+func hasClusterClients(store string) bool { return store == shardProfile || store == redisCluster }
+
+// capacitySizes are the machines of the clusters. The others are compared with the first.
+var capacitySizes = []int{3, 4, 9}
 
 // capacityLoad is a kind of requests.
 type capacityLoad struct {
@@ -42,7 +47,12 @@ type capacityLoad struct {
 	clients  int // of each machine
 	pipeline int
 	draw     func() []string
+	// second returns the second key of a transaction for the first. If it is set, each drawn SET becomes a MULTI of two.
+	second func(key string) string
 }
+
+// untaggedMulti is the load that clients of a cluster cannot send.
+const untaggedMulti = "`MULTI` without a hash tag"
 
 // capacityLoads has the reads first. Work that writes have left for the background would count against them.
 func capacityLoads() []capacityLoad {
@@ -55,13 +65,22 @@ func capacityLoads() []capacityLoad {
 		}
 		return command
 	}
+	mixed := func() []string {
+		if rand.IntN(5) == 0 {
+			return set()
+		}
+		return get()
+	}
 	return []capacityLoad{
-		{"`GET`", 100, 1, get},
-		{"`GET -P 16`", 25, 16, get},
-		{"`MGET` of 16 keys", 25, 1, mget},
-		{"`SET`", 100, 1, set},
-		{"`SET -P 16`", 25, 16, set},
-		{"the application", 32, 16, harness.ApplicationMix(capacityPages)},
+		{"`GET`", 100, 1, get, nil},
+		{"`GET -P 16`", 25, 16, get, nil},
+		{"`MGET` of 16 keys", 25, 1, mget, nil},
+		{"`SET`", 100, 1, set, nil},
+		{"`SET -P 16`", 25, 16, set, nil},
+		{"pipelines of 100", 4, 100, mixed, nil},
+		{"the application", 32, 16, harness.ApplicationMix(capacityPages), nil},
+		{"`MULTI` with a hash tag", 25, 1, set, func(key string) string { return "{" + key + "}:second" }},
+		{untaggedMulti, 25, 1, set, func(string) string { return get()[1] }},
 	}
 }
 
@@ -75,6 +94,10 @@ func (l capacityLoad) requests() (requests [][][]string) {
 			commands[i] = l.draw()
 			words += len(commands[i])
 		}
+		if l.second != nil {
+			set := commands[0]
+			commands = [][]string{{"MULTI"}, set, {"SET", l.second(set[1]), set[2]}, {"EXEC"}}
+		}
 		requests = append(requests, commands)
 	}
 	return requests
@@ -87,9 +110,11 @@ func (b *bench) capacity(ctx context.Context) error {
 		return err
 	}
 	table := &harness.Table{Text: 2}
-	table.Add("load", "store", "commands/s of three", "of nine", "nine over three (min–max)", "quotas used, %", "failed requests")
-	for _, store := range []string{"redis", "dynamo", redisCluster} {
-		loads := slices.DeleteFunc(capacityLoads(), func(l capacityLoad) bool { return !b.match.MatchString(store + " " + l.name) })
+	table.Add("load", "store", "operations/s of three", "four over three (min–max)", "nine over three (min–max)", "quotas used, %", "failed requests")
+	for _, store := range []string{"redis", shardProfile, "dynamo", redisCluster} {
+		loads := slices.DeleteFunc(capacityLoads(), func(l capacityLoad) bool {
+			return !b.match.MatchString(store+" "+l.name) || l.name == untaggedMulti && hasClusterClients(store)
+		})
 		if len(loads) == 0 {
 			continue
 		}
@@ -127,7 +152,7 @@ func (b *bench) measureCapacity(ctx context.Context, table *harness.Table, store
 		if err != nil {
 			return fmt.Errorf("%s: %w", load.name, err)
 		}
-		table.Add(capacityRow(load.name, store, turns[0], turns[1])...)
+		table.Add(capacityRow(load.name, store, turns)...)
 	}
 	return nil
 }
@@ -152,18 +177,26 @@ func (b *bench) takeTurns(ctx context.Context, fleets []*fleet, load capacityLoa
 	return turns, nil
 }
 
-// capacityRow has the medians of two fleets, and the median of their ratios within the rounds.
-func capacityRow(load, store string, small, large []turn) []string {
+// capacityRow has the median of the first fleet, and for each other one the median of its ratios within the rounds.
+func capacityRow(load, store string, turns [][]turn) []string {
 	if store != redisCluster {
 		store = "`" + store + "`"
 	}
-	gains := make([]float64, len(small))
-	for i := range gains {
-		gains[i] = large[i].rate / small[i].rate
+	small := turns[0]
+	row := []string{load, store, publish.Count(summarize(small).rate)}
+	for _, large := range turns[1:] {
+		gains := make([]float64, len(small))
+		for i := range gains {
+			gains[i] = large[i].rate / small[i].rate
+		}
+		row = append(row, harness.WithRange(gains, harness.Digits(2)))
 	}
-	s, l := summarize(small), summarize(large)
-	return []string{load, store, publish.Count(s.rate), publish.Count(l.rate), harness.WithRange(gains, harness.Digits(2)),
-		fmt.Sprintf("%.0f; %.0f", 100*s.used, 100*l.used), fmt.Sprintf("%d; %d", s.failed, l.failed)}
+	var used, failed []string
+	for _, ofFleet := range turns {
+		all := summarize(ofFleet)
+		used, failed = append(used, fmt.Sprintf("%.0f", 100*all.used)), append(failed, fmt.Sprint(all.failed))
+	}
+	return append(row, strings.Join(used, "; "), strings.Join(failed, "; "))
 }
 
 // summarize returns the medians of some turns, and the sum of their failed requests.

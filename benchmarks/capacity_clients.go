@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvstore/benchmarks/harness"
+	"kvstore/cluster/ring"
 	"kvstore/resp"
 )
 
@@ -82,6 +84,8 @@ func (f *fleet) fill() error {
 	for n := range capacityPages {
 		data = append(data, harness.SetPage(n), harness.SetWholeSession(n))
 	}
+	// In this order a pipeline has one partition, and needs no commit in two phases.
+	slices.SortFunc(data, func(a, b []string) int { return cmp.Compare(ring.SlotOf([]byte(a[1])), ring.SlotOf([]byte(b[1]))) })
 	var (
 		parcels = f.pack(slices.Collect(slices.Chunk(data, pipeline)))
 		taken   atomic.Int64
@@ -99,7 +103,7 @@ func (f *fleet) fill() error {
 	return err
 }
 
-// pack encodes requests. For Redis Cluster it routes their commands, as a client library does.
+// pack encodes requests. For cluster clients it routes their commands, as a library does.
 func (f *fleet) pack(requests [][][]string) (parcels []parcel) {
 	for _, commands := range requests {
 		if f.slots != nil {
@@ -109,7 +113,7 @@ func (f *fleet) pack(requests [][][]string) (parcels []parcel) {
 		for _, command := range commands {
 			machine := ownMachine
 			if f.slots != nil {
-				machine = slices.Index(f.addresses, f.slots.Server(command[1]))
+				machine = slices.Index(f.addresses, f.slots.Server(routingKey(commands, command)))
 			}
 			i := slices.IndexFunc(p, func(part parcelPart) bool { return part.machine == machine })
 			if i < 0 {
@@ -120,6 +124,14 @@ func (f *fleet) pack(requests [][][]string) (parcels []parcel) {
 		parcels = append(parcels, p)
 	}
 	return parcels
+}
+
+// routingKey returns the key by which a command of a request finds its master. A transaction goes by its first key.
+func routingKey(request [][]string, command []string) string {
+	if request[0][0] == "MULTI" {
+		return request[1][1]
+	}
+	return command[1]
 }
 
 // keyByKey replaces MGET by a GET of each key.

@@ -37,6 +37,7 @@ func (f *fleet) machines() [][]*lab.Server {
 // startFleets starts and fills a cluster of each size. The caller closes them, even after an error.
 func (b *bench) startFleets(ctx context.Context, store string) (fleets []*fleet, err error) {
 	for _, size := range capacitySizes {
+		b.say("capacity: %s, starting %d machines", store, size)
 		f, err := b.startFleet(ctx, store, size)
 		if err != nil {
 			return fleets, err
@@ -70,6 +71,9 @@ func (f *fleet) awaitSynced(ctx context.Context) error {
 
 func closeFleets(fleets []*fleet) {
 	for _, f := range fleets {
+		if f.slots != nil {
+			f.slots.Close()
+		}
 		f.close()
 	}
 }
@@ -79,10 +83,24 @@ func (b *bench) startFleet(ctx context.Context, store string, size int) (*fleet,
 	if err != nil {
 		return nil, err
 	}
+	var f *fleet
 	if store == redisCluster {
-		return startRedisFleet(ctx, dir, size)
+		f, err = startRedisFleet(ctx, dir, size)
+	} else {
+		f, err = b.startKvstoreFleet(ctx, dir, store, size)
 	}
-	k, err := b.startNodes(ctx, b.program, dir, size, "cluster.profile="+store)
+	if err != nil || !hasClusterClients(store) {
+		return f, err
+	}
+	if f.slots, err = harness.NewSlots(f.addresses, time.Second, lab.Patience, lab.Patience); err != nil {
+		f.close()
+		return nil, err
+	}
+	return f, nil
+}
+
+func (b *bench) startKvstoreFleet(ctx context.Context, dir, profile string, size int) (*fleet, error) {
+	k, err := b.startNodes(ctx, b.program, dir, size, "cluster.profile="+profile)
 	if err != nil {
 		return nil, err
 	}
@@ -105,10 +123,5 @@ func startRedisFleet(ctx context.Context, dir string, size int) (*fleet, error) 
 	if err != nil {
 		return nil, err
 	}
-	slots, err := harness.NewSlots(r.Addresses, time.Second, lab.Patience, lab.Patience)
-	if err != nil {
-		r.Close()
-		return nil, err
-	}
-	return &fleet{servers: r.Servers, addresses: r.Addresses[:size], slots: slots, close: func() { slots.Close(); r.Close() }}, nil
+	return &fleet{servers: r.Servers, addresses: r.Addresses[:size], close: r.Close}, nil
 }

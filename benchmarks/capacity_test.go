@@ -8,14 +8,28 @@ import (
 	"testing"
 
 	"kvstore/benchmarks/harness/harnesstest"
+	"kvstore/cluster/ring"
 )
 
 func TestCapacityComparesWithinARound(t *testing.T) {
 	three := []turn{{1000, 1, 0}, {2000, 0.9, 0}, {3000, 0.8, 0}}
 	nine := []turn{{3000, 0.5, 1}, {2000, 0.7, 0}, {6000, 0.6, 2}}
-	got := capacityRow("load", "redis", three, nine)
-	if want := []string{"load", "`redis`", "2,000", "3,000", "2.00 (1.00–3.00)", "90; 60", "0; 3"}; !slices.Equal(got, want) {
+	four := []turn{{500, 1, 0}, {500, 1, 0}, {3000, 1, 0}}
+	got := capacityRow("load", "redis", [][]turn{three, four, nine})
+	want := []string{"load", "`redis`", "2,000", "0.50 (0.25–1.00)", "2.00 (1.00–3.00)", "90; 100; 60", "0; 0; 3"}
+	if !slices.Equal(got, want) {
 		t.Errorf("the row is %q, want %q", got, want)
+	}
+}
+
+func TestOnlyTaggedTransactionsKeepToOneSlot(t *testing.T) {
+	spansSlots := func(multi [][]string) bool {
+		return ring.SlotOf([]byte(multi[1][1])) != ring.SlotOf([]byte(multi[2][1]))
+	}
+	for _, load := range slices.DeleteFunc(capacityLoads(), func(l capacityLoad) bool { return l.second == nil }) {
+		if spans := slices.ContainsFunc(load.requests(), spansSlots); spans != (load.name == untaggedMulti) {
+			t.Errorf("%s spans slots: %v", load.name, spans)
+		}
 	}
 }
 

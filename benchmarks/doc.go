@@ -59,7 +59,7 @@
 //   - one, three: SET and GET on one node; on three nodes beside Redis Cluster.
 //   - copies, tail: three copies of each store; latency at a fixed rate, where -match selects servers.
 //   - application: pipelines of mixed commands on popular keys.
-//   - capacity: what nine machines serve beside three, and the same for Redis Cluster. It needs root, because a quota
+//   - capacity: what four and nine machines serve beside three, also for Redis Cluster. It needs root, because a quota
 //     of processor time stands for a machine. -match selects by store and load, as in "^redis .GET".
 //   - ways: what each fast path gains.
 //   - pgo: nothing; it writes the profiles for the compiler.

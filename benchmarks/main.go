@@ -69,7 +69,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	o := options{keys: 1_000_000, routedKeys: 20, runTime: 1800 * time.Millisecond, match: regexp.MustCompile("")}
 	f := flag.NewFlagSet("benchmarks", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	f.IntVar(&o.rounds, "rounds", 0, "runs per `target` and workload (default 5, 3 with -only application, filters or batches, 60 with capacity, or 2 with -short)")
+	f.IntVar(&o.rounds, "rounds", 0, "runs per `target` and workload (default 5, 3 with -only application, filters or batches, 20 with capacity, or 2 with -short)")
 	f.BoolVar(&o.short, "short", false, "shorter runs on fewer keys, for a quick look; the figures are too noisy to quote")
 	f.StringVar(&o.only, "only", "", "measure one `part`: "+allParts)
 	f.Func("match", "measure only the workloads that match `regexp`, such as 'POP.* -P 16'", func(text string) (err error) {
