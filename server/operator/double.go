@@ -23,6 +23,10 @@ func (o Operator) Double(ctx context.Context, partitions int) (admin.Changed, er
 	return out, err
 }
 
+// costOfFourNodes is the note on the first division. Its figure is that of "MULTI without a hash tag" in the benchmark capacity.
+const costOfFourNodes = "four nodes serve only about a third as many transactions without hash tags as three nodes do; " +
+	"if those are much of the load, stay at three nodes, and give them larger disks"
+
 // planGrown is ring.Replan for changes that first double the partitions to q.
 func planGrown(r *ring.Ring, q int, changes []ring.Change) (*ring.Ring, *ring.Plan, error) {
 	grown, err := ring.Grown(r, q)
@@ -35,6 +39,9 @@ func planGrown(r *ring.Ring, q int, changes []ring.Change) (*ring.Ring, *ring.Pl
 	}
 	plan.Notes = append(plan.Notes, fmt.Sprintf("even shares need more partitions, so they first double from %d to %d; this cannot be undone", r.Q, grown.Q),
 		"a strict transaction on keys of several partitions then takes several round trips instead of one; keys with the same hash tag stay in one partition")
+	if r.Q == 1 {
+		plan.Notes = append(plan.Notes, costOfFourNodes)
+	}
 	return next, plan, nil
 }
 
