@@ -103,6 +103,30 @@ func (f *fleet) fill() error {
 	return err
 }
 
+// warm reads the strings at each machine that gets their reads. Under its quota, a machine would take many turns to
+// bring them from its tables into memory.
+func (f *fleet) warm() error {
+	const pipeline = 256
+	var reads [][]string
+	for n := range capacityKeys {
+		reads = append(reads, []string{"GET", harness.Key(n)})
+	}
+	parcels, readers := f.pack(slices.Collect(slices.Chunk(reads, pipeline))), len(f.addresses)
+	if f.slots != nil {
+		readers = 1
+	}
+	var all errgroup.Group
+	for own := range readers {
+		all.Go(func() (err error) {
+			for i := 0; i < len(parcels) && err == nil; i++ {
+				err = f.send(parcels[i], own, new(tally))
+			}
+			return err
+		})
+	}
+	return all.Wait()
+}
+
 // pack encodes requests. For cluster clients it routes their commands, as a library does.
 func (f *fleet) pack(requests [][][]string) (parcels []parcel) {
 	for _, commands := range requests {

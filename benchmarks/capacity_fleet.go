@@ -52,6 +52,9 @@ func (b *bench) startFleets(ctx context.Context, store string) (fleets []*fleet,
 		if err := f.awaitSynced(ctx); err != nil {
 			return fleets, err
 		}
+		if err := f.warm(); err != nil {
+			return fleets, fmt.Errorf("warm %d machines: %w", len(f.addresses), err)
+		}
 	}
 	return fleets, nil
 }
