@@ -108,7 +108,7 @@
 //   - Reading: readers hold an immutable read state (state.go). TryGet gives up where it would have to wait
 //     for the disk, so event loops never block.
 //   - Sums (sums.go, sum): one XOR of record hashes for each leaf of the token space. They are exact after
-//     any crash.
+//     any crash. sums_present.go keeps them in one array, for a reader of single leaves.
 //   - Recovery (recover.go, replay.go) replays the logs. It truncates a torn end, and refuses damage before
 //     that.
 //   - Damage: damage_salvage.go salvages readable blocks, and damage_lost.go remembers the ranges that lost

@@ -158,6 +158,7 @@ func (g *Ingest) publish(p Publisher, v *version, leaves sum.Range, last *change
 	defer d.mu.Unlock()
 	d.sums.isDated = d.sums.isDated || tallies.Dates != nil
 	d.sums.flushed.Add(sums)
+	d.sums.showLeaves(leaves)
 	last.edit.Tallies = tallies
 	d.sums.tallies.Add(tallies)
 	for page := leaves.Lo / sum.PageLeaves; page*sum.PageLeaves < leaves.Hi; page++ {
@@ -182,6 +183,7 @@ func (d *DB) recordSums(leaves sum.Range, last *change) error {
 	defer d.mu.Unlock()
 	d.sums.flushed.Add(last.edit.Sums)
 	d.sums.markInexact(leaves)
+	d.sums.showLeaves(leaves)
 	return err
 }
 

@@ -178,6 +178,7 @@ func checkCounted(t *testing.T, db *DB) (records map[string]string, allExact boo
 		if allExact = allExact && exact; exact && got != want {
 			t.Errorf("slot %d has the tally %v, want %v", slot, got, want)
 		}
+		checkLeafSums(t, db, leavesOfSlot(slot))
 		if r := leavesOfSlot(slot); db.SumsExact(r.Lo, r.Hi) && db.Sum(r.Lo, r.Hi) != uint64(want[tally.Check]) {
 			t.Errorf("slot %d has a wrong sum that counts as exact", slot)
 		}

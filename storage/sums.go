@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"kvstore/storage/sstable"
 	"kvstore/storage/sum"
@@ -22,7 +23,7 @@ const (
 // sums holds the XOR of the records in each leaf (package sum): the sums of the tables, as in the
 // manifest, and the changes by each memtable. The sums need no writes of their own: log records
 // carry the changes, and the edit of a flush carries those of its memtable. All fields are guarded
-// by DB.mu.
+// by DB.mu, except present.
 type sums struct {
 	// flushed holds the sums of the records in tables.
 	flushed sum.Leaves
@@ -35,6 +36,8 @@ type sums struct {
 	layers []*sumLayer
 	// exact is the set of leaves whose sums are known to match their records.
 	exact sum.Set
+	// present is nil until the first call of LeafSum.
+	present atomic.Pointer[presentSums]
 	// rangeDeletions counts the range deletions.
 	rangeDeletions uint64
 	// ingests counts the ingested tables of each page, and its corrections, which a concurrent rebuild must not repeat.
@@ -63,7 +66,7 @@ type sumChange struct {
 	leaf  uint32
 }
 
-// add adds the change by one operation. The caller holds DB.mu.
+// add is the layer's part of sums.add.
 func (m *sumLayer) add(leaf uint32, delta uint64) {
 	m.recent[m.n] = sumChange{delta, leaf}
 	if m.n++; m.n == len(m.recent) {
@@ -232,6 +235,7 @@ func (d *DB) rebuildPage(ctx context.Context, r sum.Range, heads *sstable.HeadSc
 		}
 	}
 	m.corrected = true
+	d.sums.showLeaves(r)
 	d.sums.mark(m, r, true)
 	return true, nil
 }
@@ -267,10 +271,10 @@ func leafKey(leaf uint32) []byte {
 // mark records that leaves became exact or inexact.
 func (s *sums) mark(m *sumLayer, r sum.Range, exact bool) {
 	if exact {
-		s.exact = s.exact.With(r)
+		s.setExact(s.exact.With(r))
 		m.exact, m.inexact = m.exact.With(r), m.inexact.Without(r)
 	} else {
-		s.exact = s.exact.Without(r)
+		s.setExact(s.exact.Without(r))
 		m.exact, m.inexact = m.exact.Without(r), m.inexact.With(r)
 	}
 }
@@ -293,6 +297,7 @@ func (s *sums) deleteRange(m *sumLayer, lo, hi []byte, seq uint64) {
 		}
 		at += n
 	}
+	s.showLeaves(whole)
 	if !s.exact.Has(whole) {
 		s.mark(m, whole, true)
 	}
@@ -306,7 +311,7 @@ func (s *sums) deleteRange(m *sumLayer, lo, hi []byte, seq uint64) {
 // markInexact marks leaves that lost records as inexact. It overrides layers that are not flushed
 // yet.
 func (s *sums) markInexact(r sum.Range) {
-	s.exact = s.exact.Without(r)
+	s.setExact(s.exact.Without(r))
 	for _, m := range s.layers {
 		m.exact = m.exact.Without(r)
 	}

@@ -129,10 +129,23 @@ func checkSums(t *testing.T, db *DB, what string) int {
 			}
 		}
 	}
+	checkLeafSums(t, db, sum.Range{Hi: sum.PageLeaves})
 	if s := db.Sum(0, SumLeaves); s != total {
 		t.Fatalf("%s: the whole is %x, its leaves make %x", what, s, total)
 	}
 	return exact
+}
+
+// checkLeafSums compares LeafSum with the sums of the layers. From its first call on, it has to follow their changes.
+func checkLeafSums(t *testing.T, db *DB, r sum.Range) {
+	t.Helper()
+	for i, want := range db.AppendSums(nil, r.Lo, r.Hi) {
+		leaf := r.Lo + uint32(i)
+		got, exact := db.LeafSum(uint64(leaf) << SumShift)
+		if exact != db.SumsExact(leaf, leaf+1) || exact && got != want {
+			t.Fatalf("LeafSum of leaf %d is %x, exact: %v; the layers have %x", leaf, got, exact, want)
+		}
+	}
 }
 
 func openSums(t *testing.T, fs vfs.FS, dir string, policy SyncPolicy) *DB {
@@ -287,7 +300,9 @@ func TestSumsOfOlderStore(t *testing.T) {
 	if db.SumsExact(0, SumLeaves) || db.SumsExact(3, 4) {
 		t.Fatal("sums of writes without changes are exact")
 	}
+	checkSums(t, db, "not rebuilt")
 	must(t, db.RebuildSums(t.Context(), 2, 5, hashOf))
+	checkSums(t, db, "just rebuilt")
 	if db.SumsExact(1, 5) || !db.SumsExact(2, 5) || db.SumsExact(2, 6) {
 		t.Fatal("not just the rebuilt leaves are exact")
 	}
@@ -328,6 +343,7 @@ func TestSumsOfDamagedTable(t *testing.T) {
 			}
 		}
 		db = openTiny(t, disk)
+		db.LeafSum(0) // so that it has to follow the loss
 		for n := range 300 {
 			if _, _, err := db.Get(nil, sumKey(n)); err != nil && !IsCorrupt(err) {
 				t.Fatal(err)
@@ -339,6 +355,7 @@ func TestSumsOfDamagedTable(t *testing.T) {
 			t.Fatal("nothing was lost")
 		}
 		for range 2 {
+			checkLeafSums(t, db, sum.Range{Hi: sum.PageLeaves})
 			for _, l := range lost {
 				if r := sum.Touched(l.Lo, l.Hi); db.SumsExact(r.Lo, r.Hi) {
 					t.Fatalf("the sums of %v are exact", r)
