@@ -64,6 +64,7 @@ func trials() []trial {
 		{vary.Digests, workload{"SET and GET of 4 KiB", 16}, longSetAndGets, 6, "dynamo", clients, savesCPU},
 		{vary.Digests, workload{"SET and GET of 4 KiB", 16}, longSetAndGets, 6, "dynamo", clients, savesBytes},
 		{vary.Steps, workload{"SET", 8}, set, 4, "redis", clients, savesCPU},
+		{vary.Proof, workload{"SET", 16}, set, 3, "redis", clients, savesCPU},
 		{vary.PopTogether, workload{"queue", 1}, programs["queue"], 3, "redis", clients, savesTime},
 	}
 }

@@ -37,7 +37,7 @@ func (c *Coordinator) ServeElements(ctx context.Context, from ring.NodeID, reque
 func (c *Coordinator) SetPrograms(p op.Programs) { c.writes.SetPrograms(p) }
 
 // Prefetch announces messages of other nodes.
-func (c *Coordinator) Prefetch(tokens, ids []uint64) { c.writes.Prefetch(tokens, ids) }
+func (c *Coordinator) Prefetch(tokens, proved, ids []uint64) { c.writes.Prefetch(tokens, proved, ids) }
 
 // RunBatches runs the writes that wait for the end of a turn with replies.
 func (c *Coordinator) RunBatches() { c.writes.RunBatches() }

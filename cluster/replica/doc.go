@@ -13,7 +13,8 @@
 // later task on a key with parked tasks queues behind them, so operations on one key never overtake
 // each other.
 //
-// A task that replaces a long string reads only its head, which memory mostly has (overwrite.go).
+// A task that replaces a long string reads only its head, which memory mostly has (overwrite.go). A merge
+// reads nothing if its writer proves which record it replaces (proof.go).
 //
 // The number of waiting tasks is bounded; further ones end with ErrBusy. The replica does not check
 // deadlines: Apply does, if the task has one.

@@ -80,6 +80,21 @@ func (h *Head) flags() [6]*bool {
 	return [...]*bool{&h.Deleted, &h.Strict, &h.Collection, &h.Short, &h.Unreadable, &h.Doubtful}
 }
 
+func (h *Head) flagByte() (flags byte) {
+	for i, set := range h.flags() {
+		if *set {
+			flags |= 1 << i
+		}
+	}
+	return flags
+}
+
+func (h *Head) setFlags(flags byte) {
+	for i, set := range h.flags() {
+		*set = flags>>i&1 != 0
+	}
+}
+
 // Tags implements storage.Heads.
 func (Describer) Tags(stored, record []byte) uint32 {
 	db, ok := key.Database(stored)
@@ -121,13 +136,7 @@ func (h *Head) describe(dst, stored, record []byte) []byte {
 		h.Type, h.Strict, h.Oldest = vclock.PeekType(record), vclock.IsStrictOnPurpose(record), vclock.PeekOldest(record)
 		h.Doubtful = vclock.PeekMayShowNothing(record)
 	}
-	flags := byte(0)
-	for i, set := range h.flags() {
-		if *set {
-			flags |= 1 << i
-		}
-	}
-	dst = binary.BigEndian.AppendUint64(vclock.AppendDot(append(dst, flags, byte(h.Type)), h.Newest), Sum(stored, record))
+	dst = binary.BigEndian.AppendUint64(vclock.AppendDot(append(dst, h.flagByte(), byte(h.Type)), h.Newest), Sum(stored, record))
 	for _, n := range [...]uint64{uint64(h.Bytes), uint64(h.Deadline), uint64(h.Newest.Time - h.Oldest), uint64(h.Removed), uint64(h.FieldEnd)} {
 		dst = binary.AppendUvarint(dst, n)
 	}
@@ -149,9 +158,7 @@ func (h *Head) decode(stored, b []byte) bool {
 	*h = Head{Key: k, Type: vclock.Type(b[1]), Newest: vclock.DecodeDot(b[2:]), Sum: binary.BigEndian.Uint64(b[18:])}
 	h.Bytes, h.Deadline, h.Oldest, h.Removed = int64(n[0]), int64(n[1]), h.Newest.Time-hlc.Timestamp(n[2]), uint32(n[3])
 	h.FieldEnd, h.outline = int64(n[4]), rest
-	for i, set := range h.flags() {
-		*set = b[0]>>i&1 != 0
-	}
+	h.setFlags(b[0])
 	return true
 }
 

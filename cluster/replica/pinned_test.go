@@ -104,3 +104,26 @@ func TestPinned080Dates(t *testing.T) {
 	p.Check("moved, with a field", appendDates(nil, 300, 2, timed, later))
 	p.Check("removed", appendDates(nil, 300, 2, later, none))
 }
+
+// sevens is a store whose leaves all have the sum 7.
+type sevens struct{}
+
+func (sevens) LeafSum(uint64) (sum uint64, exact bool) { return 7, true }
+func (sevens) PrefetchWrites([]uint64)                 {}
+
+func TestPinned0100Proofs(t *testing.T) {
+	p, r := pinned.Open(t), new(Replica)
+	r.leaves = sevens{}
+	for _, row := range []struct {
+		name string
+		base Head
+	}{
+		{"no base", Head{}},
+		{"deleted", Head{Bytes: 40, Sum: 1, Newest: vclock.Dot{Time: 2}, Deleted: true}},
+		{"collection", Head{Bytes: 300, Sum: 1, Newest: vclock.Dot{Time: 2}, Collection: true, Deadline: 3, Removed: 4, FieldEnd: 5}},
+	} {
+		s := Scratch{ProofTo: new([]byte), stored: []byte("base"), before: row.base, after: Head{Sum: 0x100}}
+		r.giveProof(&s, Key{}, []byte("write"))
+		p.Check(row.name, *s.ProofTo)
+	}
+}

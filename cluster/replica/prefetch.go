@@ -45,6 +45,16 @@ func (r *Replica) Prefetch(tokens []uint64) {
 	}
 }
 
+// PrefetchWrites is Prefetch for tasks with proofs, which are unlikely to read their keys.
+func (r *Replica) PrefetchWrites(tokens []uint64) {
+	for _, t := range tokens {
+		prefetch.Line(unsafe.Pointer(r.stripeOf(ring.Token(t))))
+	}
+	if r.leaves != nil {
+		r.leaves.PrefetchWrites(tokens)
+	}
+}
+
 // prefetch announces a write, which changes the count if it creates or removes the key.
 func (c *counts) prefetch(k Key) {
 	if t := c.dbs[k.DB%Databases].Load(); t != nil {

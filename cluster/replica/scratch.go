@@ -22,6 +22,8 @@ type Scratch struct {
 	// InOrder says that the partition's first replica has the object, and sends it to all others in
 	// order. Leaving it false is always safe, but makes reads slower; see OnBypass.
 	InOrder bool
+	// ProofTo, unless nil, is a list to which the proof of the write is appended; see proof.go.
+	ProofTo *[]byte
 
 	key    []byte
 	stored []byte
@@ -29,6 +31,7 @@ type Scratch struct {
 	expiry expiry // expiry of the record as it is counted
 	// isOutline says that only the head was read, which before has. raw and stored are empty then.
 	isOutline     bool
+	isProved      bool // before comes from a proof, and Object is empty
 	before, after Head // of the loaded record and of its successor; see replace
 
 	collectionUse
@@ -46,6 +49,10 @@ type Merging struct {
 // Stored returns the record as it was read. It is empty when nothing is stored, when a flush
 // covers a part of it, or when Object is an outline.
 func (s *Scratch) Stored() []byte { return s.stored }
+
+// IsProved reports whether the key was not loaded, because the object of a Prover replaces all of its record. Object is
+// empty then. Apply must return that object, or an error.
+func (s *Scratch) IsProved() bool { return s.isProved }
 
 // maxKept bounds the buffers that a scratch keeps between uses.
 const maxKept = 64 << 10

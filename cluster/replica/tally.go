@@ -6,6 +6,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/calendar"
 	"kvstore/storage/key"
 	"kvstore/storage/tally"
@@ -104,6 +105,9 @@ func (r *Replica) replace(s *Scratch, write []byte) (delta uint64, changes []byt
 		s.before.peekSum(s.key, s.raw, keyHash)
 	}
 	s.after.peekSum(s.key, write, keyHash)
+	if vclock.IsPaged(write) {
+		r.paged.note(ring.Token(binary.BigEndian.Uint64(s.key)))
+	}
 	s.tallied = r.appendTally(s.tallied[:0], s.key, &s.before, &s.after)
 	return s.before.Sum ^ s.after.Sum, s.tallied
 }

@@ -21,7 +21,7 @@ type prefetchRecorder struct {
 	surprised bool     // guarded by mu: a message arrived without announcement
 }
 
-func (f *prefetchRecorder) Prefetch(tokens, _ []uint64) {
+func (f *prefetchRecorder) Prefetch(tokens, _, _ []uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.tokens = append(f.tokens, tokens...)

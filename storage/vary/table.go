@@ -117,6 +117,7 @@ const (
 	PopTogether                 // blocked clients share a transaction
 	Digests                     // a node without a copy asks only one replica for the record
 	Steps                       // a series over several partitions needs no transaction
+	Proof                       // a replica takes the writer's description of the record that it replaces
 )
 
 // FastPaths is their number.
@@ -141,4 +142,5 @@ var fastPaths = [...]string{
 	PopTogether: "PopTogether",
 	Digests:     "Digests",
 	Steps:       "Steps",
+	Proof:       "Proof",
 }

@@ -81,7 +81,7 @@ func TestBytesOfARunOnALink(t *testing.T) {
 			before := s.net.Bytes(0, 2)
 			s.sendAtOnce(clients, func(i int) []string { return append(times(1, i, row.commands...), "incr visits") })
 			s.runFor(manyKeysRoundTrip)
-			s.atMost("pages for "+row.name, (s.net.Bytes(0, 2)-before)/pageBytes, row.pages+1)
+			s.atMost("pages for "+row.name, (s.net.Bytes(0, 2)-before)/pageBytes, row.pages+2) // with headers and proofs
 			s.atMost("lists for "+row.name, s.sent().byClass[wire.ReplicateMany.String()], 12)
 		}
 	})

@@ -67,7 +67,7 @@ func (p *partitionWrite) spread(a *appliedBranch) {
 		return
 	}
 	w, _ := p.journal.newWrite(p.to.View, p.to.Levels.W) // if the replicas are too few, some may still take it
-	w.setEffects(p.effects)
+	w.setEffects(p.effects, p.proofs)
 	w.to.Deadline, w.isDurable, w.isShared = p.to.Deadline, isDurable, b.isShared
 	isAwaited := p.awaitsEffects()
 	if a.missing.Add(1); isAwaited {
@@ -89,10 +89,11 @@ func (p *partitionWrite) spread(a *appliedBranch) {
 }
 
 // setEffects makes the message one with decided effects.
-func (w *journalWrite) setEffects(effects []byte) {
+func (w *journalWrite) setEffects(effects, proofs []byte) {
 	fence := binary.AppendUvarint(make([]byte, 8, 16), uint64(w.j.tenure.Term))
-	w.enc = recycle.Grow(nil, len(w.j.key.Name)+2*message.EntryOverhead+len(effects))
+	w.enc = recycle.Grow(nil, len(w.j.key.Name)+2*message.EntryOverhead+len(effects)+len(proofs))
 	w.enc = pieces.Append(message.AppendEntry(w.enc, wire.DigestOnly, w.j.key, fence), effects)
+	w.proofs = append(w.enc[len(w.enc):], proofs...)
 }
 
 // arrive strips the entries after its last call. The run is forgotten once all its branches have done so.

@@ -79,20 +79,27 @@ func (c *Coordinator) Programs() op.Programs {
 }
 
 // Prefetch announces messages of other nodes about keys with these tokens, and their answers to the
-// writes with these ids; see replica.Prefetch.
-func (c *Coordinator) Prefetch(tokens, ids []uint64) {
+// writes with these ids; see replica.Prefetch. The messages about the keys in proved have proofs.
+func (c *Coordinator) Prefetch(tokens, proved, ids []uint64) {
 	if len(ids) > 0 {
 		c.node.Waiters.Prefetch(ids, prefetchWrite)
 	}
-	if len(tokens) == 0 {
-		return
+	if len(tokens) > 0 {
+		c.prefetchPartitions(tokens)
+		c.node.Options.Replica.Prefetch(tokens)
 	}
+	if len(proved) > 0 {
+		c.prefetchPartitions(proved)
+		c.node.Options.Replica.PrefetchWrites(proved)
+	}
+}
+
+func (c *Coordinator) prefetchPartitions(tokens []uint64) {
 	if v := c.node.View(); v != nil {
 		for _, t := range tokens {
 			v.Prefetch(v.Ring.PartitionOf(ring.Token(t)))
 		}
 	}
-	c.node.Options.Replica.Prefetch(tokens)
 }
 
 func prefetchWrite(memory any) {

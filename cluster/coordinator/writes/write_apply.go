@@ -202,6 +202,11 @@ func (w *writeOp) store(s *replica.Scratch, o *vclock.Object) ([]byte, error) {
 	if err != nil {
 		return write, err
 	}
+	// Replicas that have differed, or have caused a second run, are unlikely to have the base.
+	isFirstRun := o == &s.Object && !w.wrote
+	if w.proof = w.proof[:0]; isFirstRun && w.rep.WantsProofs() {
+		s.ProofTo = &w.proof
+	}
 	return write, w.rep.AddHints(s, len(w.enc))
 }
 

@@ -59,6 +59,12 @@ func (s Store) Prefetch(tokens []uint64) { s.DB.Prefetch(tokens) }
 // PrefetchOne implements replica.Prefetcher.
 func (s Store) PrefetchOne(token uint64) { s.DB.PrefetchOne(token) }
 
+// LeafSum implements replica.LeafStore.
+func (s Store) LeafSum(token uint64) (sum uint64, exact bool) { return s.DB.LeafSum(token) }
+
+// PrefetchWrites implements replica.LeafStore.
+func (s Store) PrefetchWrites(tokens []uint64) { s.DB.PrefetchWrites(tokens) }
+
 // GetRemaining implements replica.Salvager.
 func (s Store) GetRemaining(dst, key []byte) ([]byte, bool, error) {
 	value, found, err := s.DB.GetRemaining(dst, key)

@@ -15,12 +15,16 @@ const (
 	MaxArgs = 1 << 20
 	// headBound bounds the size of everything except arguments and the bytes of slices: seven varints
 	// of at most 10 bytes (id, epoch, timeout, r, w, origin or follows, sent), four 8-byte words, seven single
-	// bytes, and seven lengths.
+	// bytes, and eight lengths.
 	headBound = 192
 	// lengthBound is the longest encoding of a length.
 	lengthBound = 10
-	// withLineage in the byte of the kind says that the message ends with Lineage.
+	// withLineage in the byte of the kind says that Lineage follows the fields of the kind.
 	withLineage = 0x80
+	// withProofs there says that Proofs follow all other fields.
+	withProofs = 0x40
+	// kindMask selects the kind in that byte.
+	kindMask = withProofs - 1
 )
 
 // ErrMalformed is wrapped by every error of Decode.
@@ -86,7 +90,7 @@ func layout(k Kind) field {
 
 // Bound returns an upper bound of the encoded size. It is cheap, and close for large messages.
 func Bound(m *Message) int {
-	n := headBound + len(m.Key) + len(m.Object) + len(m.Op) + len(m.Body) + len(m.Relay) + len(m.Lineage)
+	n := headBound + len(m.Key) + len(m.Object) + len(m.Op) + len(m.Body) + len(m.Relay) + len(m.Lineage) + len(m.Proofs)
 	for _, a := range m.Args {
 		n += lengthBound + len(a)
 	}
@@ -157,6 +161,10 @@ func Append(dst []byte, m *Message) []byte {
 	if len(m.Lineage) > 0 {
 		dst[head] |= withLineage
 		dst = appendBytes(dst, m.Lineage)
+	}
+	if len(m.Proofs) > 0 {
+		dst[head] |= withProofs
+		dst = appendBytes(dst, m.Proofs)
 	}
 	return dst
 }

@@ -18,7 +18,7 @@ const maxMicroseconds = math.MaxInt64 / int64(time.Microsecond)
 func (m *Message) Decode(b []byte) (n int, err error) {
 	m.Reset()
 	d := decoder{b: b}
-	m.Kind = Kind(d.byte() &^ withLineage)
+	m.Kind = Kind(d.byte() & kindMask)
 	f := layout(m.Kind)
 	if f == 0 {
 		return 0, fmt.Errorf("%w: kind %d", ErrMalformed, m.Kind)
@@ -75,6 +75,9 @@ func (m *Message) Decode(b []byte) (n int, err error) {
 	}
 	if b[0]&withLineage != 0 {
 		m.Lineage = d.bytes()
+	}
+	if b[0]&withProofs != 0 {
+		m.Proofs = d.bytes()
 	}
 	if d.bad {
 		return 0, fmt.Errorf("%w: %v cut short or out of range", ErrMalformed, m.Kind)

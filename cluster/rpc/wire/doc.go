@@ -17,7 +17,8 @@
 //	key, object, op, body    uvarint length ‖ bytes
 //	args                     uvarint count ‖ (uvarint length ‖ bytes) each
 //
-// A message whose kind has the highest bit set ends with a further field, lineage, in the form of a body.
+// A message whose kind has the highest bit set has a further field, lineage, in the form of a body. The next bit
+// adds the field proofs behind that, in the same form.
 //
 // For example, a Replicate of a 3-byte key:
 //

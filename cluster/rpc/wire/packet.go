@@ -42,7 +42,7 @@ func IsLarge(messages []byte) bool {
 	if len(messages) <= PacketTarget {
 		return false
 	}
-	head := Message{Kind: Kind(messages[0] &^ withLineage), Flags: Flags(messages[1])}
+	head := Message{Kind: Kind(messages[0] & kindMask), Flags: Flags(messages[1])}
 	return !head.IsInOrder()
 }
 

@@ -42,7 +42,7 @@ func randomMessage(r *rand.Rand) wire.Message {
 		ID: number(), Now: int64(r.Uint64()), Epoch: ring.Epoch(number()), Timeout: time.Duration(r.Int64N(1e10)) * time.Microsecond,
 		Token: ring.Token(r.Uint64()), Digest: r.Uint64(), Origin: number(), Target: ring.NodeID(r.Uint64()),
 		Sent: time.Duration(r.Int64N(1e13)) * time.Microsecond, Follows: number(),
-		Key: blob(), Object: blob(), Op: blob(), Body: blob(), Relay: blob(),
+		Key: blob(), Object: blob(), Op: blob(), Body: blob(), Relay: blob(), Lineage: blob(), Proofs: blob(),
 	}
 	for range r.IntN(6) {
 		m.Args = append(m.Args, append([]byte{}, blob()...)) // an empty argument must not be decoded as nil
@@ -53,7 +53,7 @@ func randomMessage(r *rand.Rand) wire.Message {
 // carried returns m without the fields that its kind does not carry. It is a second description of
 // the layouts, with which the codec must agree.
 func carried(m wire.Message) wire.Message {
-	out := wire.Message{Kind: m.Kind, Flags: m.Flags, ID: m.ID, Now: m.Now, Epoch: m.Epoch}
+	out := wire.Message{Kind: m.Kind, Flags: m.Flags, ID: m.ID, Now: m.Now, Epoch: m.Epoch, Lineage: m.Lineage, Proofs: m.Proofs}
 	if (m.Kind == wire.Write || m.Kind == wire.Branch) && m.Flags&wire.Timed != 0 {
 		out.Sent = m.Sent
 	}
