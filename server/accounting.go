@@ -108,7 +108,7 @@ func (t *transaction) accountOuter(cmd *command.Command, args [][]byte, reply []
 func (t *transaction) countKeys(args [][]byte) {
 	count := func(cmd *command.Command, db uint8, args [][]byte) {
 		isWrite := cmd.Flags&command.ReadOnly == 0 && !cmd.Has(command.Watches)
-		cmd.EachStoredKey(db, args, func(db uint8, key []byte) { t.session.server.cluster.CountKey(db, key, isWrite) })
+		cmd.EachStoredKey(db, args, func(db uint8, key []byte) { t.session.server.requests.CountKey(db, key, isWrite) })
 	}
 	if t.request.IsCounted = true; t.multi != nil {
 		t.multi.EachCommand(count)

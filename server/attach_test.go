@@ -6,13 +6,12 @@ import (
 	"testing"
 
 	"kvstore/resp"
-	"kvstore/server/command"
 )
 
 // attached returns a server without a listener, and one connection to it.
 func attached(t *testing.T, f *fakeCluster) (*Server, *pipe) {
 	t.Helper()
-	s, err := New(Options{Env: &command.Env{Cluster: f}})
+	s, err := New(Options{}.on(f))
 	if err != nil {
 		t.Fatal(err)
 	}

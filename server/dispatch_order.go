@@ -71,7 +71,7 @@ func (s *session) beginsOrderedSeries(cmd *command.Command, args [][]byte, level
 	if cmd.Local != nil || !s.keepsOrder() || !s.mayBeginSeries(cmd, levels) {
 		return false
 	}
-	n, configured := s.server.cluster.Replication()
+	n, configured := s.server.requests.Replication()
 	levels = levels.Or(configured)
 	isLinearizable := levels.R.IsMajority(n) && levels.W.IsMajority(n)
 	return isLinearizable && s.fitsOrder(cmd, args)
@@ -109,7 +109,7 @@ func (s *session) fitsScripts(cmd *command.Command, args [][]byte) bool {
 	if !cmd.RunsScript() || s.isObserved() || s.needsUnavailableKey(cmd, args, s.levels()) {
 		return false
 	}
-	_, configured := s.server.cluster.Replication()
+	_, configured := s.server.requests.Replication()
 	levels := s.levels().Or(configured)
 	return cmd.Flags&command.ReadOnly == 0 || levels.R == levels.W
 }
@@ -117,14 +117,14 @@ func (s *session) fitsScripts(cmd *command.Command, args [][]byte) bool {
 // levelsOfScript returns the levels that the keys of a call need.
 func (s *session) levelsOfScript(cmd *command.Command, args [][]byte) op.Levels {
 	levels := s.levels()
-	cmd.EachStoredKey(s.client.DB, args, func(db uint8, key []byte) { levels = s.server.cluster.LevelsFor(db, key, levels) })
+	cmd.EachStoredKey(s.client.DB, args, func(db uint8, key []byte) { levels = s.server.requests.LevelsFor(db, key, levels) })
 	return levels
 }
 
 // levelsFor returns some levels, or the strict ones if a key is always strict.
 func (s *session) levelsFor(keys [][]byte, levels op.Levels) op.Levels {
 	for _, key := range keys {
-		levels = s.server.cluster.LevelsFor(s.client.DB, key, levels)
+		levels = s.server.requests.LevelsFor(s.client.DB, key, levels)
 	}
 	return levels
 }

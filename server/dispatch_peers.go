@@ -36,7 +36,7 @@ func (s *session) inquire(cmd *command.Command, args [][]byte, resume func()) *i
 	}
 	q := &inquiry{command: s.counters.started, resume: resume}
 	go func() {
-		for from, body := range s.server.cluster.AskClients(s.server.workers.ctx, request) {
+		for from, body := range s.server.relay.Ask(s.server.workers.ctx, request) {
 			answer := command.Answer{From: from, Body: body}
 			if len(body) > 0 && isForOne {
 				q.answers = []command.Answer{answer}

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"kvstore/cluster/ring"
-	"kvstore/server/command"
 )
 
 // silentPeer is a cluster with one other member, which is not down and gives no answer.
@@ -15,14 +14,14 @@ type silentPeer struct{ *fakeCluster }
 
 func (silentPeer) Ring() *ring.Ring { return &ring.Ring{Members: []ring.Member{{ID: 2, Name: "n2"}}} }
 
-func (silentPeer) ServeClients(func(ring.NodeID, []byte) ([]byte, error)) {}
+func (silentPeer) Serve(func(ring.NodeID, []byte) ([]byte, error)) {}
 
-func (silentPeer) AskClients(context.Context, []byte) iter.Seq2[ring.NodeID, []byte] {
+func (silentPeer) Ask(context.Context, []byte) iter.Seq2[ring.NodeID, []byte] {
 	return func(yield func(ring.NodeID, []byte) bool) { yield(2, nil) }
 }
 
 func TestClientListIsWholeOrFails(t *testing.T) {
-	s, err := New(Options{Env: &command.Env{Cluster: silentPeer{newFake()}}})
+	s, err := New(Options{}.on(silentPeer{newFake()}))
 	if err == nil {
 		err = s.Start()
 	}

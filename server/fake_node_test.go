@@ -10,7 +10,28 @@ import (
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/replica/hold"
 	"kvstore/cluster/ring"
+	"kvstore/server/command"
+	"kvstore/tests/fake"
 )
+
+// wholeFake is a fake that plays all parts of a node.
+type wholeFake interface {
+	Requests
+	ClientRelay
+	command.Keys
+	command.Topology
+	lone() *loneNode
+}
+
+// on returns options that let a server use a fake.
+func (o Options) on(f wholeFake) Options {
+	if o.Env == nil {
+		o.Env = &command.Env{}
+	}
+	o.Env.Keys, o.Env.Topology, o.Env.Readiness = f, f, fake.Ready{}
+	o.Parts = Parts{Requests: f, Clients: f, ClientPause: clientpause.New(clientpause.Options{Now: time.Now}), Hub: f.lone().hub, Holds: &f.lone().holds}
+	return o
+}
 
 // loneNode has the parts of a node that is alone, and never pauses. Messages reach only the clients of its server.
 type loneNode struct {
@@ -18,9 +39,8 @@ type loneNode struct {
 	holds hold.Set
 }
 
-func (n *loneNode) Hub() *pubsub.Hub                                     { return n.hub }
-func (n *loneNode) Holds() *hold.Set                                     { return &n.holds }
-func (*loneNode) ServeClients(func(ring.NodeID, []byte) ([]byte, error)) {}
+func (n *loneNode) lone() *loneNode                                      { return n }
+func (*loneNode) Serve(func(ring.NodeID, []byte) ([]byte, error))        {}
 func (*loneNode) WatchCrowding(func() bool)                              {}
 func (*loneNode) Distance() time.Duration                                { return 0 }
 func (*loneNode) RoundTrip() time.Duration                               { return 0 }
@@ -34,7 +54,7 @@ func (*loneNode) CountKey(uint8, []byte, bool)                           {}
 func (*loneNode) LevelsFor(_ uint8, _ []byte, asked op.Levels) op.Levels { return asked }
 func (*loneNode) WithdrawGivenUp()                                       {}
 
-func (*loneNode) AskClients(context.Context, []byte) iter.Seq2[ring.NodeID, []byte] {
+func (*loneNode) Ask(context.Context, []byte) iter.Seq2[ring.NodeID, []byte] {
 	return func(func(ring.NodeID, []byte) bool) {}
 }
 
@@ -74,8 +94,4 @@ func (tx fakeTx) Do(steps []op.Step) error {
 		}
 	}
 	return nil
-}
-
-func (*loneNode) ClientPause() *clientpause.Keeper {
-	return clientpause.New(clientpause.Options{Now: time.Now})
 }

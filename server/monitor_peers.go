@@ -104,13 +104,13 @@ func (s *Server) collectLines() {
 	ctx := s.workers.ctx
 	for ctx.Err() == nil {
 		if len(s.monitors.ofCluster()) == 0 {
-			for range s.cluster.AskClients(ctx, []byte(closeFeed)) { // a node that misses it has the lease
+			for range s.relay.Ask(ctx, []byte(closeFeed)) { // a node that misses it has the lease
 			}
 			if s.monitors.endCollecting() {
 				return
 			}
 		}
-		for _, lines := range s.cluster.AskClients(ctx, []byte(takeLines)) {
+		for _, lines := range s.relay.Ask(ctx, []byte(takeLines)) {
 			s.monitors.show(lines)
 		}
 		select {

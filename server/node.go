@@ -14,18 +14,29 @@ import (
 	"kvstore/server/command"
 )
 
-// Node is all that a server uses of its cluster, and what the program passes as Env.Cluster. node.Node describes
-// the methods.
-type Node interface {
-	command.Cluster
+// Parts are the parts of a node that a server uses. Package node describes them. All are required.
+type Parts struct {
+	Requests    Requests
+	Clients     ClientRelay
+	ClientPause *clientpause.Keeper
+	Hub         *pubsub.Hub
+	Holds       *hold.Set // of the flushes that are under way
+}
+
+// ClientRelay carries commands on clients, such as CLIENT KILL, between the nodes.
+type ClientRelay interface {
+	Serve(func(from ring.NodeID, request []byte) ([]byte, error))
+	Ask(ctx context.Context, request []byte) iter.Seq2[ring.NodeID, []byte]
+	// WatchCrowding lets the node ask whether clients wait for admission.
+	WatchCrowding(isCrowded func() bool)
+}
+
+// Requests runs the requests of a server.
+type Requests interface {
+	command.Requests
 	availability
 	batchReporter
-	clientPauser
-	clientRelay
-	crowdingWatcher
 	distanceReporter
-	flusher
-	hubOwner
 	locator
 	logWatcher
 	pauseCounter
@@ -43,29 +54,11 @@ type availability interface {
 // batchReporter calls a function at the end of each batch of completions, so that one call wakes an event loop for all.
 type batchReporter interface{ AfterTurn(fn func()) }
 
-// clientPauser keeps the CLIENT PAUSE that covers all nodes.
-type clientPauser interface{ ClientPause() *clientpause.Keeper }
-
-// clientRelay carries commands on clients, such as CLIENT KILL, between the nodes.
-type clientRelay interface {
-	ServeClients(func(from ring.NodeID, request []byte) ([]byte, error))
-	AskClients(ctx context.Context, request []byte) iter.Seq2[ring.NodeID, []byte]
-}
-
-// crowdingWatcher asks the server whether clients wait for their turns.
-type crowdingWatcher interface{ WatchCrowding(isCrowded func() bool) }
-
 // distanceReporter tells the least and the usual time of a round trip between the nodes.
 type distanceReporter interface {
 	Distance() time.Duration
 	RoundTrip() time.Duration
 }
-
-// flusher tells which databases wait for a flush.
-type flusher interface{ Holds() *hold.Set }
-
-// hubOwner carries messages between the nodes.
-type hubOwner interface{ Hub() *pubsub.Hub }
 
 // locator tells whether this node is a replica of a key.
 type locator interface{ HasCopy(ring.Token) bool }

@@ -88,7 +88,7 @@ func (s *Server) runBatch(ctx context.Context, b *keyBatch, writes, holdsPages b
 					return err
 				}
 			}
-			b.run(ctx, s.cluster)
+			b.run(ctx, s.requests)
 			return nil
 		})
 	}
@@ -125,7 +125,7 @@ func (b *keyBatch) prepare(seed maphash.Seed, cmd *command.Command, c *command.C
 
 // run submits the requests and waits for them. A request that found a queue full or memory short had
 // no effect, so run submits it again after a pause.
-func (b *keyBatch) run(ctx context.Context, cluster command.Keyspace) {
+func (b *keyBatch) run(ctx context.Context, cluster command.Requests) {
 	began, pause := time.Now(), time.Millisecond
 	for left := b.parts; ; pause *= 2 {
 		b.inFlight.Add(len(left))

@@ -8,7 +8,7 @@ import (
 )
 
 type distantCluster struct {
-	Node
+	Requests
 	distance time.Duration
 }
 
@@ -16,7 +16,7 @@ func (c *distantCluster) Distance() time.Duration { return c.distance }
 
 func TestSeriesGrowsWithTheTimeOfAWrite(t *testing.T) {
 	for distance, most := range map[time.Duration]int{0: 48 << 10, 2 * time.Millisecond: 144 << 10, time.Second: 240 << 10} {
-		s := &Server{cluster: &distantCluster{distance: distance}}
+		s := &Server{requests: &distantCluster{distance: distance}}
 		if !s.fitsSeries(most) || s.fitsSeries(most+1) || s.fitsSeries(op.Large) {
 			t.Errorf("with writes of %v, a series does not end at %d bytes", distance, most)
 		}

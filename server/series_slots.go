@@ -24,7 +24,7 @@ type slotted struct {
 func (g *series) sortBySlot() (isDivided bool) {
 	s := g.session
 	keepsOnlySlots := g.ordered && s.server.env.IsShard(&s.client)
-	if !keepsOnlySlots || !s.server.allowsSteps(s.server.env.Cluster.Ring()) || vary.Steps.IsSkipped() {
+	if !keepsOnlySlots || !s.server.allowsSteps(s.server.env.Topology.Ring()) || vary.Steps.IsSkipped() {
 		return false
 	}
 	g.bySlot = g.bySlot[:0]

@@ -34,13 +34,13 @@ func (s *Server) SetPipelineTransactions(on bool) { s.limits.pipelineTransaction
 
 // planSteps decides whether the series runs in steps.
 func (g *series) planSteps() {
-	s, r := g.session.server, g.session.server.env.Cluster.Ring()
+	s, r := g.session.server, g.session.server.env.Topology.Ring()
 	g.span, g.isStepwise = len(g.members), false
 	if !s.allowsSteps(r) || !g.fitsSteps() || !g.locate(r) {
 		return
 	}
 	rivals := g.session.meetRivals(g.members)
-	if s.cluster.Distance() >= farApart {
+	if s.requests.Distance() >= farApart {
 		rivals = 0
 	}
 	g.maxTrips = g.programTrips(r) + rivals*rivalTrips
@@ -66,7 +66,7 @@ func (g *series) locate(r *ring.Ring) (isSpread bool) {
 			continue
 		}
 		m, token := &g.members[i], ring.TokenOf(db, key)
-		m.hasKey, m.isAway, m.token = true, !g.session.server.cluster.HasCopy(token), token
+		m.hasKey, m.isAway, m.token = true, !g.session.server.requests.HasCopy(token), token
 		if p := int(r.PartitionOf(token)); first < 0 {
 			first = p
 		} else if p != first {

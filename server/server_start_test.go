@@ -2,13 +2,11 @@ package server
 
 import (
 	"testing"
-
-	"kvstore/server/command"
 )
 
 func TestPeersRunNoProgramBeforeTheStart(t *testing.T) {
 	c := newFake()
-	s, err := New(Options{Env: &command.Env{Cluster: c}})
+	s, err := New(Options{}.on(c))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -41,13 +41,13 @@ func (s *session) submit(r *op.Request) {
 		r.Owner.Complete(r)
 		return
 	}
-	s.server.cluster.Submit(r)
+	s.server.requests.Submit(r)
 }
 
 func (s *Server) hasUnavailableKey(r *op.Request) (has bool) {
 	if r.Op != op.Transaction {
-		return s.cluster.IsUnavailable(r.DB, r.Key, r.Levels)
+		return s.requests.IsUnavailable(r.DB, r.Key, r.Levels)
 	}
-	s.programs.Keys(r.Args, func(db uint8, key []byte) { has = has || s.cluster.IsUnavailable(db, key, r.Levels) })
+	s.programs.Keys(r.Args, func(db uint8, key []byte) { has = has || s.requests.IsUnavailable(db, key, r.Levels) })
 	return has
 }

@@ -16,7 +16,6 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/server/command"
 )
 
 // pausingCluster makes a server stand still wherever it asks for the pauses.
@@ -47,7 +46,7 @@ func (p *pausingCluster) pause(meanwhile func()) {
 
 func servePausing(t *testing.T, f *fakeCluster, members int, o Options) *pausingCluster {
 	p := &pausingCluster{fakeCluster: f, members: members}
-	o.Env = &command.Env{Cluster: p}
+	o = o.on(p)
 	var err error
 	if p.server, err = New(o); err == nil {
 		err = p.server.Start()

@@ -117,10 +117,11 @@ func (m *Member) Change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, err
 }
 
 // Recover makes the members that answer the whole cluster. It fails with ErrMajority if there is no
-// need.
+// need. All others are removed, and refused when they come back. If they live, there are two clusters from then on.
 func (m *Member) Recover(ctx context.Context) error { return m.register.recover(ctx) }
 
-// Refused delivers at most one reason for which the process has to end.
+// Refused delivers at most one reason for which the process has to end. It wraps ErrRefused, ErrOldPlace, ErrRejoin,
+// ErrPlaceTaken or ErrNoPart.
 func (m *Member) Refused() <-chan error { return m.ending.reasons }
 
 // Rejected reports whether there is such a reason.

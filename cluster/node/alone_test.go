@@ -102,7 +102,7 @@ func TestAnEarlierFlushDoesNotReplaceALaterOne(t *testing.T) {
 	}
 	later := flush(200 << 16)
 	flush(100 << 16)
-	b, found, err := n.db.Get(nil, key.AppendSystem(nil, keyspace.SpaceFlushed, []byte{0}))
+	b, found, err := n.Storage.Get(nil, key.AppendSystem(nil, keyspace.SpaceFlushed, []byte{0}))
 	if err != nil || !found || !slices.Equal(b, later) {
 		t.Fatalf("on disk is %x, want %x: %v %v", b, later, found, err)
 	}

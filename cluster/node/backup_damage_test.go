@@ -22,9 +22,9 @@ import (
 func withTables(t *testing.T) *Node {
 	n := openAlone(t)
 	for i := range 300 {
-		_, err := n.db.Set(key.AppendUser(nil, uint64(i), 0, []byte("k")), make([]byte, 1000))
+		_, err := n.Storage.Set(key.AppendUser(nil, uint64(i), 0, []byte("k")), make([]byte, 1000))
 		if i%150 == 149 {
-			err = errors.Join(err, n.db.Flush())
+			err = errors.Join(err, n.Storage.Flush())
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -34,11 +34,11 @@ func withTables(t *testing.T) *Node {
 }
 
 func (n *Node) backUp(t *testing.T, dir string) (*backup.Manifest, error) {
-	if err := n.StartBackup(dir); err != nil {
+	if err := n.Backups.Start(dir); err != nil {
 		return nil, err
 	}
-	soon(t, "the backup to end", func() bool { return !n.LastBackup().Ended.IsZero() })
-	return n.LastBackup().Manifest, n.LastBackup().Err
+	soon(t, "the backup to end", func() bool { return !n.Backups.Last().Ended.IsZero() })
+	return n.Backups.Last().Manifest, n.Backups.Last().Err
 }
 
 // hasText reports whether the error of a call, which travels as text, has a reason.
@@ -74,7 +74,7 @@ func TestDamagedTableIsNotBackedUp(t *testing.T) {
 	for name, backUp := range map[string]func(*Node) error{
 		"directory": func(n *Node) error { _, err := n.backUp(t, "/backup"); return err },
 		"repository": func(n *Node) error {
-			_, _, err := n.BackUpTo(t.Context(), job.RepositoryBackup{Location: t.TempDir(), Progress: func(string, int64, int64) {}})
+			_, _, err := n.Backups.BackUpTo(t.Context(), job.RepositoryBackup{Location: t.TempDir(), Progress: func(string, int64, int64) {}})
 			return err
 		},
 	} {
@@ -91,12 +91,12 @@ func TestDamagedTableIsNotBackedUp(t *testing.T) {
 		if err := backUp(n); !hasText(err, backup.ErrCorrupt.Error()) && !isLacking(err) { // the engine may have found it first
 			t.Errorf("%s: %v", name, err)
 		}
-		soon(t, "the salvage", func() bool { return len(n.db.Lost()) > 0 })
+		soon(t, "the salvage", func() bool { return len(n.Storage.Lost()) > 0 })
 		if err := backUp(n); !isLacking(err) {
 			t.Errorf("%s, after the salvage: %v", name, err)
 		}
-		if !n.BackedUp().IsZero() || n.AwaitsBackup().IsZero() {
-			t.Errorf("%s: backed up at %v, awaited since %v", name, n.BackedUp(), n.AwaitsBackup())
+		if !n.Backups.BackedUp().IsZero() || n.Backups.AwaitedSince().IsZero() {
+			t.Errorf("%s: backed up at %v, awaited since %v", name, n.Backups.BackedUp(), n.Backups.AwaitedSince())
 		}
 	}
 }
@@ -113,7 +113,7 @@ func TestDamageFromBeforeABackupIsFound(t *testing.T) {
 		"lost records": func(n *Node) error {
 			to := datadir.Dir{FS: n.dir.FS, Path: dir}
 			damageTable(t, n.dir.FS, n.dir.Path)
-			return errors.Join(n.db.Scrub(t.Context()), backup.Discard(n.dir.FS, dir, true), n.db.Checkpoint(t.Context(), dir),
+			return errors.Join(n.Storage.Scrub(t.Context()), backup.Discard(n.dir.FS, dir, true), n.Storage.Checkpoint(t.Context(), dir),
 				n.dir.CopyClock(to), to.SaveRing(n.Ring()), to.SaveIdentity(n.dir.WithFormat(n.id)))
 		},
 	} {
@@ -188,7 +188,7 @@ func TestInterruptedRestoreContinues(t *testing.T) {
 		t.Errorf("a restore over a complete one: %v", err)
 	}
 	restored := openAloneOn(t, o.FS, func(to *Options) { to.Dir = o.Dir })
-	if _, found, err := restored.db.Get(nil, key.AppendUser(nil, 299, 0, []byte("k"))); !found || err != nil {
+	if _, found, err := restored.Storage.Get(nil, key.AppendUser(nil, 299, 0, []byte("k"))); !found || err != nil {
 		t.Errorf("the last key: %v, %v", found, err)
 	}
 }

@@ -21,17 +21,17 @@ func TestFlushedDataGivesWayToAShortDisk(t *testing.T) {
 	disk := &shrinkingDisk{FS: vfs.NewMem()}
 	disk.free.Store(1 << 40)
 	n := openAloneOn(t, disk)
-	n.SetKeepFlushed(time.Hour)
+	n.Backups.Flushed().SetTime(time.Hour)
 	n.put(t, 0, "k", nil)
-	n.replica.MarkHoldsData()
-	if err := n.FlushDB(t.Context(), -1); err != nil {
+	n.Replica.MarkHoldsData()
+	if err := n.Keyspace.Flush(t.Context(), -1); err != nil {
 		t.Fatal(err)
 	}
-	soon(t, "the checkpoint", func() bool { return len(n.Flushed()) == 1 })
-	dir := n.Flushed()[0].Dir
+	soon(t, "the checkpoint", func() bool { return len(n.Backups.Flushed().List()) == 1 })
+	dir := n.Backups.Flushed().List()[0].Dir
 	disk.free.Store(7 * n.o.Storage.MemtableSize)
 	soon(t, "its removal", func() bool { there, _ := vfs.Exists(disk, dir); return !there })
-	if left := n.Flushed(); left != nil {
+	if left := n.Backups.Flushed().List(); left != nil {
 		t.Errorf("the node lists %v", left)
 	}
 }

@@ -38,10 +38,10 @@ func openWatched(t *testing.T, disk vfs.FS) (*Node, *watchedStore) {
 // backUp writes a key at a node of openWatched, and backs it up.
 func (s *watchedStore) backUp(t *testing.T, n *Node, before func(ctx context.Context, name string)) error {
 	s.before = before
-	if _, err := n.db.Set(key.AppendUser(nil, 1, 0, []byte("k")), []byte("v")); err != nil {
+	if _, err := n.Storage.Set(key.AppendUser(nil, 1, 0, []byte("k")), []byte("v")); err != nil {
 		t.Fatal(err)
 	}
-	_, _, err := n.BackUpTo(t.Context(), job.RepositoryBackup{Location: "bucket", Progress: func(string, int64, int64) {}})
+	_, _, err := n.Backups.BackUpTo(t.Context(), job.RepositoryBackup{Location: "bucket", Progress: func(string, int64, int64) {}})
 	return err
 }
 
@@ -54,14 +54,14 @@ func TestBackupGivesWayToWrites(t *testing.T) {
 		if !strings.Contains(name, ".sst") {
 			return
 		}
-		if n.backups.GiveWay(); ctx.Err() != nil || n.HeldByBackups() > 0 {
+		if n.Backups.GiveWay(); ctx.Err() != nil || n.Backups.HeldBytes() > 0 {
 			return // another table has given it up
 		}
 		if err := vfs.WriteFile(disk, filepath.Join(stagedBackup, "999999.sst"), []byte("replaced since")); err != nil {
 			t.Error(err)
 		}
-		if n.backups.GiveWay(); ctx.Err() != nil || n.HeldByBackups() == 0 {
-			t.Errorf("with much room it holds %d bytes: %v", n.HeldByBackups(), ctx.Err())
+		if n.Backups.GiveWay(); ctx.Err() != nil || n.Backups.HeldBytes() == 0 {
+			t.Errorf("with much room it holds %d bytes: %v", n.Backups.HeldBytes(), ctx.Err())
 		}
 		disk.free.Store(n.o.Storage.MemtableSize)
 		<-ctx.Done()
@@ -69,7 +69,7 @@ func TestBackupGivesWayToWrites(t *testing.T) {
 	if !hasText(err, "the backup was given up, because writes need the disk space that it holds") {
 		t.Errorf("the backup has ended with %v", err)
 	}
-	soon(t, "its removal", func() bool { return n.HeldByBackups() == 0 })
+	soon(t, "its removal", func() bool { return n.Backups.HeldBytes() == 0 })
 }
 
 func TestBackupIsNotGivenUpForTheSpaceOfAnotherCheckpoint(t *testing.T) {
@@ -88,7 +88,7 @@ func TestBackupIsNotGivenUpForTheSpaceOfAnotherCheckpoint(t *testing.T) {
 				t.Error(err)
 			}
 			disk.free.Store(n.o.Storage.MemtableSize)
-			n.backups.GiveWay()
+			n.Backups.GiveWay()
 			disk.free.Store(1 << 40)
 		})
 	})

@@ -40,18 +40,18 @@ func TestShutdownEndsABackupThatCopies(t *testing.T) {
 	for i := range byte(values) {
 		value := make([]byte, 1<<20)
 		_, _ = noise.Read(value) // it never fails
-		if _, err := n.db.Set(key.AppendUser(nil, uint64(i), 0, []byte{i}), value); err != nil {
+		if _, err := n.Storage.Set(key.AppendUser(nil, uint64(i), 0, []byte{i}), value); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := n.StartBackup(dir); err != nil {
+	if err := n.Backups.Start(dir); err != nil {
 		t.Fatal(err)
 	}
 	<-copying
 	if err := n.Shutdown(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	b := n.LastBackup()
+	b := n.Backups.Last()
 	if b.Err == nil || b.Err.Error() != "the node was shut down meanwhile" {
 		t.Errorf("the backup ended with %v", b.Err)
 	}
@@ -78,10 +78,10 @@ func TestAnOnlyVoterIsRestored(t *testing.T) {
 			}
 			n.ring.Store(r)
 		}
-		if err := n.StartBackup("/backup"); err != nil {
+		if err := n.Backups.Start("/backup"); err != nil {
 			t.Fatal(err)
 		}
-		soon(t, "the backup to end", func() bool { return !n.LastBackup().Ended.IsZero() })
+		soon(t, "the backup to end", func() bool { return !n.Backups.Last().Ended.IsZero() })
 		o := restore.Options{FS: n.dir.FS, Backup: "/backup", Dir: "/restored", ClusterName: "again", Now: time.Now}
 		if waits {
 			if _, err := restore.FromDirectory(t.Context(), o); err == nil || !strings.Contains(err.Error(), "another still wait for a part") {

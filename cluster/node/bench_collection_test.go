@@ -39,8 +39,8 @@ func BenchmarkCollection(b *testing.B) {
 								r.Args[i] = strconv.AppendInt(r.Args[i][:0], 1e12+rand.Int64N(2*int64(size)), 10)
 							}
 						}
-						n.Submit(r)
-						n.EndTurn()
+						n.Requests.Submit(r)
+						n.Requests.EndTurn()
 						if <-done; r.Err != nil {
 							b.Fatal(r.Err)
 						}

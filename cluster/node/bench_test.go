@@ -66,8 +66,8 @@ func run(t testing.TB, n *node.Node, name string, words ...string) (again func()
 		args := commands[i%keys]
 		i++
 		f.Key, f.Args = args[1], args
-		n.Submit(&f.Request)
-		n.EndTurn()
+		n.Requests.Submit(&f.Request)
+		n.Requests.EndTurn()
 		for !f.ended.Swap(false) {
 			time.Sleep(time.Millisecond)
 		}

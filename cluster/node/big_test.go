@@ -110,14 +110,14 @@ func (b *bigNode) store(db uint8, i int, s vclock.Sibling) {
 	name := fmt.Appendf(nil, "{a}%d", i)
 	k := replica.Key{Token: ring.TokenOf(db, name), DB: db, Name: name}
 	var o vclock.Object
-	old, err := b.replica.Load(k)
+	old, err := b.Replica.Load(k)
 	if b.must(err); old != nil {
 		b.must(o.Decode(old))
 	}
 	_, err = o.Update(vclock.Dot{Node: 1, Time: b.now()}, nil, s)
 	b.must(err)
 	o.Term = b.term
-	b.must(b.replica.Repair([]replica.Record{{Key: key.AppendUser(nil, uint64(k.Token), db, name), Value: o.Append(nil)}}, 0))
+	b.must(b.Replica.Repair([]replica.Record{{Key: key.AppendUser(nil, uint64(k.Token), db, name), Value: o.Append(nil)}}, 0))
 }
 
 func (b *bigNode) now() hlc.Timestamp {
@@ -151,7 +151,7 @@ func (b *bigNode) within(what string, got int64, most float64) {
 
 func (b *bigNode) hasKeys(n *Node, db uint8, want int) {
 	b.t.Helper()
-	if got, err := n.replica.Count(b.t.Context(), db, 0, ring.Slots-1); got.Living != int64(want) || err != nil {
+	if got, err := n.Replica.Count(b.t.Context(), db, 0, ring.Slots-1); got.Living != int64(want) || err != nil {
 		b.t.Errorf("database %d has %d keys (%v), want %d", db, got.Living, err, want)
 	}
 }
@@ -167,7 +167,7 @@ func TestWorkFollowsChanges(t *testing.T) {
 			for i := range keys {
 				b.store(0, i, bigString(0))
 			}
-			b.must(b.db.Compact())
+			b.must(b.Storage.Compact())
 			b.store(1, 0, bigString(0))
 			b.costs("a start", 0.01, func() {
 				b.hasKeys(b.Node, 0, keys)
@@ -176,8 +176,8 @@ func TestWorkFollowsChanges(t *testing.T) {
 			b.within("open tables", b.disk.open.Load(), bigOpenTables+1)
 			b.costs("a scan of a small database", 0.02, b.scanSmall)
 			b.costs("its flush", 0.02, func() {
-				b.must(b.keyspace.Flush(t.Context(), 1))
-				soon(t, "the purge", func() bool { return b.replica.Unpurged() == 0 })
+				b.must(b.Keyspace.Flush(t.Context(), 1))
+				soon(t, "the purge", func() bool { return b.Replica.Unpurged() == 0 })
 			})
 			b.store(0, 7, vclock.Sibling{Kind: vclock.Tombstone})
 			b.costs("the collection of a tombstone", 0.04, b.collectOne)
@@ -196,34 +196,34 @@ func TestRemovalsOfLongStringsReadOnlyHeads(t *testing.T) {
 	for i := range b.keys {
 		b.store(uint8(i%2), i, bigString(int64(i%2))) // those of database 1 have expired
 	}
-	b.must(b.db.Compact())
+	b.must(b.Storage.Compact())
 	b.costs("a flush and a collection", 0.25, func() {
-		b.must(b.keyspace.Flush(t.Context(), 0))
+		b.must(b.Keyspace.Flush(t.Context(), 0))
 		soon(t, "the records to go", func() bool {
-			b.replica.SetDeathHorizon(0, ring.Slots-1, b.now())
-			_, err := b.replica.Collect(0, ring.Slots-1, func(int) bool { return true })
+			b.Replica.SetDeathHorizon(0, ring.Slots-1, b.now())
+			_, err := b.Replica.Collect(0, ring.Slots-1, func(int) bool { return true })
 			b.must(err)
-			all, _ := b.replica.Bytes(0, ring.Slots-1)
+			all, _ := b.Replica.Bytes(0, ring.Slots-1)
 			return all == 0
 		})
 	})
-	if sum := b.db.Sum(0, storage.SumLeaves); sum != 0 {
+	if sum := b.Storage.Sum(0, storage.SumLeaves); sum != 0 {
 		t.Errorf("the sum of no records is %x", sum)
 	}
 }
 
 func (b *bigNode) scanSmall() {
-	page, err := b.Scan(b.t.Context(), keyspace.Query{DB: 1, Slots: ring.AllSlots(), Count: 10})
+	page, err := b.Keyspace.Scan(b.t.Context(), keyspace.Query{DB: 1, Slots: ring.AllSlots(), Count: 10})
 	if len(page.Keys) != 1 || page.Cursor != 0 || err != nil {
 		b.t.Errorf("the scan returns %v, %v", page, err)
 	}
 }
 
 func (b *bigNode) collectOne() {
-	b.replica.SetDeathHorizon(0, ring.Slots-1, b.now())
-	_, err := b.replica.Collect(0, ring.Slots-1, func(int) bool { return true })
+	b.Replica.SetDeathHorizon(0, ring.Slots-1, b.now())
+	_, err := b.Replica.Collect(0, ring.Slots-1, func(int) bool { return true })
 	b.must(err)
-	soon(b.t, "the tombstone to go", func() bool { _, deleted := b.replica.Bytes(0, ring.Slots-1); return deleted == 0 })
+	soon(b.t, "the tombstone to go", func() bool { _, deleted := b.Replica.Bytes(0, ring.Slots-1); return deleted == 0 })
 	b.hasKeys(b.Node, 0, b.keys-1)
 	b.hasKeys(b.Node, 1, 0)
 }
@@ -231,7 +231,7 @@ func (b *bigNode) collectOne() {
 func (b *bigNode) expireOne() {
 	b.hasKeys(b.Node, 0, b.keys)
 	later, found := hlc.FromTime(time.Now().Add(2*time.Hour)), 0
-	b.must(b.replica.EachExpired(0, ring.Slots-1, later, later, new(replica.ExpiredScan), func(keys []replica.Key) error {
+	b.must(b.Replica.EachExpired(0, ring.Slots-1, later, later, new(replica.ExpiredScan), func(keys []replica.Key) error {
 		found += len(keys)
 		return nil
 	}))
@@ -248,10 +248,10 @@ func (b *bigNode) join() (*Node, ring.Partition) {
 	soon(b.t, "the copy", func() bool {
 		return m.Ring().Holds(p, m.id.Node) && len(m.Ring().Transfers)+len(b.Ring().Transfers) == 0
 	})
-	b.must(m.db.Flush())
+	b.must(m.Storage.Flush())
 	b.within("written by a joining node", disk.written.Load(), 1.5*float64(b.keys*bigValue))
 	b.hasKeys(m, 0, b.keys)
-	if got, want := m.db.Calendar().Append(nil), b.db.Calendar().Append(nil); string(got) != string(want) {
+	if got, want := m.Storage.Calendar().Append(nil), b.Storage.Calendar().Append(nil); string(got) != string(want) {
 		b.t.Errorf("the copy has the calendar %x, want %x", got, want)
 	}
 	return m, p
@@ -278,11 +278,11 @@ func (b *bigNode) joinAndRepair() {
 	for i := range changed {
 		b.store(0, i, bigString(0))
 	}
-	soon(b.t, "the repair", func() bool { return b.keeper.Compare(b.t.Context(), p, m.id.Node) == nil })
+	soon(b.t, "the repair", func() bool { return b.Repair.Compare(b.t.Context(), p, m.id.Node) == nil })
 	b.within("read by a repair", b.disk.read.Load()-before, 100*changed*bigValue)
 	slot := int(ring.TokenOf(0, []byte("{a}")).Slot())
-	want, _ := b.db.Tally(slot)
-	if got, exact := m.db.Tally(slot); got != want || !exact {
+	want, _ := b.Storage.Tally(slot)
+	if got, exact := m.Storage.Tally(slot); got != want || !exact {
 		b.t.Errorf("the copy has the tally %v (exact: %v), want %v", got, exact, want)
 	}
 }
@@ -294,14 +294,14 @@ func TestAScanPassesOtherKeysInSteps(t *testing.T) {
 	for i := range 30000 {
 		n.put(t, uint8(min(i%100, 1)), fmt.Sprint(i), nil)
 	}
-	if err := n.db.Flush(); err != nil {
+	if err := n.Storage.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	body := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(make([]byte, 9), uint64(ring.TokenEnd)), 1000)
 	if answer, err := n.calls.Ask(t.Context(), n.id.Node, call.Scan, body); err != nil || answer[0] != 1 {
 		t.Errorf("one request has read all records: %v", err)
 	}
-	if page, err := n.Scan(t.Context(), keyspace.Query{Slots: ring.AllSlots(), Count: 1000}); len(page.Keys) != 300 {
+	if page, err := n.Keyspace.Scan(t.Context(), keyspace.Query{Slots: ring.AllSlots(), Count: 1000}); len(page.Keys) != 300 {
 		t.Errorf("%d keys, %v", len(page.Keys), err)
 	}
 }
@@ -309,12 +309,12 @@ func TestAScanPassesOtherKeysInSteps(t *testing.T) {
 func TestACountGoesOnWithoutANodeThatStillCounts(t *testing.T) {
 	t.Parallel()
 	f := openFleet(t, 3, inMemory)
-	_, end := f.nodes[2].replica.StartCount()
+	_, end := f.nodes[2].Replica.StartCount()
 	defer end()
 	if _, err := f.nodes[0].calls.Ask(t.Context(), f.nodes[2].id.Node, call.Count, make([]byte, 5)); !strings.Contains(fmt.Sprint(err), "still counts") {
 		t.Errorf("it answers %v", err)
 	}
-	if _, err := f.nodes[0].CountKeys(t.Context(), 0, ring.AllSlots()); err != nil {
+	if _, err := f.nodes[0].Keyspace.Count(t.Context(), keyspace.Query{Slots: ring.AllSlots()}); err != nil {
 		t.Error(err)
 	}
 }

@@ -53,7 +53,7 @@ func openSkewed(t *testing.T, i int, join ...string) *skewed {
 // write writes one key; what becomes of it is not the matter here.
 func (s *skewed) write(i int) {
 	key := fmt.Appendf(nil, "key%d", i)
-	_ = s.Do(context.Background(), &op.Request{Op: s.set, Key: key, Args: [][]byte{key}, Levels: op.Levels{Timeout: 200 * time.Millisecond}})
+	_ = s.Requests.Do(context.Background(), &op.Request{Op: s.set, Key: key, Args: [][]byte{key}, Levels: op.Levels{Timeout: 200 * time.Millisecond}})
 }
 
 // A node whose clock is ten minutes wrong finds out that its own clock is wrong. The other nodes
@@ -63,7 +63,7 @@ func TestAWrongClockIsNoticedByItsNode(t *testing.T) {
 		t.Run(strings.Fields(name)[0], func(t *testing.T) {
 			t.Parallel()
 			first := openSkewed(t, 1)
-			nodes := []*skewed{first, openSkewed(t, 2, first.member.Gossip().Self().Gossip), openSkewed(t, 3, first.member.Gossip().Self().Gossip)}
+			nodes := []*skewed{first, openSkewed(t, 2, first.Members.Gossip().Self().Gossip), openSkewed(t, 3, first.Members.Gossip().Self().Gossip)}
 			nodes[2].shift.Store(int64(shift))
 			i := 0
 			for end := time.Now().Add(time.Minute); !strings.Contains(nodes[2].ClockSkew(), name); i++ {
@@ -87,7 +87,7 @@ func TestAWrongClockIsRefused(t *testing.T) {
 	first := openSkewed(t, 1)
 	n, err := Open(Options{
 		Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: "n2",
-		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Join: []string{first.member.Gossip().Self().Gossip}, Testing: Testing{BootID: "boot"}, Logger: zerolog.Nop(),
+		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Join: []string{first.Members.Gossip().Self().Gossip}, Testing: Testing{BootID: "boot"}, Logger: zerolog.Nop(),
 		Now: func() time.Time { return time.Now().Add(10 * time.Minute) },
 	})
 	if err != nil {
@@ -99,7 +99,7 @@ func TestAWrongClockIsRefused(t *testing.T) {
 		}
 	}()
 	select {
-	case err := <-n.Refused():
+	case err := <-n.Members.Refused():
 		if !strings.Contains(err.Error(), "the node's clock is ahead of the cluster's, check its time (NTP)") {
 			t.Error(err)
 		}
@@ -136,7 +136,7 @@ func TestAFullDiskStopsTheClock(t *testing.T) {
 	}()
 	<-n.Joined()
 	write := func() error {
-		return n.Do(context.Background(), &op.Request{Op: set, Key: []byte("key"), Args: [][]byte{[]byte("value")}})
+		return n.Requests.Do(context.Background(), &op.Request{Op: set, Key: []byte("key"), Args: [][]byte{[]byte("value")}})
 	}
 	soon(t, "a write", func() bool { return write() == nil })
 	err = nil

@@ -54,7 +54,7 @@ const passOnWithin = time.Second
 func (c *collections) passOn(ctx context.Context, from ring.NodeID, request, answer []byte) {
 	n, r := c.n, c.n.ring.Load()
 	k, _, err := replica.ParseRequest(request)
-	if err != nil || !r.AreDistant(n.id.Node, from) || !n.state.Filled(k.Token) {
+	if err != nil || !r.AreDistant(n.id.Node, from) || !n.Coordination.Filled(k.Token) {
 		return
 	}
 	merge := replica.MergeOf(request, answer)
@@ -66,7 +66,7 @@ func (c *collections) passOn(ctx context.Context, from ring.NodeID, request, ans
 	var asked sync.WaitGroup
 	defer asked.Wait()
 	for _, id := range r.ReplicasBeside(r.PartitionOf(k.Token), n.id.Node) {
-		if n.state.ReachOf(id) > quorum.Down {
+		if n.Coordination.ReachOf(id) > quorum.Down {
 			asked.Go(func() { _, _ = c.AskElements(ctx, id, merge) })
 		}
 	}
@@ -88,7 +88,7 @@ const (
 func (c *collections) sweep() {
 	n := c.n
 	for failed := false; c.pause(sweepEvery); {
-		err := n.replica.Sweep(func() bool { return c.pause(sweepPause) && !n.replica.Pressed() })
+		err := n.Replica.Sweep(func() bool { return c.pause(sweepPause) && !n.Replica.Pressed() })
 		if err != nil && !failed {
 			n.log.Warn().Err(err).Msg("the pages of deleted collections cannot be removed yet")
 		}

@@ -40,12 +40,12 @@ var (
 func (n *Node) onList(t *testing.T, operation *op.Op, paged bool) *op.Request {
 	t.Helper()
 	r := &op.Request{Op: operation, Key: []byte("list"), Args: [][]byte{[]byte("x")}, Paged: paged, Levels: op.Levels{Timeout: time.Minute}}
-	soon(t, operation.Name, func() bool { return n.Do(t.Context(), r) == nil })
+	soon(t, operation.Name, func() bool { return n.Requests.Do(t.Context(), r) == nil })
 	return r
 }
 
 func (n *Node) pages(t *testing.T) (keys [][]byte) {
-	if err := (engine.Store{DB: n.db}).ScanAll(nil, nil, func(k, _ []byte) bool {
+	if err := (engine.Store{DB: n.Storage}).ScanAll(nil, nil, func(k, _ []byte) bool {
 		if key.IsPage(k) {
 			keys = append(keys, bytes.Clone(k))
 		}
@@ -72,14 +72,14 @@ func TestLifeOfALargeList(t *testing.T) {
 		if n.id.Node != r.Replicas(r.PartitionOf(ring.TokenOf(0, []byte("list"))))[0] {
 			continue
 		}
-		if _, err := n.db.Delete(n.pages(t)[100]); err != nil {
+		if _, err := n.Storage.Delete(n.pages(t)[100]); err != nil {
 			t.Fatal(err)
 		}
 		soon(t, "the fill", func() bool {
 			if got := n.onList(t, readList, false).Out; !bytes.Equal(got, want) {
 				t.Fatalf("a damaged replica answers with %d bytes, want %d", len(got), len(want))
 			}
-			return n.Entropy().Filled.Load() > 0
+			return n.Repair.Metrics.Filled.Load() > 0
 		})
 	}
 	var replies []*op.Request
@@ -110,14 +110,14 @@ func TestNewClusterShutsOutOlderReleases(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !n.AllSpeak(rpc.Newest) {
-			t.Errorf("start %d: %s", start, n.Upgrade())
+			t.Errorf("start %d: %s", start, n.Upgrade.Status())
 		}
 		if start == 0 {
 			n.onList(t, fillList, false)
-			if err := n.StartBackup("/backup"); err != nil {
+			if err := n.Backups.Start("/backup"); err != nil {
 				t.Fatal(err)
 			}
-			soon(t, "the backup", func() bool { return !n.LastBackup().Ended.IsZero() })
+			soon(t, "the backup", func() bool { return !n.Backups.Last().Ended.IsZero() })
 		}
 		if err := n.Shutdown(context.Background()); err != nil {
 			t.Fatal(err)

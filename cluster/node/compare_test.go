@@ -56,7 +56,7 @@ func openPair(t *testing.T, keys int) *equalPair {
 				t.Error(err)
 			}
 		})
-		p.nodes[i], join = n, []string{n.member.Gossip().Self().Gossip}
+		p.nodes[i], join = n, []string{n.Members.Gossip().Self().Gossip}
 	}
 	a, b := p.nodes[0], p.nodes[1]
 	soon(t, "both to be connected", func() bool {
@@ -79,14 +79,14 @@ func (n *Node) fillWith(t *testing.T, keys int, object []byte) {
 		k := key.AppendUser(nil, uint64(ring.TokenOf(0, name)), 0, name)
 		b.SetSum(k, object, replica.Sum(k, object))
 		if i%500 == 499 || i == keys-1 {
-			if _, err := n.db.Apply(&b); err != nil {
+			if _, err := n.Storage.Apply(&b); err != nil {
 				t.Error(err)
 				return
 			}
 			b.Reset()
 		}
 	}
-	if err := n.db.Compact(); err != nil {
+	if err := n.Storage.Compact(); err != nil {
 		t.Error(err)
 	}
 }
@@ -94,7 +94,7 @@ func (n *Node) fillWith(t *testing.T, keys int, object []byte) {
 // looks returns how often blocks of tables were read, from the cache or from the disk.
 func (p *equalPair) looks() (looks int64) {
 	for _, n := range p.nodes {
-		c := n.db.Metrics().Cache
+		c := n.Storage.Metrics().Cache
 		looks += int64(c.Hits + c.Misses)
 	}
 	return looks + p.reads.Load()
@@ -129,11 +129,11 @@ func (p *equalPair) compare(t *testing.T, differing int64, plant func()) (bytes,
 func (p *equalPair) repair(t *testing.T) *merkle.Job {
 	t.Helper()
 	n := p.nodes[0]
-	if _, err := n.Repair(0, ring.Partition(n.Ring().Q-1), false); err != nil {
+	if _, err := n.Repair.Repair(0, ring.Partition(n.Ring().Q-1), false); err != nil {
 		t.Fatal(err)
 	}
-	soon(t, "the comparison", func() bool { return !n.LastRepair().Ended.IsZero() })
-	return n.LastRepair()
+	soon(t, "the comparison", func() bool { return !n.Repair.LastRepair().Ended.IsZero() })
+	return n.Repair.LastRepair()
 }
 
 // newKey returns the engine's key of a key that fillWith does not write.
@@ -172,13 +172,13 @@ func TestEqualReplicasAreComparedWithoutTheirData(t *testing.T) {
 			for range differing {
 				planted++
 				k := newKey(planted)
-				if _, err := p.nodes[1].db.SetSum(k, other, replica.Sum(k, other)); err != nil {
+				if _, err := p.nodes[1].Storage.SetSum(k, other, replica.Sum(k, other)); err != nil {
 					t.Fatal(err)
 				}
 			}
 		})
 		for d := range planted {
-			if _, found, err := p.nodes[0].db.Get(nil, newKey(d+1)); err != nil || !found {
+			if _, found, err := p.nodes[0].Storage.Get(nil, newKey(d+1)); err != nil || !found {
 				t.Errorf("new key %d is still missing: %v", d+1, err)
 			}
 		}

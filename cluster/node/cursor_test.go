@@ -23,7 +23,7 @@ func TestScanReturnsEachKeyOnceAndCursorsOf46Bits(t *testing.T) {
 		found := map[string]int{}
 		q := keyspace.Query{Slots: []ring.SlotRange{{First: slot, Last: slot}}, Count: count}
 		for pages := 0; ; pages++ {
-			page, err := n.Scan(t.Context(), q)
+			page, err := n.Keyspace.Scan(t.Context(), q)
 			if err != nil || pages > 2*keys {
 				t.Fatalf("COUNT %d: page %d: %v", count, pages, err)
 			}
@@ -56,13 +56,13 @@ func TestTokensAsCursors(t *testing.T) {
 		n.put(t, 0, fmt.Sprint(i), nil)
 	}
 	q := keyspace.Query{Slots: ring.AllSlots(), Count: 1000}
-	all, err := n.Scan(t.Context(), q)
+	all, err := n.Keyspace.Scan(t.Context(), q)
 	if err != nil || len(all.Keys) != 100 {
 		t.Fatalf("%d keys, %v", len(all.Keys), err)
 	}
 	for i, k := range all.Keys[1:] {
 		q.Cursor = uint64(ring.TokenOf(0, all.Keys[i])) + 1
-		page, err := n.Scan(t.Context(), q)
+		page, err := n.Keyspace.Scan(t.Context(), q)
 		if err != nil || len(page.Keys) != 99-i || string(page.Keys[0]) != string(k) {
 			t.Errorf("behind key %d come %d, %v", i, len(page.Keys), err)
 		}

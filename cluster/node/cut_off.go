@@ -19,9 +19,9 @@ func (n *Node) CutOff() error {
 	if 2*reached > members {
 		return nil
 	}
-	level := n.state.Defaults().R
+	level := n.Coordination.Defaults().R
 	reads := level.IsLocal() || level.Count(r.EffectiveN(), 0) <= reached
-	if reads && n.state.Unserved() == 0 && n.remover.Confirmed() == nil {
+	if reads && n.Coordination.Unserved() == 0 && n.remover.Confirmed() == nil {
 		return nil
 	}
 	return fmt.Errorf("%w: this node reaches %d of %d members", op.ErrNoQuorum, reached, members)

@@ -76,13 +76,13 @@ func (n countedNode) store(name string, at time.Time, s vclock.Sibling) []byte {
 	_, err := o.Update(vclock.Dot{Node: 1, Time: hlc.FromTime(at)}, nil, s)
 	n.must(err)
 	stored := key.AppendUser(nil, uint64(ring.TokenOf(0, []byte(name))), 0, []byte(name))
-	n.must(n.replica.Repair([]replica.Record{{Key: stored, Value: o.Append(nil)}}, 0))
+	n.must(n.Replica.Repair([]replica.Record{{Key: stored, Value: o.Append(nil)}}, 0))
 	return stored
 }
 
 func (n countedNode) awaitOneKey() {
 	soon(n.t, "a count of one key", func() bool {
-		keys, err := n.replica.Count(n.t.Context(), 0, 0, ring.Slots-1)
+		keys, err := n.Replica.Count(n.t.Context(), 0, 0, ring.Slots-1)
 		return err == nil && keys.Living == 1
 	})
 }
@@ -94,7 +94,7 @@ func TestKeyDeletedDuringAnOutageDoesNotCount(t *testing.T) {
 	n, now := openCounted(t, fs), time.Now()
 	n.store("{a}goes", now.Add(-time.Second), vclock.Sibling{Kind: vclock.String, Value: make([]byte, longValue)})
 	n.store("{a}stays", now, vclock.Sibling{Kind: vclock.String})
-	n.must(n.db.Flush())
+	n.must(n.Storage.Flush())
 	fs.isOn.Store(true)
 	n.store("{a}goes", now, vclock.Sibling{Kind: vclock.Tombstone})
 	fs.isOn.Store(false)
@@ -112,12 +112,12 @@ func TestValueRestoredOverAnOlderVersionCountsOnce(t *testing.T) {
 	lower := n.store("a", now, value)
 	upper := append(slices.Clip(lower), 0)
 	n.awaitOneKey()
-	n.must(n.db.Flush())
+	n.must(n.Storage.Flush())
 	fs.rot(t, n.Node, fs.tables(t)[0]) // only the value table
-	soon(t, "the loss of the value", func() bool { return len(n.db.LostValues(lower, upper)) > 0 })
+	soon(t, "the loss of the value", func() bool { return len(n.Storage.LostValues(lower, upper)) > 0 })
 	n.store("a", now.Add(-time.Second), vclock.Sibling{Kind: vclock.Tombstone})
 	n.store("a", now, value)
-	_, err := comparedStore{n.replica, engine.Store{DB: n.db}, n.commits.Commit, n.keyspace}.ClearRestored(lower, upper, func() {})
+	_, err := comparedStore{n.Replica, engine.Store{DB: n.Storage}, n.commits.Commit, n.Keyspace}.ClearRestored(lower, upper, func() {})
 	n.must(err)
 	n.awaitOneKey()
 }

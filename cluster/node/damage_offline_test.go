@@ -26,7 +26,7 @@ func TestListGoesOnAfterAnOfflineRepair(t *testing.T) {
 				t.Fatal(err)
 			}
 			use(n)
-			if err := errors.Join(n.db.Flush(), n.Shutdown(context.Background())); err != nil {
+			if err := errors.Join(n.Storage.Flush(), n.Shutdown(context.Background())); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -76,7 +76,7 @@ func (r *rotting) rot(t *testing.T, n *Node, but ...string) {
 			r.rotten.Store("data/"+name, true)
 		}
 	}
-	if err := n.db.Scrub(t.Context()); err != nil {
+	if err := n.Storage.Scrub(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -107,25 +107,25 @@ func TestForgetLost(t *testing.T) {
 	t.Cleanup(func() { _ = n.Shutdown(context.Background()) })
 	name := []byte("a")
 	k := replica.Key{Token: ring.TokenOf(0, name), Name: name}
-	if _, err := n.db.Set(key.AppendUser(nil, uint64(k.Token), 0, name), []byte("v")); err != nil {
+	if _, err := n.Storage.Set(key.AppendUser(nil, uint64(k.Token), 0, name), []byte("v")); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.db.Flush(); err != nil {
+	if err := n.Storage.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	fs.rot(t, n)
-	soon(t, "the damage to be set aside", func() bool { return n.db.Metrics().DamageFound != 0 && len(n.db.Lost()) > 0 })
-	if _, err := n.replica.Load(k); !storage.IsCorrupt(err) {
+	soon(t, "the damage to be set aside", func() bool { return n.Storage.Metrics().DamageFound != 0 && len(n.Storage.Lost()) > 0 })
+	if _, err := n.Replica.Load(k); !storage.IsCorrupt(err) {
 		t.Errorf("what is lost answers %v", err)
 	}
-	if _, err := n.Repair(0, ring.Partition(n.Ring().Q-1), true); err != nil {
+	if _, err := n.Repair.Repair(0, ring.Partition(n.Ring().Q-1), true); err != nil {
 		t.Fatal(err)
 	}
-	soon(t, "the repair to end", func() bool { return !n.LastRepair().Ended.IsZero() })
-	if job := n.LastRepair(); !job.Complete {
+	soon(t, "the repair to end", func() bool { return !n.Repair.LastRepair().Ended.IsZero() })
+	if job := n.Repair.LastRepair(); !job.Complete {
 		t.Errorf("%+v", job)
 	}
-	if object, err := n.replica.Load(k); err != nil || len(object) > 0 {
+	if object, err := n.Replica.Load(k); err != nil || len(object) > 0 {
 		t.Errorf("%q is there, %v", object, err)
 	}
 }
@@ -147,27 +147,27 @@ func TestAValueThatDamageRevivesIsRemoved(t *testing.T) {
 	if _, err := old.Update(vclock.Dot{Node: 1, Time: 100}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("v")}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.db.Set(at, old.Append(nil)); err != nil {
+	if _, err := n.Storage.Set(at, old.Append(nil)); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.db.Flush(); err != nil {
+	if err := n.Storage.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	before := fs.tables(t)
-	if _, err := n.db.Delete(at); err != nil {
+	if _, err := n.Storage.Delete(at); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.db.Flush(); err != nil {
+	if err := n.Storage.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	fs.rot(t, n, before...)
-	soon(t, "the damage to be set aside", func() bool { return len(n.db.Lost()) > 0 })
-	s := comparedStore{n.replica, engine.Store{DB: n.db}, n.commits.Commit, n.keyspace}
+	soon(t, "the damage to be set aside", func() bool { return len(n.Storage.Lost()) > 0 })
+	s := comparedStore{n.Replica, engine.Store{DB: n.Storage}, n.commits.Commit, n.Keyspace}
 	left := 0
 	if err := s.ScanLeft(at, append(at, 0), func(_, value []byte) bool { left += len(value); return true }); err != nil || left == 0 {
 		t.Fatalf("%d bytes are left, %v", left, err)
 	}
-	if _, err := n.replica.Load(k); !storage.IsCorrupt(err) {
+	if _, err := n.Replica.Load(k); !storage.IsCorrupt(err) {
 		t.Errorf("what is lost answers %v", err)
 	}
 	if yielded, err := s.DropOld(at, 99); yielded || err != nil {
@@ -177,7 +177,7 @@ func TestAValueThatDamageRevivesIsRemoved(t *testing.T) {
 		t.Errorf("it yields: %v, %v", yielded, err)
 	}
 	for range 2 {
-		if object, err := n.replica.Load(k); err != nil || len(object) > 0 {
+		if object, err := n.Replica.Load(k); err != nil || len(object) > 0 {
 			t.Errorf("%q is there, %v", object, err)
 		}
 		if err := s.DB.ClearLost(at, append(at, 0)); err != nil {
@@ -203,21 +203,21 @@ func TestLostCopiesAreKnownAfterDamage(t *testing.T) {
 				return n
 			}
 			n := open()
-			n.state.NoteLostRecords(3)
-			if err := n.keeper.Appoint([]ring.Partition{5}); err != nil {
+			n.Coordination.NoteLostRecords(3)
+			if err := n.Repair.Appoint([]ring.Partition{5}); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := n.db.Set(key.AppendUser(nil, 1, 0, []byte("a")), []byte("v")); err != nil { // it is not empty
+			if _, err := n.Storage.Set(key.AppendUser(nil, 1, 0, []byte("a")), []byte("v")); err != nil { // it is not empty
 				t.Fatal(err)
 			}
-			if err := n.db.Flush(); err != nil {
+			if err := n.Storage.Flush(); err != nil {
 				t.Fatal(err)
 			}
 			if running {
 				fs.rot(t, n)
 				soon(t, "the damage to be given up", func() bool {
 					own := func(r storage.Range) bool { return bytes.Compare(r.Hi, []byte{key.FirstSpace}) > 0 }
-					return n.db.Metrics().DamageFound != 0 && !slices.ContainsFunc(n.db.Lost(), own)
+					return n.Storage.Metrics().DamageFound != 0 && !slices.ContainsFunc(n.Storage.Lost(), own)
 				})
 			}
 			before := n.id.Incarnation
@@ -243,7 +243,7 @@ func TestLostCopiesAreKnownAfterDamage(t *testing.T) {
 			if want := []ring.Partition{3, 5}; err != nil || !slices.Equal(anew, want) {
 				t.Errorf("it makes no events of %v, %v; want %v", anew, err, want)
 			}
-			if b, err := (comparedStore{n.replica, engine.Store{DB: n.db}, n.commits.Commit, n.keyspace}).Marks(5); err != nil || b == nil {
+			if b, err := (comparedStore{n.Replica, engine.Store{DB: n.Storage}, n.commits.Commit, n.Keyspace}).Marks(5); err != nil || b == nil {
 				t.Errorf("how a copy stands is forgotten: %v", err)
 			}
 		})
@@ -260,11 +260,11 @@ func TestDamagedSystemRecordsDoNotStopTheStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range byte(100) {
-		if _, err := n.db.Set(key.AppendSystem(nil, 0x7f, []byte{i}), make([]byte, 100)); err != nil {
+		if _, err := n.Storage.Set(key.AppendSystem(nil, 0x7f, []byte{i}), make([]byte, 100)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := n.db.Flush(); err != nil {
+	if err := n.Storage.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.Shutdown(context.Background()); err != nil {
@@ -274,10 +274,10 @@ func TestDamagedSystemRecordsDoNotStopTheStart(t *testing.T) {
 	if n, err = Open(o); err != nil {
 		t.Fatal(err)
 	}
-	if m := n.db.Metrics(); m.DamageFound == 0 || m.LostRanges != 0 {
+	if m := n.Storage.Metrics(); m.DamageFound == 0 || m.LostRanges != 0 {
 		t.Errorf("damage %d, lost ranges %d", m.DamageFound, m.LostRanges)
 	}
-	if _, _, err := n.db.Get(nil, key.AppendSystem(nil, 0x7f, []byte{0})); err != nil {
+	if _, _, err := n.Storage.Get(nil, key.AppendSystem(nil, 0x7f, []byte{0})); err != nil {
 		t.Error(err)
 	}
 	if err := n.Shutdown(context.Background()); err != nil {
@@ -292,7 +292,7 @@ func TestHintsAreCountedAfterDamage(t *testing.T) {
 	for _, ended := range []bool{false, true} {
 		fs := vfs.NewMem()
 		n := openAloneOn(t, fs)
-		<-n.handoff.Counted()
+		<-n.Handoff.Counted()
 		amongFive(t, n) // no pass begins for a member that is away
 		const keys = 10
 		target := n.id.Node + 1
@@ -305,18 +305,18 @@ func TestHintsAreCountedAfterDamage(t *testing.T) {
 		if err := fs.Flip("data/"+tables[len(tables)-1], 40, 0); err != nil {
 			t.Fatal(err)
 		}
-		if err := n.db.Scrub(t.Context()); err != nil && !engine.IsDamage(engine.Error(err)) {
+		if err := n.Storage.Scrub(t.Context()); err != nil && !engine.IsDamage(engine.Error(err)) {
 			t.Fatal(err)
 		}
-		soon(t, "the damage to be given up", func() bool { return n.db.Metrics().DamageFound > 0 && len(n.db.Lost()) == 0 })
+		soon(t, "the damage to be given up", func() bool { return n.Storage.Metrics().DamageFound > 0 && len(n.Storage.Lost()) == 0 })
 		want := int64(0)
 		if ended {
 			want = keys
 		}
 		soon(t, "what is there now to be counted", func() bool {
-			s := n.Hints()
+			s := n.Handoff.Hints().Stats()
 			i := slices.IndexFunc(s, func(s hints.Stat) bool { return s.Target == target })
-			return len(n.handoff.Hints().Doubtful()) == 0 && n.handoff.Hints().HasHints(target) == ended && s[i].Count == want
+			return len(n.Handoff.Hints().Doubtful()) == 0 && n.Handoff.Hints().HasHints(target) == ended && s[i].Count == want
 		})
 	}
 }
@@ -324,7 +324,7 @@ func TestHintsAreCountedAfterDamage(t *testing.T) {
 // flushed has a node flush, and returns the names of its tables, the newest last.
 func (n *Node) flushed(t *testing.T, fs *vfs.Mem) []string {
 	t.Helper()
-	if err := n.db.Flush(); err != nil {
+	if err := n.Storage.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	names, err := fs.List("data")
@@ -341,8 +341,8 @@ func (n *Node) owe(t *testing.T, target ring.NodeID, keys byte) {
 	t.Helper()
 	for i := range keys {
 		k := replica.Key{Token: ring.TokenOf(0, []byte{i}), Name: []byte{i}}
-		ran, err := n.replica.TryBeside(k, func(beside []replica.Record) []replica.Record {
-			beside, _ = n.handoff.Hints().Add(beside, target, k, 100)
+		ran, err := n.Replica.TryBeside(k, func(beside []replica.Record) []replica.Record {
+			beside, _ = n.Handoff.Hints().Add(beside, target, k, 100)
 			return beside
 		})
 		if !ran || err != nil {
@@ -356,7 +356,7 @@ func (n *Node) endOwed(t *testing.T, target ring.NodeID, keys byte) {
 	t.Helper()
 	for i := range keys {
 		h := hints.Hint{Target: target, Key: replica.Key{Token: ring.TokenOf(0, []byte{i}), Name: []byte{i}}, Size: 101}
-		ran, err := n.replica.TryBeside(h.Key, func(beside []replica.Record) []replica.Record { return n.handoff.Hints().End(beside, &h, true) })
+		ran, err := n.Replica.TryBeside(h.Key, func(beside []replica.Record) []replica.Record { return n.Handoff.Hints().End(beside, &h, true) })
 		if !ran || err != nil {
 			t.Fatal(ran, err)
 		}
@@ -370,14 +370,14 @@ func TestAFullDiskIsFollowedByAComparison(t *testing.T) {
 	disk := vfs.NewMem()
 	n := openAloneOn(t, disk)
 	n.fillDisk(disk)
-	before := n.Entropy().Rounds.Load()
-	refuses := n.handoff.WatchDisk(false) // as watch does, which may look too late
+	before := n.Repair.Metrics.Rounds.Load()
+	refuses := n.Handoff.WatchDisk(false) // as watch does, which may look too late
 	disk.SetCapacity(-1)
-	soon(t, "the node to take writes", func() bool { return n.db.WriteError() == nil })
-	if !refuses || n.handoff.WatchDisk(refuses) {
+	soon(t, "the node to take writes", func() bool { return n.Storage.WriteError() == nil })
+	if !refuses || n.Handoff.WatchDisk(refuses) {
 		t.Error("it is not known that the node refused writes for a while")
 	}
-	soon(t, "all partitions to be compared", func() bool { return n.Entropy().Rounds.Load() >= before+uint64(n.Ring().Q) })
+	soon(t, "all partitions to be compared", func() bool { return n.Repair.Metrics.Rounds.Load() >= before+uint64(n.Ring().Q) })
 }
 
 // Lost records that cannot be given up because the disk is full are given up once it has room.
@@ -398,16 +398,16 @@ func TestDamageIsGivenUpAfterAFullDisk(t *testing.T) {
 	if err := disk.Flip("data/"+tables[len(tables)-1], 40, 0); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.db.Scrub(t.Context()); err != nil && !engine.IsDamage(engine.Error(err)) {
+	if err := n.Storage.Scrub(t.Context()); err != nil && !engine.IsDamage(engine.Error(err)) {
 		t.Fatal(err)
 	}
-	soon(t, "the damage to be set aside", func() bool { return len(n.db.Lost()) > 0 })
+	soon(t, "the damage to be set aside", func() bool { return len(n.Storage.Lost()) > 0 })
 	n.fillDisk(disk)
 	n.work.Go(n.damage.run)
-	n.work.Go(n.handoff.Run)
+	n.work.Go(n.Handoff.Run)
 	<-failed
 	disk.SetCapacity(-1)
-	soon(t, "the damage to be given up", func() bool { return len(n.db.Lost()) == 0 && len(n.handoff.Hints().Doubtful()) == 0 })
+	soon(t, "the damage to be given up", func() bool { return len(n.Storage.Lost()) == 0 && len(n.Handoff.Hints().Doubtful()) == 0 })
 }
 
 type writerFunc func([]byte)
@@ -417,9 +417,9 @@ func (f writerFunc) Write(b []byte) (int, error) { f(b); return len(b), nil }
 // fillDisk writes until a node's disk has no room.
 func (n *Node) fillDisk(disk *vfs.Mem) {
 	disk.SetCapacity(1)
-	for n.db.WriteError() == nil { // the log has room of its own for a while
-		if _, err := n.db.Set(key.AppendSystem(nil, 0x7f, nil), make([]byte, 64<<10)); err == nil {
-			_ = n.db.Commit() // it is to fail
+	for n.Storage.WriteError() == nil { // the log has room of its own for a while
+		if _, err := n.Storage.Set(key.AppendSystem(nil, 0x7f, nil), make([]byte, 64<<10)); err == nil {
+			_ = n.Storage.Commit() // it is to fail
 		}
 	}
 }

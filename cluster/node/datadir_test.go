@@ -28,11 +28,11 @@ func TestNewerFilesAreLeftAlone(t *testing.T) {
 	t.Parallel()
 	disk := vfs.NewMem()
 	n := openAloneOn(t, disk)
-	if err := n.StartBackup("/backup"); err != nil {
+	if err := n.Backups.Start("/backup"); err != nil {
 		t.Fatal(err)
 	}
-	soon(t, "the backup", func() bool { return !n.LastBackup().Ended.IsZero() })
-	if err := n.LastBackup().Err; err != nil {
+	soon(t, "the backup", func() bool { return !n.Backups.Last().Ended.IsZero() })
+	if err := n.Backups.Last().Err; err != nil {
 		t.Fatal(err)
 	}
 	if err := n.Shutdown(context.Background()); err != nil {

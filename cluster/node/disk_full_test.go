@@ -73,7 +73,7 @@ func threeWithReserve(t *testing.T) ([]*Node, []*vfs.Mem) {
 func (n *Node) runAtAll(t *testing.T, operation string, key any) (found bool, err error) {
 	r := &op.Request{Op: fullOps[operation], Key: fmt.Append(nil, key), Args: [][]byte{[]byte(operation)}}
 	r.Levels = op.Levels{R: op.All, W: op.All, Timeout: 10 * time.Second}
-	err = n.Do(t.Context(), r)
+	err = n.Requests.Do(t.Context(), r)
 	return r.Found, err
 }
 
@@ -88,15 +88,15 @@ func (n *Node) eachKey(t *testing.T, op string) {
 // fillUp takes the space that a node's disk has left, and waits until the node has released its reserve.
 func (n *Node) fillUp(t *testing.T, disk *vfs.Mem) {
 	t.Helper()
-	if err := n.db.Flush(); err != nil {
+	if err := n.Storage.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	soon(t, "the disk to be full", func() bool {
-		if n.db.WriteError() == nil {
+		if n.Storage.WriteError() == nil {
 			disk.SetCapacity(disk.Used())
 			_ = n.dir.SaveRing(n.Ring())
 		}
-		return n.db.WriteError() != nil && n.db.UrgentError() == nil
+		return n.Storage.WriteError() != nil && n.Storage.UrgentError() == nil
 	})
 }
 
@@ -104,7 +104,7 @@ func (n *Node) fillUp(t *testing.T, disk *vfs.Mem) {
 func TestFullDisksRecover(t *testing.T) {
 	t.Parallel()
 	flush := func(t *testing.T, nodes []*Node) {
-		soon(t, "the flush", func() bool { return nodes[0].keyspace.Flush(t.Context(), -1) == nil })
+		soon(t, "the flush", func() bool { return nodes[0].Keyspace.Flush(t.Context(), -1) == nil })
 	}
 	for name, c := range map[string]struct {
 		fill []string
@@ -124,7 +124,7 @@ func TestFullDisksRecover(t *testing.T) {
 			// Expired values go by themselves. On a slow machine that must not free their space too early.
 			var kept []*storage.Snapshot
 			for _, n := range nodes {
-				kept = append(kept, n.db.NewSnapshot())
+				kept = append(kept, n.Storage.NewSnapshot())
 			}
 			soon(t, "a living key", func() bool { _, err := nodes[0].runAtAll(t, "set", "living"); return err == nil })
 			for i, n := range nodes {
@@ -133,7 +133,7 @@ func TestFullDisksRecover(t *testing.T) {
 			}
 			c.free(t, nodes)
 			for _, n := range nodes {
-				soon(t, "room on the disk", func() bool { return n.db.WriteError() == nil })
+				soon(t, "room on the disk", func() bool { return n.Storage.WriteError() == nil })
 			}
 			soon(t, "a read", func() bool {
 				found, err := nodes[0].runAtAll(t, "get", "living")
@@ -157,7 +157,7 @@ func TestFullDisksDeleteCollectionsThatDiffer(t *testing.T) {
 			nodes, disks := threeWithReserve(t)
 			source := openAlone(t, withReserve(vfs.NewMem()))
 			from := func(request []byte) ([]byte, error) {
-				return source.replica.ServeElements(request, replica.MergeRule{})
+				return source.Replica.ServeElements(request, replica.MergeRule{})
 			}
 			for _, n := range nodes {
 				soon(t, "whole copies", func() bool { _, err := n.runAtAll(t, "get", 0); return err == nil })
@@ -169,14 +169,14 @@ func TestFullDisksDeleteCollectionsThatDiffer(t *testing.T) {
 					if items[slices.Index(r.Replicas(r.PartitionOf(k.Token)), n.id.Node)] != length {
 						continue
 					}
-					if err := n.replica.Pull(k, from, replica.MergeRule{Whole: true}); err != nil {
+					if err := n.Replica.Pull(k, from, replica.MergeRule{Whole: true}); err != nil {
 						t.Fatal(err)
 					}
 					n.fillUp(t, disks[i])
 				}
 			}
 			del := &op.Request{Op: fullOps["del"], Key: k.Name, Args: [][]byte{nil}}
-			soon(t, "the deletion", func() bool { return nodes[0].Do(t.Context(), del) == nil })
+			soon(t, "the deletion", func() bool { return nodes[0].Requests.Do(t.Context(), del) == nil })
 		})
 	}
 }
@@ -190,7 +190,7 @@ func TestWritesThatUseTheReserve(t *testing.T) {
 		soon(t, "a list", func() bool { _, err := n.runAtAll(t, "push", "list"); return err == nil })
 	}
 	n.fillUp(t, disk)
-	store, hinted := engine.Store{DB: n.db}, hints.AppendKey(nil, 7, replica.Key{Name: []byte("k")})
+	store, hinted := engine.Store{DB: n.Storage}, hints.AppendKey(nil, 7, replica.Key{Name: []byte("k")})
 	run := func(operation string) error { _, err := n.runAtAll(t, operation, "list"); return err }
 	for name, c := range map[string]struct{ got, want error }{
 		"a pop":             {run("pop"), nil},
@@ -198,10 +198,10 @@ func TestWritesThatUseTheReserve(t *testing.T) {
 		"a string":          {run("set"), op.ErrFull},
 		"a hint":            {store.Apply(&replica.Change{Beside: []replica.Record{{Key: hinted, Value: []byte("x")}}}), op.ErrFull},
 		"the end of a hint": {store.Apply(&replica.Change{Beside: []replica.Record{{Key: hinted}}}), nil},
-		"a transaction":     {n.replica.WriteError(func() bool { return false }), op.ErrFull},
+		"a transaction":     {n.Replica.WriteError(func() bool { return false }), op.ErrFull},
 		"a small loan":      {store.Apply(&replica.Change{Borrows: true, Beside: []replica.Record{{Key: hinted, Value: []byte("x")}}}), nil},
 		"a large loan":      {store.Apply(&replica.Change{Borrows: true, Beside: []replica.Record{{Key: hinted, Value: noise(fullReserve / 7)}}}), op.ErrFull},
-		"one that deletes":  {n.replica.WriteError(func() bool { return true }), nil},
+		"one that deletes":  {n.Replica.WriteError(func() bool { return true }), nil},
 	} {
 		if !errors.Is(c.got, c.want) {
 			t.Errorf("%s: %v, want %v", name, c.got, c.want)
@@ -212,7 +212,7 @@ func TestWritesThatUseTheReserve(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.SetRepair(time.Second, time.Millisecond, 1<<20)
-	soon(t, "the tombstone to be collected", func() bool { return n.Entropy().Collected.Load() > 0 })
+	soon(t, "the tombstone to be collected", func() bool { return n.Repair.Metrics.Collected.Load() > 0 })
 }
 
 // The deletions of a purge take more than the reserve, so it has to wait for space.
@@ -224,10 +224,10 @@ func TestPurgeContinuesWhenTheReserveIsUsedUp(t *testing.T) {
 		n.put(t, 0, fmt.Sprintf("%d%x", i, noise(100)), nil)
 	}
 	n.fillUp(t, disk)
-	soon(t, "the flush", func() bool { return n.keyspace.Flush(t.Context(), -1) == nil })
-	soon(t, "the reserve to be used up", func() bool { return n.db.UrgentError() != nil || !n.keyspace.Purging() })
+	soon(t, "the flush", func() bool { return n.Keyspace.Flush(t.Context(), -1) == nil })
+	soon(t, "the reserve to be used up", func() bool { return n.Storage.UrgentError() != nil || !n.Keyspace.Purging() })
 	disk.SetCapacity(-1)
-	soon(t, "the purge", func() bool { holds, err := engine.Store{DB: n.db}.HoldsUserKeys(); return !holds && err == nil })
+	soon(t, "the purge", func() bool { holds, err := engine.Store{DB: n.Storage}.HoldsUserKeys(); return !holds && err == nil })
 }
 
 // The records of a flush are removed even if the process ends before that.
@@ -239,17 +239,17 @@ func TestPurgeContinuesAfterARestart(t *testing.T) {
 			t.Fatal(err)
 		}
 		if start == 0 {
-			soon(t, "the flush", func() bool { return n.keyspace.Flush(t.Context(), -1) == nil && !n.keyspace.Purging() })
+			soon(t, "the flush", func() bool { return n.Keyspace.Flush(t.Context(), -1) == nil && !n.Keyspace.Purging() })
 			var flushed vclock.Object
-			if _, err := flushed.Update(vclock.Dot{Node: 1, Time: n.replica.Horizon(0)}, nil, vclock.Sibling{Kind: vclock.String}); err != nil {
+			if _, err := flushed.Update(vclock.Dot{Node: 1, Time: n.Replica.Horizon(0)}, nil, vclock.Sibling{Kind: vclock.String}); err != nil {
 				t.Fatal(err)
 			}
 			n.put(t, 0, "k", flushed.Append(nil))
-			if _, err := n.db.Delete([]byte{keyspace.SpaceFlushed, 0, 'p'}); err != nil { // the mark of a finished purge
+			if _, err := n.Storage.Delete([]byte{keyspace.SpaceFlushed, 0, 'p'}); err != nil { // the mark of a finished purge
 				t.Fatal(err)
 			}
 		} else {
-			soon(t, "the purge", func() bool { holds, err := engine.Store{DB: n.db}.HoldsUserKeys(); return !holds && err == nil })
+			soon(t, "the purge", func() bool { holds, err := engine.Store{DB: n.Storage}.HoldsUserKeys(); return !holds && err == nil })
 		}
 		if err := n.Shutdown(context.Background()); err != nil {
 			t.Fatal(err)
@@ -263,7 +263,7 @@ func TestAPromiseThatTheLogRefusesCostsTheVote(t *testing.T) {
 	disk := vfs.NewMem()
 	n := openAlone(t, func(o *Options) { o.Storage.FS = disk })
 	refused, logged := n.Terms().At(0), n.Terms().At(1)
-	if err := errors.Join(logged.Raise(7), n.db.Sync()); err != nil {
+	if err := errors.Join(logged.Raise(7), n.Storage.Sync()); err != nil {
 		t.Fatal(err)
 	}
 	// Other work of the node may meet the full disk first, and then the promise is not even made.

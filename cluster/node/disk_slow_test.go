@@ -77,13 +77,13 @@ func TestASlowFlushOfTheClockOnlyStopsWriteEvents(t *testing.T) {
 	}
 	disk := &hung{}
 	n := open(&hung{}, "alone")
-	m := open(disk, "beside", n.member.Gossip().Self().Gossip)
+	m := open(disk, "beside", n.Members.Gossip().Self().Gossip)
 	soon(t, "both to be connected", func() bool {
 		return m.ring.Epoch() != 0 && m.ring.Epoch() == n.ring.Epoch() && m.rpc.Connected(n.id.Node)
 	})
 	key := []byte("key")
 	write := func(at *Node) error {
-		return at.Do(t.Context(), &op.Request{Op: put, Key: key, Args: [][]byte{key}, Levels: op.Levels{W: op.One, Timeout: time.Minute}})
+		return at.Requests.Do(t.Context(), &op.Request{Op: put, Key: key, Args: [][]byte{key}, Levels: op.Levels{W: op.One, Timeout: time.Minute}})
 	}
 	soon(t, "a write", func() bool { return write(m) == nil })
 
@@ -98,7 +98,7 @@ func TestASlowFlushOfTheClockOnlyStopsWriteEvents(t *testing.T) {
 	}
 	for range 20 {
 		r := &op.Request{Op: get, Key: key, Levels: op.Levels{R: op.All, Timeout: time.Minute}}
-		if err := n.Do(t.Context(), r); err != nil || string(r.Out) != "key" {
+		if err := n.Requests.Do(t.Context(), r); err != nil || string(r.Out) != "key" {
 			t.Fatalf("a read that needs it: %q, %v", r.Out, err)
 		}
 		if err := write(m); err != nil && !errors.Is(err, op.ErrSlow) {
@@ -118,15 +118,15 @@ func TestNodeReportsASlowDisk(t *testing.T) {
 	disk := &hung{}
 	n := openAloneOn(t, &vfs.Faulty{FS: vfs.NewMem(), Inject: disk.inject})
 	t.Cleanup(disk.release)
-	soon(t, "it to be settled", func() bool { return n.Unsettled() == 0 })
+	soon(t, "it to be settled", func() bool { return n.Coordination.Unsettled() == 0 })
 	disk.hang("0") // as the names of logs begin
 	n.put(t, 0, "key", nil)
-	soon(t, "it to find its disk slow", n.SlowDisk)
-	if waits := n.report().Disk; waits < time.Second || n.Unsettled() > 0 {
-		t.Errorf("it reports a wait of %v, and has %d unsettled partitions", waits, n.Unsettled())
+	soon(t, "it to find its disk slow", n.Load.SlowDisk)
+	if waits := n.report().Disk; waits < time.Second || n.Coordination.Unsettled() > 0 {
+		t.Errorf("it reports a wait of %v, and has %d unsettled partitions", waits, n.Coordination.Unsettled())
 	}
 	disk.release()
-	soon(t, "it to find its disk well", func() bool { return !n.SlowDisk() })
+	soon(t, "it to find its disk well", func() bool { return !n.Load.SlowDisk() })
 }
 
 // Nodes whose promises take more than a second to flush found a cluster, and add a node.

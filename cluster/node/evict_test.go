@@ -28,7 +28,7 @@ func TestExpiredValuesAreDropped(t *testing.T) {
 			nodes[0].eachKey(t, "setex")
 			soon(t, "a living key", func() bool { _, err := nodes[0].runAtAll(t, "set", "living"); return err == nil })
 			for _, n := range nodes {
-				soon(t, "the values to go", func() bool { return n.Cache().Stats().Bytes < 2*fullValue })
+				soon(t, "the values to go", func() bool { return n.Cache.Stats().Bytes < 2*fullValue })
 			}
 			for _, key := range []string{"living", "hash"} {
 				if found, err := nodes[0].runAtAll(t, "get", key); !found {
@@ -45,7 +45,7 @@ func TestSizeOfTheData(t *testing.T) {
 	disk := vfs.NewMem()
 	want := func(t *testing.T, n *Node, values int64) {
 		t.Helper()
-		soon(t, "the size", func() bool { size := n.Cache().Stats().Bytes; return size > values && size < values+2000 })
+		soon(t, "the size", func() bool { size := n.Cache.Stats().Bytes; return size > values && size < values+2000 })
 	}
 	run := func(t *testing.T, n *Node, operation, key string) {
 		soon(t, operation, func() bool { _, err := n.runAtAll(t, operation, key); return err == nil })
@@ -63,7 +63,7 @@ func TestSizeOfTheData(t *testing.T) {
 		want(t, n, 3*fullValue)
 		run(t, n, "del", "list")
 		want(t, n, fullValue)
-		soon(t, "the flush", func() bool { return n.keyspace.Flush(t.Context(), -1) == nil })
+		soon(t, "the flush", func() bool { return n.Keyspace.Flush(t.Context(), -1) == nil })
 		want(t, n, -1)
 	})
 }
@@ -88,11 +88,11 @@ func TestEvictionsShareAFlush(t *testing.T) {
 	first := openAlone(t, durable)
 	nodes := []*Node{first, openBeside(t, first, durable)}
 	soon(t, "one ring", func() bool { return nodes[1].ring.Epoch() == first.ring.Epoch() && len(first.Ring().Transfers) == 0 })
-	held := func() int64 { return first.Cache().Stats().Bytes + nodes[1].Cache().Stats().Bytes }
+	held := func() int64 { return first.Cache.Stats().Bytes + nodes[1].Cache.Stats().Bytes }
 	// A busy machine can end a walk early, so the test makes several attempts.
 	soon(t, "half of the keys to go within one flush", func() bool {
 		for i := range keys {
-			if first.Do(t.Context(), &op.Request{Op: put, Key: fmt.Append(nil, i), Levels: op.Levels{W: op.All}}) != nil {
+			if first.Requests.Do(t.Context(), &op.Request{Op: put, Key: fmt.Append(nil, i), Levels: op.Levels{W: op.All}}) != nil {
 				return false
 			}
 		}
@@ -100,8 +100,8 @@ func TestEvictionsShareAFlush(t *testing.T) {
 		flushes.Lock()
 		defer flushes.Unlock()
 		for _, n := range nodes {
-			n.Cache().SetLimit(evict.Limit{Bytes: before / 4, Policy: evict.AllKeysLRU})
-			defer n.Cache().SetLimit(evict.Limit{})
+			n.Cache.SetLimit(evict.Limit{Bytes: before / 4, Policy: evict.AllKeysLRU})
+			defer n.Cache.SetLimit(evict.Limit{})
 		}
 		// An eviction shows only at the node that has run it until a flush ends.
 		for end := time.Now().Add(time.Second); before-held() < keys/2*size && time.Now().Before(end); {

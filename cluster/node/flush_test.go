@@ -21,11 +21,11 @@ func TestNodesThatMeetHaveTheSameFlushes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := n.keyspace.Meet(t.Context(), m.id.Node); err != nil {
+	if err := n.Keyspace.Meet(t.Context(), m.id.Node); err != nil {
 		t.Fatal(err)
 	}
 	for db, want := range []hlc.Timestamp{100, 100, 200, 200, 200, 200, 0} {
-		if here, there := n.replica.Horizon(uint8(db)), m.replica.Horizon(uint8(db)); here != want || there != want {
+		if here, there := n.Replica.Horizon(uint8(db)), m.Replica.Horizon(uint8(db)); here != want || there != want {
 			t.Errorf("database %d is flushed up to %d and %d, want %d", db, here, there, want)
 		}
 	}
@@ -49,7 +49,7 @@ func TestKeysAreCountedAfterALateFlush(t *testing.T) {
 		t.Fatal(err)
 	}
 	soon(t, "the later key to count", func() bool {
-		keys, _ := n.replica.Count(t.Context(), 0, 0, ring.Slots-1)
+		keys, _ := n.Replica.Count(t.Context(), 0, 0, ring.Slots-1)
 		return keys.Living == 1
 	})
 }

@@ -11,28 +11,25 @@ import (
 	"kvstore/cluster/rpc/call"
 )
 
-// Functions returns this node's copy of the libraries of functions.
-func (n *Node) Functions() *registry.Registry { return n.functions }
-
 func (n *Node) openFunctions() error {
 	saved, err := n.dir.Functions()
 	if err != nil {
 		return err
 	}
-	n.functions, err = registry.Open(registry.Options{
+	n.Functions, err = registry.Open(registry.Options{
 		What: "libraries of functions", Self: n.id.Node, Ring: n.ring.Load, Save: n.dir.SaveFunctions, Work: n.work, Logger: n.log,
 		Connected: n.calls.Connected, Outdated: func() {},
 		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 			return n.calls.Ask(ctx, to, call.Functions, body)
 		},
 	}, saved)
-	n.calls.Handle(call.Functions, n.functions.Serve)
+	n.calls.Handle(call.Functions, n.Functions.Serve)
 	return err
 }
 
 // spreadRegistries gives all members that answer the users, settings and functions of a majority.
 func (n *Node) spreadRegistries(r *ring.Ring) error {
-	registries := []*registry.Registry{n.users, n.settings.Registry, n.functions}
+	registries := []*registry.Registry{n.Users, n.Settings.Registry, n.Functions}
 	errs := make([]error, len(registries))
 	var spreading sync.WaitGroup
 	for i, one := range registries {
@@ -44,7 +41,7 @@ func (n *Node) spreadRegistries(r *ring.Ring) error {
 
 // copyFunctions copies the libraries from a member of the cluster that this node is about to join.
 func (n *Node) copyFunctions(ctx context.Context, m gossip.Meta) error {
-	return n.functions.CopyFrom(func(body []byte) ([]byte, error) {
+	return n.Functions.CopyFrom(func(body []byte) ([]byte, error) {
 		return n.calls.AskAt(ctx, m.Name, m.RPC, call.Functions, body)
 	})
 }

@@ -53,7 +53,7 @@ func (n *Node) standIn(t *testing.T, r *ring.Ring, k replica.Key, target ring.No
 
 func (n *Node) holds(t *testing.T, k replica.Key) bool {
 	t.Helper()
-	_, found, err := n.db.Get(nil, key.AppendUser(nil, uint64(k.Token), k.DB, k.Name))
+	_, found, err := n.Storage.Get(nil, key.AppendUser(nil, uint64(k.Token), k.DB, k.Name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func (n *Node) ownKey(r *ring.Ring, prefix string) replica.Key {
 func (n *Node) object(t *testing.T, name string) []byte {
 	t.Helper()
 	n.put(t, 15, name, nil)
-	object, err := n.replica.Load(replica.Key{Token: ring.TokenOf(15, []byte(name)), DB: 15, Name: []byte(name)})
+	object, err := n.Replica.Load(replica.Key{Token: ring.TokenOf(15, []byte(name)), DB: 15, Name: []byte(name)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func TestAnOldHintBringsNothingBack(t *testing.T) {
 	partly := event(&kept, 8, "beside")
 	beside := event(new(vclock.Object), 8, "beside")
 	late := event(&written, 9, "new")
-	n.replica.SetDeathHorizon(k.Token.Slot(), k.Token.Slot(), horizon)
+	n.Replica.SetDeathHorizon(k.Token.Slot(), k.Token.Slot(), horizon)
 	deliver := func(object []byte) {
 		t.Helper()
 		answer, err := n.serve(call.Handoff, hints.AppendItem(nil, &hints.Item{Key: k, Object: object}))
@@ -150,7 +150,7 @@ func TestAnOldHintBringsNothingBack(t *testing.T) {
 	siblings := func() (values []string) {
 		t.Helper()
 		var o vclock.Object
-		if object, err := n.replica.Load(k); err != nil || len(object) > 0 && o.Decode(object) != nil {
+		if object, err := n.Replica.Load(k); err != nil || len(object) > 0 && o.Decode(object) != nil {
 			t.Fatalf("%x, %v", object, err)
 		}
 		for i := range o.Siblings {
@@ -169,7 +169,7 @@ func TestAnOldHintBringsNothingBack(t *testing.T) {
 		t.Errorf("what stands there is %q", got)
 	}
 	// What is held stays, however old it is.
-	n.replica.SetDeathHorizon(k.Token.Slot(), k.Token.Slot(), n.clock.Last())
+	n.Replica.SetDeathHorizon(k.Token.Slot(), k.Token.Slot(), n.clock.Last())
 	for _, object := range [][]byte{late, old, beside} {
 		deliver(object)
 	}
@@ -178,14 +178,14 @@ func TestAnOldHintBringsNothingBack(t *testing.T) {
 	}
 	// Nor does it come back with a younger one that it was kept beside, which does not say that it
 	// was replaced: others may hold it.
-	n.replica.SetDeathHorizon(other.Token.Slot(), other.Token.Slot(), horizon)
+	n.Replica.SetDeathHorizon(other.Token.Slot(), other.Token.Slot(), horizon)
 	k = other
 	deliver(partly)
 	if got := siblings(); !slices.Equal(got, []string{"beside"}) {
 		t.Errorf("of two values there is %q", got)
 	}
 	var left, before vclock.Object
-	if object, err := n.replica.Load(k); err != nil || left.Decode(object) != nil || before.Decode(old) != nil {
+	if object, err := n.Replica.Load(k); err != nil || left.Decode(object) != nil || before.Decode(old) != nil {
 		t.Fatal("what was stored cannot be read", err)
 	}
 	if left.Context.Covers(before.Siblings[0].Dot) {
@@ -211,15 +211,15 @@ func TestAReturningNodeGetsItsHints(t *testing.T) {
 		object := n.object(t, fmt.Sprint("v", i))
 		stored.Add(1)
 		n.coord.Merge(k, object, func(error) { stored.Done() })
-		beside, _ := n.handoff.Hints().Add(nil, id, k, len(object))
+		beside, _ := n.Handoff.Hints().Add(nil, id, k, len(object))
 		for _, r := range beside {
-			if _, err := n.db.Set(r.Key, r.Value); err != nil {
+			if _, err := n.Storage.Set(r.Key, r.Value); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 	stored.Wait()
-	if s := n.Hints(); len(s) != 1 || s[0].Count != keys {
+	if s := n.Handoff.Hints().Stats(); len(s) != 1 || s[0].Count != keys {
 		t.Fatalf("kept is %+v", s)
 	}
 	o := m.o
@@ -230,8 +230,8 @@ func TestAReturningNodeGetsItsHints(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	soon(t, "no hint to be left", func() bool { return n.Hints()[0].Count == 0 })
-	soon(t, "it to be asked first again", func() bool { return n.state.ReachOf(id) == quorum.Up })
+	soon(t, "no hint to be left", func() bool { return n.Handoff.Hints().Stats()[0].Count == 0 })
+	soon(t, "it to be asked first again", func() bool { return n.Coordination.ReachOf(id) == quorum.Up })
 	for i := range keys {
 		k := replica.Key{Token: ring.TokenOf(0, fmt.Append(nil, i)), Name: fmt.Append(nil, i)}
 		if !again.holds(t, k) || !n.holds(t, k) {

@@ -32,14 +32,8 @@ func (n *Node) serveHot(context.Context, ring.NodeID, []byte) ([]byte, error) {
 	return n.HotHere().Append(nil), nil
 }
 
-// CountKey counts a client's use of a key towards the hot keys; see op.Request.IsCounted.
-func (n *Node) CountKey(db uint8, key []byte, isWrite bool) { n.state.CountKey(db, key, isWrite) }
-
 // HotHere returns what this node's own clients use most.
-func (n *Node) HotHere() *hot.Report { return n.state.Hot(time.Now()) }
-
-// HotKeys returns how many keys this node reads from all their replicas in turn.
-func (n *Node) HotKeys() int { return n.state.HotKeys() }
+func (n *Node) HotHere() *hot.Report { return n.Coordination.Hot(time.Now()) }
 
 // Holders returns the names of the nodes that hold a partition, in the order of its preference
 // list.

@@ -31,7 +31,7 @@ func TestHotOfAllMembers(t *testing.T) {
 			a.Op, a.Key, a.Args, a.Owner = get, []byte(key), [][]byte{[]byte("get"), []byte(key)}, a
 			a.Levels.R, a.Levels.Timeout = op.One, time.Minute
 			node.coord.Submit(&a.Request)
-			node.EndTurn()
+			node.Requests.EndTurn()
 			select {
 			case <-a.done:
 			case <-time.After(time.Minute):

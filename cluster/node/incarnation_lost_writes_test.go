@@ -24,10 +24,10 @@ func TestLostWritesAreKnownAfterAStart(t *testing.T) {
 		return n
 	}
 	n := open()
-	n.state.NoteLostRecords(3)
-	n.state.SetFilled(11, false)
-	n.state.SetFilled(11, true)
-	n.state.NoteLostRecords(3)
+	n.Coordination.NoteLostRecords(3)
+	n.Coordination.SetFilled(11, false)
+	n.Coordination.SetFilled(11, true)
+	n.Coordination.NoteLostRecords(3)
 	if err := n.Shutdown(context.Background()); err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func TestLostWritesAreKnownAfterAStart(t *testing.T) {
 		t.Errorf("after a start: %v, %v; want %v", anew, err, want)
 	}
 	of := key.AppendSystem(nil, spaceLostWrites, []byte{0, 5}) // of another incarnation
-	if _, err := n.db.Set(of, binary.BigEndian.AppendUint64(nil, n.id.Incarnation+1)); err != nil {
+	if _, err := n.Storage.Set(of, binary.BigEndian.AppendUint64(nil, n.id.Incarnation+1)); err != nil {
 		t.Fatal(err)
 	}
 	if again, err := n.lostWrites(); err != nil || !slices.Equal(again, anew) {
@@ -52,5 +52,5 @@ func TestLostWritesAreKnownAfterAStart(t *testing.T) {
 
 // lostWrites returns the partitions of which the node's incarnation has lost writes.
 func (n *Node) lostWrites() ([]ring.Partition, error) {
-	return (&lostWrites{incarnation: n.id.Incarnation, store: engine.Store{DB: n.db}, log: n.log}).load()
+	return (&lostWrites{incarnation: n.id.Incarnation, store: engine.Store{DB: n.Storage}, log: n.log}).load()
 }

@@ -23,12 +23,12 @@ func besideAt(t *testing.T, n *Node, at datadir.Location) (*Node, Options) {
 	t.Helper()
 	disk := vfs.NewMem()
 	o := aloneOptions(disk)
-	o.Name, o.Join, o.Client, o.Testing.location = "beside", []string{n.member.Gossip().Self().Gossip}, "127.0.0.1:2", at
+	o.Name, o.Join, o.Client, o.Testing.location = "beside", []string{n.Members.Gossip().Self().Gossip}, "127.0.0.1:2", at
 	m := openAt(t, o)
 	soon(t, "both to be connected", func() bool {
 		return m.ring.Epoch() != 0 && m.ring.Epoch() == n.ring.Epoch() && n.rpc.Connected(m.id.Node) && m.rpc.Connected(n.id.Node)
 	})
-	o.RPC, o.Gossip = m.o.RPC, m.member.Gossip().Self().Gossip
+	o.RPC, o.Gossip = m.o.RPC, m.Members.Gossip().Self().Gossip
 	return m, o
 }
 
@@ -47,7 +47,7 @@ func TestARemountedVolumeIsNoCopy(t *testing.T) {
 	m, o := besideAt(t, n, datadir.Location{File: "1:2", Born: "5.1"})
 	id := m.id
 	owed := hints.AppendKey(nil, ring.NodeID(77), replica.Key{Token: ring.TokenOf(0, []byte("k")), Name: []byte("k")})
-	if _, err := m.db.Set(owed, make([]byte, 9)); err != nil {
+	if _, err := m.Storage.Set(owed, make([]byte, 9)); err != nil {
 		t.Fatal(err)
 	}
 	shut(t, m)
@@ -58,7 +58,7 @@ func TestARemountedVolumeIsNoCopy(t *testing.T) {
 	o.Testing.location.File = "9:2"
 	m = openAt(t, o)
 	defer shut(t, m)
-	if _, owes, err := m.db.Get(nil, owed); !owes || err != nil {
+	if _, owes, err := m.Storage.Get(nil, owed); !owes || err != nil {
 		t.Errorf("the hint is gone: %v", err)
 	}
 	if now, err := vfs.ReadFile(o.Storage.FS, filepath.Join(o.Dir, datadir.RegisterName)); err != nil || string(now) != string(promised) {
@@ -67,12 +67,12 @@ func TestARemountedVolumeIsNoCopy(t *testing.T) {
 	if m.id.Node != id.Node || m.id.Incarnation == id.Incarnation {
 		t.Errorf("it was %+v and is %+v", id, m.id)
 	}
-	soon(t, "the others' word", func() bool { return !m.member.OutOfDate() })
-	if e := m.Entropy(); e.Filling.Load() != 0 || e.Filled.Load() != 0 {
+	soon(t, "the others' word", func() bool { return !m.Members.OutOfDate() })
+	if e := &m.Repair.Metrics; e.Filling.Load() != 0 || e.Filled.Load() != 0 {
 		t.Error("it is filled as a copy is")
 	}
 	select {
-	case err := <-m.Refused():
+	case err := <-m.Members.Refused():
 		t.Error(err)
 	default:
 	}
@@ -107,9 +107,9 @@ func TestASnapshotPutBackIsOld(t *testing.T) {
 			if m.id.Node != id.Node || m.id.Incarnation == id.Incarnation {
 				t.Errorf("it was %+v and is %+v", id, m.id)
 			}
-			soon(t, "filling", func() bool { return m.Entropy().Filled.Load() > 0 && m.Entropy().Filling.Load() == 0 })
+			soon(t, "filling", func() bool { return m.Repair.Metrics.Filled.Load() > 0 && m.Repair.Metrics.Filling.Load() == 0 })
 			select {
-			case err := <-m.Refused():
+			case err := <-m.Members.Refused():
 				t.Error(err)
 			case <-time.After(100 * time.Millisecond):
 			}

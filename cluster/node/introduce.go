@@ -53,14 +53,14 @@ func (n *Node) serveTopic(ctx context.Context, from ring.NodeID, method call.Met
 func (in *introduction) topics() []greeting.Topic {
 	n := in.n
 	return []greeting.Topic{
-		{Method: call.Users, Open: n.users.Greet},
-		{Method: call.ClientPause, Open: n.clientPause.Greet},
+		{Method: call.Users, Open: n.Users.Greet},
+		{Method: call.ClientPause, Open: n.ClientPause.Greet},
 		{Method: call.Prefixes, Open: n.prefixes.Greet},
-		{Method: call.Settings, Open: n.settings.Greet}, // so a node that returns evicts nothing by an old policy
-		{Method: call.Protected, Open: n.evictor.Greet},
-		{Method: call.Functions, Open: n.functions.Greet},
-		{Method: call.Recall, Open: n.member.Greet},
-		{Method: call.Flushed, Open: n.keyspace.Greet},
+		{Method: call.Settings, Open: n.Settings.Greet}, // so a node that returns evicts nothing by an old policy
+		{Method: call.Protected, Open: n.Cache.Greet},
+		{Method: call.Functions, Open: n.Functions.Greet},
+		{Method: call.Recall, Open: n.Members.Greet},
+		{Method: call.Flushed, Open: n.Keyspace.Greet},
 		{Method: call.Cleared, Open: n.cleared.Greet, Optional: true},
 		{Method: call.AntiEntropy, Open: in.horizons.Greet, Optional: true}, // attempt asks for the missing horizons
 	}
@@ -88,8 +88,8 @@ func (in *introduction) attempt() (err error) {
 
 // introduce lets requests use a node that has just been connected, once it is introduced.
 func (n *Node) introduce(id ring.NodeID, connection uint64) {
-	in := &introduction{n: n, id: id, horizons: n.keeper.NewIntroduction(id)}
-	in.steps = append(in.steps, n.remover.Greet, n.gate.Meet, n.greeter.New(in.topics()).Run)
+	in := &introduction{n: n, id: id, horizons: n.Repair.NewIntroduction(id)}
+	in.steps = append(in.steps, n.remover.Greet, n.Upgrade.Meet, n.greeter.New(in.topics()).Run)
 	n.work.TryGo(func() {
 		began, compared := time.Now(), false
 		backoff := work.Backoff{Least: introduceAgain, Most: introduceSeldom}
@@ -102,7 +102,7 @@ func (n *Node) introduce(id ring.NodeID, connection uint64) {
 				return
 			}
 			if enough && !compared {
-				n.keeper.PeerUp(id)
+				n.Repair.PeerUp(id)
 				n.strict.Wake()
 				compared = true
 			}
@@ -130,7 +130,7 @@ func (n *Node) awaitsIntroduction(r *ring.Ring) bool {
 		if m.ID == n.id.Node || m.State == ring.Removed {
 			continue
 		}
-		if n.state.ReachOf(m.ID) == quorum.Unknown {
+		if n.Coordination.ReachOf(m.ID) == quorum.Unknown {
 			return true
 		}
 		isConnected, isIntroduced = isConnected || n.rpc.Connected(m.ID), isIntroduced || n.reach.Usable(m.ID)

@@ -30,7 +30,7 @@ func BenchmarkJoin(b *testing.B) {
 	operation := command.NewTable().Lookup([]byte("set")).Op
 	for i := range b.N {
 		name := fmt.Appendf(nil, "key:%012d", i)
-		if err := n.Do(b.Context(), &op.Request{Op: operation, Proto: 2, Key: name, Args: [][]byte{[]byte("set"), name, []byte(value64)}}); err != nil {
+		if err := n.Requests.Do(b.Context(), &op.Request{Op: operation, Proto: 2, Key: name, Args: [][]byte{[]byte("set"), name, []byte(value64)}}); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -49,7 +49,7 @@ func BenchmarkJoin(b *testing.B) {
 	}
 	b.StopTimer()
 	b.ReportMetric(float64((processorTime(b)-before).Nanoseconds())/float64(b.N), "cpu-ns/op")
-	b.ReportMetric(float64(m.TransferMetrics().Keys.Load())/float64(b.N), "moved/op")
+	b.ReportMetric(float64(m.Transfers.Metrics.Keys.Load())/float64(b.N), "moved/op")
 	if err := m.Shutdown(context.Background()); err != nil {
 		b.Error(err)
 	}

@@ -41,7 +41,7 @@ func TestNumbersAreGivenOnce(t *testing.T) {
 				key := string(rune('a' + i%16))
 				r := op.Request{Op: increment, Key: []byte(key), Args: [][]byte{[]byte("incr")}}
 				n := f.at(i)
-				err := n.Do(t.Context(), &r)
+				err := n.Requests.Do(t.Context(), &r)
 				mu.Lock()
 				if err != nil {
 					failed[n] = append(failed[n], err)

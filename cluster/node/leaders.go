@@ -15,17 +15,17 @@ import (
 // Ranked returns the replicas of a partition as indexes of r.Members, in the order in which clients should use those
 // that are not dead. The caller must not change the list.
 func (n *Node) Ranked(r *ring.Ring, p ring.Partition) []uint16 {
-	if v := n.state.View(); v != nil && v.Ring == r {
-		return n.state.Ranked(v, p)
+	if v := n.Coordination.View(); v != nil && v.Ring == r {
+		return n.Coordination.Ranked(v, p)
 	}
 	return r.ReplicaIndexes(p)
 }
 
 // Master returns the first replica by Ranked that this node can reach, or 0. It takes no lock.
 func (n *Node) Master(r *ring.Ring, p ring.Partition) ring.NodeID {
-	v := n.state.View()
+	v := n.Coordination.View()
 	for _, i := range n.Ranked(r, p) {
-		if id := r.Members[i].ID; id == n.id.Node || n.state.PeerIn(v, id).Reach() > quorum.Down {
+		if id := r.Members[i].ID; id == n.id.Node || n.Coordination.PeerIn(v, id).Reach() > quorum.Down {
 			return id
 		}
 	}
@@ -34,7 +34,7 @@ func (n *Node) Master(r *ring.Ring, p ring.Partition) ring.NodeID {
 
 // RanksLast reports whether Ranked puts a member behind the others, unless it leads: it is degraded, or being filled.
 func (n *Node) RanksLast(id ring.NodeID) bool {
-	peer := n.state.PeerOf(id)
+	peer := n.Coordination.PeerOf(id)
 	return peer.IsOutlier() || peer.IsUnfilled()
 }
 
@@ -63,7 +63,7 @@ func (n *Node) Masters() []ring.NodeID {
 // primaryAmong returns the replica in a set of positions that would get a write of this node now, or 0.
 func (n *Node) primaryAmong(v *quorum.View, p ring.Partition, positions uint64) ring.NodeID {
 	usable, prompt := v.Reachable(p)
-	if pos := n.state.FirstToAsk(v, p, usable&positions&v.Placements[p].All(), prompt); pos >= 0 {
+	if pos := n.Coordination.FirstToAsk(v, p, usable&positions&v.Placements[p].All(), prompt); pos >= 0 {
 		return v.IDAt(p, pos)
 	}
 	return 0
@@ -71,7 +71,7 @@ func (n *Node) primaryAmong(v *quorum.View, p ring.Partition, positions uint64) 
 
 // countPrimaries returns of how many partitions each member is the primary. With local primaries, each data centre has one.
 func (n *Node) countPrimaries() map[ring.NodeID]int {
-	v, counts := n.state.View(), map[ring.NodeID]int{}
+	v, counts := n.Coordination.View(), map[ring.NodeID]int{}
 	if v == nil {
 		return counts
 	}
@@ -91,11 +91,11 @@ func (n *Node) countPrimaries() map[ring.NodeID]int {
 // Leaders returns for how many partitions this node sends its writes to each member at present. A partition has no
 // leader while this node cannot tell, or while its writes are strict and lack a majority.
 func (n *Node) Leaders() map[ring.NodeID]int {
-	v, counts := n.state.View(), map[ring.NodeID]int{}
+	v, counts := n.Coordination.View(), map[ring.NodeID]int{}
 	if v == nil {
 		return counts
 	}
-	_, levels := n.Replication()
+	_, levels := n.Requests.Replication()
 	for p := range ring.Partition(v.Ring.Q) {
 		if id, _ := n.leaderAt(v, p, levels); id != 0 {
 			counts[id]++
@@ -107,12 +107,12 @@ func (n *Node) Leaders() map[ring.NodeID]int {
 // LeaderOf returns the member to which this node sends the writes of a key at the default levels, or 0; see Leaders.
 // isRefused says that the writes are strict, and lack a majority. name may be only the beginning of the key.
 func (n *Node) LeaderOf(t ring.Token, db uint8, name []byte) (leader ring.NodeID, isRefused bool) {
-	v := n.state.View()
+	v := n.Coordination.View()
 	if v == nil {
 		return 0, false
 	}
-	levels := n.state.LevelsFor(db, name, n.state.Defaults())
-	if n.state.IsSloppy(db) {
+	levels := n.Coordination.LevelsFor(db, name, n.Coordination.Defaults())
+	if n.Coordination.IsSloppy(db) {
 		levels.Mode = op.Sloppy
 	}
 	return n.leaderAt(v, v.Ring.PartitionOf(t), levels)
@@ -127,7 +127,7 @@ func (n *Node) leaderAt(v *quorum.View, p ring.Partition, levels op.Levels) (lea
 	if levels.Mode == op.Strict && 2*bits.OnesCount64(usable&place.All()) <= place.N {
 		return 0, true
 	}
-	if member, _ := n.state.SoftPrimary(v, p, levels, usable, prompt&place.All(), 0, 0); member >= 0 {
+	if member, _ := n.Coordination.SoftPrimary(v, p, levels, usable, prompt&place.All(), 0, 0); member >= 0 {
 		leader = v.Ring.Members[v.MemberAt(p, member)].ID
 	}
 	return leader, false

@@ -57,12 +57,12 @@ func openUnwatched(t *testing.T, o Options) (*Node, *mute) {
 		t.Fatal(err)
 	}
 	n.calls.SetTransport(others)
-	n.member.SetTransport(others, "127.0.0.1:1")
+	n.Members.SetTransport(others, "127.0.0.1:1")
 	if err := n.clock.Extend(); err != nil {
 		t.Fatal(err)
 	}
 	n.work.Go((&clockKeeper{dir: n.dir, clock: n.clock, work: n.work, log: n.log, tell: func() {}}).run)
-	<-n.handoff.Counted()
+	<-n.Handoff.Counted()
 	return n, others
 }
 
@@ -84,9 +84,9 @@ func TestOnlyALargeClusterIsPatient(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.ring.Store(r)
-		n.load.Measure()
+		n.Load.Measure()
 		time.Sleep(load.Interval + 300*time.Millisecond)
-		n.load.Measure()
+		n.Load.Measure()
 		n.pingForCall(all[1].ID)
 		if _, pinged := others.pinged.Load(all[1].ID); pinged != wantPing {
 			t.Errorf("%d members: pinged %v", members, pinged)

@@ -28,10 +28,10 @@ func TestLongValuesGoToValueTables(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, set := n.db.Set(k, record)
-		_, own := n.db.Set(key.AppendSystem(nil, 0xfe, nil), record)
+		_, set := n.Storage.Set(k, record)
+		_, own := n.Storage.Set(key.AppendSystem(nil, 0xfe, nil), record)
 		_, backedUp := n.backUp(t, "/backup")
-		if got := n.Storage().Values.Entries; got != 1 {
+		if got := n.Storage.Metrics().Values.Entries; got != 1 {
 			t.Errorf("before the upgrade: %v; value tables have %d records, want 1", isEarlier, got)
 		}
 		o.Dir = "restored"
@@ -41,7 +41,7 @@ func TestLongValuesGoToValueTables(t *testing.T) {
 		if err := errors.Join(set, own, backedUp, stopped, restored, err); err != nil {
 			t.Fatal(err)
 		}
-		if got, _, err := n.db.Get(nil, k); errors.Join(err, n.Shutdown(context.Background())) != nil || !bytes.Equal(got, record) {
+		if got, _, err := n.Storage.Get(nil, k); errors.Join(err, n.Shutdown(context.Background())) != nil || !bytes.Equal(got, record) {
 			t.Errorf("the restored record has %d bytes, %v", len(got), err)
 		}
 	}

@@ -13,12 +13,14 @@ func TestPartitionsAreSettledSoon(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	m := openBeside(t, n)
-	settled := func() bool { return n.Unsettled() == 0 && m.Unsettled() == 0 && n.Unsynced()+m.Unsynced() == 0 }
+	settled := func() bool {
+		return n.Coordination.Unsettled() == 0 && m.Coordination.Unsettled() == 0 && n.Coordination.Unsynced()+m.Coordination.Unsynced() == 0
+	}
 	soon(t, "partitions to be settled", settled)
 	began := time.Now()
-	n.state.SetReach(m.id.Node, quorum.Down)
-	n.state.SetReach(m.id.Node, quorum.Up)
-	if n.Unsettled() == 0 {
+	n.Coordination.SetReach(m.id.Node, quorum.Down)
+	n.Coordination.SetReach(m.id.Node, quorum.Up)
+	if n.Coordination.Unsettled() == 0 {
 		t.Fatal("nothing is unsettled")
 	}
 	soon(t, "partitions to be settled again", settled)
@@ -31,11 +33,11 @@ func TestComparisonsThatDoNotSettleBecomeSeldom(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	r, _ := amongFive(t, n)
-	s := &settler{self: n.id.Node, ring: n.ring, requests: n.state, keeper: n.keeper}
+	s := &settler{self: n.id.Node, ring: n.ring, requests: n.Coordination, keeper: n.Repair}
 	for i := range r.Members {
 		if id := r.Members[i].ID; id != n.id.Node {
-			n.state.SetReach(id, quorum.Down)
-			n.state.SetReach(id, quorum.Up)
+			n.Coordination.SetReach(id, quorum.Down)
+			n.Coordination.SetReach(id, quorum.Up)
 		}
 	}
 	now := time.Now()
@@ -58,8 +60,8 @@ func TestComparisonsThatDoNotSettleBecomeSeldom(t *testing.T) {
 		}
 	}
 	for p := range ring.Partition(r.Q) {
-		n.state.Settle(p, n.state.Disturbances(p))
-		n.state.SyncPartition(p, n.state.Disturbances(p))
+		n.Coordination.Settle(p, n.Coordination.Disturbances(p))
+		n.Coordination.SyncPartition(p, n.Coordination.Disturbances(p))
 	}
 	if known = s.settle(now, known); len(known) > 0 {
 		t.Errorf("%d partitions are remembered", len(known))

@@ -21,18 +21,18 @@ const (
 
 // Expired implements replica.Observer. Caches are told without a confirmation, so one replica suffices.
 func (s *notices) Expired(k replica.Key, confirmed bool) {
-	if v := s.n.state.View(); confirmed || v != nil && s.n.state.IsPrimary(v, v.Ring.PartitionOf(k.Token)) {
+	if v := s.n.Coordination.View(); confirmed || v != nil && s.n.Coordination.IsPrimary(v, v.Ring.PartitionOf(k.Token)) {
 		s.Hub.Expired(k, confirmed)
 	}
 }
 
 // dutyFor returns what this node does with a deadline that has passed; see package expiry.
 func (s *notices) dutyFor(slot ring.Slot, deadline int64, now time.Time) expiry.Duty {
-	v := s.n.state.View()
+	v := s.n.Coordination.View()
 	if v == nil {
 		return expiry.Strike
 	}
-	isPrimary := s.n.state.IsPrimary(v, v.Ring.OfSlot(slot))
+	isPrimary := s.n.Coordination.IsPrimary(v, v.Ring.OfSlot(slot))
 	switch duty := s.reported.Duty(slot, deadline, isPrimary, now); {
 	case v.Leaving && duty == expiry.Report: // its events might not leave any more
 		return expiry.Wait
@@ -69,14 +69,14 @@ func (s *notices) Confirm(due []replica.Due) {
 			})
 		}
 	}
-	s.n.EndTurn()
+	s.n.Requests.EndTurn()
 	reads.Wait()
 }
 
 // Pace implements replica.Reporter.
 func (s *notices) Pace() bool {
 	s.tellReported()
-	for s.n.EndTurn(); s.Congested() && s.n.work.Err() == nil; {
+	for s.n.Requests.EndTurn(); s.Congested() && s.n.work.Err() == nil; {
 		time.Sleep(time.Millisecond)
 	}
 	return s.n.work.Err() == nil
@@ -84,18 +84,18 @@ func (s *notices) Pace() bool {
 
 // tellReported tells the other replicas of this node's partitions how far it has got.
 func (s *notices) tellReported() {
-	v := s.n.state.View()
+	v := s.n.Coordination.View()
 	if v == nil {
 		return
 	}
 	spans := make(map[ring.NodeID][]byte)
 	for p := range ring.Partition(v.Ring.Q) {
-		if !s.n.state.IsPrimary(v, p) {
+		if !s.n.Coordination.IsPrimary(v, p) {
 			continue
 		}
 		var span expiry.Span
 		span.First, span.Last = v.Ring.SlotRange(p)
-		span.From, span.To = s.n.replica.ReportedSpan(span.First, span.Last)
+		span.From, span.To = s.n.Replica.ReportedSpan(span.First, span.Last)
 		for others := v.Placements[p].Writers() &^ (1 << v.Local[p]); others != 0; others &= others - 1 {
 			id := v.IDAt(p, bits.TrailingZeros64(others))
 			spans[id] = span.Append(spans[id])
@@ -121,7 +121,7 @@ func (s *notices) reportExpired() {
 		case <-wanted:
 		case <-due:
 		}
-		err := n.replica.ReportExpired(s)
+		err := n.Replica.ReportExpired(s)
 		if n.work.Jobs.Note("reporting expired keys", err); err != nil {
 			n.log.Warn().Err(err).Msg("some expired keys are not reported")
 		}

@@ -94,7 +94,7 @@ func TestDoKeepsToItsContext(t *testing.T) {
 		for isLate(err) && time.Since(began) >= c.want { // its time was over before it was run
 			began = time.Now()
 			ctx, cancel := context.WithTimeout(t.Context(), c.ctx)
-			err = n.Do(ctx, r)
+			err = n.Requests.Do(ctx, r)
 			cancel()
 		}
 		if err != nil || seen > c.want || seen < c.want-time.Since(began) || r.Levels.Timeout != c.own {
@@ -105,7 +105,7 @@ func TestDoKeepsToItsContext(t *testing.T) {
 	defer cancel()
 	ran := false
 	r := &op.Request{Op: &op.Op{Name: "look", Write: true, Run: func(*op.Call) { ran = true }}, Key: []byte("k")}
-	if err := n.Do(ctx, r); err != op.ErrTimeout || ran {
+	if err := n.Requests.Do(ctx, r); err != op.ErrTimeout || ran {
 		t.Errorf("its time was over: ran %v, %v", ran, err)
 	}
 }

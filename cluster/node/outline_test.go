@@ -29,7 +29,7 @@ func TestSliceOfALongString(t *testing.T) {
 	name, value := []byte("k"), noise(1<<20)
 	do := func(o *op.Op, level op.Level, arg []byte) ([]byte, bool) {
 		r := &op.Request{Op: o, Key: name, Args: [][]byte{nil, arg}, Levels: op.Levels{R: level, W: op.All, Timeout: time.Minute}}
-		err := n.Do(t.Context(), r)
+		err := n.Requests.Do(t.Context(), r)
 		return r.Out, err == nil
 	}
 	write := func() { soon(t, "the write", func() bool { _, ok := do(set, op.All, value); return ok }) }
@@ -49,13 +49,13 @@ func TestSliceOfALongString(t *testing.T) {
 	}
 	write()
 	stored := key.AppendUser(nil, uint64(ring.TokenOf(0, name)), 0, name)
-	old, _, err := n.db.Get(nil, stored)
+	old, _, err := n.Storage.Get(nil, stored)
 	readAfter(err)
-	readAfter(n.db.Flush())
-	readAfter(other.db.Flush())
+	readAfter(n.Storage.Flush())
+	readAfter(other.Storage.Flush())
 	value = noise(1 << 20)
 	write()
-	_, err = n.db.Set(stored, old)
+	_, err = n.Storage.Set(stored, old)
 	readAfter(err)
 }
 
@@ -69,12 +69,12 @@ func TestSliceThatMemoryLacks(t *testing.T) {
 		c.Out = append(c.Out, c.Slice(from, from+10)...)
 	}}
 	n := openAlone(t, func(o *Options) { o.Storage.CacheSize = 8 << 20 })
-	if err := errors.Join(n.Do(t.Context(), &op.Request{Op: set, Key: []byte("k"), Levels: op.Levels{Mode: op.Strict}}), n.db.Flush()); err != nil {
+	if err := errors.Join(n.Requests.Do(t.Context(), &op.Request{Op: set, Key: []byte("k"), Levels: op.Levels{Mode: op.Strict}}), n.Storage.Flush()); err != nil {
 		t.Fatal(err)
 	}
 	for ; from < len(value); from += 200_000 {
 		r := &op.Request{Op: slice, Key: []byte("k")}
-		if err := n.Do(t.Context(), r); err != nil || !bytes.Equal(r.Out, value[from:from+10]) {
+		if err := n.Requests.Do(t.Context(), r); err != nil || !bytes.Equal(r.Out, value[from:from+10]) {
 			t.Fatalf("at %d: %q, %v", from, r.Out, err)
 		}
 	}

@@ -38,7 +38,7 @@ const coldKeys = 200
 func openCold(t *testing.T, size int, mode op.Mode) *coldFleet {
 	c := &coldFleet{fleet: openFleet(t, size, inMemory, withOps(opReplace, opExpiring, opRemove, opRefuse)), t: t, mode: mode}
 	soon(t, "the joins to end", func() bool {
-		return !slices.ContainsFunc(c.nodes, func(n *Node) bool { return n.replica.IsFrozen() || n.state.Unsettled() > 0 })
+		return !slices.ContainsFunc(c.nodes, func(n *Node) bool { return n.Replica.IsFrozen() || n.Coordination.Unsettled() > 0 })
 	})
 	return c
 }
@@ -49,22 +49,22 @@ func (c *coldFleet) round(o *op.Op) float64 {
 	var read uint64
 	for _, n := range c.nodes {
 		if o == opRemove { // it depends on the key, and would read a quorum
-			soon(c.t, "the partitions to settle", func() bool { return n.state.Unsettled() == 0 })
+			soon(c.t, "the partitions to settle", func() bool { return n.Coordination.Unsettled() == 0 })
 		}
-		if err := n.db.Compact(); err != nil {
+		if err := n.Storage.Compact(); err != nil {
 			c.t.Fatal(err)
 		}
-		read -= n.Storage().Cache.Misses
+		read -= n.Storage.Metrics().Cache.Misses
 	}
 	for i := range coldKeys {
 		name := fmt.Appendf(nil, "{a}%d", i)
 		r := op.Request{Op: o, Key: name, Args: [][]byte{name, bigString(0).Value}, Levels: op.Levels{R: op.All, W: op.All, Mode: c.mode}}
-		if err := c.nodes[0].Do(c.t.Context(), &r); err != nil {
+		if err := c.nodes[0].Requests.Do(c.t.Context(), &r); err != nil {
 			c.t.Fatal(o.Name, err)
 		}
 	}
 	for _, n := range c.nodes {
-		read += n.Storage().Cache.Misses
+		read += n.Storage.Metrics().Cache.Misses
 	}
 	return float64(read) / float64(len(c.nodes)*coldKeys)
 }
@@ -75,15 +75,15 @@ func (c *coldFleet) records(n *Node) (all [][]byte) {
 	for i := range coldKeys {
 		name := fmt.Appendf(nil, "{a}%d", i)
 		stored := key.AppendUser(nil, uint64(ring.TokenOf(0, name)), 0, name)
-		record, _, err := n.db.Get(nil, stored)
+		record, _, err := n.Storage.Get(nil, stored)
 		if err != nil {
 			c.t.Fatal(err)
 		}
 		want[tally.Check] ^= int64(replica.Sum(stored, record))
 		all, want[1] = append(all, record), want[1]+int64(len(stored)+len(record))
 	}
-	size, _ := n.replica.Bytes(slot, slot)
-	if got, exact := n.db.Tally(int(slot)); got[tally.Check] != want[tally.Check] || got[1] != want[1] || size != want[1] || !exact {
+	size, _ := n.Replica.Bytes(slot, slot)
+	if got, exact := n.Storage.Tally(int(slot)); got[tally.Check] != want[tally.Check] || got[1] != want[1] || size != want[1] || !exact {
 		c.t.Errorf("the tally is %v and the size %d, want %v", got[:2], size, want[:2])
 	}
 	return all
@@ -100,7 +100,7 @@ func (c *coldFleet) failOver() {
 			o.Context.Add(vclock.Dot{Node: 1, Time: 1})
 			name := fmt.Appendf(nil, "{a}%d", i)
 			stored := key.AppendUser(nil, uint64(ring.TokenOf(0, name)), 0, name)
-			if err := n.replica.Repair([]replica.Record{{Key: stored, Value: o.Append(nil)}}, 0); err != nil {
+			if err := n.Replica.Repair([]replica.Record{{Key: stored, Value: o.Append(nil)}}, 0); err != nil {
 				c.t.Fatal(err)
 			}
 		}

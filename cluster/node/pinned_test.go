@@ -99,7 +99,7 @@ func TestPinnedCalls(t *testing.T) {
 	k, part, epoch := replica.Key{Token: token, DB: 1, Name: []byte("key")}, n.Ring().PartitionOf(token), quorum.EpochOf(n.Ring())
 	stored, leaf := key.AppendUser(nil, uint64(token), k.DB, k.Name), uint32(token>>storage.SumShift)
 	soon(t, "the copies to be whole", func() bool {
-		return n.state.Owner.Lacks(part) == 0 && n.state.Votes(part) && n.keeper.Round(t.Context(), []ring.Partition{part})[0].Complete
+		return n.Coordination.Owner.Lacks(part) == 0 && n.Coordination.Votes(part) && n.Repair.Round(t.Context(), []ring.Partition{part})[0].Complete
 	})
 	soon(t, "the hints to be counted", func() bool {
 		answer, _ := n.serve(call.AntiEntropy, bigEndian(10, part))
@@ -177,7 +177,7 @@ func TestPinnedCalls(t *testing.T) {
 func TestPinnedSystemRecords(t *testing.T) {
 	t.Parallel()
 	p, n := pinned.Open(t), pinnedNode(t)
-	store := engine.Store{DB: n.db}
+	store := engine.Store{DB: n.Storage}
 	(&lostWrites{incarnation: n.id.Incarnation, store: store}).note(5)
 	if _, err := n.serve(call.Flush, bigEndian(2, 2, uint64(6))); err != nil {
 		t.Fatal(err)
@@ -268,7 +268,7 @@ func TestPinned040Calls(t *testing.T) {
 		return answer
 	}
 	token, part := ring.TokenOf(1, []byte("key")), ring.Partition(5)
-	soon(t, "the copies to be whole", func() bool { return n.state.Owner.Lacks(n.Ring().PartitionOf(token)) == 0 })
+	soon(t, "the copies to be whole", func() bool { return n.Coordination.Owner.Lacks(n.Ring().PartitionOf(token)) == 0 })
 	var o vclock.Object
 	if _, err := o.Update(vclock.Dot{Node: 9, Time: 7}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("value")}); err != nil {
 		t.Fatal(err)
@@ -311,7 +311,7 @@ func TestPinned050Calls(t *testing.T) {
 	db := key.DatabaseByte(200)
 	for _, name := range []string{"{a}key", "{a}other"} {
 		k := replica.Key{Token: ring.TokenOf(db, []byte(name)), DB: db, Name: []byte(name)}
-		soon(t, "the copy to be whole", func() bool { return n.state.Owner.Lacks(n.Ring().PartitionOf(k.Token)) == 0 })
+		soon(t, "the copy to be whole", func() bool { return n.Coordination.Owner.Lacks(n.Ring().PartitionOf(k.Token)) == 0 })
 		ask(call.Handoff, hints.AppendItem(nil, &hints.Item{Key: k, Object: o.Append(nil)}))
 	}
 	count := bigEndian(0xff, uint16(0), uint16(ring.Slots-1))

@@ -23,7 +23,7 @@ type preference struct {
 }
 
 func (n *Node) openPreference() {
-	n.prefer = &preference{self: n.id.Node, wanted: n.o.PreferPrimary, ring: n.ring.Load, change: n.Change,
+	n.prefer = &preference{self: n.id.Node, wanted: n.o.PreferPrimary, ring: n.ring.Load, change: n.Members.Change,
 		work: n.work, adopted: make(chan struct{}, 1)}
 }
 

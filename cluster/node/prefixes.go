@@ -24,7 +24,7 @@ func (n *Node) openPrefixes() error {
 		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 			return n.calls.Ask(ctx, to, call.Prefixes, body)
 		},
-	}, saved, n.ownStrictKeys, n.state.SetStrictKeys)
+	}, saved, n.ownStrictKeys, n.Coordination.SetStrictKeys)
 	if err == nil {
 		n.calls.Handle(call.Prefixes, n.prefixes.Serve)
 	}
@@ -34,7 +34,7 @@ func (n *Node) openPrefixes() error {
 // followStrictKeys brings the strict keys and the elections up to date with the ring.
 func (n *Node) followStrictKeys() {
 	n.prefixes.Refresh()
-	n.state.ReviewElections()
+	n.Coordination.ReviewElections()
 }
 
 // ownStrictKeys returns what this node tells the others in a ring, which may be nil. A ring that was founded or upgraded

@@ -68,31 +68,28 @@ func (n *Node) foundingProfile() profile.Profile {
 	return n.o.Profile.Own
 }
 
-// Transition returns the node's part in changes of the profile.
-func (n *Node) Transition() *transition.Keeper { return n.transition }
-
 // openTransition connects package transition to the node.
 func (n *Node) openTransition(store engine.Store) {
 	firstDrain := sync.OnceValue(time.Now) // the node has the first ring of the move by then
-	n.transition = transition.New(transition.Options{
-		Self: n.id.Node, Ring: n.ring.Load, Change: n.Change, Await: n.member.Await, Connected: n.calls.Connected,
+	n.Transition = transition.New(transition.Options{
+		Self: n.id.Node, Ring: n.ring.Load, Change: n.Members.Change, Await: n.Members.Await, Connected: n.calls.Connected,
 		Ask: func(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
 			return n.calls.Ask(ctx, id, call.Profile, body)
 		},
 		IsFinal: func() bool { return n.AllSpeak(transition.Protocol) },
-		Named:   n.o.Profile.Named, CheckStrict: n.o.Profile.CheckStrict, Compare: n.keeper.Compare, Work: n.work,
+		Named:   n.o.Profile.Named, CheckStrict: n.o.Profile.CheckStrict, Compare: n.Repair.Compare, Work: n.work,
 		Drain: func(ctx context.Context, r *ring.Ring) error { return n.drainSloppyWrites(ctx, store, r, firstDrain()) },
 	})
-	n.calls.Handle(call.Profile, n.transition.Serve)
+	n.calls.Handle(call.Profile, n.Transition.Serve)
 }
 
 // drainSloppyWrites implements transition.Options.Drain. Hints at replicas may stay: they hold no value, so a comparison
 // brings what they stand for. Between data centres under load they never end.
 func (n *Node) drainSloppyWrites(ctx context.Context, store engine.Store, r *ring.Ring, raisedSince time.Time) error {
-	if err := n.replica.Drain(ctx, 0, ring.TokenEnd); err != nil {
+	if err := n.Replica.Drain(ctx, 0, ring.TokenEnd); err != nil {
 		return fmt.Errorf("wait for earlier writes: %w", err)
 	}
-	if n.state.Unstored.HasRunUpTo(raisedSince) {
+	if n.Coordination.Unstored.HasRunUpTo(raisedSince) {
 		return errors.New("a transaction or script from before the move has not ended yet")
 	}
 	for p := range ring.Partition(r.Q) {
@@ -112,7 +109,7 @@ func (n *Node) adoptProfile(before, r *ring.Ring) {
 		n.log.Info().Stringer("profile", r.Profile).Bool("moving", r.Profile == profile.MovingToRedis).Msg("the ring stores a new profile")
 	}
 	if r.Profile.IsStrict() {
-		n.SetReplication(op.Levels{Mode: op.Strict})
+		n.Requests.SetReplication(op.Levels{Mode: op.Strict})
 	}
 	n.o.Profile.Adopt(r.Profile)
 }

@@ -50,7 +50,7 @@ func TestExpiredKeysAreNeitherCountedNorInTheWay(t *testing.T) {
 		}
 	})
 	write := func(operation *op.Op, key string, args ...[]byte) {
-		if err := n.Do(t.Context(), &op.Request{Op: operation, Key: []byte(key), Args: args}); err != nil {
+		if err := n.Requests.Do(t.Context(), &op.Request{Op: operation, Key: []byte(key), Args: args}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -67,25 +67,25 @@ func TestExpiredKeysAreNeitherCountedNorInTheWay(t *testing.T) {
 		write(set, fmt.Sprint("live", i))
 	}
 	soon(t, "what has expired not to be counted", func() bool {
-		k, err := n.CountKeys(t.Context(), 0, ring.AllSlots())
+		k, err := n.Keyspace.Count(t.Context(), keyspace.Query{Slots: ring.AllSlots()})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return k == replica.Keys{Living: live}
 	})
-	if n.Expired() != gone/2 {
-		t.Errorf("%d keys have expired", n.Expired())
+	if n.Keyspace.Expired() != gone/2 {
+		t.Errorf("%d keys have expired", n.Keyspace.Expired())
 	}
 	q := keyspace.Query{Slots: ring.AllSlots()}
 	found := map[string]bool{}
-	if err := n.db.Flush(); err != nil {
+	if err := n.Storage.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	blocksRead := func() uint64 { return n.Storage().Cache.Hits + n.Storage().Cache.Misses }
+	blocksRead := func() uint64 { return n.Storage.Metrics().Cache.Hits + n.Storage.Metrics().Cache.Misses }
 	before := blocksRead()
 	const draws = 100
 	for range draws {
-		key, err := n.RandomKey(t.Context(), q)
+		key, err := n.Keyspace.RandomKey(t.Context(), q)
 		if err != nil || key == nil {
 			t.Fatalf("%q, %v", key, err)
 		}
@@ -97,7 +97,7 @@ func TestExpiredKeysAreNeitherCountedNorInTheWay(t *testing.T) {
 	for i := range live {
 		write(del, fmt.Sprint("live", i))
 	}
-	if key, err := n.RandomKey(t.Context(), q); key != nil || err != nil {
+	if key, err := n.Keyspace.RandomKey(t.Context(), q); key != nil || err != nil {
 		t.Errorf("of no keys: %q, %v", key, err)
 	}
 }

@@ -60,7 +60,7 @@ func TestARestartedNodeWaitsForTheReplicas(t *testing.T) {
 	do := func(n *Node, operation *op.Op, value string) string {
 		q := &op.Request{Op: operation, Key: key, Args: [][]byte{[]byte(value)}, Levels: levels}
 		for err := op.ErrNoQuorum; errors.Is(err, op.ErrNoQuorum); {
-			err = n.Do(t.Context(), q)
+			err = n.Requests.Do(t.Context(), q)
 		}
 		if q.Err != nil {
 			t.Error(q.Err)
@@ -84,13 +84,13 @@ func TestARestartedNodeWaitsForTheReplicas(t *testing.T) {
 		go func() { replies <- do(n, operation, "mine") }()
 	}
 	go func() {
-		page, err := n.Scan(t.Context(), keyspace.Query{Count: 1000, Slots: ring.AllSlots()})
+		page, err := n.Keyspace.Scan(t.Context(), keyspace.Query{Count: 1000, Slots: ring.AllSlots()})
 		if err != nil || len(page.Keys) != 1 {
 			t.Errorf("%d keys, %v", len(page.Keys), err)
 		}
 		replies <- "old"
 	}()
-	soon(t, "requests to wait", func() bool { return n.Requests().Held.Load() >= 2 || len(replies) > 0 })
+	soon(t, "requests to wait", func() bool { return n.Coordination.Metrics.Held.Load() >= 2 || len(replies) > 0 })
 	transport.release()
 	for range 3 {
 		if got := <-replies; got != "old" {

@@ -16,8 +16,8 @@ func (n *Node) Ready() error {
 	if err := n.checkItself(nil); err != nil {
 		return err
 	}
-	if k := n.state.Unserved(); k > 0 {
-		return cmp.Or(checkRestored(n.state.View()), fmt.Errorf("%w: %s no writes", op.ErrNoQuorum, plural.Either(k, "partition takes", "partitions take")))
+	if k := n.Coordination.Unserved(); k > 0 {
+		return cmp.Or(checkRestored(n.Coordination.View()), fmt.Errorf("%w: %s no writes", op.ErrNoQuorum, plural.Either(k, "partition takes", "partitions take")))
 	}
 	return n.checkVotes()
 }
@@ -25,10 +25,10 @@ func (n *Node) Ready() error {
 // Serves returns nil if this node can serve the clients that it has. Keys that lack a quorum lack it at every node, so they
 // count only if no key is left. A full disk does not count, because clients have to read and delete then.
 func (n *Node) Serves() error {
-	if err := cmp.Or(n.checkItself(storage.ErrFull), checkRestored(n.state.View()), n.CutOff()); err != nil {
+	if err := cmp.Or(n.checkItself(storage.ErrFull), checkRestored(n.Coordination.View()), n.CutOff()); err != nil {
 		return err
 	}
-	if err := n.checkVotes(); err != nil && n.votes.BlocksAll() {
+	if err := n.checkVotes(); err != nil && n.Votes.BlocksAll() {
 		return err
 	}
 	return nil
@@ -43,7 +43,7 @@ func (n *Node) TakesClients() error {
 	if n.refusesWrites() {
 		return nil // the full disk is why it has no reliable copy
 	}
-	return n.spare.StepsBack()
+	return n.Spare.StepsBack()
 }
 
 // Reachable is TakesClients for a caller that can wait for the latest word of the other nodes.
@@ -54,22 +54,22 @@ func (n *Node) Reachable() error {
 
 func (n *Node) askWhoTakesClients() {
 	if n.Serves() == nil && !n.refusesWrites() {
-		n.spare.Review(n.work.Context())
+		n.Spare.Review(n.work.Context())
 	}
 }
 
 // checkItself returns why this node takes no requests, whatever the others do.
 func (n *Node) checkItself(tolerated error) error {
-	if err := n.member.Ready(); err != nil {
+	if err := n.Members.Ready(); err != nil {
 		return err
 	}
 	if err := n.remover.Confirmed(); err != nil {
 		return fmt.Errorf("%w: %w", op.ErrNoQuorum, err)
 	}
-	if err := n.db.WriteError(); err != nil && !errors.Is(err, tolerated) {
+	if err := n.Storage.WriteError(); err != nil && !errors.Is(err, tolerated) {
 		return engine.Error(err)
 	}
-	if k := n.keeper.Unrestored(); k > 0 {
+	if k := n.Repair.Unrestored(); k > 0 {
 		return fmt.Errorf("%w: %s no restored replica, because all were started empty: restore %s, or go on without their keys by kvstore repair --forget-lost",
 			op.ErrNoQuorum, plural.Either(k, "partition has", "partitions have"), n.o.Name)
 	}

@@ -19,9 +19,9 @@ const (
 // openRemover builds the part that removes dead members.
 func (n *Node) openRemover() (err error) {
 	n.remover, err = removal.New(removal.Options{
-		After: n.o.RemoveAfter, Self: n.id.Node, Incarnation: n.id.Incarnation, Dir: n.dir, Clock: n.clock, Ring: n.ring.Load, Change: n.Change,
-		WriteQuorum: func(r *ring.Ring) int { return writeQuorum(r, n.state.Defaults().W, r.N) },
-		Seal:        n.seal, Sync: n.db.Sync, Copies: n.keeper, Reach: n.reach, Calls: n.calls, Work: n.work, Logger: n.log,
+		After: n.o.RemoveAfter, Self: n.id.Node, Incarnation: n.id.Incarnation, Dir: n.dir, Clock: n.clock, Ring: n.ring.Load, Change: n.Members.Change,
+		WriteQuorum: func(r *ring.Ring) int { return writeQuorum(r, n.Coordination.Defaults().W, r.N) },
+		Seal:        n.seal, Sync: n.Storage.Sync, Copies: n.Repair, Reach: n.reach, Calls: n.calls, Work: n.work, Logger: n.log,
 	})
 	return err
 }
@@ -47,13 +47,13 @@ func (n *Node) serveAntiEntropy(ctx context.Context, from ring.NodeID, body []by
 		return nil, err
 	}
 	n.notices.awaitMet(ctx)
-	return n.keeper.Serve(ctx, from, body)
+	return n.Repair.Serve(ctx, from, body)
 }
 
 // handOver prepares for the case that the node stays away and is removed. A node that the cluster
 // has rejected has no data that the others may trust.
 func (n *Node) handOver(ctx context.Context) {
-	if n.rpc == nil || n.member.Rejected() || n.member.OutOfDate() {
+	if n.rpc == nil || n.Members.Rejected() || n.Members.OutOfDate() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, share(ctx, handOverWithin))
@@ -64,11 +64,11 @@ func (n *Node) handOver(ctx context.Context) {
 // seal implements removal.Options.Seal. Its first pause is for requests that have not arrived yet.
 func (n *Node) seal(ctx context.Context) {
 	for end := time.Now().Add(share(ctx, finishWithin)); time.Now().Before(end); {
-		if time.Sleep(sealAgain); n.state.Waiting() == 0 {
+		if time.Sleep(sealAgain); n.Coordination.Waiting() == 0 {
 			break
 		}
 	}
-	n.replica.Seal()
+	n.Replica.Seal()
 }
 
 // discardRemoved deletes the data and the identity of a node that was removed automatically. The

@@ -46,7 +46,7 @@ func TestReplicationChangesUnderWrites(t *testing.T) {
 				t.Errorf("after %v: partition %d has %d replicas in the east", change, p, east)
 			}
 		}
-		if n, _ := f.nodes[0].Replication(); n != r.N {
+		if n, _ := f.nodes[0].Requests.Replication(); n != r.N {
 			t.Errorf("after %v: a request's N is %d", change, n)
 		}
 	}
@@ -78,7 +78,7 @@ func TestReplicationOfTheConfiguration(t *testing.T) {
 		says       bool
 	}{{2, false}, {3, true}, {2, false}} {
 		n := open(step.configured)
-		if held, _ := n.Replication(); held != 2 {
+		if held, _ := n.Requests.Replication(); held != 2 {
 			t.Errorf("configured for %d: N is %d", step.configured, held)
 		}
 		if err := n.Shutdown(context.Background()); err != nil {

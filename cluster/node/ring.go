@@ -23,18 +23,18 @@ import (
 // openMember builds the node's part in the ring. The node may begin a new incarnation.
 func (n *Node) openMember(store engine.Store, found opened) (err error) {
 	o := &n.o
-	n.member, err = member.Open(member.Options{
+	n.Members, err = member.Open(member.Options{
 		Self: gossip.Meta{Name: o.Name, DC: o.DC, Rack: o.Rack, Weight: o.Weight, Client: o.Client, Gossip: o.AnnounceGossip},
 		Ring: ring.Options{ClusterName: o.ClusterName, Partitions: o.Partitions, N: o.Replication.N, PerDC: o.Replication.PerDC,
 			// With a fixed number of partitions, the preference follows in a later ring.
 			Follows: o.AutoPartitions, OnePrimary: o.AutoPartitions && o.PreferPrimary, Profile: n.foundingProfile()},
 		AdmitProfile: o.Profile.Admit,
 		CatchUp:      n.spreadRegistries,
-		Grow:         func(ctx context.Context, q int) error { return n.doubler.Grow(ctx, q) },
+		Grow:         func(ctx context.Context, q int) error { return n.Doubling.Grow(ctx, q) },
 		Gossip:       gossip.Options{Bind: o.Gossip, Transport: o.Testing.GossipTransport, Stretch: o.Testing.GossipStretch, Lookup: o.Lookup, Starved: n.isStarved},
-		Join:         o.Join, InitialSize: o.InitialSize, AwaitCommit: o.AwaitCommit, KeptOut: o.KeptOut, ListenFirst: o.ListenFirst, Prepare: n.prepareToJoin, Founding: n.gate.Found,
+		Join:         o.Join, InitialSize: o.InitialSize, AwaitCommit: o.AwaitCommit, KeptOut: o.KeptOut, ListenFirst: o.ListenFirst, Prepare: n.prepareToJoin, Founding: n.Upgrade.Found,
 		Key: n.key, Secrets: n.secrets, Unsecured: o.RejectUnauthenticated,
-		Dir: n.dir, ID: &n.id, View: n.ring, Began: n.began, Now: o.Now, Clock: n.clock, Store: store, Replica: n.replica,
+		Dir: n.dir, ID: &n.id, View: n.ring, Began: n.began, Now: o.Now, Clock: n.clock, Store: store, Replica: n.Replica,
 		Calls: n.calls, Reach: n.reach, Work: n.work, Logger: n.log,
 	}, found.Found)
 	return err

@@ -62,7 +62,7 @@ func TestTheOtherNodeOfADeadTransferIsFilled(t *testing.T) {
 			r, _, err = ring.Replan(r, ring.Remove{ID: other})
 			adopt(err)
 			token, _ := r.TokenRange(moved.Partition)
-			if !r.Holds(moved.Partition, n.id.Node) || n.state.Filled(token) {
+			if !r.Holds(moved.Partition, n.id.Node) || n.Coordination.Filled(token) {
 				t.Error("it answers reads")
 			}
 		})

@@ -25,7 +25,7 @@ func TestFirstNodeWithANewDiskFoundsNoSecondCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	second, err := Open(options("second", "127.0.0.1:0", first.member.Gossip().Self().Gossip))
+	second, err := Open(options("second", "127.0.0.1:0", first.Members.Gossip().Self().Gossip))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -46,7 +46,7 @@ func TestNodesAtNewAddressesFindEachOtherByName(t *testing.T) {
 		f.open(i)
 	}
 	for i, n := range f.nodes {
-		if len(n.member.Gossip().Members()) != 1 {
+		if len(n.Members.Gossip().Members()) != 1 {
 			t.Errorf("node %d has met another one, though the name is its own", i)
 		}
 	}

@@ -54,7 +54,7 @@ func TestNodesThatNameEachOtherFoundACluster(t *testing.T) {
 		defer f.shut(i)
 	}
 	soon(t, "the nodes to say who is missing", func() bool {
-		return strings.Contains(f.nodes[0].Ready().Error(), "missing: "+o[2].Gossip) && len(f.nodes[1].member.Gossip().Members()) == 2
+		return strings.Contains(f.nodes[0].Ready().Error(), "missing: "+o[2].Gossip) && len(f.nodes[1].Members.Gossip().Members()) == 2
 	})
 	time.Sleep(time.Second)
 	if f.nodes[0].Ring() != nil || f.nodes[1].Ring() != nil {
@@ -99,7 +99,7 @@ func TestNodesBehindOneNameFoundACluster(t *testing.T) {
 	}
 	name.whole.Store(true)
 	soon(t, "nodes to say that a setting is missing", func() bool {
-		return strings.Contains(f.nodes[0].Ready().Error(), "without cluster.join") && len(f.nodes[0].member.Gossip().Members()) == 3
+		return strings.Contains(f.nodes[0].Ready().Error(), "without cluster.join") && len(f.nodes[0].Members.Gossip().Members()) == 3
 	})
 	for i := range o {
 		f.shut(i)
@@ -147,7 +147,7 @@ func TestStrangersAreRefused(t *testing.T) {
 		n := openAlone(t, func(o *Options) { o.RejectUnauthenticated = func(net.Addr) bool { return protected } })
 		o := Options{
 			Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: "stranger",
-			Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.Gossip().Self().Gossip},
+			Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.Members.Gossip().Self().Gossip},
 			Testing: Testing{BootID: "boot"}, Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 		}
 		m, err := Open(o)

@@ -57,7 +57,7 @@ func TestAMemberThatLostItsRingComesBack(t *testing.T) {
 		m := n.Ring().Member(voter.ID)
 		return m.Incarnation == n.id.Incarnation
 	})
-	if _, err := f.nodes[1].Change(t.Context(), heavier(voter.ID)); err != nil {
+	if _, err := f.nodes[1].Members.Change(t.Context(), heavier(voter.ID)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -75,7 +75,7 @@ func TestTheOnlyMemberThatLostItsRingFoundsNone(t *testing.T) {
 	if err := n.Ready(); n.Ring() != nil || !errors.Is(err, op.ErrNotReady) {
 		t.Fatalf("ring %v: %v", n.Ring(), err)
 	}
-	if _, err := n.Change(t.Context(), heavier(n.id.Node)); !errors.Is(err, consensus.ErrNoRing) {
+	if _, err := n.Members.Change(t.Context(), heavier(n.id.Node)); !errors.Is(err, consensus.ErrNoRing) {
 		t.Fatal(err)
 	}
 }

@@ -32,7 +32,7 @@ func TestAnEmptiedDirectoryTakesItsOldPlace(t *testing.T) {
 	get := &op.Op{Name: "get", Run: func(c *op.Call) { c.Out = append(c.Out, c.Value...) }}
 	o := Options{
 		Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: "beside",
-		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.Gossip().Self().Gossip},
+		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.Members.Gossip().Self().Gossip},
 		Testing: Testing{BootID: "boot"}, Ops: map[string]*op.Op{"put": put}, Logger: zerolog.Nop(),
 	}
 	open := func() *Node { return openAt(t, o) }
@@ -49,11 +49,11 @@ func TestAnEmptiedDirectoryTakesItsOldPlace(t *testing.T) {
 	key := func(i int) []byte { return fmt.Appendf(nil, "key%d", i) }
 	for i := range keys {
 		soon(t, "a write", func() bool {
-			return n.Do(t.Context(), &op.Request{Op: put, Key: key(i), Args: [][]byte{key(i)}, Levels: op.Levels{W: op.All, Timeout: time.Second}}) == nil
+			return n.Requests.Do(t.Context(), &op.Request{Op: put, Key: key(i), Args: [][]byte{key(i)}, Levels: op.Levels{W: op.All, Timeout: time.Second}}) == nil
 		})
 	}
 	id, incarnation := m.id.Node, m.id.Incarnation
-	o.RPC, o.Gossip = m.Self().RPC, m.member.Gossip().Self().Gossip
+	o.RPC, o.Gossip = m.Self().RPC, m.Members.Gossip().Self().Gossip
 	shut(m)
 	oldDisk := o.Storage.FS
 
@@ -66,16 +66,16 @@ func TestAnEmptiedDirectoryTakesItsOldPlace(t *testing.T) {
 	if m.id.Node != id || m.id.Incarnation == incarnation {
 		t.Fatalf("it is %v in incarnation %x, and was %v in %x", m.id.Node, m.id.Incarnation, id, incarnation)
 	}
-	if m.Entropy().Filling.Load() == 0 && m.Entropy().Filled.Load() == 0 {
+	if m.Repair.Metrics.Filling.Load() == 0 && m.Repair.Metrics.Filled.Load() == 0 {
 		t.Error("nothing is to be filled")
 	}
-	soon(t, "filling", func() bool { return m.Entropy().Filling.Load() == 0 })
-	if f := m.LastFill(); f.Done != f.Partitions || f.Partitions == 0 || f.Keys < keys || f.Bytes == 0 || f.Ended.Before(f.Began) {
+	soon(t, "filling", func() bool { return m.Repair.Metrics.Filling.Load() == 0 })
+	if f := m.Repair.LastFill(); f.Done != f.Partitions || f.Partitions == 0 || f.Keys < keys || f.Bytes == 0 || f.Ended.Before(f.Began) {
 		t.Errorf("the refill of %d keys was %+v", keys, f)
 	}
 	for i := range keys {
 		r := &op.Request{Op: get, Key: key(i), Levels: op.Levels{R: op.One, Timeout: time.Minute}}
-		if err := m.Do(t.Context(), r); err != nil || string(r.Out) != string(key(i)) {
+		if err := m.Requests.Do(t.Context(), r); err != nil || string(r.Out) != string(key(i)) {
 			t.Fatalf("key %d is %q, %v", i, r.Out, err)
 		}
 	}
@@ -114,7 +114,7 @@ func TestAnEmptiedDirectoryTakesItsOldPlaceElsewhere(t *testing.T) {
 func ends(t *testing.T, n *Node, why error) error {
 	t.Helper()
 	select {
-	case err := <-n.Refused():
+	case err := <-n.Members.Refused():
 		if !errors.Is(err, why) {
 			t.Fatal(err)
 		}
@@ -132,7 +132,7 @@ func TestACopyOfARunningNodeIsRefused(t *testing.T) {
 	disk := vfs.NewMem()
 	o := Options{
 		Dir: "data", Storage: storage.Options{FS: disk, Logger: zerolog.Nop()}, Name: "beside",
-		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.Gossip().Self().Gossip},
+		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.Members.Gossip().Self().Gossip},
 		Testing: Testing{BootID: "boot"}, Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 	}
 	open := func() *Node {
@@ -175,7 +175,7 @@ func TestAnIncompleteDirectoryIsFilled(t *testing.T) {
 	n := openAlone(t)
 	disk := vfs.NewMem()
 	o := aloneOptions(disk)
-	o.Name, o.Join = "beside", []string{n.member.Gossip().Self().Gossip}
+	o.Name, o.Join = "beside", []string{n.Members.Gossip().Self().Gossip}
 	if err := disk.MkdirAll("data"); err != nil {
 		t.Fatal(err)
 	}
@@ -213,7 +213,7 @@ func TestAnIncompleteDirectoryIsFilled(t *testing.T) {
 	if m.id.Node != before.Node || m.id.Incarnation == before.Incarnation {
 		t.Errorf("it was %+v and is %+v", before, m.id)
 	}
-	soon(t, "filling", func() bool { return m.Entropy().Filled.Load() > 0 && m.Entropy().Filling.Load() == 0 })
+	soon(t, "filling", func() bool { return m.Repair.Metrics.Filled.Load() > 0 && m.Repair.Metrics.Filling.Load() == 0 })
 }
 
 // A copy of a directory that is put in the place of its node is filled before it answers reads.
@@ -258,8 +258,8 @@ func TestAnOldCopyIsFilled(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	if m.id.Node != id.Node || m.id.Incarnation == id.Incarnation || m.Entropy().Filling.Load() == 0 && m.Entropy().Filled.Load() == 0 {
-		t.Errorf("it was %+v, is %+v, and %d partitions are filled", id, m.id, m.Entropy().Filling.Load())
+	if m.id.Node != id.Node || m.id.Incarnation == id.Incarnation || m.Repair.Metrics.Filling.Load() == 0 && m.Repair.Metrics.Filled.Load() == 0 {
+		t.Errorf("it was %+v, is %+v, and %d partitions are filled", id, m.id, m.Repair.Metrics.Filling.Load())
 	}
-	soon(t, "filling", func() bool { return m.Entropy().Filling.Load() == 0 })
+	soon(t, "filling", func() bool { return m.Repair.Metrics.Filling.Load() == 0 })
 }

@@ -91,7 +91,7 @@ func openFleet(t testing.TB, size int, disk func(i int) vfs.FS, changes ...func(
 			change(&f.o[i])
 		}
 		f.open(i)
-		f.o[i].Gossip, f.o[i].RPC = f.nodes[i].member.Gossip().Self().Gossip, f.nodes[i].Self().RPC
+		f.o[i].Gossip, f.o[i].RPC = f.nodes[i].Members.Gossip().Self().Gossip, f.nodes[i].Self().RPC
 		t.Cleanup(func() { f.shut(i) })
 	}
 	for end := time.Now().Add(time.Minute); !f.whole(); time.Sleep(5 * time.Millisecond) {
@@ -130,7 +130,7 @@ func TestTwoOperatorsAtOnce(t *testing.T) {
 		wg.Go(func() {
 			for i := range 3 {
 				// A change may find its own effect there, and is one that makes no second of it.
-				_, err := n.Change(t.Context(), func(r *ring.Ring) (*ring.Ring, error) {
+				_, err := n.Members.Change(t.Context(), func(r *ring.Ring) (*ring.Ring, error) {
 					next, _, err := ring.Replan(r, ring.Weight{ID: n.id.Node, W: float64(2 + i)})
 					return next, err
 				})
@@ -162,28 +162,28 @@ func TestTheMajorityIsLost(t *testing.T) {
 	t.Parallel()
 	f := openFleet(t, 3, inMemory)
 	n := f.nodes[0]
-	if err := n.Recover(t.Context()); !errors.Is(err, member.ErrMajority) {
+	if err := n.Members.Recover(t.Context()); !errors.Is(err, member.ErrMajority) {
 		t.Fatalf("all are there: %v", err)
 	}
 	f.shut(1)
 	f.shut(2)
-	_, err := n.Change(t.Context(), heavier(n.id.Node))
+	_, err := n.Members.Change(t.Context(), heavier(n.id.Node))
 	if !errors.Is(err, consensus.ErrNoMajority) || !strings.Contains(err.Error(), "n1") || !strings.Contains(err.Error(), "n2") {
 		t.Fatal(err)
 	}
 	put := &op.Op{Name: "put", Write: true, Depends: op.Never, Run: func(c *op.Call) { c.Put(c.Args[0], 0) }}
 	write := func() error {
-		return n.Do(t.Context(), &op.Request{Op: put, Key: []byte("k"), Args: [][]byte{{1}}, Levels: op.Levels{W: op.One, Timeout: time.Second}})
+		return n.Requests.Do(t.Context(), &op.Request{Op: put, Key: []byte("k"), Args: [][]byte{{1}}, Levels: op.Levels{W: op.One, Timeout: time.Second}})
 	}
 	soon(t, "a write without the others", func() bool { return write() == nil })
-	if err := n.Recover(t.Context()); err != nil {
+	if err := n.Members.Recover(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	r := n.Ring()
 	if r.Generation != 1 || len(r.Voters()) != 1 {
 		t.Errorf("generation %d with %d voters", r.Generation, len(r.Voters()))
 	}
-	if _, err := n.Change(t.Context(), heavier(n.id.Node)); err != nil {
+	if _, err := n.Members.Change(t.Context(), heavier(n.id.Node)); err != nil {
 		t.Errorf("the ring is frozen as before: %v", err)
 	}
 	f.open(1)
@@ -216,7 +216,7 @@ func TestAllLosePower(t *testing.T) {
 		}
 	}
 	soon(t, "them to be connected", f.whole)
-	if _, err := f.nodes[1].Change(t.Context(), heavier(f.nodes[1].id.Node)); err != nil {
+	if _, err := f.nodes[1].Members.Change(t.Context(), heavier(f.nodes[1].id.Node)); err != nil {
 		t.Fatal(err)
 	}
 	soon(t, "the ring to know their lives", func() bool {
@@ -234,7 +234,7 @@ func TestARemovedNodeEnds(t *testing.T) {
 	t.Parallel()
 	f := openFleet(t, 3, inMemory)
 	gone := f.nodes[2].id.Node
-	if _, err := f.nodes[0].Change(t.Context(), func(r *ring.Ring) (*ring.Ring, error) {
+	if _, err := f.nodes[0].Members.Change(t.Context(), func(r *ring.Ring) (*ring.Ring, error) {
 		next, _, err := ring.Replan(r, ring.Remove{ID: gone})
 		return next, err
 	}); err != nil {
@@ -257,7 +257,7 @@ func TestJoinsThatAreRefused(t *testing.T) {
 	n := openAlone(t)
 	epoch := n.ring.Epoch()
 	o := aloneOptions(vfs.NewMem())
-	o.Name, o.Join, o.Partitions = "beside", []string{n.member.Gossip().Self().Gossip}, 32
+	o.Name, o.Join, o.Partitions = "beside", []string{n.Members.Gossip().Self().Gossip}, 32
 	m, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -268,7 +268,7 @@ func TestJoinsThatAreRefused(t *testing.T) {
 	if err := m.Shutdown(context.Background()); err != nil {
 		t.Error(err)
 	}
-	meta := n.member.Gossip().Self()
+	meta := n.Members.Gossip().Self()
 	meta.NodeID++
 	meta.Name, meta.RPC = "other", "127.0.0.1:1"
 	body, err := meta.Append(nil)
@@ -288,9 +288,9 @@ func TestJoinsThatAreRefused(t *testing.T) {
 func TestAJoinThatAwaitsCommit(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
-	n.replica.MarkHoldsData()
+	n.Replica.MarkHoldsData()
 	o := aloneOptions(vfs.NewMem())
-	o.Name, o.Join, o.AwaitCommit = "beside", []string{n.member.Gossip().Self().Gossip}, true
+	o.Name, o.Join, o.AwaitCommit = "beside", []string{n.Members.Gossip().Self().Gossip}, true
 	m, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -340,13 +340,13 @@ func TestALostRegister(t *testing.T) {
 	if n.id.Incarnation == before {
 		t.Error("it votes in a life whose promises are lost")
 	}
-	if _, err := n.Change(t.Context(), heavier(n.id.Node)); !errors.Is(err, consensus.ErrNoMajority) {
+	if _, err := n.Members.Change(t.Context(), heavier(n.id.Node)); !errors.Is(err, consensus.ErrNoMajority) {
 		t.Errorf("it voted: %v", err)
 	}
-	if err := n.Recover(t.Context()); err != nil {
+	if err := n.Members.Recover(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if _, err := n.Change(t.Context(), heavier(n.id.Node)); err != nil {
+	if _, err := n.Members.Change(t.Context(), heavier(n.id.Node)); err != nil {
 		t.Error(err)
 	}
 	shut(n)
@@ -358,7 +358,7 @@ func BenchmarkChange(b *testing.B) {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
 			f := openFleet(b, size, func(int) vfs.FS { return vfs.OS{} })
 			for b.Loop() {
-				if _, err := f.nodes[0].Change(b.Context(), heavier(f.nodes[0].id.Node)); err != nil {
+				if _, err := f.nodes[0].Members.Change(b.Context(), heavier(f.nodes[0].id.Node)); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -34,7 +34,7 @@ func (n *Node) put(t *testing.T, db uint8, name string, record []byte) {
 		}
 		record = o.Append(nil)
 	}
-	if _, err := n.db.Set(key.AppendUser(nil, uint64(ring.TokenOf(db, []byte(name))), db, []byte(name)), record); err != nil {
+	if _, err := n.Storage.Set(key.AppendUser(nil, uint64(ring.TokenOf(db, []byte(name))), db, []byte(name)), record); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -49,7 +49,7 @@ func TestAScanGoesOnWithoutADamagedReplica(t *testing.T) {
 	q := keyspace.Query{Slots: ring.AllSlots(), Count: 10, Levels: op.Levels{R: op.One}}
 	keys := map[string]bool{}
 	soon(t, "a whole scan", func() bool { // on a busy machine the two may lose each other for a moment
-		page, err := n.Scan(t.Context(), q)
+		page, err := n.Keyspace.Scan(t.Context(), q)
 		for _, k := range page.Keys {
 			keys[string(k)] = true
 		}
@@ -60,7 +60,7 @@ func TestAScanGoesOnWithoutADamagedReplica(t *testing.T) {
 		t.Errorf("found %v", keys)
 	}
 	q = keyspace.Query{Slots: ring.AllSlots(), Count: 10, Levels: op.Levels{R: op.All}}
-	if _, err := n.Scan(t.Context(), q); err == nil {
+	if _, err := n.Keyspace.Scan(t.Context(), q); err == nil {
 		t.Error("all replicas are asked for, and one is damaged")
 	}
 }
@@ -101,7 +101,7 @@ func countingAtN2(count call.Handler) func(*Options) {
 func TestACountGoesOnWithoutANodeThatStops(t *testing.T) {
 	t.Parallel()
 	f := openFleet(t, 3, inMemory, countingAtN2(func(context.Context, ring.NodeID, []byte) ([]byte, error) { return nil, context.Canceled }))
-	if _, err := f.nodes[0].CountKeys(t.Context(), 0, ring.AllSlots()); err != nil {
+	if _, err := f.nodes[0].Keyspace.Count(t.Context(), keyspace.Query{Slots: ring.AllSlots()}); err != nil {
 		t.Error(err)
 	}
 }
@@ -116,8 +116,8 @@ func TestACountDoesNotTrustADegradedFirstReplica(t *testing.T) {
 	n, behind := f.nodes[0], f.nodes[2]
 	for reach, isTrusted := range map[quorum.Reach]bool{quorum.Up: true, quorum.Slow: false, quorum.Suspect: false} {
 		soon(t, fmt.Sprint("the count at reach ", reach), func() bool {
-			n.state.SetReach(behind.id.Node, reach) // the node sets it too
-			keys, err := n.CountKeys(t.Context(), 0, ring.AllSlots())
+			n.Coordination.SetReach(behind.id.Node, reach) // the node sets it too
+			keys, err := n.Keyspace.Count(t.Context(), keyspace.Query{Slots: ring.AllSlots()})
 			return err == nil && (keys.Living > 0) == isTrusted
 		})
 	}
@@ -128,7 +128,7 @@ func TestAFlushWaitsForAMemberThatHasJustJoined(t *testing.T) {
 	n := openAlone(t)
 	var transport *choosy
 	o := aloneOptions(vfs.NewMem())
-	o.Name, o.Join = "beside", []string{n.member.Gossip().Self().Gossip}
+	o.Name, o.Join = "beside", []string{n.Members.Gossip().Self().Gossip}
 	o.Testing.Transport = func(h rpc.Handler, o rpc.Options) (Transport, error) {
 		inner, err := rpc.New(o)
 		transport = &choosy{Transport: inner, to: func(ring.NodeID) bool { return false }}
@@ -139,7 +139,7 @@ func TestAFlushWaitsForAMemberThatHasJustJoined(t *testing.T) {
 	soon(t, "the new member", func() bool { return len(n.Ring().Members) == 2 })
 	began := time.Now()
 	time.AfterFunc(50*time.Millisecond, transport.release)
-	if err := n.FlushDB(t.Context(), 0); err != nil && time.Since(began) < time.Second {
+	if err := n.Keyspace.Flush(t.Context(), 0); err != nil && time.Since(began) < time.Second {
 		t.Error(err)
 	}
 }

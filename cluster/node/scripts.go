@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"iter"
-	"sync"
 
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
@@ -60,7 +59,7 @@ func (n *Node) greetScripts(id ring.NodeID) {
 // arrive. Members that are down or fail have no answer.
 func (n *Node) AskScripts(ctx context.Context, request []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		for _, answer := range n.askOthers(ctx, func(ctx context.Context, id ring.NodeID) ([]byte, bool) { return n.askScripts(ctx, id, request) }) {
+		for _, answer := range n.others.askAll(ctx, func(ctx context.Context, id ring.NodeID) ([]byte, bool) { return n.askScripts(ctx, id, request) }) {
 			if !yield(answer) {
 				return
 			}
@@ -68,55 +67,9 @@ func (n *Node) AskScripts(ctx context.Context, request []byte) iter.Seq[[]byte] 
 	}
 }
 
-// askOthers runs ask for all other members at once, and yields the answers as they arrive.
-func (n *Node) askOthers(ctx context.Context, ask func(context.Context, ring.NodeID) (answer []byte, ok bool)) iter.Seq2[ring.NodeID, []byte] {
-	type result struct {
-		from   ring.NodeID
-		answer []byte
-		ok     bool
-	}
-	return func(yield func(ring.NodeID, []byte) bool) {
-		r := n.ring.Load()
-		if r == nil {
-			return
-		}
-		var asking sync.WaitGroup
-		defer asking.Wait()
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		results := make(chan result, len(r.Members))
-		for i := range r.Members {
-			asking.Go(func() {
-				got := result{from: r.Members[i].ID}
-				if got.from != n.id.Node {
-					got.answer, got.ok = ask(ctx, got.from)
-				}
-				results <- got
-			})
-		}
-		for range r.Members {
-			if got := <-results; got.ok && !yield(got.from, got.answer) {
-				return
-			}
-		}
-	}
-}
-
-// awaitReach returns how a member can be reached. After a start it waits until that is known, or ctx ends.
-func (n *Node) awaitReach(ctx context.Context, id ring.NodeID) quorum.Reach {
-	for changed := n.state.ReachChanged(); n.state.ReachOf(id) == quorum.Unknown; changed = n.state.ReachChanged() {
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return quorum.Unknown
-		}
-	}
-	return n.state.ReachOf(id)
-}
-
 // askScripts asks one other member.
 func (n *Node) askScripts(ctx context.Context, id ring.NodeID, request []byte) (answer []byte, ok bool) {
-	if n.awaitReach(ctx, id) == quorum.Unknown {
+	if n.others.awaitReach(ctx, id) == quorum.Unknown {
 		return nil, false
 	}
 	answer, err := n.calls.Ask(ctx, id, call.Scripts, request)

@@ -6,16 +6,12 @@ import (
 	"slices"
 
 	"kvstore/cluster/gossip"
-	"kvstore/cluster/member"
 	"kvstore/cluster/node/flushed"
 	"kvstore/cluster/node/registry"
 	"kvstore/cluster/node/settings"
 	"kvstore/storage"
 	"kvstore/storage/key"
 )
-
-// Seeds returns the last answers of the other nodes of Options.Join.
-func (n *Node) Seeds() []member.Seed { return n.member.Seeds() }
 
 // openEngine opens the engine. If the node has only run alone and stores nothing, and is now meant to be with others,
 // the directory first becomes that of a new node.

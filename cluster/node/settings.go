@@ -15,15 +15,12 @@ import (
 	"kvstore/cluster/rpc/call"
 )
 
-// Settings returns this node's copy of the values that replace Options.Shared at all nodes.
-func (n *Node) Settings() *settings.Store { return n.settings }
-
 func (n *Node) openSettings() error {
 	saved, err := n.dir.Settings()
 	if err != nil {
 		return err
 	}
-	n.settings, err = settings.Open(registry.Options{
+	n.Settings, err = settings.Open(registry.Options{
 		What: "shared settings", Self: n.id.Node, Ring: n.ring.Load, Save: n.dir.SaveSettings, Work: n.work, Logger: n.log,
 		Connected: n.calls.Connected, Outdated: func() {},
 		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
@@ -31,9 +28,9 @@ func (n *Node) openSettings() error {
 		},
 	}, saved, n.o.Shared)
 	if err == nil {
-		n.calls.Handle(call.Settings, n.settings.Serve)
+		n.calls.Handle(call.Settings, n.Settings.Serve)
 		n.calls.Handle(call.Configured, n.serveConfigured)
-		n.calls.Handle(call.Configuration, n.settings.ServePublished)
+		n.calls.Handle(call.Configuration, n.Settings.ServePublished)
 	}
 	return err
 }
@@ -83,7 +80,7 @@ func (n *Node) configures(ctx context.Context, id ring.NodeID, name, value strin
 }
 
 func (n *Node) serveConfigured(_ context.Context, _ ring.NodeID, request []byte) ([]byte, error) {
-	if name, value, _ := strings.Cut(string(request), "\x00"); !n.settings.Configures(name, value) {
+	if name, value, _ := strings.Cut(string(request), "\x00"); !n.Settings.Configures(name, value) {
 		return nil, errors.New("the node has configured another value")
 	}
 	return nil, nil

@@ -63,7 +63,7 @@ func (n *Node) stopLeading(ctx context.Context) {
 	if err := n.coord.StopLeading(ctx); err != nil {
 		n.log.Warn().Err(err).Msg("the node leaves while operations are under way")
 	}
-	n.EndTurn()
+	n.Requests.EndTurn()
 }
 
 // part tells the other members that the node leaves. Gossip does too, but there a leaving node
@@ -89,28 +89,28 @@ func (n *Node) stop(ctx context.Context) error {
 	n.part(ctx)
 	n.handOver(ctx)
 	n.work.Cancel()
-	n.member.Leave(share(ctx, leaveWithin))
-	n.EndTurn()
-	n.driver.Close()
-	n.keeper.Close()
+	n.Members.Leave(share(ctx, leaveWithin))
+	n.Requests.EndTurn()
+	n.Transfers.Close()
+	n.Repair.Close()
 	n.coord.Close()
-	n.EndTurn() // for what Close completed
+	n.Requests.EndTurn() // for what Close completed
 	n.work.Wait()
-	if gossip := n.member.Gossip(); gossip != nil {
+	if gossip := n.Members.Gossip(); gossip != nil {
 		errs = append(errs, gossip.Close())
 	}
 	if n.rpc != nil {
 		errs = append(errs, n.rpc.Close())
 	}
-	n.replica.Close()
+	n.Replica.Close()
 	n.commits.stop()
-	refused := n.db.WriteError()
+	refused := n.Storage.WriteError()
 	healthy := refused == nil || errors.Is(refused, storage.ErrShortage)
 	if healthy {
-		errs = append(errs, n.db.Commit())
+		errs = append(errs, n.Storage.Commit())
 	}
-	errs = append(errs, n.db.Close(), n.cache.Close())
-	if n.member.Rejoins() { // the state of the engine does not matter any more
+	errs = append(errs, n.Storage.Close(), n.cache.Close())
+	if n.Members.Rejoins() { // the state of the engine does not matter any more
 		errs, healthy = nil, true
 	}
 	if err := errors.Join(errs...); err != nil || !healthy {
@@ -118,31 +118,31 @@ func (n *Node) stop(ctx context.Context) error {
 	}
 	// No timestamp is issued any more, so the next start need not wait for the time that was
 	// reserved and not used.
-	return errors.Join(n.dir.SaveClock(n.clock.Last()), n.dir.SaveIdentity(n.member.Last()))
+	return errors.Join(n.dir.SaveClock(n.clock.Last()), n.dir.SaveIdentity(n.Members.Last()))
 }
 
 // abandon ends what open began.
 func (n *Node) abandon() error {
 	n.work.Cancel()
-	if n.member != nil {
-		n.member.Leave(0) // gossip has not begun
+	if n.Members != nil {
+		n.Members.Leave(0) // gossip has not begun
 	}
-	if n.driver != nil {
-		n.driver.Close()
-		n.keeper.Close()
+	if n.Transfers != nil {
+		n.Transfers.Close()
+		n.Repair.Close()
 	}
 	if n.coord != nil {
 		n.coord.Close()
 	}
 	n.work.Wait()
-	if n.replica != nil {
-		n.replica.Close()
+	if n.Replica != nil {
+		n.Replica.Close()
 	}
 	if n.commits != nil {
 		n.commits.stop()
 	}
-	if n.db != nil {
-		return errors.Join(n.db.Close(), n.cache.Close())
+	if n.Storage != nil {
+		return errors.Join(n.Storage.Close(), n.cache.Close())
 	}
 	return nil
 }

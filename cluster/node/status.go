@@ -3,73 +3,38 @@ package node
 import (
 	"context"
 	"slices"
-	"time"
 
 	"kvstore/cluster/gossip"
+	"kvstore/cluster/node/status"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
-
-// KeyInfo is where a key lives.
-type KeyInfo struct {
-	Slot      int
-	Partition int
-	Epoch     ring.Epoch
-	Replicas  []ReplicaInfo
-}
-
-// ReplicaInfo is one of the nodes that hold a key.
-type ReplicaInfo struct {
-	ID    ring.NodeID
-	Name  string
-	Addr  string
-	DC    string
-	Rack  string
-	Role  string // primary, replica or fallback
-	State string // alive, suspect or dead
-	For   string // a fallback: the replica that it acts for now
-	Hints int    // replicas for which the node keeps a hint of this key
-}
-
-// NodeStatus is a member of the ring as this node sees it.
-type NodeStatus struct {
-	ring.Member
-	State             string // alive, suspect or dead
-	Heartbeat         time.Time
-	Connected         bool // requests may use it
-	Epoch             ring.Epoch
-	Partitions        int
-	PrimaryPartitions int
-	Hints             int64 // that this node keeps for the member
-	HintBytes         int64
-	HintsDropped      uint64
-}
 
 // Ring returns the node's ring, nil while it has none.
 func (n *Node) Ring() *ring.Ring { return n.ring.Load() }
 
 // Located returns a member with the addresses that it has now, which the ring may not have yet.
-func (n *Node) Located(m ring.Member) ring.Member { return n.member.Located(m) }
+func (n *Node) Located(m ring.Member) ring.Member { return n.Members.Located(m) }
 
 // Self returns this node as a member.
-func (n *Node) Self() ring.Member { return n.member.Self() }
+func (n *Node) Self() ring.Member { return n.Members.Self() }
 
 // NameOf returns a member's name, its id when it has none.
 func (n *Node) NameOf(id ring.NodeID) string { return n.ring.Name(id) }
 
 // KeyInfo says where a key lives. Besides the replicas it names the fallbacks that act for them, or
 // that keep a hint of the key. It asks the nodes that can be reached for their hints.
-func (n *Node) KeyInfo(ctx context.Context, db uint8, key []byte) (KeyInfo, error) {
-	v := n.state.View()
+func (n *Node) KeyInfo(ctx context.Context, db uint8, key []byte) (status.Key, error) {
+	v := n.Coordination.View()
 	if v == nil {
-		return KeyInfo{}, op.ErrNotReady
+		return status.Key{}, op.ErrNotReady
 	}
 	r, t := v.Ring, ring.TokenOf(db, key)
 	p := r.PartitionOf(t)
-	info := KeyInfo{Slot: int(t.Slot()), Partition: int(p), Epoch: r.Epoch}
-	hints := n.handoff.CountOf(ctx, r, db, key)
+	info := status.Key{Slot: int(t.Slot()), Partition: int(p), Epoch: r.Epoch}
+	hints := n.Handoff.CountOf(ctx, r, db, key)
 	var away []string // replicas that have no fallback yet
-	primary := n.primaryAmong(v, p, v.Placements[p].Scope(n.state.Defaults().W))
+	primary := n.primaryAmong(v, p, v.Placements[p].Scope(n.Coordination.Defaults().W))
 	for _, id := range r.Replicas(p) {
 		row := n.replicaInfo(r, id, hints[id])
 		row.Role = "replica"
@@ -81,7 +46,7 @@ func (n *Node) KeyInfo(ctx context.Context, db uint8, key []byte) (KeyInfo, erro
 		}
 		info.Replicas = append(info.Replicas, row)
 	}
-	if n.state.Defaults().Mode != op.Sloppy && !n.state.IsSloppy(db) {
+	if n.Coordination.Defaults().Mode != op.Sloppy && !n.Coordination.IsSloppy(db) {
 		away = nil
 	}
 	for _, id := range r.Fallbacks(p, nil) {
@@ -106,9 +71,9 @@ func (n *Node) KeyInfo(ctx context.Context, db uint8, key []byte) (KeyInfo, erro
 	return info, nil
 }
 
-func (n *Node) replicaInfo(r *ring.Ring, id ring.NodeID, hints int) ReplicaInfo {
-	m := n.member.Located(*r.Member(id))
-	return ReplicaInfo{ID: id, Name: m.Name, Addr: m.Client, DC: m.DC, Rack: m.Rack, State: n.State(id), Hints: hints}
+func (n *Node) replicaInfo(r *ring.Ring, id ring.NodeID, hints int) status.Replica {
+	m := n.Members.Located(*r.Member(id))
+	return status.Replica{ID: id, Name: m.Name, Addr: m.Client, DC: m.DC, Rack: m.Rack, State: n.State(id), Hints: hints}
 }
 
 // State returns how this node sees another one: alive, suspect or dead. An ill node is suspect.
@@ -121,30 +86,30 @@ func (n *Node) State(id ring.NodeID) string {
 }
 
 // Nodes returns the members of the ring, and what this node sees of them.
-func (n *Node) Nodes() []NodeStatus {
+func (n *Node) Nodes() []status.Member {
 	r := n.ring.Load()
 	if r == nil {
 		return nil
 	}
 	heard := make(map[ring.NodeID]gossip.Member)
-	if n.member.Gossip() != nil {
-		for _, m := range n.member.Gossip().Members() {
+	if n.Members.Gossip() != nil {
+		for _, m := range n.Members.Gossip().Members() {
 			heard[m.NodeID] = m
 		}
 	}
-	nodes, primaries := make([]NodeStatus, len(r.Members)), n.countPrimaries()
+	nodes, primaries := make([]status.Member, len(r.Members)), n.countPrimaries()
 	for i := range r.Members {
 		id := r.Members[i].ID
 		m := heard[id]
-		nodes[i] = NodeStatus{
-			Member: n.member.Located(r.Members[i]), State: n.State(id), Heartbeat: m.Heartbeat,
+		nodes[i] = status.Member{
+			Member: n.Members.Located(r.Members[i]), State: n.State(id), Heartbeat: m.Heartbeat,
 			Connected: id == n.id.Node || n.reach.Usable(id), Epoch: m.Epoch, PrimaryPartitions: primaries[id],
 		}
 		if id == n.id.Node {
 			nodes[i].Heartbeat, nodes[i].Epoch = n.o.Now(), r.Epoch
 		}
 	}
-	for _, s := range n.Hints() {
+	for _, s := range n.Handoff.Hints().Stats() {
 		if i, found := r.Index(s.Target); found {
 			nodes[i].Hints, nodes[i].HintBytes, nodes[i].HintsDropped = s.Count, s.Bytes, s.Dropped
 		}

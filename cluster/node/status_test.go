@@ -41,7 +41,7 @@ func TestKeyInfoNamesFallbacks(t *testing.T) {
 	if got := rows(); !slices.Equal(got, want) {
 		t.Errorf("one is away: %q, want %q", got, want)
 	}
-	n.state.SetDefaults(op.Levels{Mode: op.Strict}.Or(n.state.Defaults()))
+	n.Coordination.SetDefaults(op.Levels{Mode: op.Strict}.Or(n.Coordination.Defaults()))
 	if got := rows(); !slices.Equal(got, want[:3]) {
 		t.Errorf("strict: %q, want %q", got, want[:3])
 	}

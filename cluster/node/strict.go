@@ -32,13 +32,10 @@ type strictKeys struct {
 // Terms returns the node's part in the terms of all partitions.
 func (n *Node) Terms() *term.Table { return n.strict.table }
 
-// StrictKeys reports whether the mode strict makes keys linearizable. It does in every cluster that this release can join.
-func (n *Node) StrictKeys() bool { return true }
-
 func (s *strictKeys) open(n *Node, found opened) {
 	complete := !found.Filled && !found.reborn
 	s.table = term.NewTable(term.TableOptions{
-		Self: n.id.Node, Store: termStore{n.db}, Without: n.o.Testing.Without, Incarnation: func() uint64 { return n.id.Incarnation },
+		Self: n.id.Node, Store: termStore{n.Storage}, Without: n.o.Testing.Without, Incarnation: func() uint64 { return n.id.Incarnation },
 		Synced: n.o.Storage.Fsync == storage.SyncAlways, Original: found.How == datadir.Stayed && !found.Filled,
 		Unused: found.fresh || complete && n.id.Format < datadir.FormatCollections, Clocks: n.clocks,
 	})
@@ -71,26 +68,26 @@ func (h termHost) Ring() *ring.Ring { return h.n.ring.Load() }
 
 func (h termHost) Epoch(r *ring.Ring) ring.Epoch { return quorum.EpochOf(r) }
 
-func (h termHost) NewerRing(id ring.NodeID, epoch ring.Epoch) { h.n.member.NewerRing(id, epoch) }
+func (h termHost) NewerRing(id ring.NodeID, epoch ring.Epoch) { h.n.Members.NewerRing(id, epoch) }
 
 func (h termHost) Lead(p ring.Partition) (count uint32, held bool) { return h.Owner.LeadForTerm(p) }
 
 func (h termHost) Complete(p ring.Partition) bool { return h.Owner.Lacks(p) == 0 }
 
 func (h termHost) AwaitWrites(isIn func(ring.Partition) bool) {
-	h.n.replica.AwaitKeys(func(t ring.Token) bool {
+	h.n.Replica.AwaitKeys(func(t ring.Token) bool {
 		r := h.n.ring.Load()
 		return r == nil || isIn(r.PartitionOf(t))
 	})
 }
 
 func (h termHost) Compare(ctx context.Context, p ring.Partition, with ring.NodeID) error {
-	return h.n.keeper.Compare(ctx, p, with)
+	return h.n.Repair.Compare(ctx, p, with)
 }
 
 // Sweep asks for the late records last, so that the answer covers all that the comparison has seen.
 func (h termHost) Sweep(ctx context.Context, p ring.Partition, with ring.NodeID) (doubtsFrom hlc.Timestamp, err error) {
-	lacksFrom, err := h.n.keeper.Sweep(ctx, p, with)
+	lacksFrom, err := h.n.Repair.Sweep(ctx, p, with)
 	if err != nil {
 		return term.AllLate, err
 	}
@@ -102,7 +99,7 @@ func (h termHost) Sweep(ctx context.Context, p ring.Partition, with ring.NodeID)
 }
 
 func (n *Node) serveLate(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
-	in, v := codec.NewReader(body), n.state.View()
+	in, v := codec.NewReader(body), n.Coordination.View()
 	p := ring.Partition(in.Uint16())
 	if in.Failed() || v == nil || int(p) >= v.Ring.Q {
 		return nil, call.ErrMalformed

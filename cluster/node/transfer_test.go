@@ -66,7 +66,7 @@ func (f *flock) add() *Node {
 		o.DC = f.dcs[f.all%len(f.dcs)]
 	}
 	if len(f.nodes) > 0 {
-		o.Join = []string{f.nodes[0].member.Gossip().Self().Gossip}
+		o.Join = []string{f.nodes[0].Members.Gossip().Self().Gossip}
 	}
 	n, err := Open(o)
 	if err != nil {
@@ -100,7 +100,7 @@ func (f *flock) at(i int) *Node {
 // write writes keys of its own through all nodes in turn.
 func (f *flock) write(client, i int) {
 	key, value := fmt.Sprintf("%d:%d", client, i%500), fmt.Sprintf("%d:%d", client, i)
-	err := f.at(i).Do(f.t.Context(), &op.Request{
+	err := f.at(i).Requests.Do(f.t.Context(), &op.Request{
 		Op: f.set, Key: []byte(key), Args: [][]byte{[]byte(value)}, Levels: op.Levels{Mode: op.Strict},
 	})
 	if f.writes.Add(1); err != nil {
@@ -137,9 +137,9 @@ func (f *flock) end() {
 	for key, value := range maps.Clone(f.acked) {
 		for _, n := range f.nodes {
 			r := op.Request{Op: f.get, Key: []byte(key), Args: [][]byte{[]byte("get")}, Levels: op.Levels{Mode: op.Strict}}
-			err := n.Do(f.t.Context(), &r)
+			err := n.Requests.Do(f.t.Context(), &r)
 			for end := time.Now().Add(time.Minute); err != nil && time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-				err = n.Do(f.t.Context(), &r) // where little is run, nodes seem away for a while
+				err = n.Requests.Do(f.t.Context(), &r) // where little is run, nodes seem away for a while
 			}
 			if err != nil {
 				f.t.Errorf("%s at %s: %v", key, n.o.Name, err)
@@ -170,7 +170,7 @@ func (f *flock) rest(members int) *ring.Ring {
 		}
 		if time.Now().After(end) {
 			for _, n := range f.nodes {
-				f.t.Logf("%s: epoch %d, %+v", n.o.Name, n.ring.Epoch(), n.Transfers())
+				f.t.Logf("%s: epoch %d, %+v", n.o.Name, n.ring.Epoch(), n.Transfers.Progress())
 			}
 			f.t.Fatalf("it does not come to rest: %s", why)
 		}
@@ -189,7 +189,7 @@ func (f *flock) unrest(members int) string {
 			return fmt.Sprintf("%d members", len(r.Members))
 		}
 		for p := range ring.Partition(r.Q) {
-			if holdsForeign(engine.Store{DB: n.db}, r, p, n.id.Node) {
+			if holdsForeign(engine.Store{DB: n.Storage}, r, p, n.id.Node) {
 				return fmt.Sprintf("%s has partition %d", n.o.Name, p)
 			}
 			if len(r.Replicas(p)) != min(members, r.N) {
@@ -204,7 +204,7 @@ func (f *flock) replan(at *Node, c ring.Change) {
 	f.t.Helper()
 	ctx, cancel := context.WithTimeout(f.t.Context(), 2*time.Minute)
 	defer cancel()
-	if _, err := at.Change(ctx, func(r *ring.Ring) (*ring.Ring, error) {
+	if _, err := at.Members.Change(ctx, func(r *ring.Ring) (*ring.Ring, error) {
 		next, _, err := ring.Replan(r, c)
 		return next, err
 	}); err != nil {
@@ -236,7 +236,7 @@ func TestARingMovesUnderWrites(t *testing.T) {
 	f.forget(first) // its clients are told to use others
 	f.replan(fourth, ring.Decommission{ID: first.id.Node})
 	f.rest(3)
-	if err := <-first.Refused(); !errors.Is(err, member.ErrNoPart) || !errors.Is(err, member.ErrLeft) {
+	if err := <-first.Members.Refused(); !errors.Is(err, member.ErrNoPart) || !errors.Is(err, member.ErrLeft) {
 		t.Error("it was not told that it has left")
 	}
 	if err := first.Shutdown(context.Background()); err != nil {

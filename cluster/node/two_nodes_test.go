@@ -26,7 +26,7 @@ func openBeside(t *testing.T, n *Node, change ...func(*Options)) *Node {
 	t.Helper()
 	o := Options{
 		Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: "beside",
-		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.Gossip().Self().Gossip},
+		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.Members.Gossip().Self().Gossip},
 		Testing: Testing{BootID: "boot"}, Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 	}
 	for _, fn := range change {
@@ -62,10 +62,10 @@ func TestANewerRingIsFetched(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	m := openBeside(t, n)
-	soon(t, "gossip to rest", func() bool { return n.member.Gossip().Self().Epoch == n.ring.Epoch() })
+	soon(t, "gossip to rest", func() bool { return n.Members.Gossip().Self().Epoch == n.ring.Epoch() })
 	next := withAnother(t, n)
 	n.ring.Store(next)
-	m.member.NewerRing(n.id.Node, next.Epoch)
+	m.Members.NewerRing(n.id.Node, next.Epoch)
 	soon(t, "the newer ring", func() bool { return m.ring.Epoch() == next.Epoch })
 }
 
@@ -92,11 +92,11 @@ func TestAMissedFlushIsCaughtUp(t *testing.T) {
 		want hlc.Timestamp
 	}{{0, 0}, {2, earlier}, {3, at}, {4, at}, {5, at}, {6, 0}} {
 		for _, node := range []*Node{n, m} {
-			soon(t, "the later horizon", func() bool { return node.replica.Horizon(c.db) == c.want })
+			soon(t, "the later horizon", func() bool { return node.Replica.Horizon(c.db) == c.want })
 			if c.want == 0 {
 				continue
 			}
-			b, _, err := node.db.Get(nil, key.AppendSystem(nil, keyspace.SpaceFlushed, []byte{c.db}))
+			b, _, err := node.Storage.Get(nil, key.AppendSystem(nil, keyspace.SpaceFlushed, []byte{c.db}))
 			if err != nil || len(b) != 8 || hlc.Timestamp(binary.BigEndian.Uint64(b)) != c.want {
 				t.Errorf("database %d on disk: %x, %v", c.db, b, err)
 			}
@@ -131,9 +131,9 @@ func TestANodeWithoutHintsIsUsedAgain(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	m := openBeside(t, n)
-	used := func() bool { return n.state.ReachOf(m.id.Node) == quorum.Up }
+	used := func() bool { return n.Coordination.ReachOf(m.id.Node) == quorum.Up }
 	soon(t, "it to be used", used)
-	n.handoff.Hints().Undo(m.id.Node)
+	n.Handoff.Hints().Undo(m.id.Node)
 	n.reach.Update(m.id.Node)
 	soon(t, "it to be used again", used)
 }
@@ -143,9 +143,9 @@ func TestANewRingSettlesNothing(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	m := openBeside(t, n)
-	soon(t, "them to be used and level", func() bool { return n.state.ReachOf(m.id.Node) == quorum.Up && n.Unsettled() == 0 })
-	n.state.SetReach(m.id.Node, quorum.Down)
-	n.state.SetReach(m.id.Node, quorum.Up)
+	soon(t, "them to be used and level", func() bool { return n.Coordination.ReachOf(m.id.Node) == quorum.Up && n.Coordination.Unsettled() == 0 })
+	n.Coordination.SetReach(m.id.Node, quorum.Down)
+	n.Coordination.SetReach(m.id.Node, quorum.Up)
 	next, err := ring.Renew(n.Ring())
 	if err != nil {
 		t.Fatal(err)
@@ -153,7 +153,7 @@ func TestANewRingSettlesNothing(t *testing.T) {
 	if err := n.adopt(next); err != nil {
 		t.Fatal(err)
 	}
-	if got := n.Unsettled(); got != next.Q {
+	if got := n.Coordination.Unsettled(); got != next.Q {
 		t.Errorf("%d of %d partitions are unsettled", got, next.Q)
 	}
 }

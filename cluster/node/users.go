@@ -36,24 +36,21 @@ func (u *Users) SaveRevoked(text string) {
 	}
 }
 
-// Users returns this node's copy of the users of the cluster.
-func (n *Node) Users() *registry.Registry { return n.users }
-
 // openUsers builds the registry of the users.
 func (n *Node) openUsers() error {
 	saved, err := n.dir.Users()
 	if err != nil {
 		return err
 	}
-	n.users, err = registry.Open(registry.Options{
+	n.Users, err = registry.Open(registry.Options{
 		What: "users", Self: n.id.Node, Ring: n.ring.Load, Save: n.dir.SaveUsers, Work: n.work, Logger: n.log,
 		Connected: n.calls.Connected,
-		Outdated:  func() { n.state.RefuseHeld() }, // users who are gone may have sent these writes
+		Outdated:  func() { n.Coordination.RefuseHeld() }, // users who are gone may have sent these writes
 		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 			return n.calls.Ask(ctx, to, call.Users, body)
 		},
 	}, saved)
-	n.calls.Handle(call.Users, n.users.Serve)
+	n.calls.Handle(call.Users, n.Users.Serve)
 	return err
 }
 
@@ -62,7 +59,7 @@ func (n *Node) openKey() (*memberkey.Key, error) {
 	if n.o.Logins == nil {
 		return nil, nil
 	}
-	logins := n.o.Logins(&Users{n.users, n.dir, n.log, n.dir.Revoked()})
+	logins := n.o.Logins(&Users{n.Users, n.dir, n.log, n.dir.Revoked()})
 	if n.o.Secrets != nil && len(n.o.Secrets()[0]) > 0 {
 		return nil, nil
 	}
@@ -99,9 +96,9 @@ const usersWithin = 2 * time.Second
 func (n *Node) AwaitUsers() {
 	r, late := n.ring.Load(), time.After(usersWithin)
 	for r != nil {
-		changed := n.state.ReachChanged()
+		changed := n.Coordination.ReachChanged()
 		heard, voters := r.CountVoters(n.isUsable)
-		unknown, _ := r.CountVoters(func(id ring.NodeID) bool { return !n.isUsable(id) && n.state.ReachOf(id) == quorum.Unknown })
+		unknown, _ := r.CountVoters(func(id ring.NodeID) bool { return !n.isUsable(id) && n.Coordination.ReachOf(id) == quorum.Unknown })
 		if unknown == 0 || 2*heard > voters {
 			return
 		}
@@ -116,7 +113,7 @@ func (n *Node) AwaitUsers() {
 // prepareToJoin copies the key of the members, the state of an upgrade, the functions, the prefixes, CLIENT PAUSE and
 // the users from a member of the cluster that this node is about to join.
 func (n *Node) prepareToJoin(ctx context.Context, m gossip.Meta, r *ring.Ring) error {
-	if err := n.member.Gossip().FetchKey(m.Gossip); err != nil {
+	if err := n.Members.Gossip().FetchKey(m.Gossip); err != nil {
 		return err
 	}
 	if err := n.learnRelease(ctx, m, r); err != nil {
@@ -129,7 +126,7 @@ func (n *Node) prepareToJoin(ctx context.Context, m gossip.Meta, r *ring.Ring) e
 		return err
 	}
 	n.copyClientPause(ctx, m)
-	return n.users.CopyFrom(func(body []byte) ([]byte, error) {
+	return n.Users.CopyFrom(func(body []byte) ([]byte, error) {
 		return n.calls.AskAt(ctx, m.Name, m.RPC, call.Users, body)
 	})
 }
@@ -137,7 +134,7 @@ func (n *Node) prepareToJoin(ctx context.Context, m gossip.Meta, r *ring.Ring) e
 // NewRecovery returns what brings the users, the functions and CLIENT PAUSE up to date after a pause of this process.
 func (n *Node) NewRecovery() *registry.Recovery {
 	return &registry.Recovery{
-		Self: n.id.Node, Ring: n.ring.Load, Pauses: n.state.Owner.Pauses, Work: n.work,
-		Sources: []registry.Source{n.users, n.functions, n.clientPause},
+		Self: n.id.Node, Ring: n.ring.Load, Pauses: n.Coordination.Owner.Pauses, Work: n.work,
+		Sources: []registry.Source{n.Users, n.Functions, n.ClientPause},
 	}
 }

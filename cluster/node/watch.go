@@ -19,35 +19,35 @@ func (n *Node) watch() {
 			if !n.work.AwaitRunning(n.o.Testing.Stopped) {
 				return
 			}
-			n.load.Measure()
-			n.keyspace.Expire()
-			n.keyspace.ResumePurge()
+			n.Load.Measure()
+			n.Keyspace.Expire()
+			n.Keyspace.ResumePurge()
 			n.measureDisk()
-			refuses = n.handoff.WatchDisk(refuses)
-			n.state.TickHot(now)
+			refuses = n.Handoff.WatchDisk(refuses)
+			n.Coordination.TickHot(now)
 			n.steps.tick(&n.log)
 			n.gauge.tick(now)
 			n.strict.table.CheckClock(n.clock)
 			n.reach.Tick(now)
-			n.votes.Tick(now)
-			if v := n.state.View(); v != nil {
-				n.state.Stranded.Tick(v, now, n.tellStranded)
+			n.Votes.Tick(now)
+			if v := n.Coordination.View(); v != nil {
+				n.Coordination.Stranded.Tick(v, now, n.tellStranded)
 			}
-			if n.spare.IsReviewDue(now) {
+			if n.Spare.IsReviewDue(now) {
 				n.work.Go(n.askWhoTakesClients)
 			}
 			n.followStrictKeys()
 			n.restored.save()
-			n.restored.noteFill(n.keeper.LastFill)
-			n.backups.Flushed().Tick()
-			n.backups.GiveWay()
-			for _, p := range n.handoff.TakeMarked() {
-				n.keeper.Mark(p)
+			n.restored.noteFill(n.Repair.LastFill)
+			n.Backups.Flushed().Tick()
+			n.Backups.GiveWay()
+			for _, p := range n.Handoff.TakeMarked() {
+				n.Repair.Mark(p)
 			}
 			if r := n.ring.Load(); r != nil {
 				n.skew.log(&n.log, n.otherClocks(r), now)
 				for i := range r.Members {
-					n.state.SetLate(r.Members[i].ID, n.reach.P95(r.Members[i].ID))
+					n.Coordination.SetLate(r.Members[i].ID, n.reach.P95(r.Members[i].ID))
 				}
 			}
 		}

@@ -117,7 +117,7 @@ func TestALowDiskWeighsLess(t *testing.T) {
 			o.Storage.FS = low
 		}
 		if i > 0 {
-			o.Join = []string{f.nodes[0].member.Gossip().Self().Gossip}
+			o.Join = []string{f.nodes[0].Members.Gossip().Self().Gossip}
 		}
 		f.o, f.nodes = append(f.o, o), append(f.nodes, nil)
 		f.open(i)
@@ -126,7 +126,7 @@ func TestALowDiskWeighsLess(t *testing.T) {
 	soon(t, "one ring", func() bool { return f.whole() && len(f.nodes[0].Ring().Transfers) == 0 })
 	for i := range 200 {
 		soon(t, "a write", func() bool {
-			return f.nodes[i%4].Do(context.Background(), &op.Request{Op: put, Key: fmt.Append(nil, i), Args: [][]byte{make([]byte, 1000)},
+			return f.nodes[i%4].Requests.Do(context.Background(), &op.Request{Op: put, Key: fmt.Append(nil, i), Args: [][]byte{make([]byte, 1000)},
 				Levels: op.Levels{Timeout: 30 * time.Second}}) == nil
 		})
 	}

@@ -15,12 +15,13 @@ import (
 	"kvstore/resp"
 	"kvstore/server/acl"
 	"kvstore/server/command"
+	"kvstore/tests/fake"
 )
 
 // fakeSession is a Session, its connection and its cluster. The test's goroutine is the event loop, and answers the requests.
 type fakeSession struct {
-	resp.Conn       // nil; a Client only posts
-	command.Cluster // likewise for the methods that are missing here
+	resp.Conn        // nil; a Client only posts
+	command.Requests // likewise for the methods that are missing here
 
 	t        *testing.T
 	shared   *Shared
@@ -40,7 +41,7 @@ func inSession(t *testing.T, test func(f *fakeSession)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeSession{t: t, posted: make(chan resp.Work, 64), returned: make(chan string, 8)}
 		f.shared = New(Options{
-			Env: &command.Env{Table: command.NewTable(), Cluster: f}, Hub: pubsub.New(pubsub.Options{}), Blocked: &f.blocked,
+			Env: &command.Env{Table: command.NewTable(), Requests: f, Readiness: fake.Ready{}}, Hub: pubsub.New(pubsub.Options{}), Blocked: &f.blocked,
 			IsPaused: func() bool { return false }, Refusal: func(err error) error { return err },
 		})
 		account, _ := acl.NewUsers(f.shared.Env.Table.Catalog(), nil, func() []string { return nil }).Initial()

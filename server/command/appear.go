@@ -60,15 +60,7 @@ func onlyAsCluster(cmd *Command) *Command {
 	return cmd
 }
 
-func (c *Ctx) lacksRing() bool { return c.Env.HasRing != nil && !c.Env.HasRing() }
-
-// objection returns the error of a check of Env, which may be nil.
-func objection(check func() error) error {
-	if check == nil {
-		return nil
-	}
-	return check()
-}
+func (c *Ctx) lacksRing() bool { return !c.Env.Readiness.HasRing() }
 
 // cutOff returns why the node must not offer itself to clients, or nil.
-func (c *Ctx) cutOff() error { return objection(c.Env.CutOff) }
+func (c *Ctx) cutOff() error { return c.Env.Readiness.CutOff() }

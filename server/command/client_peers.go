@@ -88,7 +88,7 @@ func serveBy(run func(*Ctx)) func(*Ctx, ring.NodeID) []byte {
 
 // nameOf returns the name of a member, or its ID if it has left.
 func (c *Ctx) nameOf(id ring.NodeID) string {
-	if m := c.Env.Cluster.Ring().Member(id); m != nil {
+	if m := c.Env.Topology.Ring().Member(id); m != nil {
 		return m.Name
 	}
 	return id.String()

@@ -100,7 +100,7 @@ func clusterSlotCommands() []*Command {
 		{
 			Name: "myid", Arity: 2, Flags: flags, Since: "3.0.0", Complexity: "O(1)",
 			Summary: "Returns the ID of this node.",
-			Local:   func(c *Ctx) { c.BulkString(c.nodeName(c.Env.Cluster.Self().ID)) },
+			Local:   func(c *Ctx) { c.BulkString(c.nodeName(c.Env.Topology.Self().ID)) },
 		},
 		{
 			Name: "keyslot", Arity: 3, Flags: flags, Since: "3.0.0",
@@ -169,7 +169,7 @@ func runCountKeysInSlot(ctx context.Context, c *Ctx) {
 	if !ok {
 		return
 	}
-	n, err := c.Env.Cluster.Count(ctx, keyspace.Query{Slots: c.ownSlot(slot), Levels: c.levels()})
+	n, err := c.Env.Keys.Count(ctx, keyspace.Query{Slots: c.ownSlot(slot), Levels: c.levels()})
 	if err != nil {
 		c.Err = err
 		return
@@ -200,7 +200,7 @@ func runGetKeysInSlot(ctx context.Context, c *Ctx) {
 	n := 0
 	for q := (keyspace.Query{DB: c.Session.DB, Slots: c.ownSlot(slot), Levels: c.levels()}); n < want; {
 		q.Count = want - n
-		page, err := c.Env.Cluster.Scan(ctx, q)
+		page, err := c.Env.Keys.Scan(ctx, q)
 		if err != nil {
 			c.Err = err
 			return
@@ -222,7 +222,7 @@ func runGetKeysInSlot(ctx context.Context, c *Ctx) {
 func runClusterInfo(c *Ctx) {
 	view := c.clusterView()
 	state, served := "ok", view.served
-	if err := c.Env.Cluster.Ready(); errors.Is(err, op.ErrNotReady) || errors.Is(err, op.ErrNoQuorum) || c.cutOff() != nil {
+	if err := c.Env.Topology.Ready(); errors.Is(err, op.ErrNotReady) || errors.Is(err, op.ErrNoQuorum) || c.cutOff() != nil {
 		state = "fail"
 	}
 	var w infoWriter
@@ -244,9 +244,9 @@ func runClusterInfo(c *Ctx) {
 // runClusterLinks lists the connections to peers. It omits the fields about buffers of Redis's
 // cluster bus, which does not exist here.
 func runClusterLinks(c *Ctx) {
-	self := c.Env.Cluster.Self().ID
+	self := c.Env.Topology.Self().ID
 	var peers []string
-	for _, n := range c.Env.Cluster.Nodes() {
+	for _, n := range c.Env.Topology.Nodes() {
 		if n.Connected && n.ID != self {
 			peers = append(peers, c.nodeName(n.ID))
 		}
@@ -332,7 +332,7 @@ func runClusterShards(c *Ctx) {
 // have different names.
 func (c *Ctx) nodeName(id ring.NodeID) string {
 	var clusterID uint64
-	if r := c.Env.Cluster.Ring(); r != nil {
+	if r := c.Env.Topology.Ring(); r != nil {
 		clusterID = r.ClusterID
 	}
 	return nodeName(id, clusterID)

@@ -59,7 +59,7 @@ func (c *Ctx) clusterView() *clusterView { return c.viewOf(false) }
 func (c *Ctx) routingView() *clusterView { return c.viewOf(c.cutOff() != nil) }
 
 func (c *Ctx) viewOf(cutOff bool) *clusterView {
-	r, self, statuses := c.Env.Cluster.Ring(), c.Env.Cluster.Self(), c.Env.Cluster.Nodes()
+	r, self, statuses := c.Env.Topology.Ring(), c.Env.Topology.Self(), c.Env.Topology.Nodes()
 	local, _, _ := net.SplitHostPort(c.Session.LAddr)
 	if r == nil {
 		// The node is not in a ring yet and knows only itself.
@@ -67,7 +67,7 @@ func (c *Ctx) viewOf(cutOff bool) *clusterView {
 		alone.setAddress(self, local, c.Env.Info.Port)
 		return &clusterView{nodes: []viewNode{alone}}
 	}
-	_, configured := c.Env.Cluster.Replication()
+	_, configured := c.Env.Requests.Replication()
 	v, staysNearby := &clusterView{epoch: r.Epoch}, configured.W.IsNearby()
 	for _, m := range r.Members {
 		n := viewNode{id: m.ID, name: nodeName(m.ID, r.ClusterID), state: stateAlive, myself: m.ID == self.ID}
@@ -91,7 +91,7 @@ func (c *Ctx) viewOf(cutOff bool) *clusterView {
 		v.nodes = append(v.nodes, n)
 	}
 	v.onlyMasters = c.isShard()
-	v.setRanges(c.Env.Cluster, r, cutOff)
+	v.setRanges(c.Env.Topology, r, cutOff)
 	return v
 }
 

@@ -41,7 +41,7 @@ func configCommand() *Command {
 				Name: "resetstat", Arity: 2, Flags: flags, Since: "2.0.0", Complexity: "O(1)",
 				Tips:    []string{"request_policy:all_nodes", "response_policy:all_succeeded"},
 				Summary: "Resets the statistics that INFO reports.",
-				Local:   func(c *Ctx) { c.Env.Stats.Reset(); c.Env.Stats.ExpiredAtReset.Store(c.Env.Cluster.Expired()); c.OK() },
+				Local:   func(c *Ctx) { c.Env.Stats.Reset(); c.Env.Stats.ExpiredAtReset.Store(c.Env.Keys.Expired()); c.OK() },
 			},
 			{
 				Name: "rewrite", Arity: 2, Flags: flags, Since: "2.8.0", Complexity: "O(1)",

@@ -84,6 +84,6 @@ func (c *Ctx) Do(ctx context.Context, o *op.Op, db uint8, key []byte, args ...[]
 		return c.Tx.Do(nil, o, db, key, args...)
 	}
 	r := &op.Request{Op: o, DB: db, Key: key, Args: args, Proto: c.Session.Proto, Levels: c.levels(), Client: c.Session.ID, Sender: c.Session.Sender}
-	err = c.Env.Cluster.Do(ctx, r)
+	err = c.Env.Requests.Do(ctx, r)
 	return r.Out, err
 }

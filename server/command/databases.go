@@ -38,7 +38,7 @@ func (e *Env) parseDB(arg []byte) (db uint8, text string) {
 func (c *Ctx) databasesWithData(ctx context.Context, q keyspace.Query) (dbs []uint8) {
 	ctx, cancel := context.WithTimeout(ctx, exportSilence)
 	defer cancel()
-	counts, _ := c.Env.Cluster.CountAll(ctx, q) // a node that has just started may count for long
+	counts, _ := c.Env.Keys.CountAll(ctx, q) // a node that has just started may count for long
 	for number := range key.MaxDatabases {
 		db := key.DatabaseByte(number)
 		if _, refusal := c.Env.database(int64(number)); refusal == "" || int(db) < len(counts) && counts[db].Living > 0 {

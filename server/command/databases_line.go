@@ -20,7 +20,7 @@ const (
 
 // profile returns the profile that the ring stores, or None.
 func (e *Env) profile() profile.Profile {
-	if r := e.Cluster.Ring(); r != nil {
+	if r := e.Topology.Ring(); r != nil {
 		return r.Profile
 	}
 	return profile.None
@@ -39,7 +39,7 @@ func (e *Env) LevelsIn(db uint8, asked op.Levels) op.Levels {
 	case db == key.Sloppy && p.HasSloppyDatabase():
 		asked.Mode = op.Sloppy
 	case p.IsStrict():
-		n, configured := e.Cluster.Replication()
+		n, configured := e.Requests.Replication()
 		return quorum.RaiseToStrict(asked.Or(op.Levels{W: configured.W, Mode: op.Strict}), n)
 	}
 	return asked

@@ -17,7 +17,10 @@ import (
 // Env is the environment that all commands of a node share.
 type Env struct {
 	Table     *Table
-	Cluster   Cluster
+	Requests  Requests
+	Keys      Keys
+	Topology  Topology
+	Readiness Readiness
 	Config    Config
 	Shared    SharedSettings // may be nil without ClusterScope
 	Clients   Clients
@@ -59,18 +62,6 @@ type Env struct {
 	// block. nil means no lines.
 	Storage func() [][2]string
 
-	// WriteError returns why the disk takes no writes. It may be nil.
-	WriteError func() error
-	// HasRing reports whether the node has joined a cluster. nil means that it has.
-	HasRing func() bool
-	// IsLeaving reports whether the node is about to stop, and wants no new clients. It may be nil.
-	IsLeaving func() bool
-	// CutOff returns why clients should go to other nodes; see node.Node.CutOff. It may be nil.
-	CutOff func() error
-	// Serves and TakesClients are those of node.Node. nil stands for no objection.
-	Serves, TakesClients func() error
-	// MissingVotes explains why strict requests fail; see node.Node.MissingVotes. It may be nil.
-	MissingVotes func() string
 	// OnFlush is told who has sent FLUSHDB or FLUSHALL, before it runs. It must not block, and may be nil.
 	OnFlush func(command string, db uint8, user, addr string)
 	// OnClusterRefusal is told that a client has asked a node which appears as a single Redis about its cluster. It
@@ -105,14 +96,8 @@ type Config interface {
 	Translate(name, value string) (changes [][2]string, err error)
 }
 
-// Cluster is what commands need from the node. Package cluster's Node implements it.
-type Cluster interface {
-	Keyspace
-	Topology
-}
-
-// Keyspace is the part of Cluster that accesses keys.
-type Keyspace interface {
+// Requests runs requests on keys.
+type Requests interface {
 	// Submit starts a request and never blocks; see op.Request.
 	Submit(r *op.Request)
 	// EndTurn commits the writes of a turn and sends its messages to other nodes.
@@ -120,4 +105,23 @@ type Keyspace interface {
 	// Do runs a request, waits for it and its commit, and returns the request's Err. It ignores
 	// Owner.
 	Do(ctx context.Context, r *op.Request) error
+	Replication() (n int, l op.Levels) // as configured
+	SetReplication(l op.Levels)
+}
+
+// Readiness tells whether clients should use the node. No method blocks.
+type Readiness interface {
+	// HasRing reports whether the node has joined a cluster.
+	HasRing() bool
+	// IsLeaving reports whether the node is about to stop, and wants no new clients.
+	IsLeaving() bool
+	// Serves returns why the node cannot serve the clients that it has, and TakesClients why no more should come.
+	Serves() error
+	TakesClients() error
+	// CutOff returns why clients should go to other nodes.
+	CutOff() error
+	// WriteError returns why the disk takes no writes.
+	WriteError() error
+	// MissingVotes explains why strict requests fail, or returns "".
+	MissingVotes() string
 }

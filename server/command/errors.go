@@ -72,11 +72,11 @@ func (e explained) Unwrap() error { return e.error }
 // Explain adds the missing votes to the error of a request that has found too few replicas.
 func (e *Env) Explain(err error) error {
 	lacksReplicas := errors.Is(err, op.ErrNoQuorum) || errors.Is(err, op.ErrTimeout)
-	if !lacksReplicas || e.MissingVotes == nil {
+	if !lacksReplicas {
 		return err
 	}
 	_, isExplained := errors.AsType[explained](err)
-	if cause := e.MissingVotes(); cause != "" && !isExplained {
+	if cause := e.Readiness.MissingVotes(); cause != "" && !isExplained {
 		return explained{err, cause}
 	}
 	return err

@@ -37,8 +37,8 @@ type exportFile struct {
 	c       *Ctx // with a session of its own
 	dialect rdb.Dialect
 	slots   []ring.SlotRange
-	strict  *Snapshot     // nil if the keys are read one by one
-	page    keyspace.Page // that is being written
+	strict  *keyspace.Snapshot // nil if the keys are read one by one
+	page    keyspace.Page      // that is being written
 	send    func(part []byte) error
 	sum     rdb.Output
 	part    []byte
@@ -96,7 +96,7 @@ func (f *exportFile) hasSnapshotOf(db uint8) bool { return f.strict != nil && db
 
 // scan makes the next page of keys the present one.
 func (f *exportFile) scan(ctx context.Context, q keyspace.Query) (keyspace.Page, error) {
-	scan := f.c.Env.Cluster.Scan
+	scan := f.c.Env.Keys.Scan
 	if f.hasSnapshotOf(q.DB) {
 		scan = f.strict.Scan
 	}
@@ -114,7 +114,7 @@ func (f *exportFile) read(ctx context.Context, s op.Step, isPaged bool) (r *op.R
 		if f.hasSnapshotOf(r.DB) {
 			return f.strict.Read(ctx, f.page, r)
 		}
-		return f.c.Env.Cluster.Do(ctx, r)
+		return f.c.Env.Requests.Do(ctx, r)
 	})
 	return r, err
 }

@@ -18,12 +18,15 @@ import (
 	"kvstore/server/acl"
 	"kvstore/server/lua"
 	"kvstore/server/push"
+	"kvstore/tests/fake"
 )
 
 // fakeNode is a cluster of one node in memory. It runs operations like the coordinator, at a time
 // that the test sets.
 type fakeNode struct {
-	Cluster // nil, so other methods panic
+	Requests // nil, so other methods panic
+	Keys
+	Topology
 
 	id      vclock.Incarnation
 	rules   vclock.Rules
@@ -169,7 +172,7 @@ func newFakeClient(t testing.TB) *fakeClient {
 	node, table := newFakeNode(), NewTable()
 	broker := push.NewBroker(pubsub.New(pubsub.Options{}))
 	return &fakeClient{t: t, node: node, session: &Session{ID: 1, Proto: 2, Push: broker.Open(1, func() {})},
-		env: &Env{Table: table, Cluster: node, Broker: broker, ClusterPause: clientpause.New(clientpause.Options{Now: time.Now}),
+		env: &Env{Table: table, Requests: node, Keys: node, Topology: node, Readiness: fake.Ready{}, Broker: broker, ClusterPause: clientpause.New(clientpause.Options{Now: time.Now}),
 			Stats: NewStats(table), Slow: new(SlowLog), Scripts: lua.NewEngine(lua.Options{Libraries: &fakeLibraries{values: map[string]string{}}})}}
 }
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/keyspace"
-	"kvstore/cluster/node"
+	"kvstore/cluster/node/status"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -26,7 +26,7 @@ type fakeCluster struct {
 	*fakeNode
 	ring    *ring.Ring
 	self    ring.Member
-	nodes   []node.NodeStatus
+	nodes   []status.Member
 	levels  op.Levels
 	ready   error
 	counts  map[uint8]replica.Keys
@@ -34,10 +34,10 @@ type fakeCluster struct {
 	asked   []ring.SlotRange // the slots of the last Count
 }
 
-func (f *fakeCluster) Ring() *ring.Ring         { return f.ring }
-func (f *fakeCluster) Self() ring.Member        { return f.self }
-func (f *fakeCluster) Nodes() []node.NodeStatus { return f.nodes }
-func (f *fakeCluster) Ready() error             { return f.ready }
+func (f *fakeCluster) Ring() *ring.Ring       { return f.ring }
+func (f *fakeCluster) Self() ring.Member      { return f.self }
+func (f *fakeCluster) Nodes() []status.Member { return f.nodes }
+func (f *fakeCluster) Ready() error           { return f.ready }
 
 func (*fakeCluster) Ranked(r *ring.Ring, p ring.Partition) []uint16 { return r.ReplicaIndexes(p) }
 
@@ -47,7 +47,7 @@ func (f *fakeCluster) Expired() int64 { return 7 }
 
 func (f *fakeCluster) Replication() (int, op.Levels) { return 3, f.levels }
 
-func (f *fakeCluster) FlushDB(_ context.Context, db int) error {
+func (f *fakeCluster) Flush(_ context.Context, db int) error {
 	f.flushed = append(f.flushed, db)
 	return nil
 }
@@ -74,21 +74,21 @@ func (f *fakeCluster) CountAll(ctx context.Context, q keyspace.Query) (all []rep
 	return all, nil
 }
 
-func (f *fakeCluster) EstimateKeys(keyspace.Query) []replica.Keys {
+func (f *fakeCluster) Estimate(keyspace.Query) []replica.Keys {
 	return []replica.Keys{2: {Living: 7}}
 }
 
-func (f *fakeCluster) KeyInfo(_ context.Context, _ uint8, key []byte) (node.KeyInfo, error) {
+func (f *fakeCluster) KeyInfo(_ context.Context, _ uint8, key []byte) (status.Key, error) {
 	slot := ring.SlotOf(key)
 	p := f.ring.OfSlot(slot)
-	info := node.KeyInfo{Slot: int(slot), Partition: int(p), Epoch: f.ring.Epoch}
+	info := status.Key{Slot: int(slot), Partition: int(p), Epoch: f.ring.Epoch}
 	for i, id := range f.ring.Replicas(p) {
 		m := f.ring.Member(id)
 		role := "replica"
 		if i == 0 {
 			role = "primary"
 		}
-		info.Replicas = append(info.Replicas, node.ReplicaInfo{ID: id, Name: m.Name, Addr: m.Client, DC: m.DC, Rack: m.Rack, Role: role, State: stateAlive})
+		info.Replicas = append(info.Replicas, status.Replica{ID: id, Name: m.Name, Addr: m.Client, DC: m.DC, Rack: m.Rack, Role: role, State: stateAlive})
 	}
 	return info, nil
 }
@@ -188,7 +188,7 @@ func newFamily(t testing.TB, members int) *family {
 		{Session: Session{ID: 2, Proto: 3, Addr: "127.0.0.1:5002", LAddr: "127.0.0.1:7001", Created: now.Add(-time.Hour), LastActive: now}},
 		{Session: Session{ID: 3, Proto: 2, Addr: "127.0.0.1:5003", LAddr: "127.0.0.2:7001", Created: now, LastActive: now}, Blocked: true},
 	}}
-	f.env.Cluster, f.env.Config, f.env.Clients = f.cluster, f.config, f.clients
+	f.env.Requests, f.env.Keys, f.env.Topology, f.env.Config, f.env.Clients = f.cluster, f.cluster, f.cluster, f.config, f.clients
 	f.env.Passwords = func() []string { return f.passwords }
 	f.env.Users = acl.NewUsers(f.env.Table.Catalog(), nil, f.env.Passwords)
 	f.env.Shutdown = func(save bool) { f.shutdown = append(f.shutdown, save) }
@@ -202,7 +202,7 @@ func testMember(i int) ring.Member {
 		RPC: fmt.Sprintf("10.0.0.%d:7947", i), Gossip: fmt.Sprintf("10.0.0.%d:7946", i), Client: fmt.Sprintf("10.0.0.%d:6379", i)}
 }
 
-func testRing(t testing.TB, members int) (*ring.Ring, []node.NodeStatus) {
+func testRing(t testing.TB, members int) (*ring.Ring, []status.Member) {
 	t.Helper()
 	var all []ring.Member
 	for i := range members {
@@ -212,9 +212,9 @@ func testRing(t testing.TB, members int) (*ring.Ring, []node.NodeStatus) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var nodes []node.NodeStatus
+	var nodes []status.Member
 	for _, m := range all {
-		nodes = append(nodes, node.NodeStatus{Member: m, State: stateAlive, Heartbeat: time.UnixMilli(testNow), Connected: true, Epoch: r.Epoch})
+		nodes = append(nodes, status.Member{Member: m, State: stateAlive, Heartbeat: time.UnixMilli(testNow), Connected: true, Epoch: r.Epoch})
 	}
 	return r, nodes
 }

@@ -9,9 +9,10 @@ import (
 	"strings"
 	"testing"
 
+	"time"
+
 	"kvstore/cluster/op"
 	"kvstore/server/acl"
-	"time"
 
 	"kvstore/tests/commands"
 	"kvstore/tests/need"
@@ -58,13 +59,13 @@ func TestNewOperationsHaveTheirProtocol(t *testing.T) {
 }
 
 // upgradingCluster is a cluster whose upgrade to protocol 1000 is not final.
-type upgradingCluster struct{ Cluster }
+type upgradingCluster struct{ Topology }
 
 func (upgradingCluster) AllSpeak(protocol uint16) bool { return protocol < 1000 }
 
 func TestOnlyTheNewOptionOfACommandWaitsForTheUpgrade(t *testing.T) {
 	f := newFamily(t, 3)
-	f.env.Cluster, f.session.Account = upgradingCluster{f.env.Cluster}, acl.Fixed(&acl.User{Unrestricted: true})
+	f.env.Topology, f.session.Account = upgradingCluster{f.env.Topology}, acl.Fixed(&acl.User{Unrestricted: true})
 	protocols := map[string]uint16{"0": 0, "1": 999, "2": 1000}
 	for option, protocol := range protocols {
 		args := [][]byte{[]byte("LPOP"), []byte("list"), []byte(option)}

@@ -13,9 +13,9 @@ func healthCommand() *Command {
 
 func runHealth(c *Ctx) {
 	switch {
-	case objection(c.Env.TakesClients) != nil:
+	case c.Env.Readiness.TakesClients() != nil:
 		c.Simple("unavailable")
-	case c.Env.IsLeaving != nil && c.Env.IsLeaving():
+	case c.Env.Readiness.IsLeaving():
 		c.Simple("stopping")
 	default:
 		c.Simple("serving")

@@ -163,7 +163,7 @@ func infoServer(_ context.Context, c *Ctx, w *infoWriter) {
 	w.line("executable", info.Executable)
 	w.line("config_file", info.ConfigFile)
 	infoListeners(c, w)
-	self := c.Env.Cluster.Self()
+	self := c.Env.Topology.Self()
 	w.line("node_id", self.ID.String())
 	w.line("node_name", self.Name)
 	w.line("node_incarnation", incarnationText(vclock.Incarnation(self.Incarnation))) // in the format of VCLOCK INFO
@@ -191,7 +191,7 @@ func infoListeners(c *Ctx, w *infoWriter) {
 func infoClients(_ context.Context, c *Ctx, w *infoWriter) {
 	connected, blocked := c.Env.Clients.Count()
 	w.number("connected_clients", int64(connected))
-	w.number("cluster_connections", int64(connectedPeers(c.Env.Cluster)))
+	w.number("cluster_connections", int64(connectedPeers(c.Env.Topology)))
 	w.line("maxclients", c.ownSetting("server.maxclients"))
 	input, output := c.Env.Clients.LargestBuffers()
 	w.number("client_recent_max_input_buffer", int64(input))
@@ -212,7 +212,7 @@ func infoClients(_ context.Context, c *Ctx, w *infoWriter) {
 	}
 }
 
-func connectedPeers(cluster Cluster) int {
+func connectedPeers(cluster Topology) int {
 	n := 0
 	for _, node := range cluster.Nodes() {
 		if node.Connected && node.ID != cluster.Self().ID {
@@ -227,14 +227,14 @@ func connectedPeers(cluster Cluster) int {
 // before it listens for clients. With a full disk it still serves reads, so it does not report
 // loading then.
 func infoPersistence(_ context.Context, c *Ctx, w *infoWriter) {
-	w.flag("loading", c.Env.Cluster.Ring() == nil)
+	w.flag("loading", c.Env.Topology.Ring() == nil)
 	w.number("async_loading", 0)
 	infoDump(c.Env, w)
 	w.number("aof_enabled", 1)
 	w.number("aof_rewrite_in_progress", 0)
 	w.number("aof_rewrite_scheduled", 0)
 	w.line("aof_last_bgrewrite_status", "ok")
-	w.either("aof_last_write_status", c.Env.WriteError == nil || c.Env.WriteError() == nil, "ok", "err")
+	w.either("aof_last_write_status", c.Env.Readiness.WriteError() == nil, "ok", "err")
 }
 
 func infoStats(_ context.Context, c *Ctx, w *infoWriter) {
@@ -247,7 +247,7 @@ func infoStats(_ context.Context, c *Ctx, w *infoWriter) {
 	w.ratio("instantaneous_input_kbps", s.InputRate.Load(), 1024, "")
 	w.ratio("instantaneous_output_kbps", s.OutputRate.Load(), 1024, "")
 	w.number("rejected_connections", s.Rejected.Load())
-	w.number("expired_keys", c.Env.Cluster.Expired()-s.ExpiredAtReset.Load())
+	w.number("expired_keys", c.Env.Keys.Expired()-s.ExpiredAtReset.Load())
 	w.number("evicted_clients", s.Evicted.Load())
 	w.number("evicted_keys", c.Env.cacheStats().Evicted)
 	infoScriptStats(c.Env.Scripts.Stats(), w)
@@ -268,11 +268,11 @@ func infoStats(_ context.Context, c *Ctx, w *infoWriter) {
 // ring describes the replication.
 func infoReplication(_ context.Context, c *Ctx, w *infoWriter) {
 	role := "master"
-	if objection(c.Env.Serves) != nil { // load balancers and clients of Sentinel look for the master here
+	if c.Env.Readiness.Serves() != nil { // load balancers and clients of Sentinel look for the master here
 		role = "unavailable"
 	}
 	w.line("role", role)
-	if c.Env.IsLeaving != nil && c.Env.IsLeaving() { // for load balancers; clients that are still routed here need a master
+	if c.Env.Readiness.IsLeaving() { // for load balancers; clients that are still routed here need a master
 		w.number("stopping", 1)
 	}
 	w.number("connected_slaves", 0)
@@ -308,7 +308,7 @@ func infoErrorStats(_ context.Context, c *Ctx, w *infoWriter) {
 func infoCluster(_ context.Context, c *Ctx, w *infoWriter) { w.flag("cluster_enabled", !c.single()) }
 
 func infoRing(_ context.Context, c *Ctx, w *infoWriter) {
-	r := c.Env.Cluster.Ring()
+	r := c.Env.Topology.Ring()
 	if r == nil {
 		w.line("ring_state", "forming")
 		return
@@ -322,14 +322,14 @@ func infoRing(_ context.Context, c *Ctx, w *infoWriter) {
 	w.number("ring_n", int64(r.N))
 	w.number("ring_effective_n", int64(r.EffectiveN()))
 	w.number("ring_members", int64(len(r.Members)))
-	for i, n := range c.Env.Cluster.Nodes() {
+	for i, n := range c.Env.Topology.Nodes() {
 		w.line("ring_node"+strconv.Itoa(i), fmt.Sprintf("id=%s,name=%s,addr=%s,dc=%s,rack=%s,state=%s,partitions=%d,primary=%d,hints=%d,hint_bytes=%d,hints_dropped=%d",
 			n.ID, n.Name, n.Client, n.DC, n.Rack, n.State, n.Partitions, n.PrimaryPartitions, n.Hints, n.HintBytes, n.HintsDropped))
 	}
 }
 
 func infoQuorum(_ context.Context, c *Ctx, w *infoWriter) {
-	n, l := c.Env.Cluster.Replication()
+	n, l := c.Env.Requests.Replication()
 	w.number("quorum_n", int64(n))
 	w.line("quorum_r", l.R.String())
 	w.line("quorum_w", l.W.String())

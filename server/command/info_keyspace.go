@@ -31,8 +31,8 @@ type keptCounts struct {
 
 func infoKeyspace(ctx context.Context, c *Ctx, w *infoWriter) {
 	counts, err := c.countForInfo(ctx)
-	if err != nil && c.Env.Cluster.Ring() != nil { // no lines would say that all keys are gone
-		counts = c.Env.Cluster.EstimateKeys(keyspace.Query{Slots: c.slots()})
+	if err != nil && c.Env.Topology.Ring() != nil { // no lines would say that all keys are gone
+		counts = c.Env.Keys.Estimate(keyspace.Query{Slots: c.slots()})
 		defer w.flag("keys_estimated", true)
 	}
 	for db, n := range counts {
@@ -44,7 +44,7 @@ func infoKeyspace(ctx context.Context, c *Ctx, w *infoWriter) {
 
 // countForInfo returns the counts of all databases. A client that names the section gets new ones.
 func (c *Ctx) countForInfo(ctx context.Context) ([]replica.Keys, error) {
-	r, kept := c.Env.Cluster.Ring(), &c.Env.Stats.keptCounts
+	r, kept := c.Env.Topology.Ring(), &c.Env.Stats.keptCounts
 	isKept := r != nil && len(r.Members) > ring.FewMembers && !c.redirects()
 	isNamed := slices.ContainsFunc(c.Args, func(arg []byte) bool { return bytes.EqualFold(arg, []byte("keyspace")) })
 	if last := kept.Load(); isKept && !isNamed && last.isRecent() {
@@ -53,7 +53,7 @@ func (c *Ctx) countForInfo(ctx context.Context) ([]replica.Keys, error) {
 	ctx, cancel := context.WithTimeout(ctx, keyspaceTimeout)
 	defer cancel()
 	began := time.Now()
-	counts, err := c.Env.Cluster.CountAll(ctx, keyspace.Query{Slots: c.slots(), Levels: c.levels()})
+	counts, err := c.Env.Keys.CountAll(ctx, keyspace.Query{Slots: c.slots(), Levels: c.levels()})
 	if err == nil && isKept {
 		kept.Store(&keptCounts{began, counts})
 	}

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/node"
+	"kvstore/cluster/coordinator/hot"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
@@ -20,7 +20,8 @@ const leastFrequency = 5
 
 // KeyRates are the requests per second of the busiest keys of the cluster.
 type KeyRates struct {
-	Node *node.Node
+	// Hot returns the busiest keys of all members that answer.
+	Hot func(ctx context.Context, top int) (sum *hot.Report, silent int)
 
 	mu    sync.Mutex
 	rates map[ring.Token]float64 // guarded by mu
@@ -35,7 +36,7 @@ func (k *KeyRates) of(ctx context.Context, token ring.Token) float64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if time.Now().After(k.until) {
-		report, _ := k.Node.Hot(context.WithoutCancel(ctx), math.MaxInt) // other clients share the result
+		report, _ := k.Hot(context.WithoutCancel(ctx), math.MaxInt) // other clients share the result
 		k.rates, k.until = make(map[ring.Token]float64), time.Now().Add(ratesLast)
 		for _, key := range report.Keys {
 			k.rates[key.Token] = key.Reads + key.Writes

@@ -106,13 +106,13 @@ func (c *Ctx) scan(ctx context.Context, q keyspace.Query) (keyspace.Page, error)
 }
 
 // scanAt is scan at a snapshot, or at present for nil.
-func (c *Ctx) scanAt(ctx context.Context, from *Snapshot, q keyspace.Query) (page keyspace.Page, err error) {
+func (c *Ctx) scanAt(ctx context.Context, from *keyspace.Snapshot, q keyspace.Query) (page keyspace.Page, err error) {
 	q.DB, q.Levels, q.AnyType = c.Session.DB, c.levels(), c.mayHaveWritten
 	switch {
 	case c.hasFlushed():
 		return page, nil
 	case from == nil:
-		page, err = c.Env.Cluster.Scan(ctx, q)
+		page, err = c.Env.Keys.Scan(ctx, q)
 	default:
 		page, err = from.Scan(ctx, q)
 	}
@@ -164,7 +164,7 @@ func runRandomKey(ctx context.Context, c *Ctx) {
 		c.Null()
 		return
 	}
-	key, err := c.Env.Cluster.RandomKey(ctx, keyspace.Query{DB: c.Session.DB, Slots: c.slots(), Levels: c.levels()})
+	key, err := c.Env.Keys.RandomKey(ctx, keyspace.Query{DB: c.Session.DB, Slots: c.slots(), Levels: c.levels()})
 	if err == nil {
 		key, err = c.correctKey(ctx, key)
 	}

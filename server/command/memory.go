@@ -127,7 +127,7 @@ func runMemoryUsage(c *op.Call) {
 }
 
 func runMemoryStats(ctx context.Context, c *Ctx) {
-	counts, err := c.Env.Cluster.CountAll(ctx, keyspace.Query{Slots: c.slots(), Levels: c.levels()})
+	counts, err := c.Env.Keys.CountAll(ctx, keyspace.Query{Slots: c.slots(), Levels: c.levels()})
 	if err != nil {
 		c.Err = err
 		return

@@ -51,7 +51,7 @@ func newCentres(t *testing.T, n int, rules vclock.Rules) *centres {
 	for i := range n {
 		side, own := *env, *env.env
 		side.node, side.env = newFakeNode(), &own
-		side.node.id, side.node.rules, own.Cluster = vclock.Incarnation(i+1), rules, side.node
+		side.node.id, side.node.rules, own.Requests = vclock.Incarnation(i+1), rules, side.node
 		c.sides = append(c.sides, &side)
 	}
 	return c

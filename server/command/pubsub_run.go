@@ -164,7 +164,7 @@ func countSubscribers(c *Ctx, kind pubsub.Kind) {
 func (c *Ctx) awaitAnnounced(ctx context.Context) {
 	known := make(chan struct{})
 	c.Env.Broker.Hub.Sync(func() { close(known) })
-	c.Env.Cluster.EndTurn()
+	c.Env.Requests.EndTurn()
 	select {
 	case <-known:
 	case <-ctx.Done():

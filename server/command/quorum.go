@@ -100,7 +100,7 @@ func runQuorumHelp(c *Ctx) {
 }
 
 func runQuorum(c *Ctx) {
-	n, configured := c.Env.Cluster.Replication()
+	n, configured := c.Env.Requests.Replication()
 	l := c.Env.LevelsIn(c.Session.DB, c.Session.Levels).Or(configured)
 	if c.Env.profile() == profile.MovingToRedis && c.Session.DB != key.Sloppy && !l.W.IsMajority(n) {
 		l.W = op.Quorum // the primary raises it
@@ -169,7 +169,7 @@ func (c *Ctx) parseLevel(word []byte) (op.Level, bool) {
 		c.Error(printable([]byte("ERR " + err.Error())))
 		return 0, false
 	}
-	if n, _ := c.Env.Cluster.Replication(); l.Count(n, n) > n {
+	if n, _ := c.Env.Requests.Replication(); l.Count(n, n) > n {
 		c.errorAbout("ERR level '", word, "' cannot be met: a key has N="+strconv.Itoa(n)+" replicas")
 		return 0, false
 	}
@@ -218,7 +218,7 @@ func rewriteQuorumStrict(c *Ctx) (args [][]byte, levels op.Levels, ok bool) {
 	if !c.allowsMode(op.Strict) {
 		return nil, levels, false
 	}
-	n, configured := c.Env.Cluster.Replication()
+	n, configured := c.Env.Requests.Replication()
 	levels = op.Levels{Mode: op.Strict}.Or(c.levels()).Or(configured)
 	for _, l := range []*op.Level{&levels.R, &levels.W} {
 		if *l == op.LocalOne || *l == op.LocalQuorum {
@@ -233,7 +233,7 @@ func rewriteQuorumStrict(c *Ctx) (args [][]byte, levels op.Levels, ok bool) {
 }
 
 func runQuorumLinearizable(c *Ctx) {
-	n, configured := c.Env.Cluster.Replication()
+	n, configured := c.Env.Requests.Replication()
 	if l := c.levels().Or(configured); l.Mode == op.Strict && l.R.IsMajority(n) && l.W.IsMajority(n) {
 		c.Int(1)
 	} else {
@@ -242,7 +242,7 @@ func runQuorumLinearizable(c *Ctx) {
 }
 
 func runQuorumKey(ctx context.Context, c *Ctx) {
-	info, err := c.Env.Cluster.KeyInfo(ctx, c.Session.DB, c.Args[2])
+	info, err := c.Env.Topology.KeyInfo(ctx, c.Session.DB, c.Args[2])
 	if err != nil {
 		c.Err = err
 		return

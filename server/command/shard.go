@@ -75,7 +75,7 @@ func (c *Ctx) flushSlots(ctx context.Context, db int, slots []ring.SlotRange) er
 	}
 	for _, db := range dbs {
 		for q := (keyspace.Query{DB: db, Count: keysPage, Slots: slots, Levels: c.Env.LevelsIn(db, c.levels())}); ; {
-			page, err := c.Env.Cluster.Scan(ctx, q)
+			page, err := c.Env.Keys.Scan(ctx, q)
 			if err == nil {
 				err = c.flushKeys(ctx, db, page.Keys, q.Levels)
 			}
@@ -95,7 +95,7 @@ func (c *Ctx) flushKeys(ctx context.Context, db uint8, keys [][]byte, levels op.
 	var wg sync.WaitGroup
 	for i, key := range keys {
 		r := &op.Request{Op: opFlushKey, DB: db, Key: key, Args: args, Proto: 2, Levels: levels, Client: c.Session.ID, IsCounted: true}
-		wg.Go(func() { errs[i] = c.Env.Cluster.Do(ctx, r) })
+		wg.Go(func() { errs[i] = c.Env.Requests.Do(ctx, r) })
 	}
 	wg.Wait()
 	return cmp.Or(errs...)

@@ -29,7 +29,8 @@ func (c changing) Scan(context.Context, keyspace.Query) (keyspace.Page, error) {
 func TestFlushOfAShardFailsIfSlotsMove(t *testing.T) {
 	f := newFamily(t, 3)
 	third := &f.cluster.nodes[2]
-	f.env.Cluster, f.env.Redirects = changing{f.cluster, func() { third.State = stateAlive }}, true
+	node := changing{f.cluster, func() { third.State = stateAlive }}
+	f.env.Topology, f.env.Keys, f.env.Redirects = node, node, true
 	third.State = stateDead
 	if reply := f.do("flushdb"); !strings.Contains(reply, "ERR "+errSlotsMoved.Error()) {
 		t.Errorf("while a master returns: %q", reply)

@@ -36,7 +36,7 @@ func TestMastersAnswerForEachSlotOnce(t *testing.T) {
 			f.cluster.self = testMember(self)
 			f.cluster.nodes[dead-1].State = stateDead
 			node := &scanned{fakeCluster: f.cluster}
-			f.env.Cluster, f.env.Redirects = node, redirects
+			f.env.Keys, f.env.Redirects = node, redirects
 			for _, command := range [][]string{{"dbsize"}, {"info", "keyspace"}, {"scan", "0"}, {"keys", "*"}, {"randomkey"}} {
 				f.cluster.asked, node.slots = nil, nil
 				f.do(command...)

@@ -4,15 +4,13 @@ import (
 	"context"
 
 	"kvstore/cluster/keyspace"
-	"kvstore/cluster/node"
-	"kvstore/cluster/op"
+	"kvstore/cluster/node/status"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
 
-// Topology is the part of Cluster that covers whole databases, the ring and the nodes.
-type Topology interface {
-	Snapshots
+// Keys covers whole databases; see package keyspace.
+type Keys interface {
 	// Scan returns a page of live keys in token order. It blocks.
 	Scan(ctx context.Context, q keyspace.Query) (keyspace.Page, error)
 	// RandomKey returns a random live key in the scope of q, or nil if there is none.
@@ -21,23 +19,27 @@ type Topology interface {
 	Count(ctx context.Context, q keyspace.Query) (replica.Keys, error)
 	// CountAll is Count for each database.
 	CountAll(ctx context.Context, q keyspace.Query) ([]replica.Keys, error)
-	// EstimateKeys is CountAll from what this node knows at once.
-	EstimateKeys(q keyspace.Query) []replica.Keys
+	// Estimate is CountAll from what this node knows at once.
+	Estimate(q keyspace.Query) []replica.Keys
 	// Expired returns the number of keys that have expired on this node since it started.
 	Expired() int64
-	// FlushDB deletes all keys of a database, or of all databases if db is negative.
-	FlushDB(ctx context.Context, db int) error
-	KeyInfo(ctx context.Context, db uint8, key []byte) (node.KeyInfo, error)
+	// Flush deletes all keys of a database, or of all databases if db is negative.
+	Flush(ctx context.Context, db int) error
+	// Snapshot returns the strict databases at one moment. It delays writes only for that moment.
+	Snapshot(ctx context.Context) (*keyspace.Snapshot, error)
+	// Pause is Snapshot, but keeps writes waiting until the snapshot is closed.
+	Pause(ctx context.Context) (*keyspace.Snapshot, error)
+}
 
-	// AllSpeak reports whether the cluster may use a version of the protocol between nodes.
-	AllSpeak(protocol uint16) bool
-
+// Topology covers the ring and its members.
+type Topology interface {
 	Ring() *ring.Ring
 	Self() ring.Member
-	Nodes() []node.NodeStatus
-	// Ranked returns the replicas of a partition in the order for clients; see node.Node.Ranked.
+	Nodes() []status.Member
+	KeyInfo(ctx context.Context, db uint8, key []byte) (status.Key, error)
+	// Ranked returns the replicas of a partition, as indexes of r.Members, in the order for clients.
 	Ranked(r *ring.Ring, p ring.Partition) []uint16
+	// AllSpeak reports whether the cluster may use a version of the protocol between nodes.
+	AllSpeak(protocol uint16) bool
 	Ready() error // nil if the node is in a ring and serves requests
-	SetReplication(l op.Levels)
-	Replication() (n int, l op.Levels) // as configured
 }

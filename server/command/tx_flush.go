@@ -63,12 +63,12 @@ func (t *Tx) flushAtOnce(ctx context.Context, db int) error {
 	flushed := func(key storedKey) bool { return db < 0 || int(key.db) == db }
 	maps.DeleteFunc(t.own.keys, func(key storedKey, _ ownWrite) bool { return flushed(key) })
 	t.own.changed = slices.DeleteFunc(t.own.changed, flushed)
-	return t.run.Flush(db, len(t.counted) == 0, func() error { return t.env.Cluster.FlushDB(ctx, db) })
+	return t.run.Flush(db, len(t.counted) == 0, func() error { return t.env.Keys.Flush(ctx, db) })
 }
 
 // checkFlushByName refuses what it can before other clients wait.
 func (c *Ctx) checkFlushByName(ctx context.Context, db int) error {
-	counts, err := c.Env.Cluster.CountAll(ctx, keyspace.Query{Slots: ring.AllSlots(), Levels: c.levels()})
+	counts, err := c.Env.Keys.CountAll(ctx, keyspace.Query{Slots: ring.AllSlots(), Levels: c.levels()})
 	keys := int64(0)
 	for each, count := range counts {
 		switch {

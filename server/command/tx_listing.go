@@ -8,49 +8,38 @@ import (
 	"kvstore/cluster/op"
 )
 
-// Snapshots is the part of Cluster that reads the strict databases at one moment; see package keyspace.
-type Snapshots interface {
-	// Snapshot delays writes only for a moment.
-	Snapshot(ctx context.Context) (*Snapshot, error)
-	// PauseWrites keeps them waiting until the snapshot is closed.
-	PauseWrites(ctx context.Context) (*Snapshot, error)
-}
-
-// Snapshot is the strict databases at one moment.
-type Snapshot = keyspace.Snapshot
-
 // hasSnapshots reports whether a database can be read at one moment.
 func (e *Env) hasSnapshots(db uint8) bool {
-	return e.isStrict(db) && e.Cluster.AllSpeak(keyspace.SnapshotProtocol)
+	return e.isStrict(db) && e.Topology.AllSpeak(keyspace.SnapshotProtocol)
 }
 
 // snapshot returns a snapshot for a read of a database, or nil if the database or the levels promise less.
-func (e *Env) snapshot(ctx context.Context, db uint8, levels op.Levels) (*Snapshot, error) {
+func (e *Env) snapshot(ctx context.Context, db uint8, levels op.Levels) (*keyspace.Snapshot, error) {
 	if !e.hasSnapshots(db) {
 		return nil, nil
 	}
-	if n, configured := e.Cluster.Replication(); !levels.Or(configured).R.IsMajority(n) {
+	if n, configured := e.Requests.Replication(); !levels.Or(configured).R.IsMajority(n) {
 		return nil, nil
 	}
-	return e.Cluster.Snapshot(ctx)
+	return e.Keys.Snapshot(ctx)
 }
 
 // listing is what a run knows of the keys that it lists.
 type listing struct {
-	paused  *Snapshot       // nil while other clients write
-	counts  map[uint8]int64 // of the keys in paused, by database
-	flushed []int           // the databases that a plain flush has emptied; negative for all
+	paused  *keyspace.Snapshot // nil while other clients write
+	counts  map[uint8]int64    // of the keys in paused, by database
+	flushed []int              // the databases that a plain flush has emptied; negative for all
 }
 
 // beginListing comes before a command lists the keys of the selected database. It returns nil unless the command is part
 // of a transaction that keeps all other writes waiting. writes says that the command needs that in any case.
-func (c *Ctx) beginListing(writes bool) (*Snapshot, error) {
+func (c *Ctx) beginListing(writes bool) (*keyspace.Snapshot, error) {
 	t := c.Tx
 	if t == nil || !c.Env.hasSnapshots(c.Session.DB) {
 		return nil, nil
 	}
 	err := t.run.List(writes, func() (_ op.Pause, err error) {
-		if t.listing.paused, err = c.Env.Cluster.PauseWrites(t.Context()); err != nil {
+		if t.listing.paused, err = c.Env.Keys.Pause(t.Context()); err != nil {
 			return nil, err
 		}
 		return t.listing.paused, nil
@@ -59,7 +48,7 @@ func (c *Ctx) beginListing(writes bool) (*Snapshot, error) {
 }
 
 // isPausedAt reports whether a snapshot is the one for which the command's transaction keeps other writes waiting.
-func (c *Ctx) isPausedAt(s *Snapshot) bool {
+func (c *Ctx) isPausedAt(s *keyspace.Snapshot) bool {
 	return s != nil && c.Tx != nil && s == c.Tx.listing.paused
 }
 
@@ -96,7 +85,7 @@ func (c *Ctx) hasFlushed() bool {
 
 // eachPage calls fn with the pages of a query on the selected database, as the command's transaction sees it. from may
 // be nil.
-func (c *Ctx) eachPage(ctx context.Context, from *Snapshot, q keyspace.Query, fn func(keys [][]byte) error) error {
+func (c *Ctx) eachPage(ctx context.Context, from *keyspace.Snapshot, q keyspace.Query, fn func(keys [][]byte) error) error {
 	q.Count = keysPage
 	for listed := 0; ; {
 		page, err := c.scanAt(ctx, from, q)

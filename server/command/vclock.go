@@ -266,7 +266,7 @@ func runVClockCompare(c *Ctx) {
 		}
 		clusterID, key, err := contexts[i].DecodeToken(token)
 		if err == nil {
-			if r := c.Env.Cluster.Ring(); r != nil && r.ClusterID != clusterID {
+			if r := c.Env.Topology.Ring(); r != nil && r.ClusterID != clusterID {
 				err = vclock.ErrContextForeign
 			}
 		}

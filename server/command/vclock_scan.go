@@ -49,7 +49,7 @@ func (c *Ctx) withoutMarkers(ctx context.Context, keys [][]byte) ([][]byte, erro
 		errs := make([]error, len(wave))
 		var wg sync.WaitGroup
 		for i, r := range wave {
-			wg.Go(func() { errs[i] = c.Env.Cluster.Do(ctx, r) })
+			wg.Go(func() { errs[i] = c.Env.Requests.Do(ctx, r) })
 		}
 		wg.Wait()
 		if err := cmp.Or(errs...); err != nil {

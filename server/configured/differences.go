@@ -17,7 +17,7 @@ func (k *Keeper) Differences() []string { return *k.differences.Load() }
 func (k *Keeper) listDifferences() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	digests := [2]uint64{k.o.Node.Users().Digest(), k.o.Node.Settings().Digest()}
+	digests := [2]uint64{k.o.Registry.Digest(), k.o.Settings.Digest()}
 	if digests == k.listed {
 		return
 	}

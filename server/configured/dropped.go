@@ -21,7 +21,7 @@ func (r *round) decideDropped(name string) bool {
 		if last.hasValue() { // otherwise another node has noted it, and the user may be a new one
 			r.store(name, last.dropped(version))
 		}
-		r.o.Node.Settings().ForgetEdit(name)
+		r.o.Settings.ForgetEdit(name)
 	case r.Silent > 0:
 		return false
 	case c.holders == c.agreed:
@@ -41,7 +41,7 @@ func (t majority) mayBeKeptBy(silent int) bool {
 func (k *Keeper) deleteDropped(ctx context.Context) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	digests := [2]uint64{k.o.Node.Users().Digest(), k.o.Node.Settings().Digest()}
+	digests := [2]uint64{k.o.Registry.Digest(), k.o.Settings.Digest()}
 	if digests == k.swept {
 		return
 	}
@@ -49,7 +49,7 @@ func (k *Keeper) deleteDropped(ctx context.Context) {
 		k.swept = digests
 		return
 	}
-	if k.o.Node.Users().Refresh() != nil { // this node may have missed a command that keeps a user
+	if k.o.Registry.Refresh() != nil { // this node may have missed a command that keeps a user
 		return
 	}
 	if names := k.droppedUsers(); len(names) > 0 {
@@ -61,7 +61,7 @@ func (k *Keeper) deleteDropped(ctx context.Context) {
 
 func (k *Keeper) droppedUsers() []string {
 	return slices.DeleteFunc(slices.Clone(k.o.Users.Names()), func(name string) bool {
-		dropped := majorityOf(k.o.Node.Settings().Memo(userPrefix + name)).Dropped
+		dropped := majorityOf(k.o.Settings.Memo(userPrefix + name)).Dropped
 		return name == acl.Default || dropped == 0 || dropped != k.o.versionOfUser(name)
 	})
 }

@@ -30,7 +30,7 @@ func (p storedPassword) changedAt() time.Time {
 	if !p.o.Users.StoresPasswords() {
 		return time.Time{}
 	}
-	return p.o.Node.Users().ChangedAt(acl.Default)
+	return p.o.Registry.ChangedAt(acl.Default)
 }
 
 func (p storedPassword) isForAll() bool  { return p.o.coversCluster() }

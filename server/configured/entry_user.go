@@ -34,7 +34,7 @@ func (o *Options) userEntries(users []config.User) (entries []entry) {
 	return entries
 }
 
-func (u storedUser) changedAt() time.Time { return u.o.Node.Users().ChangedAt(u.Name) }
+func (u storedUser) changedAt() time.Time { return u.o.Registry.ChangedAt(u.Name) }
 func (u storedUser) isForAll() bool       { return true }
 func (u storedUser) isInForce() bool      { return u.o.Users.Has(u.Name, u.Rules) }
 
@@ -52,7 +52,7 @@ func (storedUser) finish(context.Context) error   { return nil }
 // versionOfUser returns a number that each change of a user alters, or 0 if there has been none. It takes the name
 // of a user or of its entry.
 func (o *Options) versionOfUser(name string) int64 {
-	if at := o.Node.Users().ChangedAt(strings.TrimPrefix(name, userPrefix)); !at.IsZero() {
+	if at := o.Registry.ChangedAt(strings.TrimPrefix(name, userPrefix)); !at.IsZero() {
 		return at.UnixNano()
 	}
 	return 0

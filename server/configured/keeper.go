@@ -10,7 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/node"
+	"kvstore/cluster/node/registry"
 	"kvstore/cluster/node/settings"
 	"kvstore/cluster/ring"
 	"kvstore/config"
@@ -32,9 +32,18 @@ const (
 	absentFor = 5 * time.Second
 )
 
+// Members tells what the members of the cluster have configured.
+type Members interface {
+	Ring() *ring.Ring
+	Configures(ctx context.Context, name, value string) settings.Agreement
+	PollConfigurations(ctx context.Context) settings.Poll
+}
+
 // Options configure a Keeper. All fields are required.
 type Options struct {
-	Node *node.Node
+	Members  Members
+	Registry *registry.Registry // of the users
+	Settings *settings.Store
 	// Config is the configuration of the start, and Live the present one.
 	Config *config.Config
 	Live   *config.Live
@@ -68,7 +77,7 @@ type Keeper struct {
 
 // Start begins to reconcile the configuration, which has these users. It waits a moment for that.
 func Start(o Options, users []config.User) *Keeper {
-	k := &Keeper{o: o, memory: o.Node.Settings().Memory(), undecided: map[string]bool{}, readAt: time.Now()}
+	k := &Keeper{o: o, memory: o.Settings.Memory(), undecided: map[string]bool{}, readAt: time.Now()}
 	k.entries = slices.Concat(k.o.settingEntries(), []entry{k.o.passwordEntryBeside(users)}, k.o.userEntries(users))
 	k.differences.Store(new([]string))
 	k.o.Users.AcceptAlso(k.o.offered)
@@ -146,7 +155,7 @@ func (k *Keeper) publish() {
 			values[editedPrefix+e.name] = ""
 		}
 	}
-	k.o.Node.Settings().Publish(values)
+	k.o.Settings.Publish(values)
 }
 
 // Stop ends the work of the keeper. The next start takes up the edits that are left.
@@ -166,7 +175,7 @@ func (k *Keeper) Adopt(users []config.User) {
 		k.memory.Values[e.name], edits[e.name] = e.value, e.value
 	}
 	k.entries = append(slices.DeleteFunc(k.entries, func(e entry) bool { return isUser(e.name) }), adopted...)
-	k.o.Node.Settings().NoteEdits(edits)
+	k.o.Settings.NoteEdits(edits)
 	k.reopen()
 	k.remember(nil)
 }
@@ -234,9 +243,9 @@ func (k *Keeper) remember(names []string) {
 	}
 	k.listed = [2]uint64{}
 	k.publish()
-	if saved := k.o.Node.Settings().Memory(); saved.Since.IsZero() || !maps.Equal(saved.Values, k.memory.Values) {
+	if saved := k.o.Settings.Memory(); saved.Since.IsZero() || !maps.Equal(saved.Values, k.memory.Values) {
 		k.memory.Since = time.Now()
-		k.o.Node.Settings().Remember(k.memory)
+		k.o.Settings.Remember(k.memory)
 	}
 }
 
@@ -256,7 +265,7 @@ func (k *Keeper) finishAgreed(ctx context.Context) {
 // isAgreed reports whether all members have configured the value of an entry. A dead member does not keep a former
 // password valid.
 func (k *Keeper) isAgreed(ctx context.Context, e entry) bool {
-	agreement := k.o.Node.Configures(ctx, e.name, e.value)
+	agreement := k.o.Members.Configures(ctx, e.name, e.value)
 	if e.name != passwordName {
 		return agreement == settings.All
 	}

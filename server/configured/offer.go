@@ -18,7 +18,7 @@ func (o *Options) offerPrefix() string { return fmt.Sprint(o.versionOfUser(acl.D
 
 // offered returns the passwords of the offer, if there is one.
 func (o *Options) offered() acl.Hashes {
-	if memo := o.Node.Settings().Memo(offerName); memo != "" {
+	if memo := o.Settings.Memo(offerName); memo != "" {
 		if hashes, isValid := strings.CutPrefix(memo, o.offerPrefix()); isValid {
 			return acl.Hashes(hashes)
 		}

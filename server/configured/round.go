@@ -22,15 +22,15 @@ func (k *Keeper) reconcile(ctx context.Context) error {
 	if k.followVoters(); len(k.undecided) == 0 {
 		return nil
 	}
-	store := k.o.Node.Settings()
-	if err := k.o.Node.Users().Refresh(); err != nil {
+	store := k.o.Settings
+	if err := k.o.Registry.Refresh(); err != nil {
 		return err
 	}
 	if err := store.Refresh(); err != nil {
 		return err
 	}
 	r := round{Keeper: k, before: store.Memos(), after: map[string]string{}} // before the poll, so that no memo is newer
-	r.Poll = k.o.Node.PollConfigurations(ctx)
+	r.Poll = k.o.Members.PollConfigurations(ctx)
 	decided, err := r.decideAll(ctx)
 	if err == nil {
 		err = store.ChangeMemos(ctx, r.before, r.after)
@@ -47,7 +47,7 @@ func (k *Keeper) reconcile(ctx context.Context) error {
 
 // followVoters has all entries decided again when the voters change. The caller holds mu.
 func (k *Keeper) followVoters() {
-	if r := k.o.Node.Ring(); r != nil && !slices.Equal(r.Voters(), k.voters) {
+	if r := k.o.Members.Ring(); r != nil && !slices.Equal(r.Voters(), k.voters) {
 		k.voters = r.Voters()
 		k.reopen()
 	}
@@ -84,9 +84,9 @@ func (r *round) factsOf(e entry) facts {
 		}
 	}
 	return facts{
-		count: c, value: e.value, last: majorityOf(r.before[e.name]), cluster: r.o.Node.Ring().ClusterID,
+		count: c, value: e.value, last: majorityOf(r.before[e.name]), cluster: r.o.Members.Ring().ClusterID,
 		isUser: isUser(e.name), isDefault: e.place == "", isEdited: r.isEdited(e),
-		isSpent:  r.o.Node.Settings().IsLastEdit(e.name, e.value),
+		isSpent:  r.o.Settings.IsLastEdit(e.name, e.value),
 		isStored: !e.stored.changedAt().IsZero(), isForAll: e.stored.isForAll(),
 	}
 }
@@ -123,7 +123,7 @@ func (r *round) carryOut(ctx context.Context, e entry, f facts, v verdict) (err 
 			former = f.last.Value
 		}
 		if err = e.stored.replace(ctx, former); err == nil {
-			r.o.Node.Settings().NoteEdits(map[string]string{e.name: e.value})
+			r.o.Settings.NoteEdits(map[string]string{e.name: e.value})
 			log.Info().Msg("the configuration has a new value, which holds at all nodes")
 		}
 	case v == overrule:

@@ -11,7 +11,7 @@ import (
 
 // quorumCount returns the count for the default levels of the node. members are those of the ring, in its order.
 func (w watched) quorumCount(r *ring.Ring, members []console.Member) *quorumCount {
-	_, levels := w.node.Replication()
+	_, levels := w.node.Requests.Replication()
 	c := &quorumCount{ring: r, levels: levels, home: w.node.Self().DC, up: map[ring.NodeID]bool{}}
 	for _, n := range w.node.Nodes() {
 		if i, isMember := r.Index(n.ID); isMember {
@@ -23,7 +23,7 @@ func (w watched) quorumCount(r *ring.Ring, members []console.Member) *quorumCoun
 
 // quorums returns console.View.Quorums. It may remove the members without votes from c.
 func (w watched) quorums(c *quorumCount) console.Quorums {
-	reached, abstaining := c.quorums(), w.node.Abstaining()
+	reached, abstaining := c.quorums(), w.node.Votes.Abstaining()
 	if c.levels.Mode != op.Strict || len(abstaining) == 0 {
 		return reached
 	}

@@ -142,7 +142,7 @@ func (n *node) await(signals <-chan os.Signal, service systemd, c *config.Config
 			return got.String(), nil
 		case <-n.shutdownRequested:
 			return "SHUTDOWN", nil
-		case err := <-n.cluster.Refused():
+		case err := <-n.cluster.Members.Refused():
 			if errors.Is(err, member.ErrLeft) {
 				return "decommissioned", err
 			}
@@ -182,7 +182,7 @@ func (n *node) linger(c *config.Config, signals <-chan os.Signal, service system
 	}()
 	patience, cancel := context.WithTimeout(hurried, wait)
 	defer cancel()
-	n.cluster.AwaitTurn(patience, func(why error) {
+	n.cluster.Spare.AwaitTurn(patience, func(why error) {
 		n.waitsToStop.Store(new(why.Error()))
 		n.log.Warn().Err(why).Stringer("server.stop_wait", wait).Msg("the node serves until the cluster can spare it")
 	})

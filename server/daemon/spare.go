@@ -40,7 +40,7 @@ func fewReplicas(r *ring.Ring) string {
 // allowStop implements admin.Options.AllowStop.
 func (n *node) allowStop(ctx context.Context) admin.StopAllowed {
 	n.log.Warn().Stringer("for", spare.AllowedFor).Msg("an operator allows all nodes to stop without a wait")
-	return admin.StopAllowed{Seconds: int(spare.AllowedFor.Seconds()), Unreached: n.cluster.AllowStops(ctx)}
+	return admin.StopAllowed{Seconds: int(spare.AllowedFor.Seconds()), Unreached: n.cluster.Spare.AllowStops(ctx)}
 }
 
 // spareSampler emits the metrics that tell whether the cluster can do without a node or a rack.
@@ -56,7 +56,7 @@ func spareSampler(n *clusternode.Node, stopObstacle func() string) admin.Sampler
 		if r := n.Ring(); r != nil {
 			_, crowded = r.Crowded()
 		}
-		gauge("partitions_lacking", "Partitions in which this node does not count towards a quorum: it lacks data or its vote, or takes no writes.", n.Lacking())
+		gauge("partitions_lacking", "Partitions in which this node does not count towards a quorum: it lacks data or its vote, or takes no writes.", n.Spare.Lacking())
 		gauge("partitions_underreplicated", "Partitions with fewer replicas than were asked for; 0 at a single node.", spare.Underreplicated(n.Ring()))
 		gauge("stop_waiting", "1 while the node has got SIGTERM, and the cluster cannot spare it (server.stop_wait).", waiting)
 		gauge("crowded_partitions", "Partitions that would lose their quorum with one rack, although there are enough racks.", crowded)

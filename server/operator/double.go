@@ -12,10 +12,10 @@ import (
 
 // Double implements admin.Operator.
 func (o Operator) Double(ctx context.Context, partitions int) (admin.Changed, error) {
-	if o.node.Ring() == nil {
+	if o.View.Ring() == nil {
 		return admin.Changed{}, errNoRing
 	}
-	r, err := o.node.Double(ctx, partitions)
+	r, err := o.Doubling.Double(ctx, partitions)
 	out, err := outcomeOf(r, true, err)
 	if err == nil && out.Note == "" {
 		out.Note = fmt.Sprintf("the cluster has %d partitions; to spread them: kvstore cluster commit", r.Q)
@@ -53,7 +53,7 @@ func (o Operator) spanNotes(ctx context.Context, r *ring.Ring) []string {
 		return nil
 	}
 	q := max(r.Q, ofFourNodes)
-	spanning, all := o.node.Spanning(ctx, q)
+	spanning, all := o.View.Spanning(ctx, q)
 	if all == 0 {
 		return nil
 	}

@@ -15,10 +15,10 @@ const finishWithin = 15 * time.Second
 
 // PlanProfile implements admin.Operator.
 func (o Operator) PlanProfile(ctx context.Context) (admin.ProfilePlan, error) {
-	if o.node.Ring() == nil {
+	if o.View.Ring() == nil {
 		return admin.ProfilePlan{}, errNoRing
 	}
-	plan, err := o.node.Transition().Plan(ctx)
+	plan, err := o.Transition.Plan(ctx)
 	switch {
 	case err != nil:
 		return admin.ProfilePlan{}, fmt.Errorf("nothing was changed: %w", err)
@@ -48,14 +48,14 @@ func (o Operator) MoveToRedis(ctx context.Context) (admin.Changed, error) {
 	if err != nil {
 		return admin.Changed{}, err
 	}
-	keeper := o.node.Transition()
+	keeper := o.Transition
 	if err := keeper.Begin(ctx); err != nil {
 		return outcomeOf(nil, false, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, finishWithin)
 	defer cancel()
 	keeper.Finish(ctx)
-	r := o.node.Ring()
+	r := o.View.Ring()
 	out := changedTo(r, plan.Changes)
 	out.Note, out.Pending = keeper.Status(), !r.Profile.IsStrict()
 	return out, nil

@@ -146,7 +146,7 @@ func TestLocalAssignmentsSurviveTheirPrimary(t *testing.T) {
 		s.runFor(clientLatency + grain)
 		s.machines[2].kill()
 		s.runFor(wanRoundTrip / 2)
-		if retried := s.machines[0].up().Requests(); answered != 60 || retried.RetriesRun.Load()+retried.RetriesFound.Load() == 0 {
+		if retried := &s.machines[0].up().Coordination.Metrics; answered != 60 || retried.RetriesRun.Load()+retried.RetriesFound.Load() == 0 {
 			t.Errorf("%d writes are answered, %d have run again", answered, retried.RetriesRun.Load())
 		}
 		s.machines[2].start()

@@ -38,7 +38,7 @@ func TestCacheAwaitsTheLastCopy(t *testing.T) {
 	t.Run("writes need one node", func(t *testing.T) {
 		runCacheScene(t, func(c *Config) { c.Cache.Policy = evict.VolatileLRU }, func(s *cacheScene) {
 			for _, m := range s.machines {
-				m.up().SetReplication(ones)
+				m.up().Requests.SetReplication(ones)
 			}
 			first, _, third := s.replicasOfJob()
 			s.isolate(first.index)
@@ -87,12 +87,12 @@ func TestCacheDuringASlowFill(t *testing.T) {
 		m.up().SetTransferRate(1000)
 		s.heal()
 		s.browse(4)
-		keys, filling := s.must("dbsize").Int(), m.up().Entropy().Filling.Load()
+		keys, filling := s.must("dbsize").Int(), m.up().Repair.Metrics.Filling.Load()
 		if keys < before*8/10 || keys > before*12/10 || filling == 0 {
 			t.Errorf("%d keys of %d, while %d partitions are being filled", keys, before, filling)
 		}
 		for _, each := range s.machines { // without a limit the node is not avoided, and runs writes
-			each.up().Cache().SetLimit(evict.Limit{})
+			each.up().Cache.SetLimit(evict.Limit{})
 		}
 		s.runFor(2 * time.Second)
 		s.useEvicted(m, 200)

@@ -99,7 +99,7 @@ func (d deadCase) run(t *testing.T) {
 			t.Errorf("%d of 20 living keys are left", kept)
 		}
 		s.runFor(5 * time.Second)
-		held := s.machines[0].up().Cache().Stats()
+		held := s.machines[0].up().Cache.Stats()
 		if d.when == allAreUp && held.Bytes+held.Backlog > cacheBytes*5/4 {
 			t.Errorf("the dead data stays: %+v", held)
 		}

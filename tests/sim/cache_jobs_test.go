@@ -27,7 +27,7 @@ func TestFailingEvictionIsReported(t *testing.T) {
 		s.browse(1)
 		s.split(1, time.Hour)
 		s.runFor(2 * noticedWithin)
-		s.machines[0].up().Cache().SetLimit(evict.Limit{Bytes: cacheBytes / 10, Policy: evict.AllKeysLRU, Strict: true})
+		s.machines[0].up().Cache.SetLimit(evict.Limit{Bytes: cacheBytes / 10, Policy: evict.AllKeysLRU, Strict: true})
 		s.awaitWarning("eviction", true)
 		s.heal()
 		s.awaitWarning("eviction", false)

@@ -95,7 +95,7 @@ func (s *cacheScene) checkKeys(m int, before string) {
 func (s *cacheScene) awaitFilled(m *machine) {
 	s.awaitWhole("to be whole again")
 	s.runFor(10 * time.Second)
-	s.await(time.Minute, "the fill", func() bool { return m.up().Entropy().Filling.Load() == 0 })
+	s.await(time.Minute, "the fill", func() bool { return m.up().Repair.Metrics.Filling.Load() == 0 })
 }
 
 // A full cache keeps its keys and its size while a machine is killed, paused or cut off. Afterwards no
@@ -162,7 +162,7 @@ func (s *cacheScene) checkSize(absent *machine, keysBefore int64) {
 		if m == absent {
 			continue
 		}
-		if held := m.up().Cache().Stats(); held.Bytes+held.Backlog > 2*cacheBytes {
+		if held := m.up().Cache.Stats(); held.Bytes+held.Backlog > 2*cacheBytes {
 			s.t.Errorf("after %d pages %s holds %+v", s.pages, m.name(), held)
 		}
 	}
@@ -204,7 +204,7 @@ func TestCacheBesideANodeThatCannotShrink(t *testing.T) {
 		m.disk.SetCapacity(m.disk.Used())
 		s.client.do(s.nextPage())
 		s.runFor(2 * time.Second)
-		m.up().Cache().SetLimit(evict.Limit{Bytes: m.up().Cache().Stats().Bytes, Policy: evict.AllKeysLRU})
+		m.up().Cache.SetLimit(evict.Limit{Bytes: m.up().Cache.Stats().Bytes, Policy: evict.AllKeysLRU})
 		s.browse(10)
 		if keys := s.must("keys *").Count; int64(keys) < before*8/10 {
 			t.Errorf("%d of %d keys are left", keys, before)
@@ -238,7 +238,7 @@ func TestCacheAbandonsAConnectedNode(t *testing.T) {
 					for i := 0; i < 450 && !t.Failed(); i++ {
 						s.must("set %d%s v", i, name)
 						s.runFor(200 * time.Millisecond)
-						if held := s.machines[1].up().Cache().Stats(); held.Overflows {
+						if held := s.machines[1].up().Cache.Stats(); held.Overflows {
 							t.Errorf("after %d keys the node holds %+v", i, held)
 						}
 					}

@@ -72,7 +72,7 @@ func TestPrefixHoldsForTheCluster(t *testing.T) {
 	need.Long(t)
 	runCacheScene(t, func(*Config) {}, func(s *cacheScene) {
 		expect := func(when string, m int, strict bool) {
-			if got := s.machines[m].up().LevelsFor(0, []byte("lock:a"), op.Levels{}).Mode == op.Strict; got != strict {
+			if got := s.machines[m].up().Requests.LevelsFor(0, []byte("lock:a"), op.Levels{}).Mode == op.Strict; got != strict {
 				t.Errorf("%s, the prefix holds at n%d: %v", when, m, got)
 			}
 		}

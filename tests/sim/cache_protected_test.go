@@ -57,12 +57,12 @@ func TestReturningNodeKeepsProtectedKeys(t *testing.T) {
 		for _, m := range s.machines {
 			s.split(1<<uint(m.index), time.Hour)
 			s.runFor(12 * time.Second) // it forgets the reports of the others
-			m.up().Cache().SetLimit(evict.Limit{Bytes: 100, Policy: evict.AllKeysLRU})
+			m.up().Cache.SetLimit(evict.Limit{Bytes: 100, Policy: evict.AllKeysLRU})
 			s.runFor(time.Second)
 			s.heal()
 			s.awaitWhole("to be whole again")
 			s.runFor(2 * time.Second)
-			m.up().Cache().SetLimit(s.c.Cache)
+			m.up().Cache.SetLimit(s.c.Cache)
 		}
 		s.checkKeys(0, "")
 	})

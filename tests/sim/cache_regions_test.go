@@ -70,7 +70,7 @@ func (s *cacheScene) loseRegion(isKilled bool) {
 		if m.up() == nil {
 			continue
 		}
-		if held := m.up().Cache().Stats(); held.Bytes+held.Backlog > 2*cacheBytes {
+		if held := m.up().Cache.Stats(); held.Bytes+held.Backlog > 2*cacheBytes {
 			s.t.Errorf("after %d pages %s holds %+v", s.pages, m.name(), held)
 		}
 	}
@@ -87,7 +87,7 @@ func (s *cacheScene) loseRegion(isKilled bool) {
 func (s *cacheScene) serveDuringFills(wasKilled bool) {
 	s.awaitWhole("to be whole again")
 	for _, m := range s.machines { // so that the keys below stay
-		m.up().Cache().SetLimit(evict.Limit{Bytes: 2 * cacheBytes, Policy: evict.AllKeysLRU})
+		m.up().Cache.SetLimit(evict.Limit{Bytes: 2 * cacheBytes, Policy: evict.AllKeysLRU})
 	}
 	s.runFor(time.Second)
 	for side := range 2 {
@@ -127,7 +127,7 @@ func (s *cacheScene) serveDuringFills(wasKilled bool) {
 	}
 	filling := int64(0)
 	for _, m := range s.machines {
-		filling += m.up().Entropy().Filling.Load()
+		filling += m.up().Repair.Metrics.Filling.Load()
 		m.up().SetTransferRate(1 << 30)
 	}
 	if filling == 0 {

@@ -236,7 +236,7 @@ func TestReadsOfSiblingsAreCounted(t *testing.T) {
 		for _, c := range tellStory("set L 1; incr L; get L; get K; vclock get K; set K merged; get K", "k", "l") {
 			client.do(c)
 		}
-		if n := s.machines[0].up().Requests().SiblingReads.Load(); n != 2 {
+		if n := s.machines[0].up().Coordination.Metrics.SiblingReads.Load(); n != 2 {
 			t.Errorf("%d reads have met siblings, want 2", n)
 		}
 	})

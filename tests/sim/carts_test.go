@@ -254,8 +254,8 @@ func (p *shop) call(name, key string, args []string, then func(redcon.RESP)) {
 		return
 	}
 	p.loop.after(5*time.Second, func() { c.end(op.ErrTimeout) })
-	node.Submit(&c.Request)
-	node.EndTurn()
+	node.Requests.Submit(&c.Request)
+	node.Requests.EndTurn()
 }
 
 // Complete implements op.Completer. The reply follows the commit.

@@ -137,7 +137,7 @@ func (s *costsScene) measureMix(machine int, draw func(int) []string) webCosts {
 
 func (s *costsScene) sentAndLoaded() (sent, loads float64) {
 	for from, m := range s.machines {
-		loads += float64(m.up().Loads())
+		loads += float64(m.up().Replica.Loads())
 		for to := range s.machines {
 			sent += float64(s.net.Bytes(from, to))
 		}

@@ -157,7 +157,7 @@ func (s *costsScene) connect() {
 	}
 	s.client = f.loops.all[0].open(f.events, func(b []byte) { s.replies, s.replied = append(s.replies, b...), time.Now() }, func() {})
 	for _, m := range s.machines {
-		m.up().SetPrograms(countedPrograms{&command.Programs{Env: m.process.frontend.env}, &s.runs})
+		m.up().Requests.SetPrograms(countedPrograms{&command.Programs{Env: m.process.frontend.env}, &s.runs})
 	}
 }
 
@@ -169,7 +169,7 @@ func (s *costsScene) storeOnDisk(operations []costs.Operation) {
 			s.send(lab.AppendCommand(nil, "set", args[1], costs.ColdValue()))
 		}
 	}
-	hasNoTable := func(m *machine) bool { return m.up().Storage().Flushes == 0 }
+	hasNoTable := func(m *machine) bool { return m.up().Storage.Metrics().Flushes == 0 }
 	for i := 0; slices.ContainsFunc(s.machines, hasNoTable); i++ {
 		s.send(lab.AppendCommand(nil, "set", fmt.Sprint("filler", i), strings.Repeat("f", 100<<10)))
 		s.runFor(costsRest / 10)
@@ -266,7 +266,7 @@ func countValues(b []byte) (n int) {
 func (s *costsScene) totals() (c costs.Cost) {
 	for _, m := range s.machines {
 		if node := m.up(); node != nil {
-			stored := node.Storage()
+			stored := node.Storage.Metrics()
 			c[costs.Records] += float64(stored.Visible)
 			c[costs.LogBytes] += float64(stored.LogBytes)
 		}

@@ -24,7 +24,7 @@ func (s *scene) beginMove(draw uint64) {
 		again()
 		return
 	}
-	keeper := at.up().Transition()
+	keeper := at.up().Transition
 	s.background.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		defer cancel()
@@ -58,7 +58,7 @@ func (s *scene) awaitMove(c *tellers) {
 	}
 	for _, m := range s.machines {
 		if node := m.up(); node != nil {
-			s.t.Logf("%s: %s", m.name(), node.Transition().Status())
+			s.t.Logf("%s: %s", m.name(), node.Transition.Status())
 		}
 	}
 }

@@ -46,7 +46,7 @@ func TestLeaderThatIsBeingFilled(t *testing.T) {
 		e.runFor(3 * time.Second)
 		expectLeader(emptied)
 		e.serveBut(nil)
-		if e.runFor(3 * time.Second); emptied.up().Entropy().Filling.Load() == 0 {
+		if e.runFor(3 * time.Second); emptied.up().Repair.Metrics.Filling.Load() == 0 {
 			e.t.Error("the fill has ended first")
 		}
 		emptied.setMoveRate(0)

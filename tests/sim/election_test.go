@@ -183,7 +183,7 @@ func TestShortStallsCostNoElectionAndNoError(t *testing.T) {
 func TestStallOfAMajorityCostsNoError(t *testing.T) {
 	need.Long(t)
 	inElectorates(t, func(e *electorate, leader *machine) {
-		leader.up().SetTimeouts(600*time.Millisecond, time.Second) // a longer timeout must not end reads sooner
+		leader.up().Coordination.SetTimeouts(600*time.Millisecond, time.Second) // a longer timeout must not end reads sooner
 		e.serveBut(nil)
 		for _, pair := range [][]int{e.preferenceList("a")[1:3], e.preferenceList("a")[:2]} {
 			e.stall(pair[0], 1200*time.Millisecond)
@@ -195,7 +195,7 @@ func TestStallOfAMajorityCostsNoError(t *testing.T) {
 
 func TestShortWriteTimeoutEndsAWriteSoon(t *testing.T) {
 	inElectorates(t, func(e *electorate, leader *machine) {
-		leader.up().SetTimeouts(200*time.Millisecond, 200*time.Millisecond)
+		leader.up().Coordination.SetTimeouts(200*time.Millisecond, 200*time.Millisecond)
 		for _, follower := range e.preferenceList("a")[1:] {
 			e.stall(follower, 2*time.Second)
 		}
@@ -263,7 +263,7 @@ func TestSweptTermReadsInheritedKeysAsTheyAre(t *testing.T) {
 func (e *electorate) collectsAndCarries() (sum uint64) {
 	for _, m := range e.machines {
 		if node := m.up(); node != nil {
-			sum += node.Requests().StrictCollects.Load() + node.Requests().StrictCarries.Load()
+			sum += node.Coordination.Metrics.StrictCollects.Load() + node.Coordination.Metrics.StrictCarries.Load()
 		}
 	}
 	return sum

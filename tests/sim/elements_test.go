@@ -90,8 +90,8 @@ func (l *elementLoad) send(k *elementKey, command, element string, then func(rep
 			}
 		})
 	})
-	node.Submit(r)
-	node.EndTurn()
+	node.Requests.Submit(r)
+	node.Requests.EndTurn()
 }
 
 func (l *elementLoad) tick() {

@@ -388,6 +388,6 @@ func (w *World) mayLose(m *machine, much bool) bool {
 func (w *World) filling() bool {
 	return slices.ContainsFunc(w.machines, func(m *machine) bool {
 		node := m.up()
-		return !m.out && (node == nil && m.lostData || node != nil && node.Entropy().Filling.Load() > 0)
+		return !m.out && (node == nil && m.lostData || node != nil && node.Repair.Metrics.Filling.Load() > 0)
 	})
 }

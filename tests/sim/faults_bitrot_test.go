@@ -35,10 +35,10 @@ func TestLostValuesAreFetchedWithoutAFill(t *testing.T) {
 				s.loop.after(time.Second, m.start)
 			}
 			s.await(time.Minute, "the repair", func() bool {
-				return !slices.ContainsFunc(s.machines, func(m *machine) bool { return m.up() == nil || m.up().Storage().LostRanges > 0 })
+				return !slices.ContainsFunc(s.machines, func(m *machine) bool { return m.up() == nil || m.up().Storage.Metrics().LostRanges > 0 })
 			})
 			for _, m := range s.machines {
-				found, e := m.up().Storage().DamageFound, m.up().Entropy()
+				found, e := m.up().Storage.Metrics().DamageFound, &m.up().Repair.Metrics
 				if filled := int64(e.Filled.Load()) + e.Filling.Load(); found != 1 || filled > 0 {
 					t.Errorf("%s has found %d damaged tables, and filled %d partitions", m.name(), found, filled)
 				}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/node"
+	"kvstore/cluster/node/status"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/tests/need"
@@ -178,14 +178,14 @@ func TestValuesCrossOnce(t *testing.T) {
 func (l *line) readFirst() {
 	reader := l.machines[0].up()
 	l.await(time.Minute, "the line", func() bool {
-		return !slices.ContainsFunc(reader.Nodes(), func(n node.NodeStatus) bool { return !n.Connected })
+		return !slices.ContainsFunc(reader.Nodes(), func(n status.Member) bool { return !n.Connected })
 	})
 	for _, key := range l.keys {
-		reader.Submit(&op.Request{Op: l.ops["get"], Proto: 2, Key: []byte(key), Args: [][]byte{[]byte("get"), []byte(key)}, Levels: eachOne, Owner: &sceneRequest{s: l.scene}})
+		reader.Requests.Submit(&op.Request{Op: l.ops["get"], Proto: 2, Key: []byte(key), Args: [][]byte{[]byte("get"), []byte(key)}, Levels: eachOne, Owner: &sceneRequest{s: l.scene}})
 	}
-	reader.EndTurn()
-	if l.runFor(time.Second); reader.Requests().Repairs.Load() < lineValues {
-		l.t.Errorf("reads have made only %d repairs", reader.Requests().Repairs.Load())
+	reader.Requests.EndTurn()
+	if l.runFor(time.Second); reader.Coordination.Metrics.Repairs.Load() < lineValues {
+		l.t.Errorf("reads have made only %d repairs", reader.Coordination.Metrics.Repairs.Load())
 	}
 }
 

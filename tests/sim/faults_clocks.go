@@ -115,7 +115,7 @@ func (w *World) checkHorizons() {
 	for _, m := range w.machines {
 		if node := m.up(); node != nil {
 			for _, k := range w.c.Keys {
-				if h := node.Collected(tokenOf(k.Name)); h.Time().Sub(w.latestShown) > hlc.MaxAhead {
+				if h := node.Replica.Collected(tokenOf(k.Name)); h.Time().Sub(w.latestShown) > hlc.MaxAhead {
 					w.fail("collected", "key %s: the horizon of %s is %v, which no clock has shown", k.Name, m.name(), h.Time())
 				}
 			}

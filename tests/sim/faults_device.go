@@ -85,7 +85,7 @@ func (w *World) failDevice(s Strike, m *machine) {
 	w.loop.after(s.Length, func() { p.outage.set(nil) })
 	w.loop.after(s.Length+salvagedWithin, func() {
 		stillRuns := m.process == p && m.up() != nil
-		if stillRuns && !m.hasRotted && m.up().Storage().TablesMended > 0 {
+		if stillRuns && !m.hasRotted && m.up().Storage.Metrics().TablesMended > 0 {
 			w.fail("durable", "%s has replaced sound tables after an outage of its device", m.name())
 		}
 	})
@@ -108,7 +108,7 @@ func (w *World) rotBesideFill(s Strike, emptied, rotten *machine) {
 	emptied.endAfterPowerLoss()
 	w.loop.after(time.Second, emptied.start)
 	w.loop.after(time.Second+s.Length/2, func() {
-		if !w.ending && emptied.up() != nil && emptied.up().Entropy().Filling.Load() > 0 {
+		if !w.ending && emptied.up() != nil && emptied.up().Repair.Metrics.Filling.Load() > 0 {
 			w.metrics[s.Fault.String()]++
 			rotten.lostData = true
 			rotten.flipBit(Rot, s.Draw)

@@ -39,7 +39,7 @@ func TestOutageOfADeviceCostsNoKey(t *testing.T) {
 		m := s.machines[0]
 		s.failDevice(Strike{Fault: DeviceOutage, Length: 10 * time.Second, Draw: 3<<60 | 0xf0f0}, m)
 		readAll()
-		if s.runFor(20 * time.Second); m.up().Storage().DamageFound == 0 {
+		if s.runFor(20 * time.Second); m.up().Storage.Metrics().DamageFound == 0 {
 			t.Error("no read has failed")
 		}
 	})
@@ -51,7 +51,7 @@ func (s *scene) fillSlowly(m *machine) {
 	m.deleteData()
 	m.endAfterPowerLoss()
 	s.loop.after(time.Second, m.start)
-	s.await(time.Minute, "the fill", func() bool { return m.up() != nil && m.up().Entropy().Moved.Load() > 0 })
+	s.await(time.Minute, "the fill", func() bool { return m.up() != nil && m.up().Repair.Metrics.Moved.Load() > 0 })
 }
 
 // The third replica is filled so slowly that the damaged copy is needed for every quorum.
@@ -66,11 +66,11 @@ func TestDamageBesideAFillStopsNoKey(t *testing.T) {
 					s.fillSlowly(emptied)
 					damaged.flipBit(fault, 1<<62|1<<18)
 					s.await(2*time.Minute, "the repair", func() bool {
-						e := damaged.up().Storage()
+						e := damaged.up().Storage.Metrics()
 						return e.TablesMended > 0 && e.LostRanges == 0
 					})
 					readAll()
-					if e := damaged.up().Entropy(); e.Filling.Load() > 0 || e.Filled.Load() > 0 || emptied.up().Entropy().Filling.Load() == 0 {
+					if e := &damaged.up().Repair.Metrics; e.Filling.Load() > 0 || e.Filled.Load() > 0 || emptied.up().Repair.Metrics.Filling.Load() == 0 {
 						t.Errorf("the damaged copy is filled, or the other fill has ended first")
 					}
 					emptied.setMoveRate(0)

@@ -70,7 +70,7 @@ func (w *World) returnDisk(m *machine) {
 
 // watchRefusal waits for the node to report that it has to end.
 func (m *machine) watchRefusal(p *process) {
-	refused := p.node.Refused()
+	refused := p.node.Members.Refused()
 	m.w.background.Go(func() {
 		select {
 		case <-p.gone:

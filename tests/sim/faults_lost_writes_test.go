@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/keyspace"
-	"kvstore/cluster/node"
+	"kvstore/cluster/node/status"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/tests/need"
@@ -37,7 +37,7 @@ func (s *scene) startBoth(a, b int) {
 	s.machines[b].start()
 	uses := func(m, other int) bool {
 		up := s.machines[m].up()
-		return up != nil && slices.ContainsFunc(up.Nodes(), func(n node.NodeStatus) bool { return n.Connected && n.ID == s.machines[other].nodeID })
+		return up != nil && slices.ContainsFunc(up.Nodes(), func(n status.Member) bool { return n.Connected && n.ID == s.machines[other].nodeID })
 	}
 	s.await(time.Minute, "a connection", func() bool { return uses(a, b) && uses(b, a) })
 }
@@ -86,7 +86,7 @@ func TestAScanAsksTheThirdReplica(t *testing.T) {
 		var err error
 		node, done := s.machines[lost].up(), false
 		s.background.Go(func() {
-			page, err = node.Scan(context.Background(), keyspace.Query{Levels: l, Count: 100, Slots: []ring.SlotRange{{Last: ring.Slots - 1}}})
+			page, err = node.Keyspace.Scan(context.Background(), keyspace.Query{Levels: l, Count: 100, Slots: []ring.SlotRange{{Last: ring.Slots - 1}}})
 			s.loop.after(0, func() { done = true })
 		})
 		s.await(time.Minute, "the scan", func() bool { return done })

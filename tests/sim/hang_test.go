@@ -84,7 +84,7 @@ func TestChangesOfUsersWaitForNoLostNode(t *testing.T) {
 		defer s.net.Resume(hung.index)
 		node, began, ended := s.machinesBut(hung)[0].up(), time.Now(), make(chan error, 3)
 		for range cap(ended) {
-			s.background.Go(func() { ended <- changeEntry(s.t.Context(), node.Users()) })
+			s.background.Go(func() { ended <- changeEntry(s.t.Context(), node.Users) })
 		}
 		s.await(time.Minute, "the changes", func() bool { return len(ended) == cap(ended) })
 		if err := errors.Join(<-ended, <-ended, <-ended); err != nil || time.Since(began) > hangNoticedWithin {
@@ -101,7 +101,7 @@ func TestStallOfAMajorityFailsNoScanAndNoChange(t *testing.T) {
 			s.loop.after(1200*time.Millisecond, func() { s.net.Resume(m.index) })
 		}
 		node, changed := spared.up(), make(chan error, 1)
-		s.background.Go(func() { changed <- changeEntry(s.t.Context(), node.Users()) })
+		s.background.Go(func() { changed <- changeEntry(s.t.Context(), node.Users) })
 		s.listen(spared.index).expectReply("scan 0", "*2")
 		s.await(time.Minute, "the change", func() bool { return len(changed) > 0 })
 		if err := <-changed; err != nil {

@@ -158,7 +158,7 @@ func (s *scene) nurse(m *machine, ill illness, withDead time.Duration) {
 	s.loop.after(warmUp, func() { ill.begin(s, m) })
 	s.loop.after(warmUp+illFor-time.Second, func() {
 		for _, other := range healthy {
-			if found := other.up().Illnesses(); len(found) != 1 || found[0].Node != m.nodeID || !slices.Contains(ill.causes, found[0].Cause) {
+			if found := other.up().Health.Findings(); len(found) != 1 || found[0].Node != m.nodeID || !slices.Contains(ill.causes, found[0].Cause) {
 				s.t.Errorf("%s finds %v; want one of %v at %v", other.name(), found, ill.causes, m.nodeID)
 			}
 		}
@@ -167,7 +167,7 @@ func (s *scene) nurse(m *machine, ill illness, withDead time.Duration) {
 		s.t.Errorf("p99 is %v, and %v with a dead node; errors: %v", p99, withDead, failures)
 	}
 	s.await(time.Minute, "the node to be used again", func() bool {
-		return s.whole() && s.unsettled() == 0 && !slices.ContainsFunc(s.machines, func(m *machine) bool { return len(m.up().Illnesses()) > 0 })
+		return s.whole() && s.unsettled() == 0 && !slices.ContainsFunc(s.machines, func(m *machine) bool { return len(m.up().Health.Findings()) > 0 })
 	})
 }
 

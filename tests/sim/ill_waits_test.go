@@ -66,14 +66,14 @@ var waits = []struct {
 	{"level all", true, sends("quorum call all all set everywhere v")},
 	{"message", false, (*cacheScene).passMessage},
 	{"blocked client", false, sends("blpop nothing 0.01")},
-	{"users", false, invokes(func(ctx context.Context, n *node.Node) error { return changeEntry(ctx, n.Users()) })},
-	{"functions", false, invokes(func(ctx context.Context, n *node.Node) error { return changeEntry(ctx, n.Functions()) })},
+	{"users", false, invokes(func(ctx context.Context, n *node.Node) error { return changeEntry(ctx, n.Users) })},
+	{"functions", false, invokes(func(ctx context.Context, n *node.Node) error { return changeEntry(ctx, n.Functions) })},
 	{"scripts", false, invokes(func(ctx context.Context, n *node.Node) error {
 		for range n.AskScripts(ctx, nil) {
 		}
 		return nil
 	})},
-	{"settings", false, invokes(func(ctx context.Context, n *node.Node) error { return changeEntry(ctx, n.Settings().Registry) })},
+	{"settings", false, invokes(func(ctx context.Context, n *node.Node) error { return changeEntry(ctx, n.Settings.Registry) })},
 	{"clients", false, sends("client kill id 123456789")},
 	{"reports", false, invokes(func(ctx context.Context, n *node.Node) error {
 		n.Reports(ctx, true)
@@ -82,7 +82,7 @@ var waits = []struct {
 		return err
 	})},
 	{"backup", false, invokes(func(ctx context.Context, n *node.Node) error {
-		return n.StreamBackup(ctx, true, func([]*backup.Manifest) io.Writer { return io.Discard })
+		return n.Backups.Stream(ctx, true, func([]*backup.Manifest) io.Writer { return io.Discard })
 	})},
 	{"flush", false, func(s *cacheScene) error {
 		err := sends("flushall")(s)
@@ -91,14 +91,17 @@ var waits = []struct {
 		}
 		return err
 	}},
-	{"checkpoints", true, invokes(func(ctx context.Context, n *node.Node) error { _, err := n.DropFlushed(ctx); return err })},
+	{"checkpoints", true, invokes(func(ctx context.Context, n *node.Node) error { _, err := n.Backups.DropFlushed(ctx); return err })},
 	{"full cache", false, (*cacheScene).churn},
-	{"finalize", true, invokes(func(ctx context.Context, n *node.Node) error { _, err := n.Finalize(ctx); return err })},
+	{"finalize", true, invokes(func(ctx context.Context, n *node.Node) error { _, err := n.Upgrade.Finalize(ctx); return err })},
 	{"ring", false, invokes(func(ctx context.Context, n *node.Node) error {
-		_, err := n.Change(ctx, ring.Renew)
+		_, err := n.Members.Change(ctx, ring.Renew)
 		return err
 	})},
-	{"doubling", true, invokes(func(ctx context.Context, n *node.Node) error { _, err := n.Double(ctx, n.Ring().Q); return err })},
+	{"doubling", true, invokes(func(ctx context.Context, n *node.Node) error {
+		_, err := n.Doubling.Double(ctx, n.Ring().Q)
+		return err
+	})},
 	{"writes after a doubling", false, writesSome},
 	{"writes during a move", false, (*cacheScene).writeDuringMove},
 }
@@ -169,7 +172,7 @@ func (s *cacheScene) churn() error {
 		}
 		s.runFor(50 * time.Millisecond)
 	}
-	if held := s.machines[0].up().Cache().Stats(); held.Bytes < cacheBytes/3 || held.Bytes > cacheBytes*11/10 {
+	if held := s.machines[0].up().Cache.Stats(); held.Bytes < cacheBytes/3 || held.Bytes > cacheBytes*11/10 {
 		return fmt.Errorf("the node holds %+v", held)
 	}
 	return nil

@@ -87,7 +87,7 @@ func (w *World) checkCounts() bool {
 			if r := node.Ring(); !r.Holds(r.OfSlot(slot), m.nodeID) {
 				continue
 			}
-			got := node.EstimateKeys(keyspace.Query{Slots: []ring.SlotRange{{First: slot, Last: slot}}})[0]
+			got := node.Keyspace.Estimate(keyspace.Query{Slots: []ring.SlotRange{{First: slot, Last: slot}}})[0]
 			least, most := keys.after(now.Add(max(m.skew(), 0)+countedEarly).UnixMilli()), keys.after(now.Add(min(m.skew(), 0)-countedLate).UnixMilli())
 			if got.Living-got.Expiring != keys.lasting || got.Expiring < least || got.Expiring > most {
 				w.fail("counted", "%s counts %+v in slot %d, and holds %+v at %d", m.name(), got, slot, keys, now.UnixMilli())

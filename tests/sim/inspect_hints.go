@@ -12,7 +12,7 @@ import (
 // droppedHints counts the hints that the last process of a machine has dropped, even if it has ended.
 func (m *machine) droppedHints() (n uint64) {
 	if node := cmp.Or(m.up(), m.ended); node != nil {
-		for _, s := range node.Hints() {
+		for _, s := range node.Handoff.Hints().Stats() {
 			n += s.Dropped
 		}
 	}
@@ -23,7 +23,7 @@ func (m *machine) droppedHints() (n uint64) {
 func (w *World) pendingHints() (n int64) {
 	for _, m := range w.machines {
 		if node := m.up(); node != nil {
-			for _, s := range node.Hints() {
+			for _, s := range node.Handoff.Hints().Stats() {
 				n += s.Count
 			}
 		}
@@ -51,7 +51,7 @@ func (w *World) describeHints() (text string) {
 		if m.up() == nil {
 			continue
 		}
-		for _, s := range m.up().Hints() {
+		for _, s := range m.up().Handoff.Hints().Stats() {
 			target := slices.IndexFunc(w.machines, func(m *machine) bool { return m.nodeID == s.Target })
 			if s.Count > 0 {
 				text += fmt.Sprintf("%s keeps %d hints for n%d, which it sees as %s (sent %d, dropped %d); ", m.name(), s.Count, target, m.up().State(s.Target), s.Sent, s.Dropped)

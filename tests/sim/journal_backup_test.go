@@ -17,7 +17,7 @@ import (
 func (s *journalScene) backUp() <-chan error {
 	done := make(chan error, 1)
 	go func() {
-		done <- s.machines[s.c].up().StreamBackup(context.Background(), true, func([]*backup.Manifest) io.Writer { return io.Discard })
+		done <- s.machines[s.c].up().Backups.Stream(context.Background(), true, func([]*backup.Manifest) io.Writer { return io.Discard })
 	}()
 	return done
 }
@@ -43,7 +43,7 @@ func TestBackupsTearNoTransaction(t *testing.T) {
 			s.add(s.a, s.x, s.y)
 			s.runFor(noticed)
 			done := s.backUp()
-			if s.runFor(10 * noticed); s.machines[s.c].up().LastBackup() != nil {
+			if s.runFor(10 * noticed); s.machines[s.c].up().Backups.Last() != nil {
 				s.fail("atomic", "a backup has begun beside half a transaction")
 			}
 			s.deliver()
@@ -72,7 +72,7 @@ func TestBackupsTearNoTransaction(t *testing.T) {
 			s.finish(s.add(s.a, s.x, s.y))
 			committed := time.Now()
 			s.deliver()
-			if s.awaitBackup(done); s.machines[s.a].up().LastBackup().Began.Before(committed) {
+			if s.awaitBackup(done); s.machines[s.a].up().Backups.Last().Began.Before(committed) {
 				s.fail("atomic", "one backup is from before a transaction, and one from after it")
 			}
 		},

@@ -59,11 +59,11 @@ func (f *flushScene) slowest(command string, length time.Duration) (slowest time
 func (f *flushScene) mostFlushes(during func()) (most int64) {
 	before := make(map[*machine]int64)
 	for _, m := range f.machines {
-		before[m] = m.up().Storage().Syncs
+		before[m] = m.up().Storage.Metrics().Syncs
 	}
 	during()
 	for _, m := range f.machines {
-		most = max(most, m.up().Storage().Syncs-before[m])
+		most = max(most, m.up().Storage.Metrics().Syncs-before[m])
 	}
 	return most
 }
@@ -71,7 +71,7 @@ func (f *flushScene) mostFlushes(during func()) (most int64) {
 // checkIll reports a node that finds another one ill than m.
 func (f *flushScene) checkIll(m *machine) (isFound bool) {
 	for _, judge := range f.machines {
-		for _, found := range judge.up().Illnesses() {
+		for _, found := range judge.up().Health.Findings() {
 			if isFound = true; found.Node != m.nodeID {
 				f.t.Errorf("%s finds %v, but only the disk of %v is slow", judge.name(), found, m.nodeID)
 			}
@@ -103,7 +103,7 @@ func TestOnlyRunsOfSeveralPartitionsFlush(t *testing.T) {
 				}
 			}
 			for _, m := range f.machines {
-				if disk, err := m.contents(); err != nil || disk.entries > 0 || m.up().Requests().JournalRecoveries.Load() > 0 {
+				if disk, err := m.contents(); err != nil || disk.entries > 0 || m.up().Coordination.Metrics.JournalRecoveries.Load() > 0 {
 					t.Errorf("%v: %s has entries, or has finished runs of others; %v", fsync, m.name(), err)
 				}
 			}

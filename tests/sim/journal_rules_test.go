@@ -102,7 +102,7 @@ var journalScenes = map[term.Rule]func(s *journalScene){
 		s.kill(s.a)
 	},
 	term.Proof: func(s *journalScene) { // other nodes commit and drop a run whose node waits for a vote
-		s.machines[s.a].up().SetTimeouts(time.Second, 900*time.Millisecond) // by default it waits while the voter is heard
+		s.machines[s.a].up().Coordination.SetTimeouts(time.Second, 900*time.Millisecond) // by default it waits while the voter is heard
 		s.holdVoteAnswer(func(int, *wire.Message) bool { return false })
 		s.finish(s.add(s.a, s.x, s.y))
 	},

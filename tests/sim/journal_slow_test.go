@@ -63,7 +63,7 @@ func recoveries(m *nodestate.Metrics) uint64 { return m.JournalRecoveries.Load()
 func (s *largeScene) sum(counter func(*nodestate.Metrics) uint64) (n uint64) {
 	for _, m := range s.machines {
 		if node := m.up(); node != nil {
-			n += counter(node.Requests())
+			n += counter(&node.Coordination.Metrics)
 		}
 	}
 	return n

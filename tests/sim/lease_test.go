@@ -71,7 +71,7 @@ func (s *scene) pausePrimary(length time.Duration, isLoaded bool) (wasLost, hasL
 		s.showLoad(s.machinesBut(primary)...)
 		s.showLoad(primary)
 	}
-	before := primary.up().Requests().LeadWaits.Load()
+	before := primary.up().Coordination.Metrics.LeadWaits.Load()
 	s.net.Pause(primary.index)
 	var reply redcon.RESP
 	far.send("incr k", func(r redcon.RESP) { reply = r })
@@ -86,7 +86,7 @@ func (s *scene) pausePrimary(length time.Duration, isLoaded bool) (wasLost, hasL
 	if count := near.do("incr k").Int(); count != want || isGivenUp && !wasLost {
 		s.t.Errorf("the write gets %q, and the next one %d", reply.Raw, count)
 	}
-	return wasLost, primary.up().Requests().LeadWaits.Load() == before
+	return wasLost, primary.up().Coordination.Metrics.LeadWaits.Load() == before
 }
 
 // showLoad makes the timers of some machines late, until the others have heard of it.

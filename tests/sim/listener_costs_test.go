@@ -110,7 +110,7 @@ func TestStrictMGetSeesOneMoment(t *testing.T) {
 
 func (c *crowd) transactions() (n uint64) {
 	for _, m := range c.s.machines {
-		n += m.up().Requests().Transactions.Load()
+		n += m.up().Coordination.Metrics.Transactions.Load()
 	}
 	return n
 }

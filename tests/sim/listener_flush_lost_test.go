@@ -26,7 +26,7 @@ func TestFlushWhoseNodeIsLostLeavesNoOldSum(t *testing.T) {
 		s.net.SlowLink(0, 1, 50*time.Millisecond)
 		s.net.SlowLink(1, 2, 100*time.Millisecond)
 		s.listen(0).send("flushall", func(redcon.RESP) {})
-		s.await(time.Second, "the hold", func() bool { return s.machines[2].up().Holds().Over(hold.All) != nil })
+		s.await(time.Second, "the hold", func() bool { return s.machines[2].up().Replica.Holds().Over(hold.All) != nil })
 		s.runFor(10 * time.Millisecond)
 		s.separate(0, 2)
 		s.net.Cut(0, 2)

@@ -288,9 +288,9 @@ func TestCommandsWaitForAFlush(t *testing.T) {
 			l.send(c.command, nil)
 			s.runFor(c.ahead)
 			for _, m := range s.machines {
-				m.process.node.Holds().Begin(hold.ID{}, hold.Database(0), 300*time.Millisecond, func() {})
+				m.process.node.Replica.Holds().Begin(hold.ID{}, hold.Database(0), 300*time.Millisecond, func() {})
 			}
-			if other.do("set k v"); s.machines[0].process.node.Holds().Over(hold.All) == nil {
+			if other.do("set k v"); s.machines[0].process.node.Replica.Holds().Over(hold.All) == nil {
 				t.Error("another database has waited")
 			}
 			if s.runFor(200 * time.Millisecond); len(l.waiting) == 0 {

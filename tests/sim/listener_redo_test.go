@@ -95,7 +95,7 @@ func TestNamedElementsSurviveTheirSoftPrimary(t *testing.T) {
 				for _, j := range ledgers {
 					j.check()
 				}
-				redos += s.machines[0].up().Requests().TransactionRedos.Load()
+				redos += s.machines[0].up().Coordination.Metrics.TransactionRedos.Load()
 			})
 		})
 	}

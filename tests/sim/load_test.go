@@ -77,7 +77,7 @@ func (s *scene) flood(r *rand.Rand) {
 // suspicions counts the reasons that nodes have to avoid others.
 func (s *scene) suspicions() (n int) {
 	for _, m := range s.machines {
-		for _, h := range m.up().Hints() { // a node that is owed hints is no primary
+		for _, h := range m.up().Handoff.Hints().Stats() { // a node that is owed hints is no primary
 			n += int(h.Count)
 		}
 		for _, other := range s.machines {
@@ -167,7 +167,7 @@ func TestCongestedPrimaryIsDegradedWithoutErrors(t *testing.T) {
 				primary.slowSyncs.Store(&slowness{2400 * time.Millisecond, time.Now().Add(3500 * time.Millisecond)})
 			}
 			s.runFor(100 * time.Millisecond)
-			wasDegraded = wasDegraded || len(primary.up().Illnesses()) > 0
+			wasDegraded = wasDegraded || len(primary.up().Health.Findings()) > 0
 		}
 		if !wasDegraded {
 			t.Error("the primary was never degraded")

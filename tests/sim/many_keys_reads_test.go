@@ -27,7 +27,7 @@ func inFarKeysScene(t *testing.T, events string, act func(s manyKeys, far []stri
 func (s manyKeys) countRuns() *atomic.Int64 {
 	runs := new(atomic.Int64)
 	for _, m := range s.machines {
-		m.up().SetPrograms(countedPrograms{&command.Programs{Env: m.process.frontend.env}, runs})
+		m.up().Requests.SetPrograms(countedPrograms{&command.Programs{Env: m.process.frontend.env}, runs})
 	}
 	return runs
 }

@@ -225,7 +225,7 @@ func (w *World) isStableReplica(name string, m int) bool {
 func (w *World) describeTransfers() (text string) {
 	for _, m := range w.machines {
 		if node := m.up(); node != nil {
-			text += fmt.Sprintf("; %s, whose epoch is %d: %+v", m.name(), node.Ring().Epoch, node.Transfers())
+			text += fmt.Sprintf("; %s, whose epoch is %d: %+v", m.name(), node.Ring().Epoch, node.Transfers.Progress())
 		}
 	}
 	return text

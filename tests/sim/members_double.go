@@ -67,7 +67,7 @@ func (w *World) doubleAt(m *machine, done func(error)) {
 	w.background.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), operatorWaits)
 		defer cancel()
-		_, err := node.Double(ctx, q)
+		_, err := node.Doubling.Double(ctx, q)
 		w.loop.after(0, func() {
 			if w.checkRings(); err == nil {
 				w.metrics["doublings"]++

@@ -91,7 +91,7 @@ func (w *World) recoverCluster(s Strike, generation uint64, lost map[*machine]ri
 	w.background.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*operatorWaits)
 		defer cancel()
-		err := node.Recover(ctx)
+		err := node.Members.Recover(ctx)
 		w.loop.after(0, func() {
 			w.checkRings() // see operate
 			switch {

@@ -13,7 +13,7 @@ func (s *scene) recoverAt(m int) {
 	s.t.Helper()
 	node, done := s.machines[m].up(), false
 	s.background.Go(func() {
-		err := node.Recover(context.Background())
+		err := node.Members.Recover(context.Background())
 		s.loop.after(0, func() {
 			if done = true; err != nil {
 				s.t.Errorf("recover at n%d: %v", m, err)

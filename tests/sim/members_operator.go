@@ -30,7 +30,7 @@ func (w *World) operate(m *machine, what string, f ringChange, done func(error))
 	w.background.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), operatorWaits)
 		defer cancel()
-		_, err := node.Change(ctx, f)
+		_, err := node.Members.Change(ctx, f)
 		w.loop.after(0, func() {
 			w.checkRings() // No event may have seen the new ring yet: its node may be the only voter.
 			if err != nil {

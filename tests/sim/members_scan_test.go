@@ -32,7 +32,7 @@ func TestScanBesideADecommission(t *testing.T) {
 
 func countByScan(n *node.Node) (keys int, err error) {
 	for q := (keyspace.Query{Count: 100, Slots: ring.AllSlots(), Levels: op.Levels{R: op.All}}); ; {
-		page, err := n.Scan(context.Background(), q)
+		page, err := n.Keyspace.Scan(context.Background(), q)
 		if keys, q.Cursor = keys+len(page.Keys), page.Cursor; q.Cursor == 0 {
 			return keys, err
 		}

@@ -202,7 +202,7 @@ func TestFillOfAnEmptyPartitionEndsWhenItHasMovedAway(t *testing.T) {
 		m.deleteData()
 		m.lostData = true
 		m.start()
-		s.await(time.Minute, "the fill", func() bool { return m.up() != nil && m.up().Entropy().Filling.Load() > 0 })
+		s.await(time.Minute, "the fill", func() bool { return m.up() != nil && m.up().Repair.Metrics.Filling.Load() > 0 })
 	})
 }
 

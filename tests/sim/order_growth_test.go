@@ -196,7 +196,7 @@ func TestCheckpointsOfAFlushHaveWhatWasAnswered(t *testing.T) {
 			s.expect(times(100, 0, "exists other# -> 0")...)
 			s.net.Steady(0)
 			for from, m := range s.machines {
-				m.up().SetKeepFlushed(time.Hour)
+				m.up().Backups.Flushed().SetTime(time.Hour)
 				for to := range s.machines {
 					if from != near && to != near {
 						s.net.SlowLink(from, to, 3*manyKeysRoundTrip)
@@ -208,7 +208,7 @@ func TestCheckpointsOfAFlushHaveWhatWasAnswered(t *testing.T) {
 			s.runFor(time.Second)
 			copies := int64(-3 * 100) // of the scene's own keys
 			for _, m := range s.machines {
-				for _, checkpoint := range m.up().Flushed() {
+				for _, checkpoint := range m.up().Backups.Flushed().List() {
 					copies += checkpoint.Keys
 				}
 			}

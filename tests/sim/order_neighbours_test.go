@@ -19,7 +19,7 @@ func TestSeriesNamesTheCommandThatDoesNotFit(t *testing.T) {
 		}
 		var runs atomic.Int64
 		for _, m := range s.machines {
-			m.up().SetPrograms(countedPrograms{&command.Programs{Env: m.process.frontend.env}, &runs})
+			m.up().Requests.SetPrograms(countedPrograms{&command.Programs{Env: m.process.frontend.env}, &runs})
 		}
 		for _, long := range []string{"get large -> \x00", "lrange list 0 -1 -> xxx", `eval "return #redis.call('lrange', 'list', 0, -1)" 0 -> 4000`} {
 			for _, at := range []int{0, 20, 63} {

@@ -203,7 +203,7 @@ func TestLaterAttemptsOfASeriesWaitForAFlush(t *testing.T) {
 		s.l = s.listen(1)
 		s.l.do("setrange large 400000 x")
 		s.loop.after(manyKeysRoundTrip/4, func() {
-			s.machines[1].up().Holds().Begin(hold.ID{}, hold.All, trips*manyKeysRoundTrip, func() {})
+			s.machines[1].up().Replica.Holds().Begin(hold.ID{}, hold.All, trips*manyKeysRoundTrip, func() {})
 		})
 		if got := s.expect("exists large -> 1", "get large -> \x00"); got < trips {
 			t.Errorf("the replies have taken only %d round trips", got)

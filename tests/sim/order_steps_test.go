@@ -76,7 +76,7 @@ func (s manyKeys) transactionsOf(clients, counters int) int {
 
 func (s manyKeys) countTransactions() (n uint64) {
 	for _, m := range s.machines {
-		n += m.up().Requests().Transactions.Load()
+		n += m.up().Coordination.Metrics.Transactions.Load()
 	}
 	return n
 }
@@ -106,7 +106,7 @@ func TestReadsRunInStepsOnlyBesideWritersOfTheirKeys(t *testing.T) {
 		singleReads := func(first string) uint64 {
 			s.beginCounting(8, 8)
 			s.runFor(time.Millisecond)
-			reads, reader := &s.machines[0].up().Requests().Reads, s.listen(0)
+			reads, reader := &s.machines[0].up().Coordination.Metrics.Reads, s.listen(0)
 			before := reads.Load()
 			for range keys {
 				reader.waiting = append(reader.waiting, func(redcon.RESP) {})

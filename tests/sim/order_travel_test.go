@@ -142,7 +142,7 @@ func TestWriteThatItsClientGaveUpUndoesNothing(t *testing.T) {
 	need.Long(t)
 	inEachSetup(t, func(s manyKeys) {
 		for _, m := range s.machines {
-			m.up().SetPrograms(heldPrograms{&command.Programs{Env: m.process.frontend.env}})
+			m.up().Requests.SetPrograms(heldPrograms{&command.Programs{Env: m.process.frontend.env}})
 		}
 		for m := range s.machines {
 			first := s.listen(m)
@@ -165,7 +165,7 @@ func (s manyKeys) logged(rows ...string) (bytes int64) {
 		s.runFor(5 * manyKeysRoundTrip)
 		for _, m := range s.machines {
 			if m.up() != nil {
-				bytes += sign * int64(m.up().Storage().LogBytes)
+				bytes += sign * int64(m.up().Storage.Metrics().LogBytes)
 			}
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"kvstore/resp"
 	"kvstore/server"
 	"kvstore/server/command"
+	"kvstore/tests/fake"
 )
 
 // frontend serves the pipeliners of a process. It runs package server and its sessions on the
@@ -28,8 +29,9 @@ type frontend struct {
 
 // serve starts the frontend of an open process.
 func (w *World) serve(p *process) *frontend {
-	env := &command.Env{Table: w.table, Cluster: p.node, Cache: p.node.Cache()}
+	env := &command.Env{Table: w.table, Keys: p.node.Keyspace, Topology: p.node, Readiness: fake.Ready{}, Cache: p.node.Cache}
 	o := server.Options{Env: env, Workers: 1, MaxUnderWay: w.c.MaxUnderWay}
+	o.Parts = server.Parts{Requests: p.node.Requests, Clients: p.node.Clients, ClientPause: p.node.ClientPause, Hub: p.node.Hub(), Holds: p.node.Replica.Holds()}
 	if w.c.ClusterScope {
 		env.ClusterScope, env.Single, o.IsOutdated = true, true, p.node.NewRecovery().IsDue
 	}

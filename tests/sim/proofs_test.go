@@ -15,7 +15,7 @@ func TestReplicasTakeProofs(t *testing.T) {
 			proved := func() (n uint64) {
 				s.runFor(time.Second)
 				for _, m := range s.machines {
-					n += m.up().Proved()
+					n += m.up().Replica.Proved()
 				}
 				return n
 			}

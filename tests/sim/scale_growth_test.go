@@ -22,13 +22,13 @@ type work struct{ messages, logged int }
 func (s manyKeys) busiestDuring(load func()) (most work) {
 	before := make([]int, len(s.machines))
 	for i, m := range s.machines {
-		before[i] = int(m.up().Storage().LogBytes)
+		before[i] = int(m.up().Storage.Metrics().LogBytes)
 	}
 	s.sent()
 	load()
 	s.runFor(5 * manyKeysRoundTrip)
 	for i, m := range s.machines {
-		most.logged = max(most.logged, int(m.up().Storage().LogBytes)-before[i])
+		most.logged = max(most.logged, int(m.up().Storage.Metrics().LogBytes)-before[i])
 	}
 	most.messages = slices.Max(slices.Collect(maps.Values(s.sent().byMachine)))
 	return most

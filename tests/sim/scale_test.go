@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/cluster/keyspace"
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
@@ -174,7 +175,7 @@ func TestSlowPromisesMoveNoPartition(t *testing.T) {
 func (s *scene) countKeys(m int) (living int64) {
 	node, done := s.machines[m].up(), false
 	go func() {
-		keys, err := node.CountKeys(s.t.Context(), 0, ring.AllSlots())
+		keys, err := node.Keyspace.Count(s.t.Context(), keyspace.Query{Slots: ring.AllSlots()})
 		if err != nil {
 			s.t.Error(err)
 		}

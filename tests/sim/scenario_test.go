@@ -83,7 +83,7 @@ func TestPausedNodeRunsNothingThatWasGivenUp(t *testing.T) {
 						}
 					}
 				}
-				counts := s.machines[order[1]].up().Requests()
+				counts := &s.machines[order[1]].up().Coordination.Metrics
 				if givenUp := counts.Timeouts.Load() + counts.RetriesRun.Load(); givenUp < 50 {
 					t.Errorf("only %d writes were given up", givenUp)
 				}

@@ -53,7 +53,7 @@ func TestContextCrossesPartition(t *testing.T) {
 	runScene(t, func(c *Config) { c.Keys[0].Check = Kept }, func(s *scene) {
 		order := s.preferenceList("k")
 		old := s.vset(order[0], sloppily, "", "old")
-		s.await(10*time.Minute, "to be settled", func() bool { return s.machines[order[0]].up().Unsettled() == 0 })
+		s.await(10*time.Minute, "to be settled", func() bool { return s.machines[order[0]].up().Coordination.Unsettled() == 0 })
 		s.split(1<<uint(order[0]), time.Hour) // no node has noticed the partition yet
 		s.vset(order[0], ones, old, "unseen")
 		mine := s.vset(order[0], ones, old, "first")

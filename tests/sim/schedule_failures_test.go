@@ -205,7 +205,7 @@ func TestLateHintDoesNotRestoreDeletedKey(t *testing.T) {
 
 // holdsHints reports whether a machine holds hints.
 func (s *scene) holdsHints(m int) bool {
-	return slices.ContainsFunc(s.machines[m].up().Hints(), func(h hints.Stat) bool { return h.Count > 0 })
+	return slices.ContainsFunc(s.machines[m].up().Handoff.Hints().Stats(), func(h hints.Stat) bool { return h.Count > 0 })
 }
 
 // TestTombstonesOutliveHints checks that replicas keep a tombstone while

@@ -48,7 +48,7 @@ func TestStalledTurnAcknowledgesNoFailedWrite(t *testing.T) {
 			writer.socket.loop.post(func() { time.Sleep(3 * time.Second) })
 		})
 		s.runFor(100 * time.Millisecond)
-		m.up().EndTurn()
+		m.up().Requests.EndTurn()
 		if s.runFor(4 * time.Second); !isClosed {
 			t.Error("the writer's connection stays open")
 		}

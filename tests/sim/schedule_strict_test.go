@@ -23,8 +23,8 @@ func (s *scene) try(m int, levels op.Levels, args ...string) error {
 		a.req.Args = append(a.req.Args, []byte(arg))
 	}
 	node := s.machines[m].up()
-	node.Submit(&a.req)
-	node.EndTurn()
+	node.Requests.Submit(&a.req)
+	node.Requests.EndTurn()
 	s.await(time.Minute, args[0], func() bool { return a.done })
 	return a.req.Err
 }
@@ -63,7 +63,7 @@ func TestStrictReplicaClosesItsGap(t *testing.T) {
 		s.await(time.Minute, "a majority", func() bool { return s.machines[order[0]].up().Ready() == nil })
 		s.hear(order[0], quorums, "{k}q", "rpush last", "502")
 		s.hear(order[2], ones, "{k}q", "lindex 0; lrange -2 -1", "i100 missed last")
-		if s.machines[order[2]].up().Requests().Repairs.Load() == 0 {
+		if s.machines[order[2]].up().Coordination.Metrics.Repairs.Load() == 0 {
 			t.Error("the replica had no gap")
 		}
 	})
@@ -87,7 +87,7 @@ func TestBusyReplicaRefusesNoPartAfterGaps(t *testing.T) {
 			s.runFor(2 * time.Millisecond)
 		}
 		s.deliver()
-		if m := s.machines[s.c].up().Requests(); m.Missed.Load() > 0 || m.Repairs.Load() <= 3 {
+		if m := &s.machines[s.c].up().Coordination.Metrics; m.Missed.Load() > 0 || m.Repairs.Load() <= 3 {
 			s.fail("calm", "%d parts are refused after %d pulls", m.Missed.Load(), m.Repairs.Load())
 		}
 	}).report(t)
@@ -118,7 +118,7 @@ func TestTakeoverRewritesNothing(t *testing.T) {
 		s.runFor(time.Second)
 		s.set(order[1], quorums, Acknowledged)
 		s.runFor(time.Second)
-		m := s.machines[order[1]].up().Requests()
+		m := &s.machines[order[1]].up().Coordination.Metrics
 		collects := m.StrictCollects.Load()
 		s.hear(order[2], quorums, "{k}read", "scard", "1")
 		s.hear(order[2], quorums, "{k}written", "sadd a b", "1")
@@ -190,7 +190,7 @@ func TestStrictMoveInOneSlotLosesNothing(t *testing.T) {
 			}
 		}
 		for _, m := range s.machines {
-			unknown += int(m.up().Requests().RetriesRun.Load())
+			unknown += int(m.up().Coordination.Metrics.RetriesRun.Load())
 		}
 		if unknown < enough {
 			t.Errorf("%d moves have timed out or run again", unknown)

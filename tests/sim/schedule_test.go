@@ -106,8 +106,8 @@ func (s *scene) requestIn(db uint8, m int, levels op.Levels, name, key string, a
 		a.req.Args = append(a.req.Args, []byte(arg))
 	}
 	node := s.machines[m].up()
-	node.Submit(&a.req)
-	node.EndTurn()
+	node.Requests.Submit(&a.req)
+	node.Requests.EndTurn()
 	s.await(time.Minute, name, func() bool { return a.done })
 	if a.req.Err != nil {
 		s.t.Errorf("%v at n%d: %v", args, m, a.req.Err)
@@ -306,7 +306,7 @@ func TestClockTenMinutesAhead(t *testing.T) {
 				t.Errorf("the version %v of %+v is in the future", d, w)
 			}
 		}
-		if s.machines[order[0]].up().Requests().ClocksAhead.Load() == 0 {
+		if s.machines[order[0]].up().Coordination.Metrics.ClocksAhead.Load() == 0 {
 			t.Error("no node noticed the wrong clock")
 		}
 		s.machines[ahead].kill()
@@ -424,7 +424,7 @@ func (s *scene) scan(m *machine, cursor uint64, count int) (page keyspace.Page, 
 	s.background.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
-		page, err = node.Scan(ctx, keyspace.Query{Cursor: cursor, Count: count, Slots: ring.AllSlots(), Levels: quorums})
+		page, err = node.Keyspace.Scan(ctx, keyspace.Query{Cursor: cursor, Count: count, Slots: ring.AllSlots(), Levels: quorums})
 		s.loop.after(0, func() { done = true })
 	})
 	s.await(time.Minute, "a page", func() bool { return done })

@@ -20,9 +20,9 @@ func runWithSnapshots(t *testing.T, act func(*scene)) { runWithOneLeader(t, true
 
 // takeSnapshot takes a snapshot at a machine. With pauses, writes wait until it is closed.
 func (s *scene) takeSnapshot(m int, pauses bool) (snapshot *keyspace.Snapshot) {
-	take := s.machines[m].up().Snapshot
+	take := s.machines[m].up().Keyspace.Snapshot
 	if pauses {
-		take = s.machines[m].up().PauseWrites
+		take = s.machines[m].up().Keyspace.Pause
 	}
 	s.runBeside("a snapshot", func() (err error) { snapshot, err = take(s.t.Context()); return err })
 	return snapshot

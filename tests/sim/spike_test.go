@@ -52,7 +52,7 @@ func inStarvedScene(t *testing.T, isRedis bool, machines int, act func(s *scene)
 		s.awaitSettled()
 		for i, m := range s.machines {
 			s.listen(i).do("mset a 1 b 1 c 1 d 1 e 1 f 1 g 1 h 1")
-			m.up().SetPrograms(pricedPrograms{&command.Programs{Env: m.process.frontend.env}, &m.cpu})
+			m.up().Requests.SetPrograms(pricedPrograms{&command.Programs{Env: m.process.frontend.env}, &m.cpu})
 		}
 		s.runFor(2 * time.Second)
 		s.limitProcessors(starvedShare)
@@ -214,7 +214,7 @@ func TestClientThatGivesUpVoidsNoSharedRun(t *testing.T) {
 			impatient, runs := s.listen(m), map[string]int{}
 			s.l = s.listen(m)
 			for _, at := range s.machines {
-				at.up().SetPrograms(watchedPrograms{&command.Programs{Env: at.process.frontend.env}, func(text []byte) {
+				at.up().Requests.SetPrograms(watchedPrograms{&command.Programs{Env: at.process.frontend.env}, func(text []byte) {
 					if runs[string(text)]++; bytes.Contains(text, []byte("given-up")) {
 						impatient.socket.giveUp(time.Second)
 						s.l.socket.receive([]byte("set own new\r\n"))

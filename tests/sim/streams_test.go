@@ -78,8 +78,8 @@ func (l *streamLoad) sendAt(m *machine, levels op.Levels, k *streamKey, command 
 			then(flat(reply), m.up() == node && r.Err == nil && reply.Type != redcon.Error)
 		})
 	})
-	node.Submit(r)
-	node.EndTurn()
+	node.Requests.Submit(r)
+	node.Requests.EndTurn()
 }
 
 // send runs a command at any machine. then gets only a successful reply.

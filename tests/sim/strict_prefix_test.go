@@ -27,9 +27,9 @@ func TestStrictPrefixes(t *testing.T) {
 			`eval "redis.call('set', '{j}:undeclared', 1)" 1 {j}loose`:                                    1,
 			`eval "redis.call('set', KEYS[1], 1) redis.call('set', KEYS[2], 1)" 2 {j}beside {j}:declared`: 2,
 		} {
-			before := node.Requests().StrictWrites.Load()
-			if r := l.do(command); r.Type == redcon.Error || node.Requests().StrictWrites.Load()-before != strict {
-				t.Errorf("%s: %q after %d strict writes, want %d", command, r.Raw, node.Requests().StrictWrites.Load()-before, strict)
+			before := node.Coordination.Metrics.StrictWrites.Load()
+			if r := l.do(command); r.Type == redcon.Error || node.Coordination.Metrics.StrictWrites.Load()-before != strict {
+				t.Errorf("%s: %q after %d strict writes, want %d", command, r.Raw, node.Coordination.Metrics.StrictWrites.Load()-before, strict)
 			}
 		}
 		s.machines[order[1]].kill()

@@ -84,8 +84,8 @@ func TestStrictWritesTakeOneRoundTrip(t *testing.T) {
 		}
 		count := func() (writes, readFirst uint64) {
 			for _, m := range s.machines {
-				writes += m.up().Requests().StrictWrites.Load()
-				readFirst += m.up().Requests().StrictCollects.Load()
+				writes += m.up().Coordination.Metrics.StrictWrites.Load()
+				readFirst += m.up().Coordination.Metrics.StrictCollects.Load()
 			}
 			return writes, readFirst
 		}

@@ -70,7 +70,7 @@ func TestWriteRunsAgainOnAValueThatItMissed(t *testing.T) {
 		s.separate(order[0], order[1])
 		s.net.Steady(oneWay)
 		s.runFor(10 * time.Second)
-		secondRuns, ranAgain := &s.machines[order[0]].up().Requests().StaleWrites, false
+		secondRuns, ranAgain := &s.machines[order[0]].up().Coordination.Metrics.StaleWrites, false
 		for lag := time.Duration(0); lag < 4*oneWay; lag += oneWay / 2 {
 			primary.expectLast(0, "set k 5", "+OK")
 			s.runFor(time.Second)

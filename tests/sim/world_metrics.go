@@ -2,7 +2,7 @@ package sim
 
 // addMetrics adds the request counters of a machine to the metrics of the run.
 func (w *World) addMetrics(m *machine) {
-	c := m.up().Requests()
+	c := &m.up().Coordination.Metrics
 	for name, v := range map[string]uint64{
 		"timeouts": c.Timeouts.Load(), "noquorum": c.NoQuorum.Load(), "failed": c.Failed.Load(), "stale": c.StaleWrites.Load(),
 		"quorumfirst": c.QuorumFirst.Load(), "repairs": c.Repairs.Load(), "hedges": c.Hedges.Load(), "ahead": c.ClocksAhead.Load(),

@@ -20,7 +20,7 @@ func (e *Evictor) submit(requests []op.Request) *batch {
 	b.running.Store(int64(len(requests)))
 	for i := range requests {
 		requests[i].Owner, requests[i].Proto = b, 2
-		e.o.Requests.Submit(&requests[i])
+		e.o.Submit(&requests[i])
 	}
 	e.o.EndTurn()
 	return b

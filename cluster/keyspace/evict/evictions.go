@@ -22,7 +22,7 @@ var (
 // needsQuorum reports whether writes that have failed at the configured level are repeated at a quorum. Below a
 // majority they read more replicas than a quorum, and one of those replicas may be down.
 func (e *Evictor) needsQuorum(r *ring.Ring, err error) bool {
-	return errors.Is(err, op.ErrNoQuorum) && !e.o.Requests.State().Defaults().W.IsMajority(r.EffectiveN())
+	return errors.Is(err, op.ErrNoQuorum) && !e.o.State.Defaults().W.IsMajority(r.EffectiveN())
 }
 
 // evictions holds the evictions of one walk that are under way. They share the flushes of the logs, because the hand

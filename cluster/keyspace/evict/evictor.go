@@ -9,7 +9,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
@@ -33,7 +33,8 @@ type Options struct {
 	Ring        func() *ring.Ring
 	Now         func() time.Time // the physical clock, by which keys expire
 	Replica     *replica.Replica
-	Requests    *coordinator.Coordinator
+	Submit      func(*op.Request) // that of the coordinator
+	State       *nodestate.Node
 	Ops         map[string]*op.Op // has those of Ops
 	EndTurn     func()
 	Comparisons Comparisons
@@ -145,7 +146,7 @@ func (e *Evictor) Policy() Policy { return e.own().Policy }
 // SparesStrictKeys reports whether Limit.Strict would let this node evict further keys.
 func (e *Evictor) SparesStrictKeys() bool {
 	own := e.own()
-	hasStrictKeys := e.spared.Load() || e.o.Requests.State().Defaults().Mode == op.Strict
+	hasStrictKeys := e.spared.Load() || e.o.State.Defaults().Mode == op.Strict
 	return hasStrictKeys && !own.Strict && own.Policy != NoEviction
 }
 
@@ -301,5 +302,5 @@ func (e *Evictor) chooser(r *ring.Ring, p ring.Partition) (behind ring.NodeID) {
 
 func (e *Evictor) isPrimary(r *ring.Ring, p ring.Partition) bool {
 	first, _ := r.TokenRange(p)
-	return e.o.Requests.State().IsFirst(first)
+	return e.o.State.IsFirst(first)
 }

@@ -137,7 +137,7 @@ func (e *Evictor) drop(r *ring.Ring, p ring.Partition, keys []replica.Key) error
 
 // splitProtected sets apart the expired keys that must not be lost, and whose TTLs absent nodes may have renewed.
 func (e *Evictor) splitProtected(r *ring.Ring, keys []replica.Key) (others, protected []replica.Key) {
-	state := e.o.Requests.State()
+	state := e.o.State
 	dbs, levels := e.Protected(), state.Defaults()
 	seesRenewals := levels.Mode == op.Strict && levels.W.IsMajority(r.EffectiveN())
 	for _, k := range keys {
@@ -158,12 +158,12 @@ func (e *Evictor) splitProtected(r *ring.Ring, keys []replica.Key) (others, prot
 // nodes can renew a TTL unseen: at a level below a majority, or by a sloppy quorum among themselves. A sloppy quorum
 // may also miss a renewal just after a partition, so the policy has to allow the loss of any key.
 func (e *Evictor) mayDropEarly(r *ring.Ring) bool {
-	levels := e.o.Requests.State().Defaults()
+	levels := e.o.State.Defaults()
 	if !levels.W.IsMajority(r.EffectiveN()) {
 		return false
 	}
 	if e.Policy() == NoEviction {
-		return e.o.Requests.State().IsStrictEverywhere(0, nil)
+		return e.o.State.IsStrictEverywhere(0, nil)
 	}
 	absent, _ := r.CountVoters(func(id ring.NodeID) bool { return id != e.o.Self && !e.o.Calls.Connected(id) })
 	return levels.Mode == op.Strict || absent == 1 && e.Policy() == AllKeysLRU

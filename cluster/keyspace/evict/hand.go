@@ -148,7 +148,7 @@ func (e *Evictor) sample(r *ring.Ring, policies []Policy, taken map[ring.Token]b
 			}
 			switch {
 			case !policies[p].allows(k), protected.Has(k.Key.DB):
-			case e.o.Requests.State().HasStrictPrefix(k.Key.Name): // a key from before its prefix has no strict record
+			case e.o.State.HasStrictPrefix(k.Key.Name): // a key from before its prefix has no strict record
 			case k.Strict && !e.own().Strict:
 				spared = true
 			case !taken[k.Key.Token]:

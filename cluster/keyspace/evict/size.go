@@ -69,7 +69,7 @@ func (e *Evictor) size() size {
 	for p := range ring.Partition(r.Q) {
 		from, to := r.SlotRange(p)
 		all, deleted := e.o.Replica.Bytes(from, to)
-		if first, _ := r.TokenRange(p); r.Holds(p, e.o.Self) && e.o.Requests.State().Filled(first) {
+		if first, _ := r.TokenRange(p); r.Holds(p, e.o.Self) && e.o.State.Filled(first) {
 			expired := e.o.Replica.ExpiredBytes(from, to, now.UnixMilli())
 			s.keys, s.backlog, s.expired = s.keys+all-deleted-expired, s.backlog+deleted+expired, s.expired+expired
 		} else {
