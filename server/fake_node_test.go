@@ -42,17 +42,17 @@ type loneNode struct {
 func (n *loneNode) lone() *loneNode                                      { return n }
 func (*loneNode) Serve(func(ring.NodeID, []byte) ([]byte, error))        {}
 func (*loneNode) WatchCrowding(func() bool)                              {}
-func (*loneNode) Distance() time.Duration                                { return 0 }
+func (*loneNode) MinRoundTrip() time.Duration                            { return 0 }
 func (*loneNode) RoundTrip() time.Duration                               { return 0 }
-func (*loneNode) HasCopy(ring.Token) bool                                { return false }
+func (*loneNode) IsReplica(ring.Token) bool                              { return false }
 func (*loneNode) Pauses(time.Time) uint64                                { return 0 }
-func (*loneNode) Follows(uint8, []byte) bool                             { return false }
+func (*loneNode) IsFollower(uint8, []byte) bool                          { return false }
 func (*loneNode) HasGroups() bool                                        { return false }
 func (*loneNode) Preview(*op.Request)                                    {}
 func (*loneNode) Rest(op.Ticket) op.Pages                                { return nil }
 func (*loneNode) CountKey(uint8, []byte, bool)                           {}
 func (*loneNode) LevelsFor(_ uint8, _ []byte, asked op.Levels) op.Levels { return asked }
-func (*loneNode) WithdrawGivenUp()                                       {}
+func (*loneNode) CancelAbandoned()                                       {}
 
 func (*loneNode) Ask(context.Context, []byte) iter.Seq2[ring.NodeID, []byte] {
 	return func(func(ring.NodeID, []byte) bool) {}

@@ -56,19 +56,19 @@ type batchReporter interface{ AfterTurn(fn func()) }
 
 // distanceReporter tells the least and the usual time of a round trip between the nodes.
 type distanceReporter interface {
-	Distance() time.Duration
+	MinRoundTrip() time.Duration
 	RoundTrip() time.Duration
 }
 
 // locator tells whether this node is a replica of a key.
-type locator interface{ HasCopy(ring.Token) bool }
+type locator interface{ IsReplica(ring.Token) bool }
 
 // logWatcher lets replies wait for the disk, and tells which of them a failed commit concerns.
 type logWatcher interface {
 	Flusher() *flush.Flusher
 	AfterQuorum() flush.Position
 	LogFrom() uint64
-	Withholds(logFrom uint64) bool
+	CommitFailedSince(logFrom uint64) bool
 }
 
 // pauseCounter tells how often the process has stood still.
@@ -76,7 +76,7 @@ type pauseCounter interface{ Pauses(now time.Time) uint64 }
 
 // previewer runs reads on this node's copy before the leader does; see series_preview.go.
 type previewer interface {
-	Follows(db uint8, key []byte) bool
+	IsFollower(db uint8, key []byte) bool
 	HasGroups() bool
 	Preview(*op.Request)
 }
@@ -90,4 +90,4 @@ type transactor interface {
 }
 
 // withdrawer drops the requests that other nodes have of clients that have given up.
-type withdrawer interface{ WithdrawGivenUp() }
+type withdrawer interface{ CancelAbandoned() }

@@ -116,7 +116,7 @@ func (b *keyBatch) prepare(seed maphash.Seed, cmd *command.Command, c *command.C
 			continue
 		}
 		r := &b.requests[i]
-		r.Op, r.DB, r.Proto, r.Levels, r.Owner = cmd.Scatter.Op, c.Session.DB, c.Session.Proto, c.Levels, b
+		r.Op, r.DB, r.Proto, r.Levels, r.Done = cmd.Scatter.Op, c.Session.DB, c.Session.Proto, c.Levels, b
 		r.Sender = c.Session.Sender
 		r.Key, r.Args = cmd.Scatter.Part(cmd, c.Args, from+i)
 		b.parts = append(b.parts, r)

@@ -12,7 +12,7 @@ type distantCluster struct {
 	distance time.Duration
 }
 
-func (c *distantCluster) Distance() time.Duration { return c.distance }
+func (c *distantCluster) MinRoundTrip() time.Duration { return c.distance }
 
 func TestSeriesGrowsWithTheTimeOfAWrite(t *testing.T) {
 	for distance, most := range map[time.Duration]int{0: 48 << 10, 2 * time.Millisecond: 144 << 10, time.Second: 240 << 10} {

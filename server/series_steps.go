@@ -40,7 +40,7 @@ func (g *series) planSteps() {
 		return
 	}
 	rivals := g.session.meetRivals(g.members)
-	if s.requests.Distance() >= farApart {
+	if s.requests.MinRoundTrip() >= farApart {
 		rivals = 0
 	}
 	g.maxTrips = g.programTrips(r) + rivals*rivalTrips
@@ -66,7 +66,7 @@ func (g *series) locate(r *ring.Ring) (isSpread bool) {
 			continue
 		}
 		m, token := &g.members[i], ring.TokenOf(db, key)
-		m.hasKey, m.isAway, m.token = true, !g.session.server.requests.HasCopy(token), token
+		m.hasKey, m.isAway, m.token = true, !g.session.server.requests.IsReplica(token), token
 		if p := int(r.PartitionOf(token)); first < 0 {
 			first = p
 		} else if p != first {

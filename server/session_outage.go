@@ -38,7 +38,7 @@ func (s *session) noteOutcome(err error) {
 func (s *session) submit(r *op.Request) {
 	if s.outage.isShared() && s.server.hasUnavailableKey(r) {
 		r.Out, r.Err = r.Out[:0], op.ErrNoQuorum
-		r.Owner.Complete(r)
+		r.Done.Complete(r)
 		return
 	}
 	s.server.requests.Submit(r)

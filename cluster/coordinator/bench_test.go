@@ -133,7 +133,7 @@ func BenchmarkRequests(b *testing.B) {
 				key, value := []byte("k"), make([]byte, 100)
 				id := v.Ring.Replicas(v.Ring.PartitionOf(ring.TokenOf(0, key)))[pos]
 				n := w.nodes[id-1]
-				r := &op.Request{Owner: n, Key: key, Args: [][]byte{[]byte("set"), key, value}}
+				r := &op.Request{Done: n, Key: key, Args: [][]byte{[]byte("set"), key, value}}
 				var m wire.Message
 				run := func(name string) {
 					n.done = false

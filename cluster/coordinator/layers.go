@@ -48,8 +48,8 @@ func (c *Coordinator) TryRunBatches() (ran bool) { return c.writes.TryRunBatches
 // ClientOf returns the client of a forwarded write that has no answer yet, or 0.
 func (c *Coordinator) ClientOf(request uint64) uint64 { return c.writes.ClientOf(request) }
 
-// WithdrawGivenUp withdraws the forwarded writes whose clients have given up.
-func (c *Coordinator) WithdrawGivenUp() { c.writes.WithdrawGivenUp() }
+// CancelAbandoned withdraws the forwarded writes whose clients have given up.
+func (c *Coordinator) CancelAbandoned() { c.writes.CancelAbandoned() }
 
 // Rest returns the pages that a ticket names.
 func (c *Coordinator) Rest(t op.Ticket) op.Pages { return c.writes.Rest(t) }

@@ -52,7 +52,7 @@ func TestWaitingWriteOfAClientThatHasLeft(t *testing.T) {
 					entry.setUnknown(list[0], list[2])
 				}
 				client := new(leavingSender)
-				r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops[command], []byte("k"), r, client, time.Minute
+				r.Op, r.Key, r.Done, r.Sender, r.Levels.Timeout = entry.node.Options.Ops[command], []byte("k"), r, client, time.Minute
 				r.Args = [][]byte{[]byte(command), r.Key, []byte("old")}
 				entry.Submit(&r.Request)
 				synctest.Wait()
@@ -77,7 +77,7 @@ func TestClientLeavesWhileItsPrimaryPauses(t *testing.T) {
 			time.Sleep(inflight.Tick)
 			primary.node.Pong(entry.id, 0, entry.node.Uptime(), liveness.Short)
 			entry.node.Pong(primary.id, 0, primary.node.Uptime()+1, liveness.Short)
-			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, new(impatientSender), time.Minute
+			r.Op, r.Key, r.Done, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, new(impatientSender), time.Minute
 			r.Args = [][]byte{[]byte("set"), r.Key, []byte("old")}
 			entry.Submit(&r.Request)
 			*r.Sender.(*impatientSender) = leaves
@@ -104,7 +104,7 @@ func TestWriteOfAClientThatHasLeftIsNotSentAgain(t *testing.T) {
 				primary.node.Pong(entry.id, 0, entry.node.Uptime()+1, liveness.Short)
 			}
 			ping()
-			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, new(impatientSender), time.Minute
+			r.Op, r.Key, r.Done, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, new(impatientSender), time.Minute
 			r.Args = [][]byte{[]byte("set"), r.Key, []byte("old")}
 			entry.Submit(&r.Request)
 			*r.Sender.(*impatientSender) = leaves
@@ -124,7 +124,7 @@ func TestWriteOfAClientThatHasLeftIsNotRoutedAgain(t *testing.T) {
 		for _, leaves := range []impatientSender{false, true} {
 			tc, list := newFiveNodes(t, op.Sloppy, "k")
 			primary, entry, r := list[0], list[1], &clientRequest{done: make(chan struct{})}
-			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, new(impatientSender), time.Minute
+			r.Op, r.Key, r.Done, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, new(impatientSender), time.Minute
 			r.Args = [][]byte{[]byte("set"), r.Key, []byte("old")}
 			entry.Submit(&r.Request)
 			*r.Sender.(*impatientSender) = leaves
@@ -147,7 +147,7 @@ func TestTransactionOfAClientThatHasLeftDoesNotRunAgain(t *testing.T) {
 			key := s.tags.Replace("A1")
 			s.a.node.Note(owner.Stale, s.ring.PartitionOf(ring.TokenOf(0, []byte(key))))
 			r := &clientRequest{done: make(chan struct{})}
-			r.Op, r.Owner, r.Sender, r.Key, r.Args = op.Transaction, r, new(impatientSender), []byte(key), [][]byte{[]byte("incr " + key)}
+			r.Op, r.Done, r.Sender, r.Key, r.Args = op.Transaction, r, new(impatientSender), []byte(key), [][]byte{[]byte("incr " + key)}
 			s.c.Submit(&r.Request)
 			s.deliver(s.c, s.a, wire.Write)
 			for until := time.Now().Add(liveness.LapseAfter + inflight.Tick); time.Now().Before(until); time.Sleep(inflight.Tick) {
@@ -155,7 +155,7 @@ func TestTransactionOfAClientThatHasLeftDoesNotRunAgain(t *testing.T) {
 			}
 			if leaves {
 				*r.Sender.(*impatientSender) = true
-				s.c.WithdrawGivenUp()
+				s.c.CancelAbandoned()
 				s.deliver(s.c, s.a, wire.Branch)
 			}
 			later := s.plain(s.a, "incr A1")
@@ -179,7 +179,7 @@ func TestWaitingWriteOfAClientThatGaveUp(t *testing.T) {
 			tc, list := newFiveNodes(t, op.Sloppy, "k")
 			entry, r, client := list[1], &clientRequest{done: make(chan struct{})}, new(impatientSender)
 			entry.setUnknown(list[0], list[2])
-			r.Op, r.Key, r.Owner, r.Sender = entry.node.Options.Ops["set"], []byte("k"), r, client
+			r.Op, r.Key, r.Done, r.Sender = entry.node.Options.Ops["set"], []byte("k"), r, client
 			r.Args = [][]byte{[]byte("set"), r.Key, []byte("old")}
 			entry.Submit(&r.Request)
 			*client = givesUp
@@ -213,7 +213,7 @@ func TestWriteWaitsWhileItsClientIsInDoubt(t *testing.T) {
 				if !hasBegun {
 					*client = doubt
 				}
-				r.Op, r.Key, r.Owner, r.Sender = entry.node.Options.Ops["setnx"], []byte("k"), r, client
+				r.Op, r.Key, r.Done, r.Sender = entry.node.Options.Ops["setnx"], []byte("k"), r, client
 				r.Args = [][]byte{[]byte("setnx"), r.Key, []byte("v")}
 				entry.Submit(&r.Request)
 				if synctest.Wait(); hasBegun {

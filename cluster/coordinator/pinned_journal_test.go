@@ -36,7 +36,7 @@ func TestPinned040Journals(t *testing.T) {
 		s.pinBodies(p, "two leaders", func() { s.expect(s.run(s.a, "alone A1; set A1 y; set B1 x"), "OK,OK,") })
 		s.pinBodies(p, "one leader", func() {
 			r := &clientRequest{done: make(chan struct{})}
-			r.Op, r.Owner, r.Key, r.Args = op.Transaction, r, []byte("{10}"), [][]byte{[]byte("?set {2}1 z"), []byte("?set {2}2 z")}
+			r.Op, r.Done, r.Key, r.Args = op.Transaction, r, []byte("{10}"), [][]byte{[]byte("?set {2}1 z"), []byte("?set {2}2 z")}
 			r.Levels.W = op.All // so it has no name for a retry, which its own key would have to keep
 			s.a.Submit(&r.Request)
 			s.expect(r, "OK,OK,")

@@ -119,7 +119,7 @@ func pinReread(t *testing.T, as func(name string, body []byte) []byte) {
 		s.expect(s.run(s.b, "set B1 "+strings.Repeat("y", op.Large/2)), "OK,")
 		s.flow()
 		r := &clientRequest{done: make(chan struct{})}
-		r.Op, r.Owner, r.OnlyReads = op.Transaction, r, true
+		r.Op, r.Done, r.OnlyReads = op.Transaction, r, true
 		r.Args = bytes.Split([]byte(s.tags.Replace("get A1; get B1; get A2")), []byte("; "))
 		s.pinBodies(p, "reread", func() { s.c.Submit(&r.Request); s.flow() }, as)
 	})

@@ -63,7 +63,7 @@ func TestQueryOutlastsChangesOfTheRing(t *testing.T) {
 			}
 			n.node.Options.Collections = m
 			r, key := &clientRequest{done: make(chan struct{})}, []byte(j.key)
-			r.Op, r.Owner, r.Effective.Mode = n.node.Options.Ops["get"], r, c.mode
+			r.Op, r.Done, r.Effective.Mode = n.node.Options.Ops["get"], r, c.mode
 			n.writes.StartQuery(&r.Request, reads.Query{Key: replica.Key{Token: ring.TokenOf(0, key), Name: key}})
 			j.finish(r)
 			isRight := errors.Is(r.Err, c.want) && (r.Err != nil || string(r.Out) == "v")

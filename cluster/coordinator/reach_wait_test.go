@@ -206,7 +206,7 @@ func TestRefusedHeldRequestsDoNotRunLater(t *testing.T) {
 		s.a.node.SetReach(s.b.id, quorum.Unknown)
 		s.a.node.SetReach(s.c.id, quorum.Unknown)
 		script := &clientRequest{done: make(chan struct{})}
-		script.Request = op.Request{Op: op.Transaction, Args: [][]byte{[]byte("?set k v")}, Owner: script}
+		script.Request = op.Request{Op: op.Transaction, Args: [][]byte{[]byte("?set k v")}, Done: script}
 		s.a.Submit(&script.Request)
 		write := s.plain(s.a, "set k v")
 		time.Sleep(100 * time.Millisecond)
@@ -226,7 +226,7 @@ func TestFollowedWriteWaitsForUnknownReplica(t *testing.T) {
 		tc.deliverUntil(entry.submit("set", "k", "a"))
 		list[0].setUnknown(list[1], list[2])
 		first, second := entry.submit("append", "k", "b"), &clientRequest{done: make(chan struct{})}
-		second.Request = op.Request{Op: first.Op, Key: first.Key, Args: [][]byte{first.Args[0], first.Key, []byte("c")}, Owner: second, After: &first.Request}
+		second.Request = op.Request{Op: first.Op, Key: first.Key, Args: [][]byte{first.Args[0], first.Key, []byte("c")}, Done: second, After: &first.Request}
 		entry.Submit(&second.Request)
 		tc.settle()
 		tc.bringUp(list[1], list[2])

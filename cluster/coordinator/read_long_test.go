@@ -31,7 +31,7 @@ func TestLongReplyIsReadOnce(t *testing.T) {
 			tc.deliverUntil(n.submit("push", "k"))
 			tc.deliverAll()
 			r := &clientRequest{done: make(chan struct{})}
-			r.Op, r.Key, r.Owner, r.Paged = all, []byte("k"), r, true
+			r.Op, r.Key, r.Done, r.Paged = all, []byte("k"), r, true
 			n.Submit(&r.Request)
 			tc.deliverUntil(r)
 			reply, err := r.Out, r.Err

@@ -58,7 +58,7 @@ var plainWrites = map[string]func(n *testNode, value string) *clientRequest{
 	"SET": func(n *testNode, value string) *clientRequest { return n.submit("set", "k", value) },
 	"transaction": func(n *testNode, value string) *clientRequest {
 		r := &clientRequest{done: make(chan struct{})}
-		r.Op, r.Key, r.Args, r.Owner = op.Transaction, []byte("k"), [][]byte{[]byte("set k " + value)}, r
+		r.Op, r.Key, r.Args, r.Done = op.Transaction, []byte("k"), [][]byte{[]byte("set k " + value)}, r
 		n.Submit(&r.Request)
 		return r
 	},

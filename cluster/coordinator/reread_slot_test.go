@@ -18,7 +18,7 @@ import (
 // read submits a program that only reads.
 func (s *txnScene) read(n *testNode, level op.Level, program string) *clientRequest {
 	r := &clientRequest{done: make(chan struct{})}
-	r.Op, r.Levels, r.Owner, r.OnlyReads = op.Transaction, op.Levels{R: level, W: level}, r, true
+	r.Op, r.Levels, r.Done, r.OnlyReads = op.Transaction, op.Levels{R: level, W: level}, r, true
 	r.Args = bytes.Split([]byte(s.tags.Replace(program)), []byte("; "))
 	r.Key = bytes.Fields(r.Args[0])[1]
 	n.Submit(&r.Request)

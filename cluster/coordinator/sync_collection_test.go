@@ -60,7 +60,7 @@ func TestTransactionsPassTheBarrier(t *testing.T) {
 		sc.p.SetPrograms(testPrograms{ops: sc.p.node.Options.Ops})
 		release := sc.holdWrite(func() {
 			r := &clientRequest{done: make(chan struct{})}
-			r.Op, r.Owner, r.Key, r.Args = op.Transaction, r, []byte("k"), [][]byte{[]byte("set k new")}
+			r.Op, r.Done, r.Key, r.Args = op.Transaction, r, []byte("k"), [][]byte{[]byte("set k new")}
 			sc.p.Submit(&r.Request)
 		})
 		r := sc.a.get()

@@ -224,7 +224,7 @@ func (n *testNode) submit(operation string, args ...string) *clientRequest {
 
 func (n *testNode) submitAt(l op.Levels, op string, args ...string) *clientRequest {
 	a := &clientRequest{done: make(chan struct{})}
-	a.Op, a.Key, a.Args, a.Owner, a.Levels = n.node.Options.Ops[op], []byte(args[0]), [][]byte{[]byte(op)}, a, l
+	a.Op, a.Key, a.Args, a.Done, a.Levels = n.node.Options.Ops[op], []byte(args[0]), [][]byte{[]byte(op)}, a, l
 	for _, s := range args {
 		a.Args = append(a.Args, []byte(s))
 	}

@@ -74,7 +74,7 @@ func TestQueriesAndFallbacksAreAwaitedWhileTheyAreHeard(t *testing.T) {
 
 func (s *txnScene) queryAt(n *testNode, key string) *clientRequest {
 	r, name := &clientRequest{done: make(chan struct{})}, []byte(s.tags.Replace(key))
-	r.Op, r.Owner = n.node.Options.Ops["get"], r
+	r.Op, r.Done = n.node.Options.Ops["get"], r
 	k := replica.Key{Token: ring.TokenOf(0, name), Name: name}
 	n.writes.StartQuery(&r.Request, reads.Query{Key: k, Strict: true, Pending: true})
 	return r
@@ -124,7 +124,7 @@ func TestBusyLeaderAnswersQueriesWhileItIsFilled(t *testing.T) {
 		pass := func() { s.holdFor(500*time.Millisecond, func(envelope) bool { return false }, s.b.node.Progress.Moved) }
 		pass()
 		r := &clientRequest{done: make(chan struct{})}
-		r.Op, r.Owner = s.b.node.Options.Ops["get"], r
+		r.Op, r.Done = s.b.node.Options.Ops["get"], r
 		s.b.writes.StartQuery(&r.Request, reads.Query{Key: key, Strict: true})
 		if pass(); !r.finished() {
 			t.Error("the query waits for the end of that work")
@@ -144,7 +144,7 @@ func TestQueryOfAMinorityIsNotForTheLeader(t *testing.T) {
 		pass := func() { s.holdFor(500*time.Millisecond, func(envelope) bool { return false }, s.a.node.Progress.Moved) }
 		pass()
 		r := &clientRequest{done: make(chan struct{})}
-		r.Op, r.Owner, r.Effective.R = s.a.node.Options.Ops["get"], r, 1
+		r.Op, r.Done, r.Effective.R = s.a.node.Options.Ops["get"], r, 1
 		s.a.writes.StartQuery(&r.Request, reads.Query{Key: key})
 		pass()
 		if s.flowFor(longWait); !r.finished() || !errors.Is(r.Err, op.ErrNoQuorum) {

@@ -122,7 +122,7 @@ func TestRequestsWaitWhileTheirNodesAreHeard(t *testing.T) {
 				s.t.Fatal(err)
 			}
 			first, second := s.plain(list[2], "incr A1"), &clientRequest{done: make(chan struct{})}
-			second.Op, second.Key, second.Args, second.Owner, second.After = first.Op, first.Key, first.Args, second, &first.Request
+			second.Op, second.Key, second.Args, second.Done, second.After = first.Op, first.Key, first.Args, second, &first.Request
 			list[2].Submit(&second.Request)
 			return wait{second, "3", list[1], func(e envelope) bool { return e.to == list[1].id }, nil}
 		}},

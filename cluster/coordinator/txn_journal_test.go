@@ -72,7 +72,7 @@ func TestLargeTransactionOfAClientThatHasLeftDoesNotRunAfterItsWait(t *testing.T
 			first := s.run(s.a, "set A1 "+large+"; set A2 "+large)
 			r := &clientRequest{done: make(chan struct{})}
 			r.Args = bytes.Split([]byte(s.tags.Replace("set A3 "+large+"; incr A4")), []byte("; "))
-			r.Op, r.Owner, r.Sender, r.Key = op.Transaction, r, new(impatientSender), []byte(s.tags.Replace("A3"))
+			r.Op, r.Done, r.Sender, r.Key = op.Transaction, r, new(impatientSender), []byte(s.tags.Replace("A3"))
 			s.b.Submit(&r.Request)
 			s.deliver(s.b, s.a, wire.Write)
 			for until := time.Now().Add(liveness.LapseAfter + inflight.Tick); time.Now().Before(until); time.Sleep(inflight.Tick) {
@@ -80,7 +80,7 @@ func TestLargeTransactionOfAClientThatHasLeftDoesNotRunAfterItsWait(t *testing.T
 			}
 			if leaves {
 				*r.Sender.(*impatientSender) = true
-				s.b.WithdrawGivenUp()
+				s.b.CancelAbandoned()
 				s.deliver(s.b, s.a, wire.Branch)
 			}
 			s.expect(first, "OK,OK,")

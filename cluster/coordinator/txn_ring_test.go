@@ -78,7 +78,7 @@ func TestFormerReplicaRunsNoStep(t *testing.T) {
 			n.SetPrograms(testPrograms{ops: n.node.Options.Ops})
 		}
 		r := &clientRequest{done: make(chan struct{})}
-		r.Op, r.Owner, r.Key, r.Args = op.Transaction, r, []byte(s.key), [][]byte{[]byte("sleep 100ms"), []byte("incr " + s.key)}
+		r.Op, r.Done, r.Key, r.Args = op.Transaction, r, []byte(s.key), [][]byte{[]byte("sleep 100ms"), []byte("incr " + s.key)}
 		s.former.Submit(&r.Request)
 		time.Sleep(50 * time.Millisecond)
 		s.adopt(s.last)

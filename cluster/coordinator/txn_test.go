@@ -147,7 +147,7 @@ func (s *txnScene) run(n *testNode, program string) *clientRequest {
 
 func (s *txnScene) submit(n *testNode, op *op.Op, l op.Levels, program string) *clientRequest {
 	r := &clientRequest{done: make(chan struct{})}
-	r.Op, r.Levels, r.Owner, r.Args = op, l, r, bytes.Split([]byte(s.tags.Replace(program)), []byte("; "))
+	r.Op, r.Levels, r.Done, r.Args = op, l, r, bytes.Split([]byte(s.tags.Replace(program)), []byte("; "))
 	r.Key = bytes.Fields(r.Args[0])[1]
 	n.Submit(&r.Request)
 	synctest.Wait()

@@ -35,7 +35,7 @@ type command struct{ op, value string }
 // submit sends the next command. It returns false if the command has to wait for an earlier one.
 func (p *pipelinedClient) submit(s command) bool {
 	a := &clientRequest{done: make(chan struct{})}
-	a.Op, a.Key, a.Owner = p.at.node.Options.Ops[s.op], []byte(p.key), a
+	a.Op, a.Key, a.Done = p.at.node.Options.Ops[s.op], []byte(p.key), a
 	a.Args = [][]byte{[]byte(s.op), a.Key, []byte(s.value)}
 	a.Levels.Timeout = time.Minute
 	for _, before := range p.calls {
@@ -237,7 +237,7 @@ func TestWriteDoesNotFollowOnAnotherPath(t *testing.T) {
 		first := entry.submit("set", "k", "1")
 		follow := func() *clientRequest {
 			a := &clientRequest{done: make(chan struct{})}
-			a.Op, a.Key, a.Args, a.Owner = entry.node.Options.Ops["set"], []byte("k"), [][]byte{nil, []byte("k"), []byte("2")}, a
+			a.Op, a.Key, a.Args, a.Done = entry.node.Options.Ops["set"], []byte("k"), [][]byte{nil, []byte("k"), []byte("2")}, a
 			a.After = &first.Request
 			entry.Submit(&a.Request)
 			return a
@@ -274,7 +274,7 @@ func TestNoWriteOvertakesHeldWrite(t *testing.T) {
 		entry.node.SetReach(list[1].id, quorum.Unknown)
 		first := entry.submit("set", "k", "1")
 		second := &clientRequest{done: make(chan struct{})}
-		second.Op, second.Key, second.Owner = entry.node.Options.Ops["set"], []byte("k"), second
+		second.Op, second.Key, second.Done = entry.node.Options.Ops["set"], []byte("k"), second
 		second.Args, second.After = [][]byte{nil, second.Key, []byte("2")}, &first.Request
 		sent := make(chan struct{})
 		entry.onSend = func(*wire.Message) error {

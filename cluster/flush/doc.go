@@ -20,7 +20,7 @@
 // Passed has reached its position.
 //
 // If the log refuses a flush, all waits end with its error, and held messages pass. The owner of the output then decides
-// whether it may leave; see node.Node.Withholds.
+// whether it may leave; see node.Requests.CommitFailedSince.
 //
 // Each wait belongs to a request or a message, whose bounds limit their number. All methods may be called concurrently.
 package flush

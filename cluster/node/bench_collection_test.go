@@ -32,7 +32,7 @@ func BenchmarkCollection(b *testing.B) {
 				var commands []func()
 				for _, text := range bench {
 					words := strings.Fields(text)
-					r := &op.Request{Op: table.Lookup([]byte(words[0])).Op, Proto: 2, Key: []byte("k"), Args: bytes.Fields([]byte(text)), Owner: done}
+					r := &op.Request{Op: table.Lookup([]byte(words[0])).Op, Proto: 2, Key: []byte("k"), Args: bytes.Fields([]byte(text)), Done: done}
 					commands = append(commands, func() {
 						for i, word := range words {
 							if word == "?" {

@@ -60,7 +60,7 @@ func run(t testing.TB, n *node.Node, name string, words ...string) (again func()
 		}
 	}
 	f := &finished{Request: op.Request{Op: operation, Proto: 2}}
-	f.Owner = f
+	f.Done = f
 	i := 0
 	return func() {
 		args := commands[i%keys]

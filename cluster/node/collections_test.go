@@ -109,7 +109,7 @@ func TestNewClusterShutsOutOlderReleases(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !n.AllSpeak(rpc.Newest) {
+		if !n.AllowsProtocol(rpc.Newest) {
 			t.Errorf("start %d: %s", start, n.Upgrade.Status())
 		}
 		if start == 0 {

@@ -28,7 +28,7 @@ func TestHotOfAllMembers(t *testing.T) {
 	ask := func(node *Node, key string, times int) {
 		for range times {
 			a := &asked{done: make(chan struct{})}
-			a.Op, a.Key, a.Args, a.Owner = get, []byte(key), [][]byte{[]byte("get"), []byte(key)}, a
+			a.Op, a.Key, a.Args, a.Done = get, []byte(key), [][]byte{[]byte("get"), []byte(key)}, a
 			a.Levels.R, a.Levels.Timeout = op.One, time.Minute
 			node.coord.Submit(&a.Request)
 			node.Requests.EndTurn()

@@ -26,9 +26,9 @@ type Requests struct {
 // Submit starts a request on one key; see op.Request.
 func (q *Requests) Submit(r *op.Request) { q.coord.Submit(r) }
 
-// Distance returns the time of a round trip to the most distant member without load, with the sync of the log if every
+// MinRoundTrip returns the time of a round trip to the most distant member without load, with the sync of the log if every
 // write waits for one.
-func (q *Requests) Distance() (d time.Duration) {
+func (q *Requests) MinRoundTrip() (d time.Duration) {
 	if v := q.state.View(); v != nil {
 		d = v.Distance()
 	}
@@ -50,11 +50,11 @@ func (q *Requests) RoundTrip() (d time.Duration) {
 // maxUsualSync is the longest sync of a disk that is well.
 const maxUsualSync = 50 * time.Millisecond
 
-// WithdrawGivenUp follows when a client with unanswered requests has given up. Other nodes then drop those that have
+// CancelAbandoned follows when a client with unanswered requests has given up. Other nodes then drop those that have
 // not taken effect. It does not block.
-func (q *Requests) WithdrawGivenUp() { q.coord.WithdrawGivenUp() }
+func (q *Requests) CancelAbandoned() { q.coord.CancelAbandoned() }
 
-// EndTurn ends a turn. Replies may leave then, unless they wait for the Flusher, or Withholds objects.
+// EndTurn ends a turn. Replies may leave then, unless they wait for the Flusher, or CommitFailedSince objects.
 func (q *Requests) EndTurn() {
 	q.coord.RunBatches()
 	q.commits.EndTurn()
@@ -78,11 +78,11 @@ func (q *Requests) Do(ctx context.Context, r *op.Request) error {
 		r.Levels.Timeout = min(left, q.state.Timeout(r))
 	}
 	done, logFrom := make(completion, 1), q.LogFrom()
-	r.Owner = done
+	r.Done = done
 	q.Submit(r)
 	q.EndTurn()
 	<-done
-	if q.commits.await(r.Needs); r.Err == nil && q.Withholds(logFrom) {
+	if q.commits.await(r.Needs); r.Err == nil && q.CommitFailedSince(logFrom) {
 		r.Err = op.ErrTimeout
 	}
 	return r.Err
@@ -97,14 +97,14 @@ func (c completion) Complete(*op.Request) { c <- struct{}{} }
 // Rest returns the rest of a transaction's long reply.
 func (q *Requests) Rest(t op.Ticket) op.Pages { return q.coord.Rest(t) }
 
-// Follows reports whether another node is the elected leader of a key.
-func (q *Requests) Follows(db uint8, key []byte) bool {
+// IsFollower reports whether another node is the elected leader of a key.
+func (q *Requests) IsFollower(db uint8, key []byte) bool {
 	v := q.state.View()
 	return v != nil && q.state.Followed(v, v.Ring.PartitionOf(ring.TokenOf(db, key))) >= 0
 }
 
-// HasCopy reports whether this node is a replica of a key.
-func (q *Requests) HasCopy(t ring.Token) bool {
+// IsReplica reports whether this node is a replica of a key.
+func (q *Requests) IsReplica(t ring.Token) bool {
 	v := q.state.View()
 	return v != nil && v.Local[v.Ring.PartitionOf(t)] >= 0
 }
@@ -159,9 +159,9 @@ func (q *Requests) AfterQuorum() flush.Position { return q.state.AfterQuorum() }
 // LogFrom returns a position in the log. Work that begins now sees no operation before it that the log lacks.
 func (q *Requests) LogFrom() uint64 { return q.commits.logFrom.Load() }
 
-// Withholds reports whether work that began at a LogFrom may have seen an operation that the log has refused, and still
+// CommitFailedSince reports whether work that began at a LogFrom may have seen an operation that the log has refused, and still
 // lacks. It follows the commit for the work's output.
-func (q *Requests) Withholds(logFrom uint64) bool { return q.commits.withholds(logFrom) }
+func (q *Requests) CommitFailedSince(logFrom uint64) bool { return q.commits.withholds(logFrom) }
 
 // requestPath serves the parts whose interfaces have methods of both the coordinator and its state.
 type requestPath struct {

@@ -37,7 +37,7 @@
 //
 // No message is sent before a BeforeFlush that began after its Send. So if the caller applies a
 // write before it sends a message about it, no peer hears of a write that is not in the log. When
-// BeforeFlush fails, Options.Withholds says which messages might be about such a write. Their
+// BeforeFlush fails, Options.CommitFailedSince says which messages might be about such a write. Their
 // connections are closed, with all pending messages.
 //
 // A message whose position is beyond Options.Passed waits for the disk, and later messages pass it (link_held.go).

@@ -158,7 +158,7 @@ func TestHeldMessageOfARefusedWriteClosesItsConnection(t *testing.T) {
 	const refused = 3
 	h := newHolder(t, func(o *rpc.Options) {
 		o.BeforeFlush = func() error { return errors.New("the disk fails") }
-		o.Withholds = func(logFrom uint64) bool { return logFrom == refused }
+		o.CommitFailedSince = func(logFrom uint64) bool { return logFrom == refused }
 	})
 	if err := h.Send(2, rpc.Foreground, &wire.Message{Kind: wire.WriteReply, ID: 1, Needs: 5, LogFrom: refused}); err != nil {
 		t.Fatal(err)

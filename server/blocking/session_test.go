@@ -110,7 +110,7 @@ func (f *fakeSession) answer(reply string, err error) {
 		const trailer = 28 // of a program without messages; see command.SplitOutput
 		r.Out = append(r.Out, make([]byte, trailer)...)
 	}
-	r.Owner.Complete(r)
+	r.Done.Complete(r)
 	f.pass(0)
 }
 

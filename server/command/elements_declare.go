@@ -210,8 +210,8 @@ func requiredArgs(args []Arg) (n int) {
 // spaceBrackets makes the brackets of a synopsis words of their own.
 var spaceBrackets = strings.NewReplacer("[", "[ ", "]", " ]", "(", "( ", ")", " )")
 
-// repeating declares an assignment; see op.Op.Repeats.
+// repeating declares an assignment; see op.Op.Idempotent.
 func (c *Command) repeating() *Command {
-	c.Op.Repeats = op.Always
+	c.Op.Idempotent = op.Always
 	return c
 }

@@ -103,7 +103,7 @@ type Requests interface {
 	// EndTurn commits the writes of a turn and sends its messages to other nodes.
 	EndTurn()
 	// Do runs a request, waits for it and its commit, and returns the request's Err. It ignores
-	// Owner.
+	// Done.
 	Do(ctx context.Context, r *op.Request) error
 	Replication() (n int, l op.Levels) // as configured
 	SetReplication(l op.Levels)

@@ -41,7 +41,7 @@ func (f *fakeCluster) Ready() error           { return f.ready }
 
 func (*fakeCluster) Ranked(r *ring.Ring, p ring.Partition) []uint16 { return r.ReplicaIndexes(p) }
 
-func (*fakeCluster) AllSpeak(uint16) bool { return true }
+func (*fakeCluster) AllowsProtocol(uint16) bool { return true }
 
 func (f *fakeCluster) Expired() int64 { return 7 }
 

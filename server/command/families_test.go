@@ -61,7 +61,7 @@ func TestNewOperationsHaveTheirProtocol(t *testing.T) {
 // upgradingCluster is a cluster whose upgrade to protocol 1000 is not final.
 type upgradingCluster struct{ Topology }
 
-func (upgradingCluster) AllSpeak(protocol uint16) bool { return protocol < 1000 }
+func (upgradingCluster) AllowsProtocol(protocol uint16) bool { return protocol < 1000 }
 
 func TestOnlyTheNewOptionOfACommandWaitsForTheUpgrade(t *testing.T) {
 	f := newFamily(t, 3)

@@ -29,7 +29,7 @@ func (e *Env) guard(s *Session, script *scriptHost, cmd *Command, args [][]byte)
 	if text := e.checkRights(s, script, cmd, args); text != "" {
 		return Verdict{Refusal: redcon.AppendError(nil, text)}
 	}
-	if protocol := cmd.protocolFor(args); protocol != 0 && !e.Topology.AllSpeak(protocol) {
+	if protocol := cmd.protocolFor(args); protocol != 0 && !e.Topology.AllowsProtocol(protocol) {
 		return Verdict{Refusal: AppendError(nil, op.ErrOldMember)}
 	}
 	if e.crossesLine(s, script != nil, cmd, args) {

@@ -20,7 +20,7 @@ func keyCommands() []*Command {
 
 // presenceCommands returns the commands that look keys up or delete them.
 func presenceCommands() []*Command {
-	del := &Scatter{Op: &op.Op{Name: "del", Write: true, Run: runDel, Repeats: op.Always, Outline: true}, Reply: GatherSum}
+	del := &Scatter{Op: &op.Op{Name: "del", Write: true, Run: runDel, Idempotent: op.Always, Outline: true}, Reply: GatherSum}
 	exists := reading(&op.Op{Name: "exists", Outline: true, Run: runExists}, GatherSum)
 	tips := []string{"request_policy:multi_shard", "response_policy:agg_sum"}
 	return []*Command{
@@ -114,7 +114,7 @@ func expireCommands() []*Command {
 			Args: []Arg{keyArg("key"), time, oneOf("condition",
 				tokenArg("nx", "NX"), tokenArg("xx", "XX"), tokenArg("gt", "GT"), tokenArg("lt", "LT"),
 			).since("7.0.0").optional()},
-			Op: &op.Op{Name: name, Write: true, Run: run, Repeats: func(args [][]byte) bool { return len(args) == 3 }},
+			Op: &op.Op{Name: name, Write: true, Run: run, Idempotent: func(args [][]byte) bool { return len(args) == 3 }},
 		})
 	}
 	return []*Command{

@@ -39,7 +39,7 @@ type Topology interface {
 	KeyInfo(ctx context.Context, db uint8, key []byte) (status.Key, error)
 	// Ranked returns the replicas of a partition, as indexes of r.Members, in the order for clients.
 	Ranked(r *ring.Ring, p ring.Partition) []uint16
-	// AllSpeak reports whether the cluster may use a version of the protocol between nodes.
-	AllSpeak(protocol uint16) bool
+	// AllowsProtocol reports whether the cluster may use a version of the protocol between nodes.
+	AllowsProtocol(protocol uint16) bool
 	Ready() error // nil if the node is in a ring and serves requests
 }

@@ -10,7 +10,7 @@ import (
 
 // hasSnapshots reports whether a database can be read at one moment.
 func (e *Env) hasSnapshots(db uint8) bool {
-	return e.isStrict(db) && e.Topology.AllSpeak(keyspace.SnapshotProtocol)
+	return e.isStrict(db) && e.Topology.AllowsProtocol(keyspace.SnapshotProtocol)
 }
 
 // snapshot returns a snapshot for a read of a database, or nil if the database or the levels promise less.

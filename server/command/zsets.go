@@ -21,7 +21,7 @@ func sortedSetCommands() []*Command {
 	}
 	add := f.naming(3, 2, f.op("zadd key [NX|XX] [GT|LT] [CH] [INCR] (score member) ...", "1.2.0", fastGrows, keyUpdated, zaddOptions{}.run, "Sets the scores of members, and returns how many are new."))
 	add.Traits, add.names.unless = Pushes, func(args [][]byte) bool { return new(zaddOptions).set(args[2]) }
-	add.Op.Repeats = func(args [][]byte) bool { return !add.names.unless(args) }
+	add.Op.Idempotent = func(args [][]byte) bool { return !add.names.unless(args) }
 	scan := f.op("zscan key cursor [MATCH pattern] [COUNT count] [NOSCORES]", "2.8.0", ReadOnly, keyRead, runElementScan, "Returns some members and the next cursor, which is valid on every node.").random()
 	scan.Variant = elementFamily{kind: f.kind}.variant("zscan-names", false, runElementScan, func(args [][]byte) bool {
 		_, found := cutScanFlag(args, "noscores")

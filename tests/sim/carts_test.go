@@ -244,7 +244,7 @@ type shopCall struct {
 func (p *shop) call(name, key string, args []string, then func(redcon.RESP)) {
 	m, level := p.machines[p.random.IntN(len(p.machines))], p.levels[p.random.IntN(len(p.levels))]
 	c := &shopCall{p: p, process: m.process, then: then}
-	c.Request = op.Request{Op: p.ops[name], Proto: 2, DB: p.db, Key: []byte(key), Levels: op.Levels{R: level, W: level}, Owner: c}
+	c.Request = op.Request{Op: p.ops[name], Proto: 2, DB: p.db, Key: []byte(key), Levels: op.Levels{R: level, W: level}, Done: c}
 	for _, arg := range args {
 		c.Args = append(c.Args, []byte(arg))
 	}

@@ -77,7 +77,7 @@ func (l *elementLoad) send(k *elementKey, command, element string, then func(rep
 		r.Args = append(r.Args, []byte(word))
 	}
 	sent := time.Since(l.began)
-	r.Owner = completion(func(*op.Request) {
+	r.Done = completion(func(*op.Request) {
 		l.loop.after(0, func() {
 			l.note("%.12s at %s, sent at %.4f: %.60q %v", words, m.name(), sent.Seconds(), bytes.ReplaceAll(r.Out, []byte("x"), nil), r.Err)
 			if _, reply := redcon.ReadNextRESP(r.Out); m.up() != node {

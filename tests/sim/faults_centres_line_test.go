@@ -181,7 +181,7 @@ func (l *line) readFirst() {
 		return !slices.ContainsFunc(reader.Nodes(), func(n status.Member) bool { return !n.Connected })
 	})
 	for _, key := range l.keys {
-		reader.Requests.Submit(&op.Request{Op: l.ops["get"], Proto: 2, Key: []byte(key), Args: [][]byte{[]byte("get"), []byte(key)}, Levels: eachOne, Owner: &sceneRequest{s: l.scene}})
+		reader.Requests.Submit(&op.Request{Op: l.ops["get"], Proto: 2, Key: []byte(key), Args: [][]byte{[]byte("get"), []byte(key)}, Levels: eachOne, Done: &sceneRequest{s: l.scene}})
 	}
 	reader.Requests.EndTurn()
 	if l.runFor(time.Second); reader.Coordination.Metrics.Repairs.Load() < lineValues {

@@ -86,7 +86,7 @@ func TestNewNodeAllowsAllCommandsWithItsFirstRing(t *testing.T) {
 		}
 		s.await(time.Minute, "all to have a ring", func() bool {
 			for _, m := range s.machines {
-				if node := m.up(); node != nil && !node.AllSpeak(rpc.Newest) {
+				if node := m.up(); node != nil && !node.AllowsProtocol(rpc.Newest) {
 					s.fail("available", "%s has a ring, and refuses the commands of this release", m.name())
 				}
 			}

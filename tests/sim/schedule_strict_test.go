@@ -18,7 +18,7 @@ import (
 func (s *scene) try(m int, levels op.Levels, args ...string) error {
 	s.t.Helper()
 	a := &sceneRequest{s: s}
-	a.req = op.Request{Op: s.ops[args[0]], Proto: 2, Key: []byte(args[1]), Levels: levels, Owner: a}
+	a.req = op.Request{Op: s.ops[args[0]], Proto: 2, Key: []byte(args[1]), Levels: levels, Done: a}
 	for _, arg := range args {
 		a.req.Args = append(a.req.Args, []byte(arg))
 	}

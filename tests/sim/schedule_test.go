@@ -101,7 +101,7 @@ func (s *scene) request(m int, levels op.Levels, name, key string, args ...strin
 func (s *scene) requestIn(db uint8, m int, levels op.Levels, name, key string, args ...string) redcon.RESP {
 	s.t.Helper()
 	a := &sceneRequest{s: s}
-	a.req = op.Request{Op: s.ops[name], Proto: 2, DB: db, Key: []byte(key), Levels: levels, Owner: a}
+	a.req = op.Request{Op: s.ops[name], Proto: 2, DB: db, Key: []byte(key), Levels: levels, Done: a}
 	for _, arg := range args {
 		a.req.Args = append(a.req.Args, []byte(arg))
 	}

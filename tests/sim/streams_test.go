@@ -71,7 +71,7 @@ func (l *streamLoad) sendAt(m *machine, levels op.Levels, k *streamKey, command 
 	for _, word := range words {
 		r.Args = append(r.Args, []byte(word))
 	}
-	r.Owner = completion(func(*op.Request) {
+	r.Done = completion(func(*op.Request) {
 		l.loop.after(0, func() {
 			l.note("%.24s at %s: %.200q %v", words, m.name(), bytes.ReplaceAll(r.Out, []byte("x"), nil), r.Err)
 			_, reply := redcon.ReadNextRESP(r.Out)

@@ -80,7 +80,7 @@ func (c *Repeater) Take(f Failure) bool {
 	if !message.TraitsOf(f.Err).MayRepeat(!r.Op.Write || r.OnlyReads) || r.HasNeighbours() {
 		return false
 	}
-	p, isRepeat := r.Owner.(*repetition)
+	p, isRepeat := r.Done.(*repetition)
 	if !isRepeat {
 		p = c.newRepetition(r)
 	}
@@ -134,7 +134,7 @@ func (p *repetition) hasTime() bool {
 func (p *repetition) Resume(why inflight.Reason) {
 	r := p.request
 	next := r.NextAttempt(p.key, p.args)
-	next.Owner = p
+	next.Done = p
 	if r.Levels.Timeout != 0 {
 		next.Levels.Timeout = cmp.Or(p.deadline.Left(time.Now()), -1)
 		next.Effective.Timeout = next.Levels.Timeout
@@ -156,5 +156,5 @@ func (p *repetition) Complete(last *op.Request) {
 		*r.Sight = op.Sight{} // no later attempt has seen the moment of Submit
 	}
 	r.Track.End()
-	r.Owner.Complete(r)
+	r.Done.Complete(r)
 }

@@ -46,7 +46,7 @@ func inScene(t *testing.T, failure error, play func(*testing.T, *scene)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &scene{attempts: make(chan *op.Request, 1), answers: make(chan *op.Request, 1), left: make(chan struct{})}
 		s.Repeater = New(newNode(t), func(r *op.Request) { s.attempts <- r }, func() op.Programs { return nil })
-		r := &op.Request{Op: &op.Op{Name: "set", Write: true}, DB: 5, Proto: 3, Owner: s, Sender: s}
+		r := &op.Request{Op: &op.Op{Name: "set", Write: true}, DB: 5, Proto: 3, Done: s, Sender: s}
 		s.Failure = Failure{Request: r, Key: []byte("k"), Args: [][]byte{[]byte("set"), []byte("k")}, Epoch: s.node.View().Epoch, Err: failure}
 		time.Sleep(time.Millisecond)
 		play(t, s)
@@ -193,7 +193,7 @@ func TestClientGetsTheLastOutcome(t *testing.T) {
 		s.Request.Err, s.Request.Sight = s.Err, &op.Sight{WasCurrent: true}
 		last := s.next(t)
 		last.Out, last.Found, last.Examined = []byte("value"), true, 5
-		last.Owner.Complete(last)
+		last.Done.Complete(last)
 		r := <-s.answers
 		if r != s.Request || r.Err != nil || string(r.Out) != "value" || !r.Found || r.Examined != 5 {
 			t.Errorf("the client gets %+v", r)
@@ -211,7 +211,7 @@ func TestLaterWriteWaitsForTheRepeat(t *testing.T) {
 		if later.Proceed(path) {
 			t.Error("the later write overtakes")
 		}
-		if last.Owner.Complete(last); !later.Proceed(path) {
+		if last.Done.Complete(last); !later.Proceed(path) {
 			t.Error("the later write still waits")
 		}
 	})

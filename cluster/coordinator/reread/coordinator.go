@@ -125,7 +125,7 @@ func (r *run) finish(isConfirmed bool) {
 	defer r.release()
 	req.Err, req.Needs = nil, r.needs()
 	req.Track.End()
-	req.Owner.Complete(req)
+	req.Done.Complete(req)
 }
 
 // needs returns the position behind the last write of the keys that the run has read.

@@ -315,5 +315,5 @@ func (k *keyCase) finish(w *write, reply []byte, err error) {
 	r := w.lost.Request
 	w.state, r.Out, r.Err = done, append(r.Out[:0], reply...), err
 	r.Track.End()
-	r.Owner.Complete(r)
+	r.Done.Complete(r)
 }

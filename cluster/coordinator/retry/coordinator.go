@@ -62,7 +62,7 @@ func (c completions) Complete(*op.Request) { c <- struct{}{} }
 func (c *Coordinator) do(requests ...*op.Request) {
 	done := make(completions, len(requests))
 	for _, r := range requests {
-		r.Owner = done
+		r.Done = done
 		c.submit(r)
 	}
 	c.node.Options.EndTurn()

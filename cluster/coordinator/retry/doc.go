@@ -25,7 +25,7 @@
 // # The default mode
 //
 // Nothing revokes the first attempt, which may come back with B's disk. So only assignments are retried
-// (op.Op.Repeats). The second attempt hides all events up to the inquiry. It is refused if one of them has
+// (op.Op.Idempotent). The second attempt hides all events up to the inquiry. It is refused if one of them has
 // arrived since, and another inquiry follows.
 //
 // The inquiry needs a quorum, also for a write at the level one.

@@ -65,7 +65,7 @@ func inScene(t *testing.T, mode op.Mode, test func(s *scene)) {
 
 // serve completes a request of a case.
 func (s *scene) serve(r *op.Request) {
-	defer r.Owner.Complete(r)
+	defer r.Done.Complete(r)
 	if r.Op == lineage.Inquire {
 		s.inquiries++
 		s.node.CountWrite(r)
@@ -109,7 +109,7 @@ func (*client) NoteIdle()              {}
 // send begins the first attempt of a write. after is the write before it in its pipeline, or nil.
 func (s *scene) send(value string, after *client) *client {
 	c := new(client)
-	if c.Op, c.Owner, c.Sender = set, c, c; after != nil {
+	if c.Op, c.Done, c.Sender = set, c, c; after != nil {
 		c.After = &after.Request
 	}
 	if !c.Proceed(path) {

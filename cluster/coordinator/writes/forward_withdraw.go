@@ -13,8 +13,8 @@ import (
 // client's node sees the close. So it withdraws the writes that it has forwarded, and their soft primaries drop them as
 // they drop those of their own clients. A write that has begun to commit is answered as usual.
 
-// WithdrawGivenUp withdraws the forwarded writes whose clients have given up. It looks at all waiting requests.
-func (c *Coordinator) WithdrawGivenUp() {
+// CancelAbandoned withdraws the forwarded writes whose clients have given up. It looks at all waiting requests.
+func (c *Coordinator) CancelAbandoned() {
 	ids, waiters := c.node.Waiters.All()
 	now := time.Now()
 	for i, w := range waiters {
@@ -37,7 +37,7 @@ func (f *forwardOp) withdrawIfGivenUp(now time.Time) {
 }
 
 func (f *forwardOp) hasLostClient(now time.Time) bool {
-	if d, ok := f.req.Owner.(*delegated); ok {
+	if d, ok := f.req.Done.(*delegated); ok {
 		return f.c.node.HasLeft(d.w.Sending, now)
 	}
 	return f.req.Sender != nil && f.c.node.HasLeft(nodestate.SendingOfClient(f.req), now)
@@ -46,6 +46,6 @@ func (f *forwardOp) hasLostClient(now time.Time) bool {
 // AcceptWithdrawal takes a message with wire.WithdrawMethod.
 func (c *Coordinator) AcceptWithdrawal(from ring.NodeID, m *wire.Message) {
 	if c.node.NoteWithdrawn(progress.Sender{Node: from, ID: m.ID}); c.queues.delegated.Load() > 0 {
-		c.WithdrawGivenUp()
+		c.CancelAbandoned()
 	}
 }

@@ -22,7 +22,7 @@ const (
 func (c *Coordinator) submitKeyless(v *quorum.View, r *op.Request) {
 	levels, timeout := c.node.LevelsAndTimeout(r.Effective, true)
 	j, now := c.getJob(v, replica.Key{}, r.Op, r.Args, levels), time.Now()
-	j.req, j.Cmd.Kept, j.Cmd.Began, j.To.Deadline = r, r.Lasting, now, c.node.Deadline(now, timeout, levels.Limit)
+	j.req, j.Cmd.Kept, j.Cmd.Began, j.To.Deadline = r, r.NoCopy, now, c.node.Deadline(now, timeout, levels.Limit)
 	r.Submitted = c.node.UptimeAt(now)
 	j.Sending = nodestate.SendingOfClient(r)
 	j.Cmd.Attempt, j.home = c.attemptOf(v, r, levels, now), new(replica.Key)

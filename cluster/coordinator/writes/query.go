@@ -112,7 +112,7 @@ func (c *Coordinator) runQuery(ctx context.Context, r *op.Request, q *wire.Messa
 	}
 	r.Needs = flush.None // answerQuery has waited
 	c.node.Metrics.Count(r.Err)
-	r.Owner.Complete(r)
+	r.Done.Complete(r)
 }
 
 func (c *Coordinator) repeatQuery(r *op.Request, q *wire.Message, read reads.Query, epoch ring.Epoch, err error) bool {

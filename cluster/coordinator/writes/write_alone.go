@@ -51,7 +51,7 @@ func (c *Coordinator) writeAlone(v *quorum.View, partition ring.Partition, token
 	if stored {
 		r.Err = nil
 		r.Track.End()
-		r.Owner.Complete(r)
+		r.Done.Complete(r)
 	}
 	return stored
 }

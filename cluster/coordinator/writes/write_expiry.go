@@ -65,7 +65,7 @@ func (f *forwardOp) noteIdle(id uint64) {
 	if f.id != id {
 		return
 	}
-	if d, ok := f.req.Owner.(*delegated); ok {
+	if d, ok := f.req.Done.(*delegated); ok {
 		d.w.NoteIdle()
 	} else {
 		op.NoteIdle(f.req)

@@ -19,7 +19,7 @@ func (e *Evictor) submit(requests []op.Request) *batch {
 	b := &batch{requests: requests, done: make(chan struct{})}
 	b.running.Store(int64(len(requests)))
 	for i := range requests {
-		requests[i].Owner, requests[i].Proto = b, 2
+		requests[i].Done, requests[i].Proto = b, 2
 		e.o.Submit(&requests[i])
 	}
 	e.o.EndTurn()
