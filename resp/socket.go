@@ -59,6 +59,12 @@ type Events interface {
 // Work is a task for the event loop of a connection.
 type Work interface{ Run() }
 
+// WorkFunc is a function as Work.
+type WorkFunc func()
+
+// Run implements Work.
+func (f WorkFunc) Run() { f() }
+
 // Conn is one client connection. Only its session may call the methods, except where noted.
 type Conn interface {
 	// Touch requests calls of Seal and Flush at the end of this turn.

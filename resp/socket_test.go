@@ -75,7 +75,7 @@ func (s *echoSession) Receive(in []byte) {
 	case bytes.HasPrefix(in, []byte("large")):
 		s.out = append(s.out, bytes.Repeat([]byte("x"), largeReply)...)
 	case bytes.HasPrefix(in, []byte("later")):
-		s.conn.Post(workFunc(func() { s.out = append(s.out, "done"...); s.conn.Touch() }))
+		s.conn.Post(WorkFunc(func() { s.out = append(s.out, "done"...); s.conn.Touch() }))
 	case bytes.HasPrefix(in, []byte("slow")):
 		s.waiting = true
 	case bytes.HasPrefix(in, []byte("hold")):
@@ -130,10 +130,6 @@ func (s *echoSession) Broken()          { s.conn.Resume() }
 func (*echoSession) IsWorking() bool    { return false }
 func (s *echoSession) Drained()         { s.drained <- struct{}{} }
 func (s *echoSession) Closed(err error) { s.echo.ended <- err }
-
-type workFunc func()
-
-func (f workFunc) Run() { f() }
 
 // testLinger is the Linger of the tests' sockets. It is longer than a busy machine can delay a
 // client.
@@ -304,7 +300,7 @@ func TestResume(t *testing.T) {
 		c := dial()
 		ask(t, c, "pause", "paused")
 		s := <-e.sessions
-		s.conn.Post(workFunc(s.conn.Resume))
+		s.conn.Post(WorkFunc(s.conn.Resume))
 		ask(t, c, "again", "again")
 	})
 }
@@ -335,7 +331,7 @@ func TestHalfClosedClientIsAnsweredLater(t *testing.T) {
 		for range 10 {
 			ask(t, other, "other", "other")
 		}
-		s.conn.Post(workFunc(s.answer))
+		s.conn.Post(WorkFunc(s.answer))
 		if got, err := io.ReadAll(c); err != nil || string(got) != "at last" {
 			t.Errorf("%q, %v", got, err)
 		}
@@ -392,7 +388,7 @@ func TestPostAfterClose(t *testing.T) {
 		<-e.ended
 		s := <-e.sessions
 		for range 100 {
-			s.conn.Post(workFunc(func() { s.conn.Touch() }))
+			s.conn.Post(WorkFunc(func() { s.conn.Touch() }))
 			s.conn.Abort()
 		}
 	})
@@ -407,7 +403,7 @@ func TestPostsShareWakeUps(t *testing.T) {
 		for range 4 {
 			wg.Go(func() {
 				for range 250 {
-					s.conn.Post(workFunc(func() { s.out = append(s.out, '.'); s.conn.Touch() }))
+					s.conn.Post(WorkFunc(func() { s.out = append(s.out, '.'); s.conn.Touch() }))
 				}
 			})
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/resp"
 )
 
 // In the scope cluster, a monitor also shows the commands of the other nodes' clients. MONITOR opens a feed at each
@@ -101,7 +102,7 @@ func (s *Server) servePeer(from ring.NodeID, request []byte) ([]byte, error) {
 // collectLines brings the lines of the other nodes to the monitors of the cluster. It returns after the last of
 // them has left, or when the server ends.
 func (s *Server) collectLines() {
-	ctx := s.workers.ctx
+	ctx := s.pipelines.Context()
 	for ctx.Err() == nil {
 		if len(s.monitors.ofCluster()) == 0 {
 			for range s.relay.Ask(ctx, []byte(closeFeed)) { // a node that misses it has the lease
@@ -124,7 +125,7 @@ func (s *Server) collectLines() {
 func (m *monitors) show(lines []byte) {
 	for _, s := range m.ofCluster() {
 		if string(lines) == overflowed {
-			s.conn.Post(workFunc(s.closeMonitor))
+			s.conn.Post(resp.WorkFunc(s.closeMonitor))
 		} else if len(lines) > 0 {
 			s.conn.Post(&monitorLine{s, lines})
 		}

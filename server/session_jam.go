@@ -3,6 +3,7 @@ package server
 import (
 	"time"
 
+	"kvstore/server/pipeline"
 	"kvstore/storage/budget"
 )
 
@@ -19,7 +20,7 @@ const textPipelineTooLarge = "-ERR the pipeline does not fit into server.memory_
 
 // jam is the time in which both input and replies wait for a client.
 type jam struct {
-	timer   retry
+	timer   pipeline.Retry
 	taken   uint64    // bytes of replies that the socket had accepted at movedAt
 	movedAt time.Time // zero without a jam
 	isRead  bool      // the client has taken replies after a standstill, so it reads while it sends
@@ -52,8 +53,8 @@ func (s *session) readsAhead() bool {
 	if unsent == 0 || s.flow.isClosing() {
 		return s.input.isInterrupted
 	}
-	still := s.jam.observe(s.output.sent-uint64(unsent), time.Now())
-	s.jam.timer.after(housekeepingInterval)
+	still := s.jam.observe(s.pipe.Output.Sent-uint64(unsent), time.Now())
+	s.jam.timer.After(housekeepingInterval)
 	switch readOn, giveUp := s.jam.limits(); {
 	case still < readOn:
 		return false
@@ -82,18 +83,16 @@ func (s *session) refusePipeline() {
 	s.server.slowReaders.Add(1)
 	s.server.options.Logger.Warn().Stringer("client", s.conn.RemoteAddr()).Int("bytes", s.input.pending()).
 		Msg("a client sends a pipeline without reading its replies, and server.memory_budget has no room for more; closing its connection")
-	if s.flow.onWorker { // no error can follow a reply that has not ended
+	if s.pipe.OnWorker() { // no error can follow a reply that has not ended
 		s.conn.Abort()
 		return
 	}
 	s.interrupt([]byte(textPipelineTooLarge))
 }
 
-// jamWork is the Work that looks at a jam again.
-type jamWork session
-
-func (w *jamWork) Run() {
-	if s := (*session)(w); !s.flow.isClosing() {
+// reviewJam looks at a jam again.
+func (s *session) reviewJam() {
+	if !s.flow.isClosing() {
 		s.updateReading()
 		s.conn.Touch()
 	}
