@@ -58,6 +58,12 @@ func (*loneNode) Ask(context.Context, []byte) iter.Seq2[ring.NodeID, []byte] {
 	return func(func(ring.NodeID, []byte) bool) {}
 }
 
+// availability tells which keys lack a quorum.
+type availability interface {
+	HasUnavailableKeys() bool
+	IsUnavailable(db uint8, key []byte, levels op.Levels) bool
+}
+
 type allAvailable struct{}
 
 func (allAvailable) HasUnavailableKeys() bool                    { return false }

@@ -22,9 +22,9 @@ type slotted struct {
 // sortBySlot fills bySlot, and reports whether the series is to be divided. A member that may use any other slot than
 // that of its first key has to keep its place among all others.
 func (g *series) sortBySlot() (isDivided bool) {
-	s := g.pipeline
-	keepsOnlySlots := g.ordered && s.shared.Env.IsShard(s.client)
-	if !keepsOnlySlots || !s.shared.allowsSteps(s.shared.Env.Topology.Ring()) || vary.Steps.IsSkipped() {
+	p := g.pipeline
+	keepsOnlySlots := g.ordered && p.shared.Env.IsShard(p.client)
+	if !keepsOnlySlots || !p.shared.allowsSteps(p.shared.Env.Topology.Ring()) || vary.Steps.IsSkipped() {
 		return false
 	}
 	g.bySlot = g.bySlot[:0]
@@ -46,8 +46,8 @@ func (g *series) keepsToOneSlot(index int) bool {
 
 // startSlots starts the members by their slots, and ends the series.
 func (g *series) startSlots() {
-	s, writingSlots := g.pipeline, 0
-	s.alone.awaitIdle(s.Slots.Pending)
+	p, writingSlots := g.pipeline, 0
+	p.alone.awaitIdle(p.Queue.Pending)
 	for rest := g.bySlot; len(rest) > 0; {
 		n := 1
 		for n < len(rest) && rest[n].slot == rest[0].slot {
@@ -64,7 +64,7 @@ func (g *series) startSlots() {
 		rest = rest[n:]
 	}
 	if g.isShort && writingSlots > 1 { // one write may be stored while another is withdrawn
-		s.session.SeriesWrote(true)
+		p.session.SeriesWrote(true)
 	}
 	g.free()
 }

@@ -33,13 +33,13 @@ type working interface {
 	mayWaitForEver() bool
 }
 
-// slot holds the place of one command in the order of replies. It has a running command, or a finished reply, or
+// entry holds the place of one command in the order of replies. It has a running command, or a finished reply, or
 // neither while it only holds back later replies.
-type slot struct {
+type entry struct {
 	done       bool
 	noReply    bool  // the client wants no reply (CLIENT REPLY)
 	endsPacket bool  // the last command of its packet
-	subscribes bool  // see subscriptionSlot
+	subscribes bool  // see subscriptionEntry
 	isPush     bool  // reply has messages, which may tell of writes
 	extended   int32 // further commands whose replies are in reply
 	command    running
@@ -47,8 +47,8 @@ type slot struct {
 	pass       Pass    // until it is done
 }
 
-// size is running.size for any slot that is done.
-func (s *slot) size() (reply, examined int) {
+// size is running.size for any entry that is done.
+func (s *entry) size() (reply, examined int) {
 	switch {
 	case s.command != nil:
 		return s.command.size()
@@ -58,29 +58,29 @@ func (s *slot) size() (reply, examined int) {
 	return 0, 0
 }
 
-func (s *slot) replySize() int {
+func (s *entry) replySize() int {
 	n, _ := s.size()
 	return n
 }
 
-func (s *slot) mayWrite() bool { return s.command != nil && s.command.mayWrite() }
+func (s *entry) mayWrite() bool { return s.command != nil && s.command.mayWrite() }
 
-func (s *slot) failure() error {
+func (s *entry) failure() error {
 	if s.command == nil {
 		return nil
 	}
 	return s.command.failure()
 }
 
-func (s *slot) parkedCalls() []*call {
+func (s *entry) parkedCalls() []*call {
 	if s.command == nil {
 		return nil
 	}
 	return s.command.parkedCalls()
 }
 
-// isPaged reports whether the slot's reply has further pages.
-func (s *slot) isPaged() bool {
+// isPaged reports whether the entry's reply has further pages.
+func (s *entry) isPaged() bool {
 	if !s.done || s.command == nil {
 		return false
 	}
@@ -89,7 +89,7 @@ func (s *slot) isPaged() bool {
 }
 
 // worker returns the command if it occupies a worker, or nil.
-func (s *slot) worker() working {
+func (s *entry) worker() working {
 	w, _ := s.command.(working)
 	return w
 }
@@ -98,9 +98,9 @@ func (s *slot) worker() working {
 type Pass struct {
 	Gate   *admission.Gate
 	Ticket admission.Ticket
-	Count  *atomic.Int32 // of its slot, or nil
+	Count  *atomic.Int32 // of its hash slot, or nil
 	Lane   uint8
 }
 
-// NoSlot is the number of no slot of a pipeline.
-const NoSlot = math.MaxUint64
+// NoEntry is the number of no entry.
+const NoEntry = math.MaxUint64

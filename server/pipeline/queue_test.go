@@ -4,10 +4,10 @@ import "testing"
 
 // TestParkedRepliesCount checks that replies that wait for an earlier one count as unread output.
 func TestParkedRepliesCount(t *testing.T) {
-	p := Slots{passes: noPasses{}}
-	first := p.push(slot{})
-	p.push(slot{done: true, reply: &buffer{b: make([]byte, 100)}})
-	second := p.push(slot{command: newCall()})
+	p := Queue{passes: noPasses{}}
+	first := p.push(entry{})
+	p.push(entry{done: true, reply: &buffer{b: make([]byte, 100)}})
+	second := p.push(entry{command: newCall()})
 	if p.HeldBytes != 100 {
 		t.Errorf("%d bytes held", p.HeldBytes)
 	}
@@ -19,7 +19,7 @@ func TestParkedRepliesCount(t *testing.T) {
 	p.markDone(first)
 	for range 3 {
 		if _, ok := p.pop(); !ok {
-			t.Fatal("pop found no finished slot")
+			t.Fatal("pop found no finished entry")
 		}
 	}
 	if p.HeldBytes != 0 {
