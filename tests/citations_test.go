@@ -100,7 +100,7 @@ func (c *citable) isGone(span string) bool {
 func TestPagesCiteWhatExists(t *testing.T) {
 	c := findCitable(t)
 	for span, want := range map[string]bool{
-		"server/series.go": false, "storage/series.go": true,
+		"server/pipeline/series.go": false, "storage/series.go": true,
 		"go doc ./cluster/op": false, "go doc ./cluster/absent": true,
 		"op.Request": false, "wal.InTx": true, "noSuchName": true, "server.max_value": false,
 	} {
