@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"encoding/binary"
 	"testing"
 	"testing/synctest"
 
@@ -8,7 +9,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/storage/sum"
+	"kvstore/storage"
 )
 
 // summedStore is a memStore that gives and takes proofs.
@@ -18,7 +19,7 @@ func (summedStore) PrefetchWrites([]uint64) {}
 
 func (s summedStore) LeafSum(token uint64) (total uint64, exact bool) {
 	for k, record := range s.clone().records {
-		if leaf, ok := sum.Leaf([]byte(k)); ok && uint64(leaf) == token>>sum.Shift {
+		if len(k) >= 8 && binary.BigEndian.Uint64([]byte(k))>>storage.SumShift == token>>storage.SumShift {
 			total ^= replica.Sum([]byte(k), record)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
-	"kvstore/storage/sum"
+	"kvstore/storage"
 )
 
 // pagedLeaves knows where a collection may have pages. A Sum covers only the head, and a collection that has shrunk
@@ -15,11 +15,11 @@ type pagedLeaves struct {
 	// unknownUpTo is Options.StoredUpTo. This process has stored each later record, and has seen whether it has pages.
 	unknownUpTo hlc.Timestamp
 	// bits has the leaves in which this process has stored a collection with pages.
-	bits [sum.Count / 64]atomic.Uint64
+	bits [storage.SumLeaves / 64]atomic.Uint64
 }
 
 func (p *pagedLeaves) place(t ring.Token) (word *atomic.Uint64, bit uint64) {
-	leaf := uint64(t) >> sum.Shift
+	leaf := uint64(t) >> storage.SumShift
 	return &p.bits[leaf/64], 1 << (leaf % 64)
 }
 

@@ -59,8 +59,3 @@ func onlyAsCluster(cmd *Command) *Command {
 	}
 	return cmd
 }
-
-func (c *Ctx) lacksRing() bool { return !c.Env.Readiness.HasRing() }
-
-// cutOff returns why the node must not offer itself to clients, or nil.
-func (c *Ctx) cutOff() error { return c.Env.Readiness.CutOff() }

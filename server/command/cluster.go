@@ -222,7 +222,7 @@ func runGetKeysInSlot(ctx context.Context, c *Ctx) {
 func runClusterInfo(c *Ctx) {
 	view := c.clusterView()
 	state, served := "ok", view.served
-	if err := c.Env.Topology.Ready(); errors.Is(err, op.ErrNotReady) || errors.Is(err, op.ErrNoQuorum) || c.cutOff() != nil {
+	if err := c.Env.Topology.Ready(); errors.Is(err, op.ErrNotReady) || errors.Is(err, op.ErrNoQuorum) || c.Env.Readiness.CutOff() != nil {
 		state = "fail"
 	}
 	var w infoWriter

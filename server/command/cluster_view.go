@@ -56,7 +56,7 @@ func (c *Ctx) clusterView() *clusterView { return c.viewOf(false) }
 
 // routingView is the view that tells clients where to go. A node that is cut off takes all others for
 // dead, and would claim every slot. It lists the slots as the nodes beyond the cut do instead.
-func (c *Ctx) routingView() *clusterView { return c.viewOf(c.cutOff() != nil) }
+func (c *Ctx) routingView() *clusterView { return c.viewOf(c.Env.Readiness.CutOff() != nil) }
 
 func (c *Ctx) viewOf(cutOff bool) *clusterView {
 	r, self, statuses := c.Env.Topology.Ring(), c.Env.Topology.Self(), c.Env.Topology.Nodes()

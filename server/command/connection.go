@@ -90,7 +90,7 @@ func runPing(c *Ctx) {
 	switch n := len(c.Args); {
 	case n <= 2 && c.Session.onlySubscribes():
 		c.Out = resp.AppendBulkArray(c.Out, "pong", string(bytes.Join(c.Args[1:], nil)))
-	case n <= 2 && c.lacksRing(): // as a Redis that cannot serve yet, for load balancers
+	case n <= 2 && !c.Env.Readiness.HasRing(): // as a Redis that cannot serve yet, for load balancers
 		c.Error("LOADING " + op.ErrNotReady.Error())
 	case n == 1:
 		c.Simple("PONG")

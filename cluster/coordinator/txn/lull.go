@@ -2,7 +2,6 @@ package txn
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -28,11 +27,7 @@ import (
 // maxLull ends a lull whose backup has died or is too slow.
 const maxLull = 5 * time.Second
 
-var (
-	errLull = op.Internal("the transaction waits for a backup")
-	// ErrNoLull says that backups may have a part of a transaction.
-	ErrNoLull = errors.New("strict transactions did not rest while the nodes took their backups")
-)
+var errLull = op.Internal("the transaction waits for a backup")
 
 // lulls is a node's part in lulls.
 type lulls struct {
@@ -128,7 +123,7 @@ func (c *Coordinator) duringLull(id uint64, holds func(*lull) bool) error {
 		}
 		time.Sleep(inflight.Tick)
 	}
-	return ErrNoLull
+	return op.ErrNoLull
 }
 
 // EndLull is the last step of a lull.
@@ -138,10 +133,10 @@ func (c *Coordinator) EndLull(id uint64) {
 	}
 }
 
-// CheckLull returns ErrNoLull if this node has run or stored a commit since AwaitJournals.
+// CheckLull returns op.ErrNoLull if this node has run or stored a commit since AwaitJournals.
 func (c *Coordinator) CheckLull(id uint64) error {
 	if l := c.lulls.present.Load(); l == nil || l.id != id || l.since.Load() != 1+c.commits() {
-		return ErrNoLull
+		return op.ErrNoLull
 	}
 	return nil
 }

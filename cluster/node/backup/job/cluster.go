@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync"
 
-	"kvstore/cluster/coordinator/txn"
 	"kvstore/cluster/gossip/health"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -149,13 +149,13 @@ func (b *Runner) beginBackups(ctx context.Context, r *backupReader) (err error) 
 	}
 	const attempts = 3 // a late message of an earlier commit spoils a lull
 	for range attempts {
-		if err = r.beginInLull(ctx); !says(err, txn.ErrNoLull) {
+		if err = r.beginInLull(ctx); !says(err, op.ErrNoLull) {
 			return err
 		}
 		_, _ = r.askAll(ctx, "end")   // a backup that stays fails the next attempt
 		_, _ = r.askAll(ctx, "flush") // the next attempt reports its error
 	}
-	return fmt.Errorf("%w: do it again when kvstore status shows no slow or suspect node", txn.ErrNoLull)
+	return fmt.Errorf("%w: do it again when kvstore status shows no slow or suspect node", op.ErrNoLull)
 }
 
 func (r *backupReader) beginInLull(ctx context.Context) error {

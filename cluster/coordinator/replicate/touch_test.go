@@ -1,4 +1,4 @@
-package node
+package replicate_test
 
 import (
 	"testing"
