@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"fmt"
 
+	"kvstore/storage/internal/wal"
 	"kvstore/storage/pieces"
-	"kvstore/storage/wal"
 )
 
 // Batch collects operations that Apply makes visible together. After a crash, recovery keeps all

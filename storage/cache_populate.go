@@ -3,7 +3,7 @@ package storage
 import (
 	"time"
 
-	"kvstore/storage/cache"
+	"kvstore/storage/internal/cache"
 )
 
 // populateRest is the ratio of pause to work while the cache is populated. The work takes at most a

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/storage/cache"
+	"kvstore/storage/internal/cache"
 	"kvstore/storage/vfs"
 	"kvstore/tests/need"
 )

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/storage/compaction"
-	"kvstore/storage/memtable"
+	"kvstore/storage/internal/compaction"
+	"kvstore/storage/internal/memtable"
 	"kvstore/storage/vfs"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"kvstore/storage/budget"
-	"kvstore/storage/compaction"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/compaction"
+	"kvstore/storage/internal/entry"
 	"kvstore/storage/manifest"
 	"kvstore/storage/vfs"
 )

@@ -1,8 +1,8 @@
 package storage
 
 import (
-	"kvstore/storage/compaction"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/compaction"
+	"kvstore/storage/internal/entry"
 	"kvstore/storage/sstable"
 )
 

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/storage/compaction"
+	"kvstore/storage/internal/compaction"
+	"kvstore/storage/internal/values"
 	"kvstore/storage/manifest"
-	"kvstore/storage/values"
 )
 
 // Damage describes a damaged file to Options.OnDamage.

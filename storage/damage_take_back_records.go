@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"cmp"
 
-	"kvstore/storage/compaction"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/compaction"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/values"
 	"kvstore/storage/manifest"
-	"kvstore/storage/values"
 )
 
 // takeBackRecords writes the records that quarantined tables of the tree have lost again, unless their keys have newer

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/storage/compaction"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/compaction"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/values"
 	"kvstore/storage/manifest"
-	"kvstore/storage/values"
 )
 
 // takeBackValues merges the values that holed tables lack into these tables, and returns their number.

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/values"
 	"kvstore/storage/manifest"
-	"kvstore/storage/values"
 )
 
 // The keys of a value table lie all over the key space. So its losses are not marked as ranges: each reference

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"kvstore/storage/compaction"
+	"kvstore/storage/internal/compaction"
 )
 
 // errNoSpace is the error of background work that would take the last disk space from writers.

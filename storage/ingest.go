@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"kvstore/storage/budget"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/sum"
 	"kvstore/storage/manifest"
-	"kvstore/storage/sum"
 )
 
 // Ingest writes sorted records directly into a table, and adds that to a deep level. So their bytes are

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"slices"
 
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/sum"
 	"kvstore/storage/manifest"
 	"kvstore/storage/sstable"
-	"kvstore/storage/sum"
 	"kvstore/storage/tally"
 )
 

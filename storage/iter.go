@@ -3,10 +3,10 @@ package storage
 import (
 	"bytes"
 
-	"kvstore/storage/compaction"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/compaction"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/values"
 	"kvstore/storage/sstable"
-	"kvstore/storage/values"
 )
 
 // IterOptions are the bounds of an iterator. It returns the keys from Lower up to and excluding

@@ -3,9 +3,9 @@ package storage
 import (
 	"sync"
 
-	"kvstore/storage/compaction"
-	"kvstore/storage/entry"
-	"kvstore/storage/memtable"
+	"kvstore/storage/internal/compaction"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/memtable"
 	"kvstore/storage/sstable"
 )
 

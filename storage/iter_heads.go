@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"cmp"
 
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
 	"kvstore/storage/sstable"
 )
 

@@ -3,7 +3,7 @@ package storage
 import (
 	"bytes"
 
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
 	"kvstore/storage/sstable"
 )
 

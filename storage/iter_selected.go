@@ -3,7 +3,7 @@ package storage
 import (
 	"cmp"
 
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
 )
 
 // selected iterates over the records that wants accepts. Only First and Next may be used to move.

@@ -3,8 +3,8 @@ package storage
 import (
 	"slices"
 
+	"kvstore/storage/internal/values"
 	"kvstore/storage/manifest"
-	"kvstore/storage/values"
 )
 
 // A checkpoint links the tables. While it lasts, the rewrite of such a table frees nothing, and takes space for all

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/storage/cache"
+	"kvstore/storage/internal/cache"
 )
 
 // counters are the counters behind Metrics.

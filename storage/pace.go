@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"kvstore/storage/compaction"
+	"kvstore/storage/internal/compaction"
 	"kvstore/storage/vfs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
 	"kvstore/storage/vfs"
 )
 

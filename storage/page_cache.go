@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 	"sync"
 
+	"kvstore/storage/internal/values"
 	"kvstore/storage/sstable"
-	"kvstore/storage/values"
 )
 
 // Beyond memory, the page cache belongs to the levels, which every lookup reads. Each cold value would bring pages that

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"kvstore/storage/compaction"
+	"kvstore/storage/internal/compaction"
 	"kvstore/storage/manifest"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/storage/compaction"
+	"kvstore/storage/internal/compaction"
 	"kvstore/storage/vfs"
 )
 

@@ -3,9 +3,9 @@ package storage
 import (
 	"slices"
 
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/values"
 	"kvstore/storage/sstable"
-	"kvstore/storage/values"
 )
 
 // overlay is everything above a table, or above an immutable memtable: the memtables and tables

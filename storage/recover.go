@@ -13,9 +13,9 @@ import (
 	"sync"
 
 	"kvstore/storage/corrupt"
+	"kvstore/storage/internal/sum"
+	"kvstore/storage/internal/wal"
 	"kvstore/storage/manifest"
-	"kvstore/storage/sum"
-	"kvstore/storage/wal"
 )
 
 // recover loads the engine's state: the tables of the manifest, and the later operations in the

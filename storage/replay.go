@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kvstore/storage/corrupt"
-	"kvstore/storage/wal"
+	"kvstore/storage/internal/wal"
 )
 
 // replay writes the operations in the logs, from the manifest's first log on, to tables. Three

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"kvstore/storage/corrupt"
-	"kvstore/storage/wal"
+	"kvstore/storage/internal/wal"
 )
 
 const (

@@ -14,9 +14,9 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"kvstore/storage/internal/wal"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
-	"kvstore/storage/wal"
 )
 
 // writeLogs creates a store in dir whose logs hold about total bytes of operations with values of

@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/storage/internal/wal"
 	"kvstore/storage/manifest"
 	"kvstore/storage/vfs"
-	"kvstore/storage/wal"
 )
 
 // scrubber verifies all data once per Options.ScrubPeriod. It reads every table without the cache,

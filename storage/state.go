@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 
 	"kvstore/storage/budget"
-	"kvstore/storage/entry"
-	"kvstore/storage/memtable"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/memtable"
 	"kvstore/storage/recycle"
 	"kvstore/storage/sstable"
 )

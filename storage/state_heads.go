@@ -1,9 +1,9 @@
 package storage
 
 import (
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/values"
 	"kvstore/storage/sstable"
-	"kvstore/storage/values"
 )
 
 // HeadResult is the outcome of GetHead.

@@ -3,7 +3,7 @@ package storage
 import (
 	"fmt"
 
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
 	"kvstore/storage/sstable"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
 	"kvstore/storage/sstable"
 )
 

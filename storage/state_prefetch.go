@@ -3,8 +3,8 @@ package storage
 import (
 	"math/bits"
 
-	"kvstore/storage/cache"
-	"kvstore/storage/memtable"
+	"kvstore/storage/internal/cache"
+	"kvstore/storage/internal/memtable"
 	"kvstore/storage/sstable"
 )
 

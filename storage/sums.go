@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"kvstore/storage/internal/sum"
 	"kvstore/storage/sstable"
-	"kvstore/storage/sum"
 	"kvstore/storage/tally"
 )
 

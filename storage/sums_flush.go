@@ -3,8 +3,8 @@ package storage
 import (
 	"slices"
 
+	"kvstore/storage/internal/sum"
 	"kvstore/storage/manifest"
-	"kvstore/storage/sum"
 )
 
 // load reads the sums of the tables from the manifest's state. Leaves that lost records are not

@@ -4,9 +4,9 @@ import (
 	"sync/atomic"
 	"unsafe"
 
-	"kvstore/storage/memtable"
+	"kvstore/storage/internal/memtable"
+	"kvstore/storage/internal/sum"
 	"kvstore/storage/prefetch"
-	"kvstore/storage/sum"
 )
 
 // presentSums repeats the total of all layers in one array, which LeafSum reads without a lock. It changes

@@ -15,9 +15,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/storage/internal/sum"
 	"kvstore/storage/key"
 	"kvstore/storage/manifest"
-	"kvstore/storage/sum"
 	"kvstore/storage/vfs"
 	"kvstore/tests/need"
 )

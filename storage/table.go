@@ -5,12 +5,12 @@ import (
 	"errors"
 	"runtime"
 
-	"kvstore/storage/compaction"
 	"kvstore/storage/corrupt"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/compaction"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/values"
 	"kvstore/storage/manifest"
 	"kvstore/storage/sstable"
-	"kvstore/storage/values"
 	"kvstore/storage/vfs"
 )
 

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"kvstore/storage/calendar"
-	"kvstore/storage/entry"
-	"kvstore/storage/sum"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/sum"
+	"kvstore/storage/internal/wal"
 	"kvstore/storage/tally"
-	"kvstore/storage/wal"
 )
 
 // Tallies (package tally) take the way of the sums: the log has their changes, a layer beside each memtable

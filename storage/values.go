@@ -8,9 +8,9 @@ import (
 	"sort"
 
 	"kvstore/storage/corrupt"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/values"
 	"kvstore/storage/manifest"
-	"kvstore/storage/values"
 )
 
 // valueLevel is the level of a value table; see package values.

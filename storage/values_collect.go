@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/storage/compaction"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/compaction"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/values"
 	"kvstore/storage/sstable"
-	"kvstore/storage/values"
 	"kvstore/storage/vfs"
 )
 

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"fmt"
 
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/values"
 	"kvstore/storage/sstable"
-	"kvstore/storage/values"
 )
 
 // mover is the part of a sweep's job that reads the values of the chosen tables. The builder then separates them

@@ -3,8 +3,8 @@ package storage
 import (
 	"math"
 
-	"kvstore/storage/entry"
-	"kvstore/storage/values"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/values"
 )
 
 // separator is the part of a builder that writes long values to value tables.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/storage/compaction"
-	"kvstore/storage/values"
+	"kvstore/storage/internal/compaction"
+	"kvstore/storage/internal/values"
 	"kvstore/storage/vary"
 )
 

@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/storage/internal/values"
 	"kvstore/storage/key"
-	"kvstore/storage/values"
 	"kvstore/storage/vfs"
 	"kvstore/tests/need"
 )

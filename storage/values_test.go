@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/values"
 	"kvstore/storage/key"
-	"kvstore/storage/values"
 	"kvstore/storage/vfs"
 	"kvstore/tests/need"
 )

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"io/fs"
 
-	"kvstore/storage/memtable"
+	"kvstore/storage/internal/memtable"
+	"kvstore/storage/internal/wal"
 	"kvstore/storage/vfs"
-	"kvstore/storage/wal"
 )
 
 // preparedAhead is the number of rotations for which a log and a memtable are prepared. Syncing a

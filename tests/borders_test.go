@@ -19,7 +19,7 @@ import (
 )
 
 // layers matches the packages of the request path.
-var layers = regexp.MustCompile(`^kvstore/cluster/(quorum|coordinator(/\w+)?)$`)
+var layers = regexp.MustCompile(`^kvstore/cluster/(quorum|coordinator(/\w+)*)$`)
 
 // plainValues are the structs of layers that only carry values from one to another, as package.Type.
 var plainValues = []string{
@@ -147,7 +147,7 @@ func foreignStruct(here *types.Package, t types.Type) string {
 
 // TestReadersAskTheJudge checks that no reader decides for itself whether a copy may answer.
 func TestReadersAskTheJudge(t *testing.T) {
-	readers := regexp.MustCompile(`cluster/coordinator/(reads/|reread/|writes/query)`)
+	readers := regexp.MustCompile(`cluster/coordinator/internal/(reads/|reread/|writes/query)`)
 	parts := []string{"Lacks", "Votes", "HasPendingEffect", "Vouches", "MayHaveExpired"}
 	files, sources := read(t)
 	checked := 0

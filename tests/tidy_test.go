@@ -50,7 +50,7 @@ var packageVariables = map[string]string{
 // source is a Go file of the module.
 type source struct {
 	path string // slash-separated path from the root of the module
-	pkg  string // its directory, such as "." or "storage/wal"
+	pkg  string // its directory, such as "." or "storage/internal/wal"
 	test bool
 	text []byte
 	file *ast.File

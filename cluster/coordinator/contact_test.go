@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
-	"kvstore/cluster/coordinator/replicate"
+	"kvstore/cluster/coordinator/internal/replicate"
 	"kvstore/cluster/liveness"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"

@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/coordinator/internal/reads"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
-	"kvstore/cluster/coordinator/reads"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"

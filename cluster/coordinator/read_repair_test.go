@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
-	"kvstore/cluster/coordinator/replicate"
+	"kvstore/cluster/coordinator/internal/replicate"
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock/hlc"

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/deadline"
+	"kvstore/cluster/coordinator/internal/reads"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
-	"kvstore/cluster/coordinator/reads"
 	"kvstore/cluster/liveness"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"

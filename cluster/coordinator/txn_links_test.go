@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"kvstore/cluster/coordinator/replicate"
+	"kvstore/cluster/coordinator/internal/replicate"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
-	"kvstore/cluster/coordinator/writes"
+	"kvstore/cluster/coordinator/internal/writes"
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
 )

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
-	"kvstore/cluster/coordinator/writes"
+	"kvstore/cluster/coordinator/internal/writes"
 	"kvstore/cluster/liveness"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"kvstore/cluster/node/backup/job"
+	"kvstore/cluster/backup/job"
 	"kvstore/storage"
 )
 

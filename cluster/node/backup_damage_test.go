@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/node/backup"
-	"kvstore/cluster/node/backup/job"
-	"kvstore/cluster/node/backup/restore"
+	"kvstore/cluster/backup"
+	"kvstore/cluster/backup/job"
+	"kvstore/cluster/backup/restore"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"

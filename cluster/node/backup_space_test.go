@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"kvstore/cluster/node/backup/job"
-	"kvstore/cluster/node/backup/repository"
+	"kvstore/cluster/backup/job"
+	"kvstore/cluster/backup/repository"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
 )

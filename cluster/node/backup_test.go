@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/node/backup/restore"
+	"kvstore/cluster/backup/restore"
 	"kvstore/cluster/ring"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/node/backup/restore"
+	"kvstore/cluster/backup/restore"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/replica/engine"

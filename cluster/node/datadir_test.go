@@ -9,7 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"kvstore/cluster/node/backup/restore"
+	"kvstore/cluster/backup/restore"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/storage/corrupt"
 	"kvstore/storage/vfs"

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/node/backup/restore"
+	"kvstore/cluster/backup/restore"
 	"kvstore/cluster/vclock"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"

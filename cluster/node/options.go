@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/backup/repository"
 	"kvstore/cluster/keyspace/evict"
-	"kvstore/cluster/node/backup/repository"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"

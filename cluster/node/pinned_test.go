@@ -12,9 +12,9 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"kvstore/cluster/backup"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/hints"
-	"kvstore/cluster/node/backup"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/quorum"

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"kvstore/cluster/backup/flushed"
 	"kvstore/cluster/gossip"
-	"kvstore/cluster/node/flushed"
 	"kvstore/cluster/node/registry"
 	"kvstore/cluster/node/settings"
 	"kvstore/storage"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"kvstore/cluster/node/backup/repository"
+	"kvstore/cluster/backup/repository"
 	"kvstore/server/admin"
 	"kvstore/server/admin/phrase"
 	"kvstore/storage/plural"

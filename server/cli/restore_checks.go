@@ -5,7 +5,7 @@ import (
 	"os"
 	"syscall"
 
-	"kvstore/cluster/node/flushed"
+	"kvstore/cluster/backup/flushed"
 	"kvstore/config"
 )
 

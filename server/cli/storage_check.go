@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"text/tabwriter"
 
-	"kvstore/cluster/node/backup"
+	"kvstore/cluster/backup"
 	"kvstore/storage"
 	"kvstore/storage/offline"
 	"kvstore/storage/plural"

@@ -42,9 +42,9 @@ import (
 	"slices"
 
 	"kvstore/storage/calendar"
-	"kvstore/storage/sum"
+	"kvstore/storage/internal/sum"
+	"kvstore/storage/internal/values"
 	"kvstore/storage/tally"
-	"kvstore/storage/values"
 )
 
 // Levels is the number of levels of the tree.

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"kvstore/storage/values"
+	"kvstore/storage/internal/values"
 )
 
 // ValueLevel is the Level of a value table. It is no level of the tree.

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"kvstore/storage/corrupt"
+	"kvstore/storage/internal/wal"
 	"kvstore/storage/vfs"
-	"kvstore/storage/wal"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"kvstore/storage/corrupt"
-	"kvstore/storage/sum"
+	"kvstore/storage/internal/sum"
 	"kvstore/storage/vfs"
 )
 

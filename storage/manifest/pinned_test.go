@@ -4,9 +4,9 @@ import (
 	"testing"
 
 	"kvstore/storage/calendar"
-	"kvstore/storage/sum"
+	"kvstore/storage/internal/sum"
+	"kvstore/storage/internal/values"
 	"kvstore/storage/tally"
-	"kvstore/storage/values"
 	"kvstore/tests/pinned"
 )
 

@@ -5,8 +5,8 @@ import (
 	"io"
 
 	"kvstore/storage/corrupt"
+	"kvstore/storage/internal/wal"
 	"kvstore/storage/vfs"
-	"kvstore/storage/wal"
 )
 
 // Salvage reads as much of a manifest as possible. whole reports that the manifest is complete,

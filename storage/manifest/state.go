@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"kvstore/storage/calendar"
-	"kvstore/storage/sum"
+	"kvstore/storage/internal/sum"
 	"kvstore/storage/tally"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"kvstore/storage"
 	"kvstore/storage/corrupt"
-	"kvstore/storage/wal"
+	"kvstore/storage/internal/wal"
 )
 
 // logState is the result of reading a log.

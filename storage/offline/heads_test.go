@@ -7,10 +7,10 @@ import (
 	"testing"
 
 	"kvstore/storage"
+	"kvstore/storage/internal/wal"
 	"kvstore/storage/sstable"
 	"kvstore/storage/tally"
 	"kvstore/storage/vfs"
-	"kvstore/storage/wal"
 )
 
 // firstBytes describes a record by the beginning of its value.

@@ -10,13 +10,13 @@ import (
 	"strings"
 
 	"kvstore/storage"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/values"
+	"kvstore/storage/internal/wal"
 	"kvstore/storage/manifest"
 	"kvstore/storage/plural"
 	"kvstore/storage/sstable"
-	"kvstore/storage/values"
 	"kvstore/storage/vfs"
-	"kvstore/storage/wal"
 )
 
 // Look selects what Inspect prints in addition to the summary.

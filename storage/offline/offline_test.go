@@ -11,9 +11,9 @@ import (
 	"go.uber.org/goleak"
 
 	"kvstore/storage"
+	"kvstore/storage/internal/wal"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
-	"kvstore/storage/wal"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"kvstore/storage"
+	"kvstore/storage/internal/wal"
 	"kvstore/storage/vfs"
-	"kvstore/storage/wal"
 )
 
 // buildPatched returns a store whose log has a record for each of five versions of some keys, and the offsets

@@ -4,8 +4,8 @@ import (
 	"errors"
 
 	"kvstore/storage"
+	"kvstore/storage/internal/wal"
 	"kvstore/storage/plural"
-	"kvstore/storage/wal"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"io/fs"
 
 	"kvstore/storage"
-	"kvstore/storage/compaction"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/compaction"
+	"kvstore/storage/internal/entry"
 	"kvstore/storage/manifest"
 	"kvstore/storage/plural"
 	"kvstore/storage/sstable"

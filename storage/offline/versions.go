@@ -6,9 +6,9 @@ import (
 
 	"kvstore/storage"
 	"kvstore/storage/corrupt"
+	"kvstore/storage/internal/wal"
 	"kvstore/storage/manifest"
 	"kvstore/storage/vfs"
-	"kvstore/storage/wal"
 )
 
 // CheckVersions returns a *storage.NewerError if a newer release wrote a needed file of the

@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"kvstore/storage"
+	"kvstore/storage/internal/wal"
 	"kvstore/storage/sstable"
 	"kvstore/storage/vfs"
-	"kvstore/storage/wal"
 )
 
 func castagnoli(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }

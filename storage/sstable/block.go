@@ -7,7 +7,7 @@ import (
 	"math/bits"
 	"unsafe"
 
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
 	"kvstore/storage/pieces"
 	"kvstore/storage/prefetch"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"kvstore/storage/corrupt"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
 	"kvstore/storage/vfs"
 	"kvstore/tests/need"
 )

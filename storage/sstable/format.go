@@ -7,7 +7,7 @@ import (
 	"hash/crc32"
 	"slices"
 
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"math"
 
-	"kvstore/storage/entry"
-	"kvstore/storage/values"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/values"
 )
 
 // Heads describes records for work that does not need their values. Both methods are pure functions of the

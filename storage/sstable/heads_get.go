@@ -1,6 +1,6 @@
 package sstable
 
-import "kvstore/storage/entry"
+import "kvstore/storage/internal/entry"
 
 // HeadResult is the outcome of a lookup of a head.
 type HeadResult uint8

@@ -2,7 +2,7 @@ package sstable
 
 import (
 	"kvstore/storage/corrupt"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
 )
 
 // HeadScan is the shared state of the iterators of one scan of heads.

@@ -1,8 +1,8 @@
 package sstable
 
 import (
-	"kvstore/storage/cache"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/cache"
+	"kvstore/storage/internal/entry"
 )
 
 var _ entry.Iterator = (*Iter)(nil)

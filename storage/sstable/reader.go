@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"kvstore/storage/budget"
-	"kvstore/storage/cache"
 	"kvstore/storage/corrupt"
+	"kvstore/storage/internal/cache"
 	"kvstore/storage/vfs"
 )
 

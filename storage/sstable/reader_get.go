@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"errors"
 
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/values"
 	"kvstore/storage/pieces"
 	"kvstore/storage/recycle"
-	"kvstore/storage/values"
 )
 
 // errNotReady is the internal error of a read that must not wait for the disk and needs a block

@@ -1,6 +1,6 @@
 package sstable
 
-import "kvstore/storage/values"
+import "kvstore/storage/internal/values"
 
 // Picker reads single records of many tables without the cache, for work that needs each of them once. It holds one
 // block. The zero Picker is ready for use, and must not be used concurrently.

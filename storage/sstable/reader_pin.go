@@ -3,7 +3,7 @@ package sstable
 import (
 	"sync/atomic"
 
-	"kvstore/storage/cache"
+	"kvstore/storage/internal/cache"
 	"kvstore/storage/vfs"
 )
 

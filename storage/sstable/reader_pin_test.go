@@ -7,8 +7,8 @@ import (
 	"sync"
 	"testing"
 
-	"kvstore/storage/cache"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/cache"
+	"kvstore/storage/internal/entry"
 )
 
 // pinTable returns a table of several partitions, and the cache through which it reads.

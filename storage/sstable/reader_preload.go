@@ -1,7 +1,7 @@
 package sstable
 
 import (
-	"kvstore/storage/values"
+	"kvstore/storage/internal/values"
 	"kvstore/storage/vfs"
 )
 

@@ -5,8 +5,8 @@ import (
 	"math/bits"
 	"unsafe"
 
-	"kvstore/storage/cache"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/cache"
+	"kvstore/storage/internal/entry"
 	"kvstore/storage/prefetch"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"kvstore/storage/cache"
+	"kvstore/storage/internal/cache"
 )
 
 // TestTurnsAwayNoPresentKey looks up present and absent keys in tables with every kind of key.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"testing"
 
-	"kvstore/storage/cache"
 	"kvstore/storage/corrupt"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/cache"
+	"kvstore/storage/internal/entry"
 	"kvstore/storage/vfs"
 )
 

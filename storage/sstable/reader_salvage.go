@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"kvstore/storage/corrupt"
-	"kvstore/storage/entry"
-	"kvstore/storage/values"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/values"
 )
 
 // Lost is a part of a table that cannot be read. It may have held records of the keys from Lo up to

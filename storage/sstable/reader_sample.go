@@ -4,8 +4,8 @@ import (
 	"slices"
 	"sort"
 
-	"kvstore/storage/entry"
-	"kvstore/storage/values"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/values"
 )
 
 // Sampled identifies one record of a table.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
 )
 
 // TestSampleIsProportionalToSize samples a table of a few large records among many small ones.

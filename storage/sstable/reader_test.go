@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"kvstore/storage/budget"
-	"kvstore/storage/cache"
 	"kvstore/storage/corrupt"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/cache"
+	"kvstore/storage/internal/entry"
 	"kvstore/storage/vfs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
 	"kvstore/storage/vfs"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"kvstore/storage/budget"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
 	"kvstore/tests/need"
 )
 

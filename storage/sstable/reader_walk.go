@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"kvstore/storage/corrupt"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
 )
 
 // OpenDamaged returns a reader for a table on which Open has failed with damage. info needs the size, the bounds of

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"testing"
 
-	"kvstore/storage/cache"
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/cache"
+	"kvstore/storage/internal/entry"
 	"kvstore/storage/vfs"
 	"kvstore/tests/need"
 )

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io"
 
-	"kvstore/storage/cache"
-	"kvstore/storage/entry"
-	"kvstore/storage/values"
+	"kvstore/storage/internal/cache"
+	"kvstore/storage/internal/entry"
+	"kvstore/storage/internal/values"
 	"kvstore/storage/vfs"
 )
 

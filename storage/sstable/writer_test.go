@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"kvstore/storage/entry"
+	"kvstore/storage/internal/entry"
 )
 
 // TestCompressionSkipsIncompressibleData counts the data blocks that a writer tries to compress:

@@ -19,7 +19,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"kvstore/cluster/node/backup"
+	"kvstore/cluster/backup"
 	"kvstore/storage/vfs"
 	"kvstore/tests/lab"
 	"kvstore/tests/process"

@@ -98,7 +98,7 @@ func productLine(stack []uintptr) string {
 		switch {
 		case isIn("sync.(*Pool).pinSlow", "sync.(*poolChain)"): // a pool renews its lists after each collection
 			return ""
-		case isIn("cluster/coordinator/inflight.(*Timers).Set", "cluster/coordinator/replicate.(*Replication).OfferLink"):
+		case isIn("cluster/coordinator/inflight.(*Timers).Set", "cluster/coordinator/internal/replicate.(*Replication).OfferLink"):
 			// Each has hundreds of slots that grow at their first use, which takes longer than this test.
 			return ""
 		case isIn("tests/", "storage/vfs.", "cluster/gossip/gossiptest."):

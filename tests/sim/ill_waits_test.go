@@ -12,8 +12,8 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"kvstore/cluster/backup"
 	"kvstore/cluster/node"
-	"kvstore/cluster/node/backup"
 	"kvstore/cluster/node/registry"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"

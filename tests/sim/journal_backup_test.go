@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/node/backup"
+	"kvstore/cluster/backup"
 	"kvstore/cluster/rpc/wire"
 )
 

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/coordinator/replicate"
+	"kvstore/cluster/coordinator/internal/replicate"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/liveness"
 	"kvstore/cluster/owner"

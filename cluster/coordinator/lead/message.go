@@ -3,7 +3,7 @@ package lead
 import (
 	"encoding/binary"
 
-	"kvstore/cluster/coordinator/replicate"
+	"kvstore/cluster/coordinator/internal/replicate"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"kvstore/cluster/coordinator/replicate"
+	"kvstore/cluster/coordinator/internal/replicate"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/coordinator/progress"
+	"kvstore/cluster/coordinator/internal/progress"
 )
 
 const (

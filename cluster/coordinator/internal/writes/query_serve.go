@@ -1,0 +1,197 @@
+package writes
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/coordinator/internal/judge"
+	"kvstore/cluster/coordinator/internal/reads"
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/types/collection"
+	"kvstore/cluster/vclock"
+	"kvstore/storage/recycle"
+)
+
+const (
+	// replyIdle is how long the rest of a reply waits for the request of its next page. Its snapshot
+	// keeps the engine from freeing space.
+	replyIdle = time.Minute
+	// maxReplies bounds the unfinished replies. Each holds some hundred KiB.
+	maxReplies = 1024
+)
+
+var errReplyGone = errors.New("the rest of a long reply was not read in time")
+
+// queries are the queries of this node's clients, and the replies that this node has begun.
+type queries struct {
+	count   atomic.Int64  // that wait or run
+	running chan struct{} // holds a token for each that runs
+	views   viewRounds
+
+	mu      sync.Mutex
+	replies map[uint64]*reply // guarded by mu; those that wait for a request
+}
+
+// reply is the reply to a query, which is written from a view of the key. Or it is the rest of the reply
+// of a transaction, and has only pages.
+type reply struct {
+	pages  op.Pages
+	view   *replica.View
+	object *vclock.Object
+	copy   *collection.Copy
+	rest   op.Emission
+	expiry *time.Timer
+	// now is the time of a strict leader that has confirmed the view, else 0.
+	now int64
+}
+
+func (r *reply) close() {
+	if r != nil && r.view != nil {
+		r.view.Close()
+	}
+	if r != nil && r.pages != nil {
+		r.pages.Close()
+	}
+}
+
+// nextPage returns the next page of a reply. It blocks.
+func (r *reply) nextPage(ctx context.Context) (page []byte, err error) {
+	if r.pages == nil {
+		err = collection.Try(func() { page = r.rest.Write(op.GrowPage(nil), r.copy, true) })
+		return page, r.view.Check(err)
+	}
+	page, last, err := r.pages.Next(ctx)
+	if last {
+		r.pages = nil
+	}
+	return page, err
+}
+
+// park keeps a reply until take, and returns its id, or 0 if there is no room for a new one.
+func (q *queries) park(id uint64, r *reply) uint64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if id == 0 && len(q.replies) < maxReplies {
+		id = rand.Uint64() | 1
+	}
+	if id != 0 {
+		q.replies[id], r.expiry = r, time.AfterFunc(replyIdle, func() { q.take(id).close() })
+	}
+	return id
+}
+
+// take returns a parked reply, or nil.
+func (q *queries) take(id uint64) *reply {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	r := q.replies[id]
+	if r != nil {
+		r.expiry.Stop()
+		delete(q.replies, id)
+	}
+	return r
+}
+
+// KeepRest keeps the rest of a transaction's reply. It returns the number of its ticket, or 0 if there is no room.
+func (c *Coordinator) KeepRest(rest op.Pages) uint64 {
+	return c.queries.park(0, &reply{pages: rest})
+}
+
+// DropRest reverses KeepRest.
+func (c *Coordinator) DropRest(number uint64) { c.queries.take(number).close() }
+
+// ServeQuery serves a query of another node.
+func (c *Coordinator) ServeQuery(_ context.Context, from ring.NodeID, request []byte) ([]byte, error) {
+	var q wire.Message
+	if _, err := q.Decode(request); err != nil {
+		return nil, err
+	}
+	a, err := c.answerQuery(c.node.Options.Ops[string(q.Op)], &q, nil)
+	if err == op.ErrChanging {
+		c.node.Redirect(c.node.View().Ring.PartitionOf(q.Token), from)
+	}
+	if a.Kind = wire.WriteReply; err != nil {
+		a.Status, a.Body = message.StatusOf(err), []byte(err.Error())
+	}
+	defer recycle.Release(a.Body)
+	return wire.Append(nil, &a), nil
+}
+
+// answerQuery returns the first or the next page of a reply. The first one uses the memory of out. It blocks.
+func (c *Coordinator) answerQuery(operation *op.Op, q *wire.Message, out []byte) (a wire.Message, err error) {
+	r, id := new(reply), uint64(0)
+	if q.Kind == wire.Write {
+		a, err = c.beginReply(r, operation, q, out)
+	} else if r, id = c.queries.take(q.ID), q.ID; r == nil || q.Flags&queryClose != 0 {
+		err = errReplyGone
+	} else {
+		a.Body, err = r.nextPage(c.node.Tasks.Context())
+	}
+	if err == nil && (r.rest.More() || r.pages != nil) {
+		if a.ID = c.queries.park(id, r); a.ID != 0 {
+			return a, nil
+		}
+		err = op.ErrOverloaded
+	}
+	r.close()
+	return a, message.StoreError(err)
+}
+
+// beginReply runs the operation of a query.
+func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message, out []byte) (a wire.Message, err error) {
+	v, key := c.node.View(), replica.Key{Token: q.Token, DB: q.DB, Name: q.Key}
+	switch {
+	case v == nil, operation == nil, operation.Write:
+		return a, op.ErrNoQuorum
+	case v.Local[v.Ring.PartitionOf(q.Token)] < 0:
+		return a, op.ErrChanging
+	}
+	isSource := c.node.IsSourceOf(key)
+	if !isSource && q.Flags&queryPending == 0 { // else the confirmation gets the key, as a strict write does
+		return a, op.ErrNoQuorum
+	}
+	r.view = c.node.Options.Replica.NewView(key)
+	if r.object, err = r.view.Load(); err != nil {
+		return a, err
+	}
+	now := time.Now().UnixMilli()
+	if r.object.Term != 0 {
+		now = c.node.Millis(time.Now())
+	}
+	isAgreed := r.object.Digest() == q.ID || len(v.Ring.Members) == 1
+	promise := judge.Committed // the read that has agreed on the record has judged all but its expiry
+	if op.Mode(q.Mode) == op.Strict {
+		promise = judge.Linearizable
+	}
+	if !isSource || !isAgreed || judge.Judge(judge.AtTime(c.node, r.object, now), promise) != judge.Answers {
+		if q.Flags&queryIfAgreed != 0 {
+			return a, reads.ErrHeadsDiffer
+		}
+		if err := c.confirmView(v, r, key, q); err != nil {
+			return a, err
+		}
+	}
+	call := op.Run{Call: op.Call{Args: q.Args, Key: q.Key, DB: q.DB, Proto: q.Proto, ClusterID: v.Ring.ClusterID, Out: out[:0]}}
+	if call.OpenWith(r.view, nil); q.Flags&queryPaged != 0 {
+		call.OpenWith(r.view, &r.rest)
+	}
+	call.Load(r.object, cmp.Or(r.now, now), nil)
+	if call.Exists {
+		a.Flags = queryFound
+	}
+	err = r.view.Check(call.Do(operation))
+	r.copy, a.Body = call.Opened(), call.Out
+	if flusher := c.node.Options.Flusher; err == nil {
+		err = flusher.Wait(flusher.Of(uint64(q.Token)))
+	}
+	return a, err
+}
