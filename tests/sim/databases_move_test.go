@@ -123,7 +123,7 @@ func TestMoveComparesTheReplicas(t *testing.T) {
 			t.Error("the move has begun without a member")
 		}
 		s.heal()
-		s.await(time.Minute, "the end of the move", s.isMovedFor(0))
+		s.await(10*time.Minute, "the end of the move", s.isMovedFor(0)) // at the rate of the repair
 		s.machines[2].kill()
 		s.expect(times(200, 0, "incr visits:# -> 2")...)
 	})

@@ -77,6 +77,7 @@ func TestEmptiedNodeReturnsAfterClocksWereSetBack(t *testing.T) {
 		s.expectServed(3)
 		s.c.MaxDown, s.c.Members, s.machines = 1, 0, s.machines[:3]
 		starts := s.machines[2].starts
+		s.await(time.Minute, "equal replicas", func() bool { return s.mayLose(s.machines[2], true) })
 		s.replace(Strike{Length: time.Second}, s.machines[2])
 		s.await(time.Minute, "a start", func() bool { return s.machines[2].starts > starts })
 		s.awaitWhole("to have the emptied node")
