@@ -245,6 +245,27 @@ func TestOnlyRepeatedFailuresMakeANodeUnsteady(t *testing.T) {
 	})
 }
 
+func TestStallsThatAllNodesHaveAreExcused(t *testing.T) {
+	inWard(t, three, func(t *testing.T, w *ward) {
+		stall := func(id ring.NodeID, times int) {
+			for range times {
+				for judge, m := range w.monitors {
+					if judge != id {
+						m.Reported(id, liveness.StallAfter, w.report(id).Append(nil))
+					}
+				}
+			}
+			w.pass(2 * liveness.QuickEvery)
+		}
+		stall(1, 1)
+		stall(2, 1)
+		stall(3, liveness.UnsteadyStalls+1)
+		w.expect(t, "after a few stalls more than the others")
+		stall(3, 1)
+		w.expect(t, "after a further one", Finding{Node: 3, Cause: Unsteady})
+	})
+}
+
 func TestOneSilenceConfirmsTheOpinionOfAnotherJudge(t *testing.T) {
 	inWard(t, three, func(t *testing.T, w *ward) {
 		for range liveness.UnsteadyStalls {

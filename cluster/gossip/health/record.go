@@ -153,11 +153,10 @@ func (r *record) reconsider(now time.Time, others norm) {
 }
 
 // isUnsteady counts the stalls. An accusation adds one, because a bad link may keep a judge in a single silence for
-// seconds. If other nodes stall about as often, the judge is the unsteady one.
+// seconds. Twice the stalls of the other nodes are excused: then the judge may be the unsteady one, or all nodes are.
 func (r *record) isUnsteady(now time.Time, others norm) bool {
-	stalls := r.stallsAt(now)
-	isOften := stalls >= liveness.UnsteadyStalls || stalls == liveness.UnsteadyStalls-1 && others.isAccused
-	return isOften && stalls > 2*others.stalls
+	stalls := r.stallsAt(now) - 2*others.stalls
+	return stalls >= liveness.UnsteadyStalls || stalls == liveness.UnsteadyStalls-1 && others.isAccused
 }
 
 // slowness returns why the node is slow, or None.
