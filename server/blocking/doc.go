@@ -18,6 +18,7 @@
 //
 // A waiter is idle, looking or taking (waiter.go). It needs no goroutine. Its reads may be glances (local reads without
 // a quorum). So its timeout waits until a quorum has shown the keys empty, for a second at most (waiter_timeout.go).
+// A waiter that is out of turn defers to earlier clients (waiter_defer.go).
 // Waiters on one list share transactions (group commit; waiter_group.go).
 //
 // # Invariants

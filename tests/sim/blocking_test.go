@@ -49,3 +49,32 @@ func TestPollPassesNoEarlierClient(t *testing.T) {
 		}
 	}).report(t)
 }
+
+// A second client waits for the same key and for a further one, and one transaction fills both.
+func TestClientWithTwoKeysKeepsItsTurnAndTheirPriority(t *testing.T) {
+	playJournalScene(t, *fromSeed, 0, func(s *journalScene) {
+		s.net.Steady(5 * time.Millisecond)
+		nodes := []int{s.a, s.b, s.c}
+		for round := range 18 {
+			high, low := fmt.Sprint("{x}high", round), fmt.Sprint("{x}low", round)
+			first := s.command(nodes[round%3], "blpop", high, "0")
+			s.runFor(200 * time.Millisecond)
+			second := s.command(nodes[round/3%3], "blpop", high, low, "0")
+			s.runFor(200 * time.Millisecond)
+			want, items := "two", "'one', 'two'"
+			if round >= 9 {
+				want, items = "late", "'one'"
+			}
+			fill := "redis.call('rpush', KEYS[2], 'late') return redis.call('rpush', KEYS[1], " + items + ")"
+			s.finish(s.command(s.a, "eval", fill, "2", high, low))
+			pushed := time.Now()
+			s.finish(first)
+			s.finish(second)
+			isRight := strings.Contains(first.Reply, "one") && strings.Contains(second.Reply, want)
+			if took := time.Since(pushed); !isRight || took > 300*time.Millisecond {
+				s.fail("order", "round %d, after %v: %v and %v", round, took, first, second)
+				return
+			}
+		}
+	}).report(t)
+}
