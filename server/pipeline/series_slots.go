@@ -80,6 +80,7 @@ func (g *series) startCall(index int) {
 // seriesOf returns a new series of some members.
 func (g *series) seriesOf(members []slotted) *series {
 	part := g.pipeline.newSeries(g.ordered, g.levels)
+	part.isShort = g.isShort // the session may have reached the next packet
 	for _, at := range members {
 		part.add(g.members[at.index], g.argsOf(at.index))
 	}
