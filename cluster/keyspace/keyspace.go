@@ -55,6 +55,7 @@ import (
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/replica/hold"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/budget"
@@ -113,7 +114,7 @@ func refusal(err error) error {
 		return message.ErrClockSkew
 	case err != nil && strings.Contains(err.Error(), errUnfilled.Error()):
 		return errTooFewFilled
-	case errors.Is(err, call.ErrLost):
+	case errors.Is(err, call.ErrLost), errors.Is(err, rpc.ErrUnreachable):
 		return fmt.Errorf("%w: %w", op.ErrNoQuorum, err)
 	}
 	return err

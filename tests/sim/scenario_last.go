@@ -60,7 +60,7 @@ func (unchangedKeys) check(r *Result) (string, error) {
 	for _, c := range r.Commands {
 		question := strings.Join(c.Words, " ")
 		switch right := first[question]; {
-		case c.Outcome != Acknowledged, strings.HasPrefix(c.Reply, "-ERR ask node"), c.Reply == "+QUEUED\r\n":
+		case c.Outcome != Acknowledged, c.Reply == "+QUEUED\r\n":
 		case right == nil:
 			first[question] = c
 		case c.Reply != right.Reply:
