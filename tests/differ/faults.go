@@ -164,6 +164,10 @@ var (
 	errHint     = errors.New("a healthy cluster keeps a hint")
 )
 
+// leadReturnsWithin is how long after a fault a node gets its leads back. It has to be well for half a minute, and
+// transfers are a minute apart.
+const leadReturnsWithin = 100 * time.Second
+
 // checkCalm returns an error if the cluster has taken a path for failures since the last call, and had no fault.
 func (c *cluster) checkCalm() error {
 	before, since := c.calm, c.calmAt
@@ -179,7 +183,11 @@ func (c *cluster) checkCalm() error {
 	} else if n := c.calm.growth(before, "hints", "hints_sent_total", "hints_dropped_total"); n > 0 {
 		err = fmt.Errorf("%w: %d times", errHint, n)
 	}
-	if err == nil || len(c.faults.since(since)) > 0 {
+	excusedSince := since
+	if c.calm.growth(before, "elections_total") > 0 { // the new leader finishes the open runs
+		excusedSince = since.Add(-leadReturnsWithin)
+	}
+	if err == nil || len(c.faults.since(excusedSince)) > 0 {
 		return nil
 	}
 	return c.differs(fmt.Errorf("%w since %s", err, since.Format(time.TimeOnly)))
