@@ -49,7 +49,7 @@ type system struct {
 // kvstoreWith returns a function that starts three nodes. victim chooses the index of one.
 func kvstoreWith(victim func([]*lab.Node) (int, error), settings ...string) func(context.Context, *lab.Net, string, string) (*system, error) {
 	return func(ctx context.Context, n *lab.Net, program, dir string) (*system, error) {
-		nodes, err := n.Cluster(ctx, program, dir, 3, append(settings, harness.EverySecond)...)
+		nodes, err := n.Cluster(ctx, program, dir, 3, settings...)
 		kill := func() {
 			for _, n := range nodes {
 				n.Kill()
