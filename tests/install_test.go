@@ -14,7 +14,7 @@ import (
 func madeUpMachine() map[string]string {
 	programs := map[string]string{
 		"id":      "echo 0",
-		"node":    "echo v20.0.0",
+		"node":    "echo v26.0.0",
 		"npm":     `echo "ran npm $*"`,
 		"apt-get": `echo "ran apt-get $*"; [ "$1" = update ] || for p in umoci shellcheck; do ln -s ruby "$PATH/$p"; done`,
 	}
@@ -56,6 +56,7 @@ func TestInstall(t *testing.T) {
 		installs = `: umoci shellcheck\nran apt-get update.*\nran apt-get install.* umoci shellcheck\n`
 		missing  = `.* missing: umoci;.*\n.* missing: shellcheck;.*\n`
 		asks     = `.* only root .*: sudo apt-get install .* umoci shellcheck\n` + missing
+		oldNode  = `.* missing: Node.js 26 or newer.*\n`
 		npm      = `.* installing with npm.*\nran npm ci.*\n`
 	)
 	for _, c := range []struct {
@@ -69,6 +70,7 @@ func TestInstall(t *testing.T) {
 		{"neither root nor sudo", map[string]string{"id": "echo 1000"}, asks + npm},
 		{"no apt-get", map[string]string{"apt-get": ""}, `.* no apt-get.*: umoci shellcheck\n` + missing + npm},
 		{"apt-get fails", map[string]string{"apt-get": "exit 100"}, `.* installing with apt-get.*\n` + missing + npm},
+		{"an old Node.js", map[string]string{"node": "echo v24.0.0"}, `.* installing with apt-get` + installs + oldNode},
 		{"no package is missing", map[string]string{"umoci": ":", "shellcheck": ":"}, npm},
 	} {
 		programs := madeUpMachine()
@@ -80,7 +82,7 @@ func TestInstall(t *testing.T) {
 		if out, err := install(t, programs); err != nil || !regexp.MustCompile("^"+c.want+"$").MatchString(out) {
 			t.Errorf("%s: %v\n%s", c.name, err, out)
 		}
-		if out, err := install(t, programs, "CI=true"); (err != nil) != strings.Contains(c.want, missing) {
+		if out, err := install(t, programs, "CI=true"); (err != nil) != strings.Contains(c.want, "missing: ") {
 			t.Errorf("%s, with CI=true: %v\n%s", c.name, err, out)
 		}
 	}

@@ -3,11 +3,10 @@ package document
 import (
 	"bytes"
 	"cmp"
+	"encoding/json/jsontext"
 	"math"
 	"math/big"
 	"strconv"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // ErrNumber refuses a number that neither an integer of 64 bits nor a float can hold.

@@ -2,11 +2,10 @@ package document
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"strconv"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Path is a parsed path. It belongs to the Work that has parsed it.

@@ -2,11 +2,10 @@ package document
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"slices"
 	"strconv"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // The parts of a filter are functions of the value that @ stands for.

@@ -2,9 +2,8 @@ package document
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"iter"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Kind is a set of the types of values.
