@@ -9,6 +9,7 @@ import (
 	"hash/crc32"
 	"io"
 	"io/fs"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -349,11 +350,11 @@ func (d *DB) firstOf(log uint64) uint64 {
 	}
 	defer s.release()
 	first := s.version.flushed + 1
-	for i := len(s.immutable) - 1; i >= 0; i-- {
-		if s.immutable[i].log == log {
+	for _, m := range slices.Backward(s.immutable) {
+		if m.log == log {
 			return first
 		}
-		first = s.immutable[i].last + 1
+		first = m.last + 1
 	}
 	return first
 }

@@ -58,8 +58,8 @@ func (o *Object) ForgetOld(upTo hlc.Timestamp, keep func(Dot) bool) (some bool) 
 	if e := &o.Collection.Expiry; e.Time != 0 && e.Time <= upTo && (keep == nil || !keep(e.Dot)) {
 		*e, some = Expiry{}, true
 	}
-	for i := len(o.Siblings) - 1; i >= 0; i-- {
-		d := o.Siblings[i].Dot
+	for _, sibling := range slices.Backward(o.Siblings) {
+		d := sibling.Dot
 		beside := func(s Sibling) bool { return s.Node == d.Node && s.Dot != d }
 		if d.Time <= upTo && (keep == nil || !keep(d)) && !slices.ContainsFunc(o.Siblings, beside) {
 			o.Forget(d)
