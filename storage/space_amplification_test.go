@@ -94,6 +94,7 @@ func TestSpaceAmplification(t *testing.T) {
 		slices.SortFunc(live, bytes.Compare)
 		var packed int64
 		for some := range slices.Chunk(live, 4<<10/len(live[0])) {
+			//lint:ignore SA1019 Tables have S2.
 			packed += int64(len(s2.Encode(nil, bytes.Join(some, nil))))
 		}
 		if err := db.Compact(); err != nil {

@@ -11,11 +11,11 @@ import (
 // The tests of package compat move values of all encodings from and to a real redis-server.
 
 var malformed = map[string]error{
-	"\x00\x05abc":                                              ErrFormat, // a short string
-	"\x00\x01ab":                                               ErrFormat, // a byte too many
-	"\x01\x00":                                                 ErrFormat, // an empty list
-	"\x02\x80\xff\xff\xff\xff\x01a":                            ErrFormat, // missing members
-	"\x05\x01\x01a123456\xff\x7f":                              ErrFormat, // a score that is not a number
+	"\x00\x05abc":                   ErrFormat, // a short string
+	"\x00\x01ab":                    ErrFormat, // a byte too many
+	"\x01\x00":                      ErrFormat, // an empty list
+	"\x02\x80\xff\xff\xff\xff\x01a": ErrFormat, // missing members
+	"\x05\x01\x01a123456\xff\x7f":   ErrFormat, // a score that is not a number
 	"\x0b\x08\x00\x00\x00\x00\xff\xff\xff\xff":                 ErrFormat, // integers without a width
 	"\x10\x09\x09\x00\x00\x00\x01\x00\x01\x01\xff":             ErrFormat, // a field without a value
 	"\x14\x09\x0a\x00\x00\x00\x01\x00\x01\x01\xff":             ErrFormat, // a wrong size of a listpack

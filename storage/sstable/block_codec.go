@@ -136,6 +136,7 @@ func (e *encoder) compress(raw []byte) []byte {
 		if need := s2.MaxEncodedLen(len(raw)); cap(out) < need {
 			out = make([]byte, 0, need)
 		}
+		//lint:ignore SA1019 The format of tables has S2, and earlier releases read no other.
 		out = s2.Encode(out[:cap(out)], raw)
 	}
 	if e.buf = out[:0]; cap(out) > keepBuffer {

@@ -16,13 +16,13 @@ func sampleMessages(t testing.TB) (requests []Request, answers []Answer) {
 	}
 	base, ballot := Base{1, 2, 3}, Ballot{4, 5}
 	return []Request{
-			{Kind: Prepare, Base: base, Ballot: ballot},
-			{Kind: Accept, Forced: true, Base: base, Ballot: ballot, Ring: r},
-			{Kind: Learn, Ring: r},
-		}, []Answer{
-			{Verdict: Yes}, {Verdict: Yes, Ballot: ballot, Ring: r}, {Verdict: Outbid, Ballot: ballot},
-			{Verdict: Superseded, Ring: r}, {Verdict: Behind}, {Verdict: NoVoter},
-		}
+		{Kind: Prepare, Base: base, Ballot: ballot},
+		{Kind: Accept, Forced: true, Base: base, Ballot: ballot, Ring: r},
+		{Kind: Learn, Ring: r},
+	}, []Answer{
+		{Verdict: Yes}, {Verdict: Yes, Ballot: ballot, Ring: r}, {Verdict: Outbid, Ballot: ballot},
+		{Verdict: Superseded, Ring: r}, {Verdict: Behind}, {Verdict: NoVoter},
+	}
 }
 
 func TestCodec(t *testing.T) {
