@@ -295,11 +295,12 @@ func runClusterSlots(c *Ctx) {
 	}
 }
 
+// runClusterShards leaves out a dead node whose slots others serve. Clients send commands such as DBSIZE to each shard.
 func runClusterShards(c *Ctx) {
-	view := c.routingView()
-	c.Array(len(view.nodes))
-	for i := range view.nodes {
-		n := &view.nodes[i]
+	shards := slices.DeleteFunc(c.routingView().nodes, func(n viewNode) bool { return !n.serves && !n.myself && len(n.slots) == 0 })
+	c.Array(len(shards))
+	for i := range shards {
+		n := &shards[i]
 		c.Map(2)
 		c.BulkString("slots")
 		c.Array(2 * len(n.slots))

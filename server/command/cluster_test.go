@@ -129,8 +129,8 @@ func checkViews(t *testing.T, f *family, members, dead int) {
 	nodes := readNodes(t, strings.TrimPrefix(read("nodes").text, "txt:"))
 	bySlots, holders := readSlots(t, read("slots"))
 	shards := readShards(t, read("shards"))
-	if len(nodes) != members || len(shards) != members {
-		t.Fatalf("%d nodes, %d shards, want %d", len(nodes), len(shards), members)
+	if len(nodes) != members || len(shards) != members-min(dead, 1) {
+		t.Fatalf("%d nodes and %d shards of %d members", len(nodes), len(shards), members)
 	}
 	want := min(members, 3)
 	seen := 0
@@ -140,10 +140,10 @@ func checkViews(t *testing.T, f *family, members, dead int) {
 			t.Errorf("flags %s", n.flags)
 		}
 		isDead := strings.HasPrefix(id, ring.NodeID(dead).String())
-		if isDead != (n.flags == "master,fail") || isDead && len(n.slots) > 0 || isDead != (shards[id].flags == "fail") {
+		if isDead != (n.flags == "master,fail") || isDead && len(n.slots) > 0 || isDead == (shards[id].flags == "online") {
 			t.Errorf("node %s: %s, %d slots, shard is %s", id, n.flags, len(n.slots), shards[id].flags)
 		}
-		if shards[id].addr != n.addr || len(n.slots) > 0 && bySlots[id].addr != n.addr {
+		if !isDead && (shards[id].addr != n.addr || bySlots[id].addr != n.addr) {
 			t.Errorf("addresses %s, %s, %s", n.addr, bySlots[id].addr, shards[id].addr)
 		}
 		for s := range n.slots {

@@ -193,7 +193,7 @@ func (s *scenario) errors() {
 		err  error
 		want string
 	}{
-		{c.Do(s.ctx, "GET").Err(), "ERR wrong number of arguments for 'get' command"},
+		{c.Do(s.ctx, "GET", s.key("x"), "more").Err(), "ERR wrong number of arguments for 'get' command"},
 		{c.Incr(s.ctx, s.key("bytes")).Err(), "ERR value is not an integer or out of range"},
 		{c.Do(s.ctx, "SET", s.key("x"), "y", "EX", "0").Err(), "ERR invalid expire time in 'set' command"},
 		{c.Do(s.ctx, "VCLOCK", "SET", s.key("x"), "no-context", "y").Err(), "ERR "},
