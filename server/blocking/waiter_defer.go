@@ -43,11 +43,11 @@ func (d *deferral) endPass() {
 // defers reports whether the pass ends at a key that has elements and earlier clients. hasEnough says that the elements
 // suffice for all. A new client then takes at once, so that a busy queue keeps its rate.
 func (w *waiter) defers(hasEnough bool) bool {
-	isOutOfTurn := w.place != nil && (w.polls || len(w.Keys) > 1)
-	if hasEnough && !isOutOfTurn || !hasEnough && w.key >= w.lastOpen {
-		return false
+	isOutOfTurn := w.key < w.lastOpen // it would go on to a later key
+	if hasEnough {
+		isOutOfTurn = w.place != nil && (w.polls || len(w.Keys) > 1)
 	}
-	return w.deferral.meet(w.ahead)
+	return isOutOfTurn && w.deferral.meet(w.ahead)
 }
 
 // findLastOpen returns the index of the last key for which no other client of this node waits longer, or 0.

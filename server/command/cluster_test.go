@@ -140,7 +140,8 @@ func checkViews(t *testing.T, f *family, members, dead int) {
 			t.Errorf("flags %s", n.flags)
 		}
 		isDead := strings.HasPrefix(id, ring.NodeID(dead).String())
-		if isDead != (n.flags == "master,fail") || isDead && len(n.slots) > 0 || isDead == (shards[id].flags == "online") {
+		isShownRight := isDead == (n.flags == "master,fail") && isDead != (shards[id].flags == "online")
+		if !isShownRight || isDead && len(n.slots) > 0 {
 			t.Errorf("node %s: %s, %d slots, shard is %s", id, n.flags, len(n.slots), shards[id].flags)
 		}
 		if !isDead && (shards[id].addr != n.addr || bySlots[id].addr != n.addr) {
