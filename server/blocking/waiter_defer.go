@@ -41,7 +41,7 @@ func (d *deferral) endPass() {
 }
 
 // defers reports whether the pass ends at a key that has elements and earlier clients. hasEnough says that the elements
-// suffice for all. A new client then takes at once, so that a busy queue keeps its rate.
+// suffice for all. A first pass never defers, or a few items in one key would hold up the backlog of all later ones.
 func (w *waiter) defers(hasEnough bool) bool {
 	isOutOfTurn := w.key < w.lastOpen // it would go on to a later key
 	if hasEnough {

@@ -78,3 +78,23 @@ func TestClientWithTwoKeysKeepsItsTurnAndTheirPriority(t *testing.T) {
 		}
 	}).report(t)
 }
+
+// An item waits for a client of a paused node, and a later key has a backlog.
+func TestNewClientDoesNotWaitForEarlierOnes(t *testing.T) {
+	playJournalScene(t, *fromSeed, 0, func(s *journalScene) {
+		s.net.Steady(5 * time.Millisecond)
+		earlier := s.command(s.c, "blpop", "{x}high", "0")
+		s.runFor(200 * time.Millisecond)
+		s.net.Pause(s.c)
+		s.finish(s.command(s.a, "rpush", "{x}low", "backlog"))
+		s.finish(s.command(s.a, "rpush", "{x}high", "urgent"))
+		began := time.Now()
+		pop := s.command(s.b, "blpop", "{x}high", "{x}low", "0")
+		s.finish(pop)
+		if took := time.Since(began); took > 300*time.Millisecond {
+			s.fail("available", "after %v: %v", took, pop)
+		}
+		s.net.Resume(s.c)
+		s.finish(earlier)
+	}).report(t)
+}
