@@ -27,7 +27,7 @@ func saveCommands() []*Command {
 		},
 		{
 			Name: "save", Arity: 1, Flags: flags | NoMulti, Since: "1.0.0", Complexity: ofAllData,
-			Summary: "Writes what `SYNC` sends to `dump.rdb` at this node. Other clients go on meanwhile.",
+			Summary: "Writes what `SYNC` sends to `dump.rdb` at this node. The node keeps serving meanwhile.",
 			Wait:    runSave,
 		},
 		{
