@@ -193,7 +193,7 @@ bench-datacenters: ## measure two data centres on a slow, lossy and cut link; FL
 	go run ./benchmarks/datacenters $(FLAGS)
 
 # etcd is built from its makers' module, because Debian and conda-forge have only its old line 3.4.
-bench-durable: ## measure flushed writes beside Redis, Kvrocks and etcd on slow and quick disks; FLAGS=-publish writes the tables; needs root and micromamba
+bench-durable: ## measure flushed writes beside Redis, Kvrocks and etcd on slow and quick disks; FLAGS=-failover kills the leader, and -publish writes the tables; needs root and micromamba
 	redis=$$(tests/conda redis-server=8.8 redis-server); kvrocks=$$(tests/conda kvrocks=2.14 kvrocks); dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; \
 	ln -s "$$redis" "$$kvrocks" "$$dir"; go -C benchmarks/durable build -o "$$dir/etcd" go.etcd.io/etcd/server/v3; \
 	go -C benchmarks/durable build -o "$$dir/durable" .; PATH=$$dir:$$PATH "$$dir/durable" $(FLAGS)

@@ -79,7 +79,7 @@ func (b *bench) startZones(ctx context.Context, dir string) ([]target, error) {
 	if targets, err = b.addLed(ctx, targets, dir, "profile redis, four nodes", 4); err != nil {
 		return targets, err
 	}
-	targets, err = b.addLed(ctx, targets, dir, "the same, fsync always", 4, "storage.fsync=always")
+	targets, err = b.addLed(ctx, targets, dir, "the same, fsync always", 4, harness.Durable)
 	for i, t := range targets {
 		targets[i].spread = len(t.nodes) > 0 && t.name != atLeader
 	}

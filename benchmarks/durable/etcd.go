@@ -36,7 +36,7 @@ func startEtcd(ctx context.Context, dir string, d *disks) (_ *cluster, err error
 	for i, address := range forMembers {
 		members = append(members, fmt.Sprintf("e%d=http://%s", i+1, address))
 	}
-	c := &cluster{}
+	c := &cluster{addresses: forClients, findLeader: func(ctx context.Context) (int, error) { return findEtcdLeader(ctx, forClients) }}
 	defer func() {
 		if err != nil {
 			harness.Kill(c.servers)
@@ -57,11 +57,14 @@ func startEtcd(ctx context.Context, dir string, d *disks) (_ *cluster, err error
 		}
 		c.servers = append(c.servers, s)
 	}
-	err = c.servers[0].Await(ctx, "the members have a leader", func() bool {
-		c.etcd = dialLeader(ctx, forClients)
-		return c.etcd != nil
-	})
-	if err != nil {
+	var leader int
+	if err := c.servers[0].Await(ctx, "the members have a leader", func() bool {
+		leader, err = c.findLeader(ctx)
+		return err == nil
+	}); err != nil {
+		return nil, err
+	}
+	if c.etcd, err = dialEtcd(forClients[leader]); err != nil {
 		return nil, err
 	}
 	c.close = func() {
@@ -71,21 +74,26 @@ func startEtcd(ctx context.Context, dir string, d *disks) (_ *cluster, err error
 	return c, nil
 }
 
-// dialLeader returns a client of the member that leads, or nil if no member says that it leads.
-func dialLeader(ctx context.Context, addresses []string) *clientv3.Client {
+func dialEtcd(address string) (*clientv3.Client, error) {
+	return clientv3.New(clientv3.Config{Endpoints: []string{address}, Logger: zap.NewNop()})
+}
+
+// findEtcdLeader returns the index of the member that says that it leads.
+func findEtcdLeader(ctx context.Context, addresses []string) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	for _, address := range addresses {
-		client, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, Logger: zap.NewNop()})
+	for i, address := range addresses {
+		client, err := dialEtcd(address)
 		if err != nil {
 			continue
 		}
-		if status, err := client.Status(ctx, address); err == nil && status.Leader == status.Header.MemberId {
-			return client
+		status, err := client.Status(ctx, address)
+		_ = client.Close() // it has done its work
+		if err == nil && status.Leader == status.Header.MemberId {
+			return i, nil
 		}
-		_ = client.Close()
 	}
-	return nil
+	return 0, errors.New("no member of etcd says that it leads")
 }
 
 // put writes one key with Put, or several keys in one Txn.

@@ -14,9 +14,12 @@
 // the systems warm up, and then take turns in every round. In a run (run.go) each client sends its
 // next request when it has the reply to the last. The tables (report.go) have the medians of the
 // rounds.
+//
+// With -failover the program kills the leaders of kvstore and etcd instead (failover.go).
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -48,6 +51,7 @@ type bench struct {
 	rounds       int
 	runTime      time.Duration
 	dir, program string
+	failover     bool
 	publish      bool
 	progress     io.Writer
 }
@@ -64,29 +68,35 @@ func parse(args []string, stderr io.Writer) (*bench, error) {
 	b := &bench{progress: stderr}
 	f := flag.NewFlagSet("durable", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	delays := f.String("delays", usualDelays, "the `times` that a device takes for a request; 0 is the machine's disk, which needs no root")
-	names := f.String("peers", usualPeers, "the `peers` to measure")
+	delays := f.String("delays", "", "the `times` that a device takes for a request; 0 is the machine's disk, which needs no root (default "+
+		usualDelays+", or "+failoverDelays+" with -failover)")
+	names := f.String("peers", "", "the `peers` to measure (default "+usualPeers+", or "+failoverPeers+" with -failover)")
+	f.BoolVar(&b.failover, "failover", false, "measure the pause in writes after a kill of the leader, and no rates")
 	seconds := f.Float64("seconds", 1, "the `length` of a run")
 	f.IntVar(&b.rounds, "rounds", publish.Rounds, "the `number` of runs for each system, disk and load")
 	f.StringVar(&b.program, "program", "", "measure the executable `file` instead of building the working tree")
 	f.StringVar(&b.dir, "dir", "", "put the data into a temporary directory under `directory`")
-	f.BoolVar(&b.publish, "publish", false, "write the tables into "+block.Page)
+	f.BoolVar(&b.publish, "publish", false, "write the tables into "+block.Page+", or with -failover into "+failoverBlock.Page)
 	if err := f.Parse(args); err != nil {
 		return nil, err
 	}
 	b.runTime = time.Duration(*seconds * float64(time.Second))
-	for text := range strings.SplitSeq(*delays, ",") {
+	defaultDelays, allowedPeers, published := usualDelays, usualPeers, block
+	if b.failover {
+		defaultDelays, allowedPeers, published = failoverDelays, failoverPeers, failoverBlock
+	}
+	for text := range strings.SplitSeq(cmp.Or(*delays, defaultDelays), ",") {
 		delay, err := time.ParseDuration(text)
 		if err != nil || delay < 0 {
-			return nil, fmt.Errorf("-delays = %q: allowed are times of 0 and more, as in %s", *delays, usualDelays)
+			return nil, fmt.Errorf("-delays = %q: allowed are times of 0 and more, as in %s", *delays, defaultDelays)
 		}
 		b.delays = append(b.delays, delay)
 	}
-	for name := range strings.SplitSeq(*names, ",") {
-		i := slices.IndexFunc(peers, func(s system) bool { return s.name == name })
-		if i < 0 {
-			return nil, fmt.Errorf("-peers = %q: allowed are %s", *names, usualPeers)
+	for name := range strings.SplitSeq(cmp.Or(*names, allowedPeers), ",") {
+		if !slices.Contains(strings.Split(allowedPeers, ","), name) {
+			return nil, fmt.Errorf("-peers = %q: allowed are %s", *names, allowedPeers)
 		}
+		i := slices.IndexFunc(peers, func(s system) bool { return s.name == name })
 		b.peers = append(b.peers, peers[i])
 	}
 	switch {
@@ -94,10 +104,10 @@ func parse(args []string, stderr io.Writer) (*bench, error) {
 		return nil, fmt.Errorf("unexpected argument %q", f.Arg(0))
 	case b.rounds < 1 || b.runTime <= 0:
 		return nil, errors.New("-rounds and -seconds must be positive")
-	case b.publish && (*delays != usualDelays || *names != usualPeers):
+	case b.publish && (*delays != "" || *names != ""):
 		return nil, errors.New("-publish does not go with -delays or -peers")
 	case b.publish:
-		return b, errors.Join(publish.CheckRounds(b.rounds), publish.Check(block))
+		return b, errors.Join(publish.CheckRounds(b.rounds), publish.Check(published))
 	}
 	return b, nil
 }
@@ -126,6 +136,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		}
 		var machine strings.Builder
 		harness.DescribeMachine(ctx, io.MultiWriter(out, &machine), dir, versions)
+		if b.failover {
+			return b.failovers(ctx, out, dir, machine.String())
+		}
 		var rows []row
 		for i, delay := range b.delays {
 			more, err := b.measureDisk(ctx, filepath.Join(dir, fmt.Sprint("disk", i+1)), delay)
@@ -140,7 +153,7 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 
 // measureDisk starts all systems on one kind of disk, and returns a row for each load.
 func (b *bench) measureDisk(ctx context.Context, dir string, delay time.Duration) (rows []row, err error) {
-	systems := append(slices.Clone(b.peers), b.kvstore(durableName, "storage.fsync=always"))
+	systems := append(slices.Clone(b.peers), b.kvstore(durableName, harness.Durable))
 	if delay == 0 {
 		systems = append(systems, b.kvstore(everySecondName, harness.EverySecond))
 	}

@@ -19,6 +19,7 @@ func TestMistakesGetAClearError(t *testing.T) {
 		"-delays 10":               `-delays = "10"`,
 		"-delays -1ms":             `-delays = "-1ms"`,
 		"-peers redis,consul":      "allowed are " + usualPeers,
+		"-failover -peers redis":   "allowed are etcd",
 		"-seconds 0":               "must be positive",
 		"-rounds 0":                "must be positive",
 		"-publish -peers redis":    "-publish does not go with",

@@ -39,6 +39,10 @@ type cluster struct {
 	servers []*lab.Server
 	close   func()
 
+	// Only systems that elect their leader have these fields. Both are in the order of the servers.
+	addresses  []string
+	findLeader func(context.Context) (int, error)
+
 	address string           // for clients with the protocol of Redis
 	waits   bool             // they end each packet with awaitReplica
 	etcd    *clientv3.Client // replaces these clients, unless it is nil
@@ -130,6 +134,9 @@ func (b *bench) kvstore(name, fsync string) system {
 			k.Close()
 			return nil, err
 		}
-		return &cluster{servers: k.Servers(), close: k.Close, address: k.Nodes[leader].Client}, nil
+		return &cluster{
+			servers: k.Servers(), close: k.Close, address: k.Nodes[leader].Client,
+			addresses: lab.Addresses(k.Nodes), findLeader: func(context.Context) (int, error) { return harness.Leader(k.Nodes) },
+		}, nil
 	}}
 }

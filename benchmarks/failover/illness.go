@@ -140,7 +140,7 @@ func (w *ward) start(ctx context.Context, program, dir, mode string, needsDisk b
 		if w.disk, err = mountDisk(filepath.Join(dir, "n3")); err != nil {
 			return err
 		}
-		settings = append(settings, "storage.fsync=always")
+		settings = append(settings, harness.Durable)
 	}
 	ctx, cancel := context.WithTimeout(ctx, lab.Patience)
 	defer cancel()

@@ -30,6 +30,9 @@ const Dynamo = "cluster.profile=dynamo"
 // EverySecond is the setting with which a node flushes its log as often as the Redis of StartRedis.
 const EverySecond = "storage.fsync=everysec"
 
+// Durable is the default of a node, with which it flushes each write.
+const Durable = "storage.fsync=always"
+
 // Kvstore is a cluster of kvstore nodes on the loopback interface.
 type Kvstore struct {
 	Nodes []*lab.Node
