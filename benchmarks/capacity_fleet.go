@@ -103,7 +103,7 @@ func (b *bench) startFleet(ctx context.Context, store string, size int) (*fleet,
 }
 
 func (b *bench) startKvstoreFleet(ctx context.Context, dir, profile string, size int) (*fleet, error) {
-	k, err := b.startNodes(ctx, b.program, dir, size, "cluster.profile="+profile)
+	k, err := b.startNodes(ctx, b.program, dir, size, "cluster.profile="+profile, harness.Durable)
 	if err != nil {
 		return nil, err
 	}
