@@ -35,6 +35,9 @@ func (w *logWriter) Write(line []byte) (int, error) {
 	if bytes.HasPrefix(text, []byte("Conflicting address for ")) {
 		level = zerolog.DebugLevel // Events.Moved reports it, once
 	}
+	if bytes.Contains(text, []byte(net.ErrClosed.Error())) {
+		level = zerolog.DebugLevel // this node has closed its socket, because it stops
+	}
 	if why, mend := refusedNodeLine(text); why != noObstacle {
 		if level = zerolog.DebugLevel; w.warnDue(why) {
 			level = zerolog.WarnLevel

@@ -25,6 +25,17 @@ func TestOneLine(t *testing.T) {
 	}
 }
 
+func TestProbeDuringAStopIsNoError(t *testing.T) {
+	var out strings.Builder
+	w := &logWriter{log: zerolog.New(&out).Level(zerolog.InfoLevel)}
+	for _, cause := range []string{"use of closed network connection", "network is unreachable"} {
+		fmt.Fprintf(w, "[ERR] memberlist: Failed to send UDP ping: write udp 127.0.0.1:7946->127.0.0.1:7947: %s\n", cause)
+	}
+	if strings.Count(out.String(), "\n") != 1 || !strings.Contains(out.String(), "unreachable") {
+		t.Errorf("the log has:\n%s", out.String())
+	}
+}
+
 // A node of another cluster retries twice a second, for ever.
 func TestRefusedNodeWarningIsRare(t *testing.T) {
 	var out strings.Builder
