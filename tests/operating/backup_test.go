@@ -109,7 +109,7 @@ func TestRestoreAllNodes(t *testing.T) {
 		restored = append(restored, m)
 		expectFailure(t, "add --accept-single-nodes", "restore", dirs[i], "--all=monday", "--storage.dir="+m.Data())
 		out := mustRun(t, "restore", dirs[i], "--all=monday", "--accept-single-nodes", "--cluster.name=again", "--storage.dir="+m.Data())
-		if !strings.Contains(out, "a new life of cluster again") {
+		if !strings.Contains(out, "cluster again has the new id") {
 			t.Errorf("restore says %s", out)
 		}
 	}
@@ -196,6 +196,7 @@ func TestInvalidBackupsAndRestores(t *testing.T) {
 		{[]string{"backup", filepath.Join(file, "x"), at}, "not a directory"},
 		{[]string{"restore", to}, "want the directory of a backup"},
 		{[]string{"restore", n.Dir, to}, "is no backup"},
+		{[]string{"restore", filepath.Join(file, "monday.tar"), to}, "monday.tar: not a directory"},
 		{[]string{"restore", damaged, to}, "is damaged: it has 1 bytes"},
 		{[]string{"restore", dir, "--storage.dir=" + n.Data()}, "is not empty"},
 		{[]string{"restore", dir, to, "--ring=" + dir}, "--ring is for --all"},
