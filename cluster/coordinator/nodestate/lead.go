@@ -36,9 +36,10 @@ func (n *Node) Resume(waiters []uint64) {
 }
 
 // LeadRefusal returns the error of a disk that keeps this node from asking for any lead, or nil. The question needs a
-// timestamp, and the clock stores a bound before it gives one.
+// timestamp, and the clock stores a bound before it gives one. The store may still take writes then, because its log has
+// room that was allocated earlier.
 func (n *Node) LeadRefusal() error {
-	if n.DiskRefusal() == nil {
+	if !n.Options.Clock.IsFailing() {
 		return nil
 	}
 	if _, err := n.Options.Clock.Now(); message.IsDiskRefusal(err) {

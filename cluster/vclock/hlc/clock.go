@@ -87,6 +87,7 @@ type Clock struct {
 	extending chan struct{}
 	slack     atomic.Int64              // added to the window for the duration of Reserve; decays
 	reserving atomic.Pointer[time.Time] // since when Reserve runs, or nil
+	isFailing atomic.Bool               // the last Reserve has returned an error
 
 	kept      bool
 	abandoned chan struct{} // closed by Abandon
@@ -304,6 +305,9 @@ func (c *Clock) Reserving() time.Duration {
 	return 0
 }
 
+// IsFailing reports whether the last attempt to write a bound has failed. Now still works up to the bound before.
+func (c *Clock) IsFailing() bool { return c.isFailing.Load() }
+
 // Abandon tells the clock that its owner will not call Extend any more, so that Now does not wait.
 // It is called once.
 func (c *Clock) Abandon() { close(c.abandoned) }
@@ -353,7 +357,7 @@ func (c *Clock) extend(need uint64) error {
 	defer c.reserving.Store(nil)
 	err := c.reserve(upTo)
 	c.slack.Store(max(2*int64(time.Since(began)), c.slack.Load()*3/4))
-	if err != nil {
+	if c.isFailing.Store(err != nil); err != nil {
 		return fmt.Errorf("reserve timestamps up to %v: %w", upTo, err)
 	}
 	c.bound.Store(uint64(upTo))

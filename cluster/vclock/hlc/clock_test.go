@@ -207,11 +207,13 @@ func TestExtendKeepsReserveOutOfNow(t *testing.T) {
 func TestReserveFails(t *testing.T) {
 	h := &host{physical: epoch, err: errors.New("disk full")}
 	c := h.clock()
-	if ts, err := c.Now(); !errors.Is(err, h.err) || ts != 0 {
-		t.Fatalf("%v, %v", ts, err)
+	if ts, err := c.Now(); !errors.Is(err, h.err) || ts != 0 || !c.IsFailing() {
+		t.Fatalf("%v, %v; failing: %v", ts, err, c.IsFailing())
 	}
 	h.err = nil
-	mustNow(t, c)
+	if mustNow(t, c); c.IsFailing() {
+		t.Fatal("the clock is failing after it has written a bound")
+	}
 	h.err = errors.New("disk full")
 	mustNow(t, c)
 	h.physical = h.physical.Add(time.Hour)
