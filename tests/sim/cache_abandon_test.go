@@ -22,8 +22,8 @@ func (s *cacheScene) replicasOfJob() (first, second, third *machine) {
 // A member is not abandoned while the others may lack an acknowledged write.
 func TestCacheAwaitsTheLastCopy(t *testing.T) {
 	need.Release(t)
-	t.Run("another replica has lost the write", func(t *testing.T) {
-		runCacheScene(t, func(*Config) {}, func(s *cacheScene) {
+	t.Run("another replica has lost the write", func(t *testing.T) { // with fsync=always a power failure loses none
+		runCacheScene(t, flushEverySecond, func(s *cacheScene) {
 			first, second, third := s.replicasOfJob()
 			s.isolate(third.index)
 			without := second.diskImage()
