@@ -39,7 +39,7 @@ groups:
           guide: docs/failures.md#a-node-is-not-ready
 
       - alert: KvstoreNoQuorum
-        expr: rate(kvstore_error_replies_total{code="NOQUORUM"}[2m]) > 0
+        expr: rate(kvstore_requests_noquorum_total[2m]) > 0
         for: 3m
         labels:
           severity: critical
@@ -169,7 +169,7 @@ groups:
           guide: docs/failures.md#a-data-centre-is-behind
 
       - alert: KvstoreTimeouts
-        expr: rate(kvstore_error_replies_total{code="TIMEOUT"}[2m]) > 0
+        expr: rate(kvstore_requests_timeout_total[2m]) > 0
         for: 5m
         labels:
           severity: warning
@@ -179,7 +179,7 @@ groups:
           guide: docs/failures.md#a-node-or-its-network-is-slow
 
       - alert: KvstoreOverloaded
-        expr: rate(kvstore_error_replies_total{code="OVERLOADED"}[2m]) > 0
+        expr: rate(kvstore_requests_overloaded_total[2m]) > 0
         for: 5m
         labels:
           severity: warning

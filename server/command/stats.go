@@ -36,6 +36,8 @@ type Stats struct {
 	Reads, Writes atomic.Int64
 	// Others counts the remaining commands whose reply was no error, such as PING and DBSIZE.
 	Others atomic.Int64
+	// These count the replies with such an error, also behind a RetryCode. Reset leaves them.
+	NoQuorum, Timeouts, Overloaded atomic.Int64
 
 	byCode [len(errorCodes)]atomic.Int64 // error replies
 }
@@ -70,9 +72,11 @@ func IsRefusal(code string) bool {
 func (s *Stats) CountError(reply []byte) string {
 	op.CheckErrorReply(reply)
 	s.Errors.Add(1)
-	code := bytes.TrimPrefix(reply, []byte("-"))
-	if end := bytes.IndexAny(code, " \r\n"); end >= 0 {
-		code = code[:end]
+	code, rest := cutWord(bytes.TrimPrefix(reply, []byte("-")))
+	if next, _ := cutWord(rest); RetryCode(string(next)) == string(code)+" " {
+		s.countCause(next)
+	} else {
+		s.countCause(code)
 	}
 	i := 0
 	for i < len(errorCodes)-1 && errorCodes[i] != string(code) {
@@ -80,6 +84,25 @@ func (s *Stats) CountError(reply []byte) string {
 	}
 	s.byCode[i].Add(1)
 	return errorCodes[i]
+}
+
+func (s *Stats) countCause(code []byte) {
+	switch string(code) {
+	case "NOQUORUM":
+		s.NoQuorum.Add(1)
+	case "TIMEOUT":
+		s.Timeouts.Add(1)
+	case "OVERLOADED":
+		s.Overloaded.Add(1)
+	}
+}
+
+// cutWord returns the first word of an error reply, and what follows its end.
+func cutWord(text []byte) (word, rest []byte) {
+	if end := bytes.IndexAny(text, " \r\n"); end >= 0 {
+		return text[:end], text[end+1:]
+	}
+	return text, nil
 }
 
 // ErrorCounts returns the number of error replies for each code that has occurred.

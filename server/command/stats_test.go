@@ -5,6 +5,8 @@ import (
 	"maps"
 	"strings"
 	"testing"
+
+	"kvstore/cluster/op"
 )
 
 func TestOnlyOwnErrorCodesAreNamed(t *testing.T) {
@@ -20,5 +22,18 @@ func TestOnlyOwnErrorCodesAreNamed(t *testing.T) {
 	}
 	if got := s.ErrorCounts(); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestFailuresOfTheClusterCountBehindRetryCodesAndAfterAReset(t *testing.T) {
+	var s Stats
+	for _, err := range []error{op.ErrNoQuorum, op.ErrTimeout, op.ErrOverloaded, op.ErrChanging} {
+		s.CountError(AppendError(nil, err))
+		s.Reset()
+		s.CountError(AppendError(nil, Retryable(err)))
+	}
+	s.CountError([]byte("-ERR NOQUORUM is only a word here\r\n"))
+	if got := [...]int64{s.NoQuorum.Load(), s.Timeouts.Load(), s.Overloaded.Load()}; got != [...]int64{2, 2, 2} {
+		t.Errorf("NOQUORUM, TIMEOUT and OVERLOADED count %v times", got)
 	}
 }

@@ -167,12 +167,9 @@ func nodeFindings(name string, s *Sample, before Counters) (f findings) {
 	rose := func(now, then uint64, c Condition, format, thing string) {
 		f.addIf(now > then, c, format+" in the last minute", name, plural.Of(now-then, thing))
 	}
-	answered := func(code string, c Condition) {
-		rose(s.Total.Errors[code], before.Errors[code], c, "%s answered %s with "+code, "request")
-	}
-	answered("NOQUORUM", noQuorum)
-	answered("TIMEOUT", timeouts)
-	answered("OVERLOADED", overloaded)
+	rose(s.Total.NoQuorum, before.NoQuorum, noQuorum, "%s answered %s with NOQUORUM", "request")
+	rose(s.Total.Timeouts, before.Timeouts, timeouts, "%s answered %s with TIMEOUT", "request")
+	rose(s.Total.Overloaded, before.Overloaded, overloaded, "%s answered %s with OVERLOADED", "request")
 	rose(s.Total.SurplusClients, before.SurplusClients, maxClients, "%s refused %s at server.maxclients", "connection")
 	rose(s.Total.Damage, before.Damage, damage, "%s found %s", "damaged file")
 	rose(s.Total.HintsDropped, before.HintsDropped, hintsDropped, "%s dropped %s", "hint")

@@ -81,13 +81,13 @@ type Counters struct {
 
 	Others uint64 // see Figures
 
-	Reads, SiblingReads, Writes, Damage, HintsDropped uint64
-	Transactions, SpreadScripts                       uint64   // all, and the scripts with keys of other primaries
-	Waited                                            []Waited // always in the same order
-	SurplusClients                                    uint64   // connections that were refused at server.maxclients
-	Elections                                         uint64   // that the node has won
-	DiskDelays                                        uint64   // writes that have waited for flushes or compactions
-	Latency                                           []int64  // see Figures.Latency
+	Reads, SiblingReads, Writes, NoQuorum, Timeouts, Overloaded, Damage, HintsDropped uint64
+	Transactions, SpreadScripts                                                       uint64   // all, and the scripts with keys of other primaries
+	Waited                                                                            []Waited // always in the same order
+	SurplusClients                                                                    uint64   // connections that were refused at server.maxclients
+	Elections                                                                         uint64   // that the node has won
+	DiskDelays                                                                        uint64   // writes that have waited for flushes or compactions
+	Latency                                                                           []int64  // see Figures.Latency
 }
 
 // Waited is how long clients have waited for one thing.

@@ -91,7 +91,7 @@ func TestEventsAreRecordedWhileNobodyWatches(t *testing.T) {
 		f, m := watch(t, nil, "a", "b", "c")
 		for _, do := range []func(){
 			func() { f.view.Members[1].State = dead },
-			func() { f.sample.Total.Errors = map[string]uint64{"TIMEOUT": 2} },
+			func() { f.sample.Total.Timeouts = 2 },
 			func() { f.view.Members[1].State = alive },
 			func() { f.sample.Delivered = map[string]uint64{"b": 10} },
 			func() { f.sample.Delivered = map[string]uint64{"b": 25} },
@@ -125,7 +125,7 @@ func TestSamplesAreRareWhileNobodyWatches(t *testing.T) {
 		if n := samplesIn(time.Minute); n > 31 {
 			t.Errorf("%d samples in a minute without a page", n)
 		}
-		f.change(func() { f.sample.Total.Errors = map[string]uint64{"TIMEOUT": 2} })
+		f.change(func() { f.sample.Total.Timeouts = 2 })
 		if o := m.Overview(t.Context(), 0); len(o.Problems) == 0 {
 			t.Error("the first overview is out of date")
 		}

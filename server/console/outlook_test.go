@@ -67,7 +67,7 @@ func TestOnlyPresentTroubleIsCritical(t *testing.T) {
 		expect("warning DiskSlow", "info NotReady")
 		time.Sleep(startTime + unwatchedEvery)
 		expect("critical NotReady", "warning DiskSlow")
-		f.change(func() { f.sample = Sample{Total: Counters{Errors: map[string]uint64{"NOQUORUM": 5}}} })
+		f.change(func() { f.sample = Sample{Total: Counters{NoQuorum: 5}} })
 		expect("critical NoQuorum")
 		time.Sleep(acuteTime + time.Second)
 		expect("warning NoQuorum")

@@ -185,14 +185,14 @@ tests:
       - {series: 'kvstore_ready{job="kvstore", instance="n2"}', values: 1+0x30}
       - {series: 'kvstore_clocks_ahead_total{job="kvstore", instance="n1"}', values: 0+60x30}
       - {series: 'kvstore_clocks_ahead_total{job="kvstore", instance="n2"}', values: 7+0x30}
-      - {series: 'kvstore_error_replies_total{code="NOQUORUM", job="kvstore", instance="n1"}', values: 0+60x30}
-      - {series: 'kvstore_error_replies_total{code="NOQUORUM", job="kvstore", instance="n2"}', values: 7+0x30}
-      - {series: 'kvstore_error_replies_total{code="TIMEOUT", job="kvstore", instance="n1"}', values: 0+60x30}
-      - {series: 'kvstore_error_replies_total{code="TIMEOUT", job="kvstore", instance="n2"}', values: 7+0x30}
+      - {series: 'kvstore_requests_noquorum_total{job="kvstore", instance="n1"}', values: 0+60x30}
+      - {series: 'kvstore_requests_noquorum_total{job="kvstore", instance="n2"}', values: 7+0x30}
+      - {series: 'kvstore_requests_timeout_total{job="kvstore", instance="n1"}', values: 0+60x30}
+      - {series: 'kvstore_requests_timeout_total{job="kvstore", instance="n2"}', values: 7+0x30}
       - {series: 'kvstore_connections_rejected_total{job="kvstore", instance="n1"}', values: 0+60x30}
       - {series: 'kvstore_connections_rejected_total{job="kvstore", instance="n2"}', values: 7+0x30}
-      - {series: 'kvstore_error_replies_total{code="OVERLOADED", job="kvstore", instance="n1"}', values: 0+60x30}
-      - {series: 'kvstore_error_replies_total{code="OVERLOADED", job="kvstore", instance="n2"}', values: 7+0x30}
+      - {series: 'kvstore_requests_overloaded_total{job="kvstore", instance="n1"}', values: 0+60x30}
+      - {series: 'kvstore_requests_overloaded_total{job="kvstore", instance="n2"}', values: 7+0x30}
     promql_expr_test:
       - expr: *firing
         eval_time: 25m
