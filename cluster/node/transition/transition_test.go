@@ -41,8 +41,8 @@ func newFakeCluster(t *testing.T, stored profile.Profile, named ...profile.Profi
 				return c.keepers[to-1].Serve(ctx, id, body)
 			},
 			Connected: func(id ring.NodeID) bool { return id != c.down }, IsFinal: func() bool { return !c.isOpen },
-			CheckStrict: func() error { return c.failures["CheckStrict "+name] },
-			Drain:       func(context.Context, *ring.Ring) error { return c.failures["Drain "+name] },
+			CheckStrict: func() error { return c.failure("CheckStrict " + name) },
+			Drain:       func(context.Context, *ring.Ring) error { return c.failure("Drain " + name) },
 			Compare: func(_ context.Context, p ring.Partition, with ring.NodeID) error {
 				if c.during != nil {
 					c.during()
@@ -65,6 +65,12 @@ func (c *fakeCluster) load() *ring.Ring {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.ring
+}
+
+func (c *fakeCluster) failure(step string) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.failures[step]
 }
 
 func (c *fakeCluster) change(_ context.Context, f func(*ring.Ring) (*ring.Ring, error)) (*ring.Ring, error) {
@@ -133,7 +139,9 @@ func TestMoveWaitsForEachStepAndResumes(t *testing.T) {
 			if synctest.Wait(); c.ring.Profile != profile.MovingToRedis || !strings.Contains(driver.Status(), "not yet") {
 				t.Errorf("%s fails: profile %d, status %q", step, c.ring.Profile, driver.Status())
 			}
+			c.mu.Lock()
 			delete(c.failures, step)
+			c.mu.Unlock()
 			time.Sleep(time.Minute)
 			if synctest.Wait(); c.ring.Profile != profile.MovedToRedis || len(c.compared) != 3*c.ring.Q {
 				t.Errorf("after %s: profile %d, and %d pairs compared", step, c.ring.Profile, len(c.compared))
