@@ -132,6 +132,14 @@ func (t *Table) IsRefused(p ring.Partition) bool {
 	return s.state == asking && (s.refused || s.repeats)
 }
 
+// SkipsOutliers reports whether this node has a lead, or would get it without an answer of an outlier.
+func (t *Table) SkipsOutliers(p ring.Partition) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.at(p)
+	return t.isInGoodHands(s) || s.state == asking && s.skipsOutlier
+}
+
 func (t *Table) takesBack(s *partition) bool {
 	first := slices.IndexFunc(s.place.Replicas, func(id ring.NodeID) bool { return !t.outliers[id] })
 	return first >= 0 && s.place.Replicas[first] == t.o.Self && t.epoch >= s.holderEpoch

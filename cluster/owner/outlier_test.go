@@ -72,3 +72,21 @@ func TestOutlierGetsALeadOnlyByARepeatedRequest(t *testing.T) {
 		t.Error("the repeated request does not get the lead")
 	}
 }
+
+func TestOutliersAreSkippedOnlyWhileTheLeadIsInGoodHands(t *testing.T) {
+	for holder, want := range map[ring.NodeID]bool{2: true, 3: false} {
+		s := secondOf()
+		s.askedBy(holder)
+		if s.step(Event{Kind: Outlier, Node: 3}); s.SkipsOutliers(0) != want {
+			t.Errorf("with the lead at %v, it is not %v", holder, want)
+		}
+		s.pass(minHold)
+		asks := s.ask()
+		if s.SkipsOutliers(0) != want {
+			t.Errorf("while this node asks %v for the lead, it is not %v", holder, want)
+		}
+		if s.answer(asks, Used); !s.SkipsOutliers(0) {
+			t.Errorf("with the lead from %v, it is false", holder)
+		}
+	}
+}

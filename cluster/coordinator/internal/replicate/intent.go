@@ -41,6 +41,7 @@ func (r *Replication) isOrdered() bool {
 		case p.ID == v.Self, r.to.Scope()>>uint(pos)&1 == 0:
 		case c.node.AnswersSoon(p):
 			hasRival = hasRival || pos < int(v.Local[r.to.Partition])
+		case p.IsOutlier() && (hasRival || c.node.Owner.SkipsOutliers(r.to.Lead())): // it leads nothing, so the others hand over
 		case p.Reach() != quorum.Down: // a node that is down is not asked for the lead
 			return false
 		case !hasRival && c.node.LeadHolder(v, r.to.Partition, r.to.Levels.W) < 0: // no other replica is known to write
