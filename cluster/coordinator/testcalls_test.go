@@ -57,6 +57,9 @@ func (n *testNode) askForLeads() {
 			n.node.Step(owner.Event{Kind: owner.Answered, Node: ask.Node, Request: &ask.Request, Answers: silence})
 			continue
 		}
+		if other.ignoresAsks.Load() {
+			continue
+		}
 		answers, unfinished, err := other.GiveLead(n.id, &ask.Request)
 		if err != nil {
 			tc.t.Error(err)

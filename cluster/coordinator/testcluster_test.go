@@ -62,6 +62,8 @@ type testNode struct {
 	onSend  func(m *wire.Message) error
 	closed  sync.Once
 	silence atomic.Pointer[silentNodes]
+	// ignoresAsks leaves the requests for leads that come to this node without an answer.
+	ignoresAsks atomic.Bool
 }
 
 // silentNodes is what findsSilent has set.

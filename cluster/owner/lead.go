@@ -132,12 +132,12 @@ func (t *Table) IsRefused(p ring.Partition) bool {
 	return s.state == asking && (s.refused || s.repeats)
 }
 
-// SkipsOutliers reports whether this node has a lead, or would get it without an answer of an outlier.
-func (t *Table) SkipsOutliers(p ring.Partition) bool {
+// AwaitsOnlyOutliers reports whether this node asks for a lead, and all answers that are missing are those of outliers.
+func (t *Table) AwaitsOnlyOutliers(p ring.Partition) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	s := t.at(p)
-	return t.isInGoodHands(s) || s.state == asking && s.skipsOutlier
+	missing := t.at(p).missing
+	return len(missing) > 0 && !slices.ContainsFunc(missing, func(id ring.NodeID) bool { return !t.outliers[id] })
 }
 
 func (t *Table) takesBack(s *partition) bool {

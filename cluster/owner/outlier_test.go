@@ -73,20 +73,19 @@ func TestOutlierGetsALeadOnlyByARepeatedRequest(t *testing.T) {
 	}
 }
 
-func TestOutliersAreSkippedOnlyWhileTheLeadIsInGoodHands(t *testing.T) {
-	for holder, want := range map[ring.NodeID]bool{2: true, 3: false} {
-		s := secondOf()
-		s.askedBy(holder)
-		if s.step(Event{Kind: Outlier, Node: 3}); s.SkipsOutliers(0) != want {
-			t.Errorf("with the lead at %v, it is not %v", holder, want)
-		}
-		s.pass(minHold)
-		asks := s.ask()
-		if s.SkipsOutliers(0) != want {
-			t.Errorf("while this node asks %v for the lead, it is not %v", holder, want)
-		}
-		if s.answer(asks, Used); !s.SkipsOutliers(0) {
-			t.Errorf("with the lead from %v, it is false", holder)
-		}
+func TestRequestAwaitsOnlyOutliersOnceTheHealthyNodesHaveAnswered(t *testing.T) {
+	s := secondOf()
+	if s.step(Event{Kind: Outlier, Node: 3}); s.AwaitsOnlyOutliers(0) {
+		t.Error("it is true before the request")
+	}
+	asks := s.ask()
+	if len(asks) != 2 || asks[0].Node != 2 || s.AwaitsOnlyOutliers(0) {
+		t.Fatalf("it is %v with the requests %v", s.AwaitsOnlyOutliers(0), asks)
+	}
+	if s.answer(asks[:1], Used); !s.AwaitsOnlyOutliers(0) {
+		t.Error("it is false after the answer of the healthy node")
+	}
+	if s.answer(asks[1:], Unused); s.AwaitsOnlyOutliers(0) {
+		t.Error("it is true with the lead")
 	}
 }

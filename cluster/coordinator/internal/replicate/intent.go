@@ -36,19 +36,31 @@ func (r *Replication) isOrdered() bool {
 	}
 	// Another node may still write by the ring before a switch, or because the client's node has passed over it.
 	hasRival := v.MoveOf(r.to.Partition).Switched
+	hasOutlier, usable, unusable := false, 0, 0
 	for pos, m := range v.Lists[r.to.Partition] {
-		switch p := v.Peers[m]; {
-		case p.ID == v.Self, r.to.Scope()>>uint(pos)&1 == 0:
+		p := v.Peers[m]
+		if r.to.Scope()>>uint(pos)&1 == 0 {
+			continue
+		}
+		if p.ID == v.Self || p.Reach() > quorum.Slow {
+			usable++
+		} else {
+			unusable++
+		}
+		switch {
+		case p.ID == v.Self:
 		case c.node.AnswersSoon(p):
 			hasRival = hasRival || pos < int(v.Local[r.to.Partition])
-		case p.IsOutlier() && (hasRival || c.node.Owner.SkipsOutliers(r.to.Lead())): // it leads nothing, so the others hand over
+		case p.Reach() == quorum.Slow && p.IsOutlier():
+			hasOutlier = true
 		case p.Reach() != quorum.Down: // a node that is down is not asked for the lead
 			return false
 		case !hasRival && c.node.LeadHolder(v, r.to.Partition, r.to.Levels.W) < 0: // no other replica is known to write
 			return false
 		}
 	}
-	return true
+	// An outlier leads nothing, so the others still hand over. But neither the lead nor the read after it may wait for one.
+	return !hasOutlier || usable > unusable && !c.node.Owner.AwaitsOnlyOutliers(r.to.Lead())
 }
 
 // EndsExpired reports whether a write replaces a value that had expired when it ran, and is the one to
