@@ -36,6 +36,7 @@ type machine struct {
 	offset     atomic.Int64             // see skew
 	slowSyncs  atomic.Pointer[slowness] // nil while the disk has never been ill
 	slowLog    atomic.Pointer[slowness] // of the flushes of the log alone
+	isDiskEven atomic.Bool              // its flushes take as long as those of all others; see flushLog
 	slowWork   atomic.Int64             // the time that long work on a collection takes between two yields
 	stepped    atomic.Int64             // is added to the skew; see ClockStep
 	clockNoted time.Time                // see noteClock
