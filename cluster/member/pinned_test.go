@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/config/profile"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
 	"kvstore/tests/pinned"
@@ -64,4 +65,15 @@ func TestPinned090Founding(t *testing.T) {
 	}
 	p.Check("request", wired.request)
 	p.Check("answer", bytes.Replace(wired.answer, append([]byte{byte(len(self.RPC))}, self.RPC...), []byte("any port"), 1))
+}
+
+func TestPinned0100Founding(t *testing.T) {
+	t.Parallel()
+	n := openOn(t, vfs.NewMem())
+	wired := &ownFounder{founder: n.founder}
+	n.Calls.SetTransport(wired)
+	n.founder.founders, n.founder.o.Ring.Profile = []ring.NodeID{7, n.ID.Node}, profile.RedisCluster
+	_, _, err := n.founder.ask(t.Context(), n.founder.meta(), n.founder.founders, forming.Request{Cluster: 3, Founder: 7})
+	must(t, err)
+	pinned.Open(t).Check("request with a profile", wired.request)
 }

@@ -164,3 +164,16 @@ func TestPinned090Notices(t *testing.T) {
 		subscriber.expect(t, "news text", "news text")
 	})
 }
+
+// A process inherits a debt, and tells its creditor.
+func TestPinned0100Debts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, h := pinned.Open(t), newNetwork(t, 2).hubs[0]
+		h.o.Debts = []byte{2, 0xac, 0x02} // process 300 of node 2
+		h.inheritDebts()
+		s := &h.peers[2].out
+		p.Check("beginning", s.beginning())
+		s.silent.Store(true)
+		p.Check("list", h.Debts())
+	})
+}

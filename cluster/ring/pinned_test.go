@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"kvstore/config/profile"
 	"kvstore/tests/pinned"
 )
 
@@ -98,4 +99,19 @@ func TestPinned060Rings(t *testing.T) {
 	if pinned.Open(t).Check("standby", r.Encode()); !r.Member(2).Standby {
 		t.Error("the ring changes when it is read")
 	}
+}
+
+func TestPinned0100Rings(t *testing.T) {
+	p := pinned.Open(t)
+	r := must(t)(Decode(pinned.File(t, "profile.ring", func() []byte {
+		self := Member{ID: 1, Incarnation: 1, Name: "n", DC: "d", Rack: "r", Weight: 1}
+		r, _, err := Build(nil, []Member{self}, Options{ClusterID: 3, ClusterName: "kvstore", Partitions: 32, N: 3, Profile: profile.Dynamo})
+		return must(t)(r, err).Encode()
+	})))
+	if p.Check("profile", r.Encode()); r.Profile != profile.Dynamo {
+		t.Errorf("the profile is read as %d", r.Profile)
+	}
+	p.Check("numbers of the profiles", fmt.Appendf(nil, "%d", []profile.Profile{
+		profile.None, profile.Dynamo, profile.Redis, profile.RedisCluster, profile.UpgradedRedis, profile.MovingToRedis, profile.MovedToRedis,
+	}))
 }

@@ -23,8 +23,7 @@ func TestPinnedPrograms(t *testing.T) {
 	}
 	slices.Sort(names)
 	for name := range strings.FieldsSeq(string(pinned.File(t, "operations.txt", func() []byte { return []byte(strings.Join(names, "\n") + "\n") }))) {
-		isOfBatches := name == "move-fetch-batch" || name == "move-store-batch" // such a copy fails, and keeps its source
-		if !isOfBatches && !slices.Contains(names, name) {
+		if !slices.Contains(names, name) {
 			t.Errorf("the operation %s is gone", name)
 		}
 	}

@@ -7,11 +7,12 @@
 // To pin further bytes, copy a new test into a checkout of the release, run only that test there with
 // KVSTORE_PIN=1, and copy its files back.
 //
-// The tests whose names begin with TestPinned0100 have the bytes of release 0.10.0. TestPinned090 has
-// those of 0.9.0, commit bee3f599, TestPinned080 of 0.8.0, commit 51090136, TestPinned070 of 0.7.0, commit ba256e8e, TestPinned060 of 0.6.0, commit 1f713710,
-// TestPinned050 of 0.5.0, commit 09455b97, TestPinned040 of 0.4.0, commit 21e5ae42, TestPinned030 of 0.3.0, commit
-// a61589b, and TestPinned020 of 0.2.0, commit 6c09e41. The others have those of 0.1.0, commit 6e3680c. Three lists grow
-// with each release: the operations of server/command, the vitals of server/console, and the greeting of server/sentinel.
+// The tests whose names begin with TestPinned0100 have the bytes of release 0.10.0, commit 7dc928a9. TestPinned090 has
+// those of 0.9.0, commit bee3f599, TestPinned080 of 0.8.0, commit 51090136, TestPinned070 of 0.7.0, commit ba256e8e,
+// TestPinned060 of 0.6.0, commit 1f713710, TestPinned050 of 0.5.0, commit 09455b97, TestPinned040 of 0.4.0, commit
+// 21e5ae42, TestPinned030 of 0.3.0, commit a61589b, and TestPinned020 of 0.2.0, commit 6c09e41. The others have those of
+// 0.1.0, commit 6e3680c. Three lists grow with each release: the operations of server/command, the vitals of
+// server/console, and the greeting of server/sentinel.
 package pinned
 
 import (

@@ -48,3 +48,7 @@ func TestPinned080Places(t *testing.T) {
 		Op: &op.Op{Name: "get"}, DB: 2, Proto: 3, Key: []byte("key"), Args: [][]byte{[]byte("a")}, Preview: op.Preview{Version: 0x0102030405060708},
 	}))
 }
+
+func TestPinned0100Modes(t *testing.T) {
+	pinned.Open(t).Check("no fallbacks", []byte{byte(op.NoFallbacks)})
+}

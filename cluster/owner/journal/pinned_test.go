@@ -18,3 +18,9 @@ func TestPinned020Journal(t *testing.T) {
 	}
 	p.Check("methods", []byte{byte(Ask), byte(Apply), byte(Drop)})
 }
+
+func TestPinned0100Names(t *testing.T) {
+	p, r := pinned.Open(t), &ring.Ring{Q: 32}
+	p.Check("journal", Name(r, 5))
+	p.Check("overflow record", OverflowName(r, 5))
+}

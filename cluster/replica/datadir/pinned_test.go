@@ -113,10 +113,11 @@ func TestPinned050Files(t *testing.T) {
 	}
 }
 
-func TestPinned060Files(t *testing.T) { checkPinnedIdentity(t, 7) }
-func TestPinned070Files(t *testing.T) { checkPinnedIdentity(t, 8) }
-func TestPinned080Files(t *testing.T) { checkPinnedIdentity(t, 9) }
-func TestPinned090Files(t *testing.T) { checkPinnedIdentity(t, 10) }
+func TestPinned060Files(t *testing.T)  { checkPinnedIdentity(t, 7) }
+func TestPinned070Files(t *testing.T)  { checkPinnedIdentity(t, 8) }
+func TestPinned080Files(t *testing.T)  { checkPinnedIdentity(t, 9) }
+func TestPinned090Files(t *testing.T)  { checkPinnedIdentity(t, 10) }
+func TestPinned0100Files(t *testing.T) { checkPinnedIdentity(t, 11) }
 
 func checkPinnedIdentity(t *testing.T, format int) {
 	d := Dir{FS: vfs.NewMem(), Path: "data"}.Shared()
@@ -140,4 +141,16 @@ func TestPinned080Skew(t *testing.T) {
 		t.Fatal(err)
 	}
 	pinned.Open(t).Check("skew", file)
+}
+
+func TestPinned0100Debts(t *testing.T) {
+	d := Dir{FS: vfs.NewMem(), Path: "data"}
+	if err := errors.Join(d.FS.MkdirAll("data"), d.SaveDebts([]byte("list"))); err != nil {
+		t.Fatal(err)
+	}
+	file, err := vfs.ReadFile(d.FS, "data/debts")
+	if err != nil {
+		t.Fatal(err)
+	}
+	pinned.Open(t).Check("debts", file)
 }

@@ -49,3 +49,7 @@ func TestPinned070Methods(t *testing.T) {
 func TestPinned080Methods(t *testing.T) {
 	pinned.Open(t).Check("methods", fmt.Appendf(nil, "%d", []Method{Protected, Stranded, Configuration}))
 }
+
+func TestPinned0100Methods(t *testing.T) {
+	pinned.Open(t).Check("methods", fmt.Appendf(nil, "%d", []Method{Snapshot, ReadSnapshot, Profile, ClientPause}))
+}

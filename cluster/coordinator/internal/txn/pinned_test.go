@@ -9,8 +9,11 @@ import (
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/owner/term"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock"
 	"kvstore/tests/pinned"
 )
 
@@ -69,4 +72,19 @@ func TestPinned090Branches(t *testing.T) {
 	if c.hearOfWork(body); !c.journals.work.takeHeard()[run] {
 		t.Error("the run is not read from the message")
 	}
+}
+
+func TestPinned0100Journals(t *testing.T) {
+	p, o := pinned.Open(t), &vclock.Object{Term: 300}
+	if _, err := o.Update(vclock.Dot{Node: 1, Time: 2}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("v")}); err != nil {
+		t.Fatal(err)
+	}
+	overflow := replica.Key{DB: replica.Journals, Name: []byte("Oab")}
+	large := message.AppendEntry(nil, 0, overflow, nodestate.AppendStamp(nil, 0x0102030405060708, o.Append(nil)))
+	if p.Check("effects of a large entry", large); !isLarge(journal.Entry{Effects: large}) {
+		t.Error("the stamps are taken for effects")
+	}
+	w := &journalWrite{j: &openJournal{key: replica.Key{DB: replica.Journals, Name: []byte("ab")}, tenure: &term.Tenure{Term: 300}}}
+	w.setEffects([]byte("effects"), nil)
+	p.Check("decided effects", w.enc)
 }
