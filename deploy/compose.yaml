@@ -3,7 +3,7 @@
 name: kvstore
 
 x-node: &node
-  image: kvstore:0.10.0
+  image: kvstore:0.11.0
   pull_policy: never
   restart: unless-stopped
   read_only: true

@@ -49,7 +49,7 @@ spec:
         - --statefulset=kvstore
       stdin: true
       stdinOnce: true
-      image: kvstore:0.10.0
+      image: kvstore:0.11.0
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true

@@ -102,7 +102,7 @@ spec:
           configMap: {name: kvstore}
       containers:
         - name: kvstore
-          image: kvstore:0.10.0
+          image: kvstore:0.11.0
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

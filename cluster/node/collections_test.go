@@ -136,7 +136,7 @@ func TestNewClusterShutsOutOlderReleases(t *testing.T) {
 	}
 	for _, dir := range []string{"data", "/backup", o.Dir} {
 		b, _ := vfs.ReadFile(fs, dir+"/"+datadir.IdentityName)
-		if !strings.Contains(string(b), `"format": 11`) || strings.Contains(string(b), "incarnation") {
+		if !strings.Contains(string(b), `"format": 12`) || strings.Contains(string(b), "incarnation") {
 			t.Errorf("older releases would open %s: %s", dir, b)
 		}
 	}

@@ -43,7 +43,7 @@ func TestNewerFilesAreLeftAlone(t *testing.T) {
 		change func([]byte) []byte
 		want   string
 	}{
-		{datadir.IdentityName, func(b []byte) []byte { return []byte(strings.Replace(string(b), `"format": 11`, `"format": 12`, 1)) }, "format 12"},
+		{datadir.IdentityName, func(b []byte) []byte { return []byte(strings.Replace(string(b), `"format": 12`, `"format": 13`, 1)) }, "format 13"},
 		{datadir.ClockName, func(b []byte) []byte { return resum(append(b, make([]byte, 8)...)) }, "a form of 24 bytes"},
 		{datadir.RingName, func(b []byte) []byte { b[len("kvring")] = 99; return resum(b) }, "ring of a newer version: 99"},
 		{datadir.RegisterName, func(b []byte) []byte { b[0] = 2; return resum(b) }, "acceptor state of a newer version: 2"},

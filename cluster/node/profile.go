@@ -60,14 +60,6 @@ func (n *Node) admitStoredProfile() error {
 	return nil
 }
 
-// foundingProfile returns the profile of a ring that this node founds.
-func (n *Node) foundingProfile() profile.Profile {
-	if n.o.Testing.Earlier {
-		return profile.None
-	}
-	return n.o.Profile.Own
-}
-
 // openTransition connects package transition to the node.
 func (n *Node) openTransition(store engine.Store) {
 	firstDrain := sync.OnceValue(time.Now) // the node has the first ring of the move by then

@@ -49,7 +49,7 @@
 // GET /v1/nodes:
 //
 //	{"cluster": "kvstore", "cluster_id": "9f86d081884c7d65", "self": "17c5...", "process": 4242,
-//	 "version": "0.10.0", "ready": true, "epoch": 3, "partitions": 256,
+//	 "version": "0.11.0", "ready": true, "epoch": 3, "partitions": 256,
 //	 "nodes": [{"id": "17c5...", "name": "n1", "address": "127.0.0.1:7001",
 //	            "gossip": "127.0.0.1:17001", "rpc": "127.0.0.1:27001",
 //	            "dc": "dc1", "rack": "rack1", "weight": 1, "state": "alive",

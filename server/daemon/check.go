@@ -77,8 +77,8 @@ func (m storedMember) warnings() (warnings []string) {
 		return nil
 	}
 	if id, found, _ := m.dir.Identity(); found && id.Format < release.FloorFormat {
-		warnings = append(warnings, "the directory has a format from before 0.9.0: the start is refused while a member runs 0.8.0 or earlier, "+
-			"and otherwise finalizes the upgrade to 0.9.0")
+		warnings = append(warnings, "the directory has a format from before 0.10.0: the start is refused while a member runs 0.9.0 or earlier, "+
+			"and otherwise finalizes the upgrade to 0.10.0")
 	}
 	hasPassword := m.c.Server.Requirepass != "" || m.c.Server.RequirepassFile != ""
 	if hasKey := m.c.Cluster.Secret != "" || m.has("key"); hasPassword && !hasKey {

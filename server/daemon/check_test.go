@@ -57,7 +57,7 @@ func TestCheckFindsWhatAnOldDirectoryWouldLose(t *testing.T) {
 		{dir: unreadable, refusals: []string{"run it as the user of the node"}},
 		{dir: previous, settings: "server.requirepass=p", warning: []string{"admits no new node,"}},
 		{dir: previous, settings: "cluster.join=", warning: []string{"cluster.join is empty"}},
-		{dir: older, warning: []string{"while a member runs 0.8.0"}},
+		{dir: older, warning: []string{"while a member runs 0.9.0"}},
 		{dir: t.TempDir(), settings: "replication.w=one", warning: []string{"a new cluster refuses replication.w"}},
 		{dir: t.TempDir(), settings: "replication.w=one cluster.profile=dynamo"},
 	} {

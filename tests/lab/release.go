@@ -12,7 +12,7 @@ import (
 )
 
 // LastRelease is the commit of the latest release.
-const LastRelease = "bee3f599"
+const LastRelease = "7dc928a9"
 
 // CheckOut writes the files of a released commit into dir. The working directory must be in the repository.
 func CheckOut(commit, dir string) error {

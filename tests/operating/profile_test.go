@@ -24,7 +24,7 @@ func hasSetting(key, value string) exchange {
 	return exchange{"CONFIG GET " + key, "[" + key + " " + value + "]"}
 }
 
-// The clients' view of a cluster depends on the profile with which this program or the previous release has founded it.
+// The clients' view of a cluster depends on its profile. conductOfUpgraded is that of a cluster which 0.9.0 has founded.
 var (
 	conductOfNew = map[string][]exchange{
 		"redis":         {asSingle, proxies, isStrict, hasSetting("server.scope", "cluster")},

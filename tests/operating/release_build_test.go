@@ -20,7 +20,8 @@ const (
 	seventh  = "1f713710"      // protocol 13: likewise
 	eighth   = "ba256e8e"      // protocol 14: likewise
 	ninth    = "51090136"      // protocol 15: likewise
-	previous = lab.LastRelease // protocol 16: its clusters are upgraded node by node
+	tenth    = "bee3f599"      // protocol 16: likewise
+	previous = lab.LastRelease // protocol 17: its clusters are upgraded node by node
 )
 
 // buildReleased returns the program of a commit.

@@ -32,10 +32,10 @@ func TestScansAndDatabasesThroughAnUpgrade(t *testing.T) {
 	need.Machine(t, "the git history")
 	t.Parallel()
 	const size = 600
-	nodes := startReleased(t, previous, allDatabases)
+	nodes := startReleased(t, previous, process.Dynamo, allDatabases)
 	upgrade := func(n *process.Node) {
 		n.Stop()
-		n.Program = ""
+		n.Program, n.Settings = "", withoutProfile(n.Settings)
 		n.Start()
 		awaitLevel(t, nodes)
 	}

@@ -49,7 +49,7 @@ func contents() map[string]content {
 	format9 := format6.and(format9Writes, format9Reads)
 	return map[string]content{
 		first: plain, second: typed, third: format3, fourth: format4, fifth: format4, sixth: format6, seventh: format6, eighth: format6,
-		ninth: format9, previous: format9,
+		ninth: format9, tenth: format9, previous: format9.and(format11Writes, format11Reads),
 	}
 }
 
@@ -66,10 +66,21 @@ func eachOlderRelease(t *testing.T, test func(t *testing.T, released string, c c
 func TestUpgradeFromACrashOfThePreviousRelease(t *testing.T) {
 	need.Machine(t, "the git history")
 	t.Parallel()
-	for profile, conduct := range conductOfUpgraded {
-		c := contents()[previous].and(nil, conduct, asReleased(profile)...)
+	upgradeFromACrash(t, previous, conductOfNew)
+}
+
+// The directory of 0.9.0 has no profile, and this program stores the one that its configuration names.
+func TestUpgradeFromACrashWithoutAProfile(t *testing.T) {
+	need.Release(t)
+	t.Parallel()
+	upgradeFromACrash(t, tenth, conductOfUpgraded)
+}
+
+func upgradeFromACrash(t *testing.T, released string, conductOf map[string][]exchange) {
+	for profile := range partitionsOf {
+		c := contents()[released].and(nil, conductOf[profile], asReleased(released, profile)...)
 		n := c.newNode(t)
-		c.storeAndCrash(t, n, buildReleased(t, previous))
+		c.storeAndCrash(t, n, buildReleased(t, released))
 		c.opensWhole(t, n)
 		destroy(t, n)
 		mustRun(t, "restore", filepath.Join(n.Dir, "backup"), "--all=monday", "--storage.dir="+n.Data())

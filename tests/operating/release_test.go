@@ -84,43 +84,74 @@ func readAllTypes(i int) []exchange {
 // after the start, which fails a backup at that moment.
 var partitionsOf = map[string]string{"dynamo": "32", "redis": "auto"}
 
-// asReleased returns the settings that give a cluster of the previous release a profile. Its default is dynamo.
-func asReleased(profile string) []string {
+// defaultProfileOf has the profile of a cluster whose founders name none.
+var defaultProfileOf = map[string]string{tenth: "dynamo", previous: "redis"}
+
+// asReleased returns the settings that give a cluster of a release a profile.
+func asReleased(released, profile string) []string {
 	settings := []string{"cluster.partitions=" + partitionsOf[profile]}
-	if profile != "dynamo" {
+	if profile != defaultProfileOf[released] {
 		settings = append(settings, "cluster.profile="+profile)
 	}
 	return settings
 }
 
-// TestUpgradeFromThePreviousRelease upgrades a cluster node by node under clients, which may see only
-// closed connections. In the mixed cluster, all nodes must serve what either version has written. A node can
-// go back until the upgrade is final. The cluster behaves as before, until the operator moves it to the profile redis.
-func TestUpgradeFromThePreviousRelease(t *testing.T) {
-	need.Machine(t, "the git history")
-	t.Parallel()
+// eachProfile runs a subtest for each profile of partitionsOf.
+func eachProfile(t *testing.T, test func(t *testing.T, profile string)) {
 	for profile := range partitionsOf {
 		t.Run(profile, func(t *testing.T) {
 			t.Parallel()
-			nodes := startReleased(t, previous, append(asReleased(profile), allDatabases)...)
-			expectConduct(t, conductOfUpgraded[profile], nodes...)
-			upgradeUnderClients(t, profile, nodes)
-			restartWithoutProfile(t, profile, nodes)
-			if profile == "dynamo" {
-				expectLoneSloppyWrite(t, nodes)
-				expectOutput(t, nodes[0], "status", "kvstore cluster profile redis")
-				becomeStrictUnderLoad(t, nodes, func(work func()) {
-					expectOutput(t, nodes[1], "cluster profile redis --yes", "profile: done")
-					work()
-				})
-			}
-			expectLoneWrites(t, nodes, map[int]bool{0: false, 252: true})
+			test(t, profile)
 		})
 	}
 }
 
-// restartWithoutProfile shows that the ring of a final upgrade has the profile.
-func restartWithoutProfile(t *testing.T, profile string, nodes []*process.Node) {
+func TestUpgradeFromThePreviousRelease(t *testing.T) {
+	need.Machine(t, "the git history")
+	t.Parallel()
+	eachProfile(t, func(t *testing.T, profile string) {
+		nodes := startReleased(t, previous, append(asReleased(previous, profile), allDatabases)...)
+		upgradeAndKeepProfile(t, profile, conductOfNew[profile], nodes)
+	})
+}
+
+// The previous release runs on directories of 0.9.0, so the ring has no profile. The first start of this program ends that
+// upgrade, and the ring gets its profile under the clients.
+func TestUpgradeOfARingWithoutAProfile(t *testing.T) {
+	need.Release(t)
+	t.Parallel()
+	eachProfile(t, func(t *testing.T, profile string) {
+		nodes := startReleased(t, tenth, append(asReleased(tenth, profile), allDatabases)...)
+		for _, n := range nodes {
+			n.Stop()
+			n.Program = buildReleased(t, previous)
+			n.Start()
+			awaitLevel(t, nodes)
+		}
+		expectOutput(t, nodes[1], "status", "the upgrade is not final")
+		upgradeAndKeepProfile(t, profile, conductOfUpgraded[profile], nodes)
+	})
+}
+
+// upgradeAndKeepProfile upgrades a cluster of the previous release. The cluster behaves as before, until the operator moves
+// it to the profile redis.
+func upgradeAndKeepProfile(t *testing.T, profile string, conduct []exchange, nodes []*process.Node) {
+	expectConduct(t, conduct, nodes...)
+	upgradeUnderClients(t, profile, conduct, nodes)
+	restartWithoutProfile(t, conduct, nodes)
+	if profile == "dynamo" {
+		expectLoneSloppyWrite(t, nodes)
+		expectOutput(t, nodes[0], "status", "kvstore cluster profile redis")
+		becomeStrictUnderLoad(t, nodes, func(work func()) {
+			expectOutput(t, nodes[1], "cluster profile redis --yes", "profile: done")
+			work()
+		})
+	}
+	expectLoneWrites(t, nodes, map[int]bool{0: false, 252: true})
+}
+
+// restartWithoutProfile shows that the ring has the profile.
+func restartWithoutProfile(t *testing.T, conduct []exchange, nodes []*process.Node) {
 	for _, n := range nodes {
 		n.Kill()
 	}
@@ -129,10 +160,12 @@ func restartWithoutProfile(t *testing.T, profile string, nodes []*process.Node) 
 		n.Launch()
 	}
 	awaitLevel(t, nodes)
-	expectConduct(t, conductOfUpgraded[profile], nodes...)
+	expectConduct(t, conduct, nodes...)
 }
 
-func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
+// upgradeUnderClients upgrades a cluster node by node under clients, which may see only closed connections. In the mixed
+// cluster, all nodes must serve what either version has written. A node can go back until the upgrade is final.
+func upgradeUnderClients(t *testing.T, profile string, conduct []exchange, nodes []*process.Node) {
 	program, c := nodes[0].Program, process.Dial(t, nodes[2].Client)
 	c.Expect("ACL SETUSER app on >p ~* &* +@all -flushall", "OK")
 	script := c.Do("SCRIPT", "LOAD", setScript)
@@ -153,9 +186,9 @@ func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 		useSeveralKeys(t, n)
 		awaitLevel(t, nodes)
 		progress()
-		expectConduct(t, conductOfUpgraded[profile], nodes...)
+		expectConduct(t, conduct, nodes...)
 		useExtendedTypes(t, n)
-		expectAll(t, process.Dial(t, n.Client), slices.Concat(format6Reads, format9Reads, format6Writes, format9Writes))
+		expectAll(t, process.Dial(t, n.Client), slices.Concat(format6Reads, format9Reads, format6Writes, format9Writes, format11Writes))
 	}
 	progress()
 	filter := dumpedFilter(t)
@@ -164,18 +197,17 @@ func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 		process.Dial(t, n.Client).Expect("INCR counter", fmt.Sprint(6+i))
 		for _, at := range nodes {
 			user := "by-" + at.Name + "-after-" + n.Name
-			process.Dial(t, at.Client).Expect("ACL SETUSER "+user+" on >p ~* +get", "OK")
+			process.Dial(t, at.Client).Expect("ACL SETUSER "+user+" on >p ~* +get +@search", "OK")
 			login(t, n, user+" p").Expect("GET before", "x")
 			useSeveralKeys(t, at)
 			writeDocuments(t, at, "OK")
 			writeFilters(t, at, filter)
-			expectAll(t, process.Dial(t, at.Client), ofRedis810)
+			expectAll(t, process.Dial(t, at.Client), slices.Concat(ofRedis810, format11Reads, []exchange{{"KEYS befor?", "[before]"}}))
 			publishes(t, at, n)
 			publishes(t, n, at)
 		}
 	}
 	expectOutput(t, nodes[1], "status", "can go back to the previous release until kvstore cluster finalize")
-	expectOutput(t, nodes[1], "cluster profile redis --yes", "nothing was changed: the upgrade is not final: run kvstore cluster finalize first")
 	expectOutput(t, nodes[1], "cluster prefer n2 --yes", "prefer: done")
 	restart(nodes[0], program)
 	expectOutput(t, nodes[1], "cluster finalize", "nothing was changed: n1 runs the previous release")
@@ -214,7 +246,7 @@ func upgradeUnderClients(t *testing.T, profile string, nodes []*process.Node) {
 func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
 	need.Release(t)
 	t.Parallel()
-	nodes := startReleased(t, ninth)
+	nodes := startReleased(t, tenth)
 	oldest, old := nodes[0].Program, buildReleased(t, previous)
 	process.Dial(t, nodes[0].Client).Expect("SET before x", "OK")
 	start := func(n *process.Node, program string) {
@@ -233,7 +265,7 @@ func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
 		}
 	}
 	nodes[0].Stop()
-	expectRefused(nodes[0], "runs at n2, n3; upgrade all nodes to 0.9.0 first")
+	expectRefused(nodes[0], "runs at n2, n3; upgrade all nodes to 0.10.0 first")
 	start(nodes[0], oldest) // the directory is as it was
 	restart(nodes[0], old)
 	restart(nodes[1], old)
@@ -250,7 +282,9 @@ func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
 	expectOutput(t, nodes[0], "status", "n2 runs the previous release")
 	useExtendedTypes(t, nodes[0])
 	writeDocuments(t, nodes[1], "OK")
+	expectOutput(t, nodes[0], "cluster profile redis --yes", "profile: done") // the previous release knows that move
 	restart(nodes[0], old)
+	expectConduct(t, conductOfMoved, nodes...)
 	process.Dial(t, nodes[0].Client).Expect("QUORUM CALL all all GET before", "x")
 }
 
@@ -297,6 +331,17 @@ var (
 var (
 	format9Writes = []exchange{{"BF.ADD seen a", ""}, {"SET renewed x", "OK"}, {"EXPIREAT renewed 4000000000", "1"}}
 	format9Reads  = []exchange{{"BF.MEXISTS seen a b", "[1 0]"}, {"GET renewed", "x"}, {"EXPIRETIME renewed", "4000000000"}}
+)
+
+// These commands store and read what directory format 11 has: a strict transaction with overflow records, and database 252.
+var (
+	forOverflow    = strings.Repeat("x", 3<<20)
+	format11Writes = []exchange{
+		{"QUORUM STRICT MSET large-1 " + forOverflow + " large-2 " + forOverflow, "OK"}, {"SELECT 252", "OK"}, {"SET cart x", "OK"}, {"SELECT 0", "OK"},
+	}
+	format11Reads = []exchange{
+		{"STRLEN large-1", "3145728"}, {"GETRANGE large-2 3145727 -1", "x"}, {"SELECT 252", "OK"}, {"GET cart", "x"}, {"SELECT 0", "OK"},
+	}
 )
 
 // ofRedis810 are the calls that Redis 8.10 has added.
@@ -394,7 +439,7 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 	}
 	awaitKey(t, nodes[:2], "expiring", "x") // the third node logs only its first failure to connect
 	nodes[2].Launch()
-	const refusal = "protocol version 7, this node speaks 16 to 17"
+	const refusal = "protocol version 7, this node speaks 17 to 18"
 	process.Await(t, func() bool { return strings.Contains(nodes[2].Output(), refusal) }, nodes[2].Output)
 	nodes[2].Kill()
 	nodes[2].Program = ""

@@ -75,7 +75,7 @@ var build = sync.OnceValue(func() string {
 	return path
 })
 
-// These settings name a profile. Without one, a new cluster has the profile redis, or dynamo if an older release founds it.
+// These settings name a profile. Without one, a new cluster has the profile redis, or dynamo if 0.9.0 or earlier founds it.
 const (
 	Dynamo       = "cluster.profile=dynamo"
 	RedisCluster = "cluster.profile=redis-cluster"

@@ -52,13 +52,13 @@ func (f Floor) Check(ctx context.Context, r *ring.Ring) error {
 			old = append(old, m.Name)
 		case errs[i] != nil && !errors.Is(errs[i], rpc.ErrNotRunning):
 			f.Logger.Warn().Err(errs[i]).Str("node", m.Name).
-				Msg("the release of a member is unknown; if it is older than 0.9.0, the cluster refuses that member until it is upgraded")
+				Msg("the release of a member is unknown; if it is older than 0.10.0, the cluster refuses that member until it is upgraded")
 		}
 	}
 	if old == nil {
 		return nil
 	}
 	slices.Sort(old)
-	return fmt.Errorf("%w: a release before 0.9.0 runs at %s; upgrade all nodes to 0.9.0 first, or stop all nodes and start them with this release",
+	return fmt.Errorf("%w: a release before 0.10.0 runs at %s; upgrade all nodes to 0.10.0 first, or stop all nodes and start them with this release",
 		ErrLocksOut, strings.Join(old, ", "))
 }

@@ -29,7 +29,7 @@ func TestFloor(t *testing.T) {
 	for _, c := range []struct{ members, refusal, warning string }{
 		{members: "self previous stopped removed"},
 		{members: "self previous silent", warning: `"node":"silent"`},
-		{members: "self old previous older", refusal: "runs at old, older; upgrade all nodes to 0.9.0 first"},
+		{members: "self old previous older", refusal: "runs at old, older; upgrade all nodes to 0.10.0 first"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r, log := new(ring.Ring), new(strings.Builder)

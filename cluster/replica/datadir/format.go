@@ -13,7 +13,7 @@ const FormatHeads = 4
 
 // newestFormat is the highest format that this release reads. A directory takes it when its cluster is new, or
 // when the upgrade is final.
-const newestFormat = 11
+const newestFormat = 12
 
 // identityFile is the content of node.json.
 type identityFile struct {

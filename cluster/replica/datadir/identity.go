@@ -44,7 +44,7 @@ type Identity struct {
 	Restored bool `json:"restored,omitempty"`
 	// Upgraded is when this release first ran in a directory that lacks its format. Each release has its own name
 	// for the field, and drops the others. So the time begins with each upgrade, also after a node has gone back.
-	Upgraded hlc.Timestamp `json:"upgraded_11,omitempty"`
+	Upgraded hlc.Timestamp `json:"upgraded_12,omitempty"`
 }
 
 // Renew begins a new incarnation: now, or right after the last one if the clock was set back.
