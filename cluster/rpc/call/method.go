@@ -82,9 +82,9 @@ const (
 	Spread Method = 54
 	// Terms asks for promises; see package term.
 	Terms Method = 60
-	// Election carries messages of package election. The caller does not wait for the answer. Since protocol 14.
+	// Election carries messages of package election. The caller does not wait for the answer.
 	Election Method = 62
-	// Late asks for term.State.LateFrom (8) of a partition (2), both big endian. Since protocol 14.
+	// Late asks for term.State.LateFrom (8) of a partition (2), both big endian.
 	Late Method = 63
 	// Yield makes the callee finish its transactions in partitions that it is about to lose; see package lead.
 	Yield Method = 71
@@ -93,7 +93,7 @@ const (
 	// Pressure says how full the caller's cache is, and which keys its clients have read. It does not wait for
 	// the answer. See package evict.
 	Pressure Method = 80
-	// Protected asks which databases the callee protects from eviction; see package evict. Since protocol 15.
+	// Protected asks which databases the callee protects from eviction; see package evict.
 	Protected Method = 83
 	// Backup makes the callee write a backup, and reads it; see package node.
 	Backup Method = 81
@@ -114,7 +114,6 @@ const (
 	// Opinions lists the nodes that the caller finds ill. It does not wait for the answer. See package health.
 	Opinions Method = 123
 	// Stranded lists the co-replicas that the caller has lost. It does not wait for the answer. See package stranded.
-	// Since protocol 15.
 	Stranded Method = 124
 	// Lag asks how far the data centres are behind; see package lag.
 	Lag Method = 130
@@ -122,38 +121,38 @@ const (
 	HandoffNearby Method = 131
 	// HandoffOffer is HandoffNearby with digests in place of the objects.
 	HandoffOffer Method = 132
-	// Readable asks up to when other data centres can read the callee's writes; see package lag. Since protocol 12.
+	// Readable asks up to when other data centres can read the callee's writes; see package lag.
 	Readable Method = 133
 	// Backups carries the steps of backups to repositories, and of checkpoints; see package node.
 	Backups Method = 140
-	// Hold and Unhold begin and end the hold of a flush; see package keyspace. Since protocol 12.
+	// Hold and Unhold begin and end the hold of a flush; see package keyspace.
 	Hold   Method = 150
 	Unhold Method = 151
-	// Snapshot takes a step of a snapshot, and ReadSnapshot reads a part of one; see package keyspace. Since protocol 17.
+	// Snapshot takes a step of a snapshot, and ReadSnapshot reads a part of one; see package keyspace.
 	Snapshot     Method = 152
 	ReadSnapshot Method = 153
-	// Reaches asks which nodes the callee can pass a call to, and Detour makes it do so; see detour.go. Since protocol 13.
+	// Reaches asks which nodes the callee can pass a call to, and Detour makes it do so; see detour.go.
 	Reaches Method = 160
 	Detour  Method = 161
-	// Standing asks which reliable copies a member has, and whether it is about to stop; see package spare. Since protocol 12.
+	// Standing asks which reliable copies a member has, and whether it is about to stop; see package spare.
 	Standing Method = 170
-	// Clients carries a command on the callee's clients; see package server/command. Since protocol 13.
+	// Clients carries a command on the callee's clients; see package server/command.
 	Clients Method = 190
-	// Settings is Users for the settings that all nodes share. Since protocol 13.
+	// Settings is Users for the settings that all nodes share.
 	Settings Method = 191
-	// Configured asks whether the callee has configured a value; see Node.Configures. Since protocol 14.
+	// Configured asks whether the callee has configured a value; see Node.Configures.
 	Configured Method = 192
-	// Configuration asks for all that the callee has configured; see Node.PollConfigurations. Since protocol 15.
+	// Configuration asks for all that the callee has configured; see Node.PollConfigurations.
 	Configuration Method = 193
-	// Profile takes a step in a change of the profile; see package transition. Since protocol 17.
+	// Profile takes a step in a change of the profile; see package transition.
 	Profile Method = 194
-	// ClientPause brings or asks for the CLIENT PAUSE of the cluster; see package clientpause. Since protocol 17.
+	// ClientPause brings or asks for the CLIENT PAUSE of the cluster; see package clientpause.
 	ClientPause Method = 195
-	// Greeting carries the first requests of a connection; see package greeting. Since protocol 14.
+	// Greeting carries the first requests of a connection; see package greeting.
 	Greeting Method = 230
-	// Spans asks how far apart the keys of recent transactions lie; see package span. Since protocol 13.
+	// Spans asks how far apart the keys of recent transactions lie; see package span.
 	Spans Method = 220
-	// Sideline finds and disconnects the member that blocks a full cache; see package sideline. Since protocol 13.
+	// Sideline finds and disconnects the member that blocks a full cache; see package sideline.
 	Sideline Method = 210
 )
 
