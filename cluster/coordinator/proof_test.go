@@ -35,21 +35,6 @@ func withProofs(t *testing.T) func(*Options) {
 
 func (n *testNode) proved() uint64 { return n.node.Options.Replica.Proved() }
 
-func TestProofsWaitUntilAllNodesKnowThem(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		oldest := speaking(wire.ProofProtocol - 1)
-		tc := newTestCluster(t, 3, withProofs(t), func(o *Options) { o.Protocols = &oldest })
-		nodes := tc.preferenceList("k")
-		for want := range uint64(2) {
-			tc.deliverUntil(nodes[0].submit("set", "k", "v"))
-			if tc.deliverAll(); nodes[1].proved() != want {
-				t.Errorf("protocol %d has given %d proofs", oldest, nodes[1].proved())
-			}
-			oldest++
-		}
-	})
-}
-
 func TestFallbacksNeitherTakeNorGiveProofs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tc, nodes := newFiveNodes(t, op.Sloppy, "k", withProofs(t))

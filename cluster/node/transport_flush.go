@@ -41,8 +41,8 @@ func (n *Node) send(to ring.NodeID, class rpc.Class, m *wire.Message) error {
 	return err
 }
 
-// maySendUnflushed reports whether requests may leave before the disk has what they tell. Release 0.9.0 takes each object
-// for flushed at its sender. The only replica of a partition reports its writes before their flush.
+// maySendUnflushed reports whether requests may leave before the disk has what they tell. The only replica of a
+// partition reports its writes before their flush.
 func (n *Node) maySendUnflushed() bool {
-	return n.AllowsProtocol(wire.VouchProtocol) && n.Coordination.AfterQuorum() == flush.None
+	return n.Coordination.AfterQuorum() == flush.None
 }

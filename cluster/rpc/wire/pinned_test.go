@@ -123,7 +123,5 @@ func TestPinned0100Messages(t *testing.T) {
 	p.Check("unflushed object", Append(nil, &Message{Kind: Replicate, Flags: Unflushed, ID: 300, Key: []byte("key"), Object: []byte("object")}))
 	p.Check("vouched", Append(nil, &Message{Kind: ReplicateAck, Status: Vouched, ID: 300}))
 	p.Check("second answer to a sync", Append(nil, &Message{Kind: SyncReply, Status: Flushed, ID: 300, Needs: 7, LogFrom: 5}))
-	p.Check("protocol that vouches", fmt.Append(nil, VouchProtocol))
 	p.Check("object with proofs", Append(nil, &Message{Kind: Replicate, ID: 300, Object: []byte("object"), Lineage: []byte("lineage"), Proofs: []byte("proofs")}))
-	p.Check("protocol with proofs", fmt.Append(nil, ProofProtocol))
 }

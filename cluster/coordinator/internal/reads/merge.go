@@ -45,7 +45,6 @@ type mergeTask struct {
 	uncounted   bool          // the answer to a strict object does not count toward a majority
 	decided     bool          // the object is an effect of a committed entry; its message has the term to obey
 	many        bool          // the object is a list of entries
-	isOfJournal bool          // the list is a message of a journal
 	awaitsVouch bool          // see wire.Unflushed
 	isShipped   bool          // it comes from another data centre, and no write waits for it
 	pulls       uint8         // how often it has waited; see awaitGap
@@ -82,7 +81,7 @@ func (c *Coordinator) AcceptReplicate(v *quorum.View, from ring.NodeID, m *wire.
 	if t.target == 0 { // a fallback has only some keys of a leaf, and may ignore their records
 		t.proofs = m.Proofs
 	}
-	if t.many, t.isOfJournal = m.Kind == wire.ReplicateMany, m.DB == replica.Journals; t.many {
+	if t.many = m.Kind == wire.ReplicateMany; t.many {
 		c.mergeGroup(t)
 	} else {
 		c.node.Options.Replica.Do(t)
@@ -311,18 +310,13 @@ func (t *mergeTask) Done(err error) {
 // isCounted reports whether the sender counts this node's answer to a stored object towards its quorum.
 func (t *mergeTask) isCounted() bool { return !t.stale && !t.uncounted }
 
-// needs returns the position that the disk must have before the stored object counts. Release 0.9.0 asks for two
-// answers to effects without a journal; see wire.Flush. needs sends the second one.
+// needs returns the position that the disk must have before the stored object counts.
 func (t *mergeTask) needs() flush.Position {
-	n := t.c.node
-	switch isFlushed := t.many && t.flags&wire.Flush != 0; {
-	case isFlushed && t.isOfJournal:
-		return n.Options.Flusher.Now()
-	case isFlushed && t.isCounted():
-		m := wire.Message{Kind: wire.ReplicateAck, ID: t.id, Status: wire.Flushed, Flags: wire.Later, Needs: n.Options.Flusher.Now()}
-		_ = n.Send(t.from, t.v, &m) // a lost one costs a recovery
+	f := t.c.node.Options.Flusher
+	if t.many && t.flags&wire.Flush != 0 {
+		return f.Now()
 	}
-	return n.Options.Flusher.Resolve(flush.All)
+	return f.Resolve(flush.All)
 }
 
 // answer answers the message of a task that has ended, and releases the task.

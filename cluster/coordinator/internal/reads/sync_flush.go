@@ -14,8 +14,6 @@ import (
 // A value that a Sync validates must be on the disks of both nodes. So a node with fsync=always lists the classes of
 // its keys among the partitions of the message. The answer leaves at once, and repeats the classes that have unflushed
 // writes. Only their reads wait for a second answer, wire.Flushed, which follows the flush.
-//
-// Release 0.9.0 skips the classes, and answers after its flush.
 
 // class is a class of keys of the engine, with a bit that no partition has.
 type class = ring.Partition

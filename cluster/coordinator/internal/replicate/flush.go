@@ -51,15 +51,10 @@ func (r *Replication) counted() uint64 {
 	return r.tally.OK
 }
 
-// markReplies comes before a message leaves for a position. A node of release 0.9.0 would give its replies at once,
-// so the message waits for the disk instead. The caller holds mu.
+// markReplies comes before a message leaves for a position. The caller holds mu.
 func (r *Replication) markReplies(m *wire.Message, pos int) {
-	switch m.Flags &^= wire.Unflushed; {
-	case m.Origin == 0, !r.isUnflushed():
-	case r.c.node.AllowsProtocol(wire.VouchProtocol):
+	if m.Flags &^= wire.Unflushed; m.Origin != 0 && r.isUnflushed() {
 		m.Flags, r.unvouched = m.Flags|wire.Unflushed, r.unvouched|1<<uint(pos)
-	default:
-		r.c.node.Options.Flusher.HoldMessages()
 	}
 }
 

@@ -20,7 +20,7 @@ import (
 // keys of a leaf, so its proofs would fail.
 func (r *Replication) WantsProofs() bool {
 	hasPeers := !r.to.IsAlone() && r.to.View.Stores(r.to.Partition)
-	return hasPeers && r.c.node.AllowsProtocol(wire.ProofProtocol) && !vary.Proof.IsSkipped()
+	return hasPeers && !vary.Proof.IsSkipped()
 }
 
 // message returns the message that brings the object to other nodes. It asks for no acknowledgement
