@@ -42,7 +42,6 @@ func TestPinned020Errors(t *testing.T) {
 
 func TestPinned080Places(t *testing.T) {
 	p := pinned.Open(t)
-	p.Check("entries", appendEntriesAt(nil, Span{At: 300, Size: 7}))
 	p.Check("reply", AppendReplyAt(nil, 400, Span{At: 300, Size: 7}))
 	p.Check("previewed step", AppendPreviewedStep(nil, &op.Step{
 		Op: &op.Op{Name: "get"}, DB: 2, Proto: 3, Key: []byte("key"), Args: [][]byte{[]byte("a")}, Preview: op.Preview{Version: 0x0102030405060708},

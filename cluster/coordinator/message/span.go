@@ -5,19 +5,13 @@ import (
 	"iter"
 
 	"kvstore/cluster/internal/codec"
-	"kvstore/cluster/replica"
-	"kvstore/cluster/rpc/wire"
 )
 
 // The message of a journal needs the replies in its links and as riders. It has each of them once, and names their place
-// the second time. Release 0.9.0 does the same for early effects, which are in the record too:
+// the second time:
 //
 //	span          offset ‖ size
-//	its entry     the flag inList ‖ 0 ‖ no key ‖ the span of further entries in the list
 //	its rider     0 ‖ the ID of the request ‖ the span of the reply in the links
-
-// inList is the flag of an entry with a span.
-const inList wire.Flags = 1 << 7
 
 // Span is a place in a part of a message.
 type Span struct{ At, Size int }
@@ -32,36 +26,6 @@ func readSpan(r *codec.Reader, whole []byte) []byte {
 		return nil
 	}
 	return whole[at : at+size : at+size]
-}
-
-// Entries reads a list of entries, and those that its spans name.
-type Entries struct {
-	list         []byte
-	outer, inner codec.Reader
-}
-
-// EntriesIn returns the reader of a list.
-func EntriesIn(list []byte) Entries { return Entries{list: list, outer: codec.NewReader(list)} }
-
-// More reports whether Read has a further entry.
-func (e *Entries) More() bool { return !e.Failed() && (e.inner.More() || e.outer.More()) }
-
-// Failed reports whether an entry was malformed.
-func (e *Entries) Failed() bool { return e.outer.Failed() || e.inner.Failed() }
-
-// Read is ReadEntry. A span is not empty, and has no further span.
-func (e *Entries) Read() (flags wire.Flags, key replica.Key, object []byte) {
-	if !e.inner.More() {
-		if flags, key, object = ReadEntry(&e.outer); flags != inList {
-			return flags, key, object
-		}
-		span := codec.NewReader(object)
-		e.inner = codec.NewReader(readSpan(&span, e.list))
-	}
-	if flags, key, object = ReadEntry(&e.inner); flags == inList {
-		e.inner.Fail()
-	}
-	return flags, key, object
 }
 
 // AppendReplyAt adds a reply that the links have to a list of replies (wire.Several).

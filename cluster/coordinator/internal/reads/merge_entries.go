@@ -8,7 +8,6 @@ import (
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
-	"kvstore/cluster/owner"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -36,7 +35,6 @@ type groupMerge struct {
 	entries []*entryMerge   // the elements behind the length are reused
 	merging replica.Merging // of all entries without a collection
 	loaded  int             // bytes
-	early   bool            // the entries behind the first are early effects of a journal, as release 0.9.0 sends them
 }
 
 type entryMerge struct {
@@ -142,10 +140,6 @@ func (g *groupMerge) merge(block bool) error {
 	}
 	g.group.Expect(len(keyed))
 	for _, e := range g.entries {
-		if g.early && g.whole.uncounted { // no majority may have the journal
-			g.c.node.NoteBypassOf(e.key.Token)
-			break
-		}
 		err := g.apply(e)
 		if _, waits := err.(*replica.Wait); waits || err == vclock.ErrOutline {
 			if e.target != 0 {
@@ -204,9 +198,9 @@ func (g *groupMerge) decode() error {
 	t := g.whole
 	g.entries, g.loaded, t.enc, t.stale = g.entries[:0], len(t.object), t.enc[:0], false
 	partition, proofs := t.v.Ring.PartitionOf(t.key.Token), t.proofs
-	for r := message.EntriesIn(t.object); r.More(); {
+	for r := codec.NewReader(t.object); r.More(); {
 		e := inflight.AppendReused(&g.entries)
-		e.flags, e.key, e.object = r.Read()
+		e.flags, e.key, e.object = message.ReadEntry(&r)
 		if e.proofs = nil; e.flags&wire.DigestOnly == 0 {
 			e.proofs = proofs
 			_, proofs = replica.CutProof(proofs)
@@ -218,21 +212,12 @@ func (g *groupMerge) decode() error {
 			return wire.ErrMalformed
 		}
 		first := g.entries[0]
-		isEffect := first.key.DB == replica.Journals && e != first
-		e.decided = isEffect && first.flags&wire.DigestOnly != 0
-		if isEffect && !e.decided && !g.early {
-			g.early = true
-			g.c.node.Owner.AddArriving(partition, 1) // until endEarly
+		e.decided = first.key.DB == replica.Journals && e != first
+		if e.decided && first.flags&wire.DigestOnly == 0 { // nothing follows the record of a journal
+			return wire.ErrMalformed
 		}
 	}
 	return nil
-}
-
-// endEarly follows the acknowledgement of early effects. The first replica stores them only when it gets that,
-// so its answer to an earlier Sync does not validate a read of them.
-func (c *Coordinator) endEarly(p ring.Partition) {
-	c.node.Note(owner.Bypass, p)
-	c.node.Owner.AddArriving(p, -1)
 }
 
 // equip gives a loaded entry the memory for its merge. The working copy of a collection needs that until it is stored.
@@ -271,17 +256,13 @@ func (g *groupMerge) apply(e *entryMerge) error {
 	if e.stale {
 		t.stale, t.enc = true, message.AppendEntry(t.enc, 0, e.key, e.enc)
 	}
-	e.s.Borrows = e.decided || e.s.Borrows && !g.early
+	e.s.Borrows = e.decided || e.s.Borrows
 	g.group.Stage(&e.s, e.key, write)
 	return nil
 }
 
 func (g *groupMerge) done(err error) {
 	c, t := g.c, g.whole
-	if g.early {
-		g.early = false
-		defer c.endEarly(t.v.Ring.PartitionOf(t.key.Token))
-	}
 	for _, e := range g.entries {
 		e.v, e.key.Name, e.object, e.proofs = nil, nil, nil, nil
 		e.s.Recycle()

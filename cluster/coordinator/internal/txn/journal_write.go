@@ -22,7 +22,7 @@ import (
 
 // A message of a journal is a wire.ReplicateMany whose first entry has the journal's key. That entry is either
 //
-//	the record      Nothing follows it. Release 0.9.0 may add early effects; see reads.groupMerge.
+//	the record      Nothing follows it.
 //	only the term   The effects behind it are decided, and may be of an earlier term.
 
 // maxJournalWrites bounds the writes of one journal that are under way. Each has all entries, so further
