@@ -16,7 +16,7 @@ func TestPinned020Errors(t *testing.T) {
 	p := pinned.Open(t)
 	all := []error{
 		op.ErrReadOnly, op.ErrSlow, op.ErrShortage, op.ErrTooManySiblings, op.ErrLevel, op.ErrCorrupt, op.ErrContended, op.ErrTxnTooLarge, op.ErrTooLarge,
-		op.ErrOldMember, budget.ErrShort, budget.ErrTooLarge, ErrConflict, ErrMoved, ErrUndecided, ErrPeerLost, ErrNoJournal,
+		op.ErrOldMember, budget.ErrShort, budget.ErrTooLarge, ErrConflict, ErrMoved, ErrUndecided, ErrPeerLost,
 	}
 	for i, want := range all {
 		m := &wire.Message{Status: StatusOf(want), Body: []byte(want.Error())}

@@ -124,7 +124,7 @@ func (b *branch) vote(run journal.Run) error {
 	if size > 2*op.MaxStrictWrites { // keys and whole small collections count too
 		return op.ErrStrictTooLarge
 	}
-	if b.overflows = size > b.c.entryLimit(); b.overflows {
+	if b.overflows = size > entryLimit(); b.overflows {
 		defer b.leaveOverflows()
 		if err := b.storeOverflows(); err != nil {
 			return err

@@ -2,7 +2,6 @@ package txn
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -30,8 +29,6 @@ import (
 // a journal, and one entry at most. It decides nothing, and only a recovery reads it.
 
 const (
-	// overflowProtocol is the first protocol whose leaders do not take stamps for effects.
-	overflowProtocol = 17
 	// overflowCopies is how often such effects are held: by themselves, twice in the record, in the batch and in two
 	// messages.
 	overflowCopies = 6
@@ -39,16 +36,8 @@ const (
 	stepCopies = 6
 )
 
-var errLargeBeforeFinal = fmt.Errorf("a strict transaction may write only %d MiB until kvstore cluster finalize ends the upgrade; nothing was written",
-	maxEntries>>20)
-
 // entryLimit returns the bytes of effects above which a branch needs overflow records.
-func (c *Coordinator) entryLimit() int {
-	if limit := vary.Entries.Or(maxEntries); limit == maxEntries || c.node.AllowsProtocol(overflowProtocol) {
-		return limit
-	}
-	return maxEntries
-}
+func entryLimit() int { return vary.Entries.Or(maxEntries) }
 
 // isLarge reports whether the effects of an entry are in the overflow record.
 func isLarge(e journal.Entry) bool {
@@ -73,9 +62,6 @@ func (b *branch) reserveOverflows() error {
 func (b *branch) storeOverflows() error {
 	if b.claim == nil {
 		return message.ErrConflict
-	}
-	if !b.c.node.AllowsProtocol(overflowProtocol) {
-		return message.ErrNoJournal
 	}
 	b.group.Unlock()
 	parts := slices.DeleteFunc(slices.Clone(b.partitions), func(p *partitionWrite) bool { return len(p.effects) == 0 })

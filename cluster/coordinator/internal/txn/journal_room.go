@@ -42,7 +42,7 @@ func (d *detached) enterRoom() error {
 		return nil
 	}
 	room := d.c.rooms.At(d.job.To.View, d.job.To.Partition)
-	if size > d.c.entryLimit() {
+	if size > entryLimit() {
 		room = d.c.largeRooms.At(d.job.To.View, d.job.To.Partition)
 	}
 	room.once.Do(func() { room.space = semaphore.NewWeighted(roomSize) })

@@ -76,9 +76,6 @@ func (d *detached) commitByJournal(plan commitPlan) (err error) {
 	default:
 		err = d.commitVoters(run, voters)
 	}
-	if err == message.ErrNoJournal {
-		return errLargeBeforeFinal
-	}
 	return err
 }
 
