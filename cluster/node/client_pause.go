@@ -12,7 +12,7 @@ import (
 // openClientPause connects package clientpause to the node.
 func (n *Node) openClientPause() {
 	n.ClientPause = clientpause.New(clientpause.Options{
-		Self: n.id.Node, Now: n.o.Now, Speaks: n.calls.Speaks, Missed: func() { n.Coordination.RefuseHeld() },
+		Self: n.id.Node, Now: n.o.Now, Connected: n.calls.Connected, Missed: func() { n.Coordination.RefuseHeld() },
 		Ask: func(ctx context.Context, id ring.NodeID) ([]byte, error) {
 			return n.calls.Ask(ctx, id, call.ClientPause, nil)
 		},
@@ -21,7 +21,7 @@ func (n *Node) openClientPause() {
 	n.calls.Handle(call.ClientPause, n.ClientPause.Serve)
 }
 
-// tellClientPause sends a state to all members. A member of an earlier release ignores the call.
+// tellClientPause sends a state to all members.
 func (n *Node) tellClientPause(state []byte) {
 	if r := n.ring.Load(); r != nil {
 		ids := make([]ring.NodeID, len(r.Members))
@@ -32,8 +32,8 @@ func (n *Node) tellClientPause(state []byte) {
 	}
 }
 
-// copyClientPause asks a member for the pause, before this node joins. An error does not stop the join: a member of
-// an earlier release has no answer, and each greeting asks again.
+// copyClientPause asks a member for the pause, before this node joins. An error does not stop the join, because each
+// greeting asks again.
 func (n *Node) copyClientPause(ctx context.Context, m gossip.Meta) {
 	if state, err := n.calls.AskAt(ctx, m.Name, m.RPC, call.ClientPause, nil); err == nil {
 		_ = n.ClientPause.Merge(state)

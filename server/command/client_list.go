@@ -57,13 +57,13 @@ func pauseCommands() []*Command {
 			Args: []Arg{integerArg("timeout"), oneOf("mode", tokenArg("write", "WRITE"), tokenArg("all", "ALL")).
 				since("6.2.0").optional()},
 			Local:  runClientPause,
-			Spread: &Spread{Begin: beginClusterPause, Join: joinBy(awaitPause), Serve: serveBy(pauseHere)},
+			Spread: &Spread{Begin: beginClusterPause, Join: joinBy(awaitPause)},
 		},
 		{
 			Name: "unpause", Traits: Unpauses, Arity: 2, Flags: flags, Since: "6.2.0", Complexity: "O(N) where N is the number of client connections",
 			Summary: "Resumes the clients after CLIENT PAUSE.",
 			Local:   runClientUnpause,
-			Spread:  &Spread{Begin: endClusterPause, Join: joinBy(unpauseOwn), Serve: serveBy(unpauseForEarlierNode)},
+			Spread:  &Spread{Begin: endClusterPause, Join: joinBy(unpauseOwn)},
 		},
 	}
 }
@@ -137,12 +137,6 @@ func endClusterPause(c *Ctx) (state []byte) { return c.Env.ClusterPause.End() }
 func unpauseOwn(c *Ctx) {
 	c.Env.Clients.Unpause()
 	c.OK()
-}
-
-// unpauseForEarlierNode serves the CLIENT UNPAUSE of a node that keeps no pause of the cluster.
-func unpauseForEarlierNode(c *Ctx) {
-	endClusterPause(c)
-	unpauseOwn(c)
 }
 
 // joinBy returns a Spread.Join that merges a state of Env.ClusterPause, and then answers like serveBy.

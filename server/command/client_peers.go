@@ -20,7 +20,7 @@ type Spread struct {
 	NeedsAll bool
 	// Begin, if set, acts before a call that covers the cluster goes to the other nodes. It returns a state for Join.
 	Begin func(c *Ctx) (state []byte)
-	// Join, if set, takes the place of Serve for a call that has a state. A node of release 0.9.0 neither sends nor reads one.
+	// Join, if set, takes the place of Serve for a command with Begin.
 	Join func(c *Ctx, state []byte) (answer []byte)
 	// Serve runs the call at another node. The answer is empty if that has no such client.
 	Serve func(c *Ctx, from ring.NodeID) (answer []byte)
@@ -64,7 +64,7 @@ func (e *Env) ServePeer(from ring.NodeID, request []byte) ([]byte, error) {
 		return nil, errors.New("the node does not know this command on clients")
 	}
 	c := &Ctx{Session: &Session{Proto: 2}, Env: e, Args: args}
-	if state := request; len(state) > 0 && cmd.Spread.Join != nil {
+	if state := request; cmd.Spread.Join != nil {
 		return cmd.Spread.Join(c, state), nil
 	}
 	return cmd.Spread.Serve(c, from), nil

@@ -21,16 +21,13 @@ import (
 	"kvstore/cluster/rpc/call"
 )
 
-// protocol is the first protocol whose nodes keep the pause.
-const protocol = 17
-
 // Options configure a Keeper. A node that is alone needs only Now.
 type Options struct {
 	Self ring.NodeID
 	// Now is the physical clock, which orders commands that know nothing of each other.
 	Now func() time.Time
-	// Speaks returns the protocol of the connection with a member, or 0.
-	Speaks func(ring.NodeID) uint16
+	// Connected reports whether a member can be asked.
+	Connected func(ring.NodeID) bool
 	// Ask calls Serve at a member, with an empty body.
 	Ask func(context.Context, ring.NodeID) ([]byte, error)
 	// Tell brings a state to Serve at the connected members. It does not block.
@@ -131,20 +128,14 @@ func (k *Keeper) Serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte, e
 }
 
 // Greet asks a node that has just connected for its state; see package greeting.
-func (k *Keeper) Greet(id ring.NodeID) (request []byte, finish func(context.Context, []byte) error) {
-	if k.o.Speaks(id) < protocol {
-		return nil, nil
-	}
+func (k *Keeper) Greet(ring.NodeID) (request []byte, finish func(context.Context, []byte) error) {
 	return nil, k.takeAnswer
 }
 
-// Fetch asks a member for its state. A member of an earlier release has none.
+// Fetch asks a member for its state.
 func (k *Keeper) Fetch(ctx context.Context, id ring.NodeID) error {
-	switch speaks := k.o.Speaks(id); {
-	case speaks == 0:
+	if !k.o.Connected(id) {
 		return call.ErrLost
-	case speaks < protocol:
-		return nil
 	}
 	answer, err := k.o.Ask(ctx, id)
 	if err != nil {
