@@ -38,8 +38,6 @@ import (
 // Members may be absent. If one of them writes meanwhile, it breaks the pause, and the holder tries again.
 
 const (
-	// SnapshotProtocol is the first protocol whose nodes take snapshots.
-	SnapshotProtocol = 17
 	// pauseLease ends the pause of a holder that has died. A living one renews it after renewEvery.
 	pauseLease, renewEvery = 750 * time.Millisecond, 100 * time.Millisecond
 	// imageLease and keepEvery are the same for the images.

@@ -27,7 +27,7 @@ func aclCommands() []*Command {
 				Name: "setuser", Arity: -3, Flags: admin, Since: "6.0.0", Complexity: ofUsers,
 				Summary: "Creates a user or applies rules to it, on all nodes.",
 				Args:    []Arg{user, stringArg("rule").optional().multiple()},
-				Wait:    runACLSetUser, ProtocolOf: protocolOfRules,
+				Wait:    runACLSetUser,
 			},
 			{
 				Name: "deluser", Arity: -3, Flags: admin, Since: "6.0.0", Complexity: ofUsers,

@@ -51,18 +51,10 @@ func TestRightsOfCalls(t *testing.T) {
 }
 
 func TestRulesMayNameWhatOnlyRedisOrValkeyHas(t *testing.T) {
-	table := NewTable()
-	catalog := table.Catalog()
-	for rule, want := range map[string]uint16{
-		"-@array": 17, "+@search": 17, "(~* +FT.SEARCH)": 17, "-ts.add": 17, "+client|capa": 17, "-commandlog": 17, "+commandlog|get": 17,
-		"-replicaof": 0, "+@geo": 0, "~@array": 0,
-	} {
+	catalog := NewTable().Catalog()
+	for _, rule := range []string{"-@array", "+@search", "(~* +FT.SEARCH)", "-ts.add", "+client|capa", "-commandlog", "+commandlog|get", "-replicaof", "+@geo", "~@array"} {
 		if err := catalog.Check("u", []string{rule}); err != nil {
 			t.Errorf("%s: %v", rule, err)
-		}
-		args := [][]byte{[]byte("acl"), []byte("setuser"), []byte("u"), []byte(rule)}
-		if cmd, _ := table.Resolve(nil, args); cmd.ProtocolOf(args) != want {
-			t.Errorf("%s needs protocol %d, want %d", rule, cmd.ProtocolOf(args), want)
 		}
 	}
 	for _, rule := range []string{"-@arrays", "-ft.serch", "+client|cappa"} {

@@ -1,9 +1,6 @@
 package command
 
-import (
-	"slices"
-	"strings"
-)
+import "strings"
 
 // foreignNames are the commands and categories of Redis 8 and Valkey 9.1 that redisCommands lacks. A rule may name
 // them, and has no effect then. The commands of modules are listed one by one, so that a misspelt name stays an error.
@@ -30,20 +27,4 @@ func foreignNames() []string {
 		}
 	}
 	return names
-}
-
-// protocolOfRules is the ProtocolOf of ACL SETUSER. A node of an earlier protocol would not start from a users file
-// with a foreign name.
-func protocolOfRules(args [][]byte) uint16 {
-	const withForeignNames = 17
-	foreign := foreignNames()
-	for _, arg := range args[min(3, len(args)):] {
-		for rule := range strings.FieldsSeq(strings.ToLower(strings.Trim(string(arg), "()"))) {
-			isNamed := func(name string) bool { return rule[1:] == name || rule[1:] == "commandlog" }
-			if strings.ContainsAny(rule[:1], "+-") && slices.ContainsFunc(foreign, isNamed) {
-				return withForeignNames
-			}
-		}
-	}
-	return 0
 }

@@ -93,7 +93,7 @@ func runExport(c *op.Call, d rdb.Dialect) {
 	if isPaged := len(c.Args) > 1 && unpackedSize(c) > limit; !isPaged {
 		c.Out = appendDumpedValue(c.Out, c, d, limit)
 	}
-	if c.Type() == op.Stream && len(c.Args) > 1 && len(c.Out) > limit { // writeLarge goes by the plain type, also at a node of 0.9.0
+	if c.Type() == op.Stream && len(c.Args) > 1 && len(c.Out) > limit { // writeLarge goes by the plain type
 		copy(c.Out, rdb.AppendKey(nil, rdb.Stream, c.Args[0], c.Deadline))
 	}
 }

@@ -42,7 +42,7 @@ func (c *Ctx) sharesSlots() bool {
 }
 
 // opFlushKey deletes a key as a flush does, without a keyspace event.
-var opFlushKey = &op.Op{Name: "flush-key", Write: true, Idempotent: op.Always, Outline: true, Protocol: 17, Run: func(c *op.Call) {
+var opFlushKey = &op.Op{Name: "flush-key", Write: true, Idempotent: op.Always, Outline: true, Run: func(c *op.Call) {
 	if c.Exists {
 		c.Delete()
 	}

@@ -27,7 +27,7 @@ func (c *Ctx) flushInTx(ctx context.Context, db int) error {
 	if t.refusal != nil {
 		return t.refusal
 	}
-	if !c.Env.hasSnapshots(c.Session.DB) {
+	if !c.Env.isStrict(c.Session.DB) {
 		return t.flushAtOnce(ctx, db)
 	}
 	if t.writesOnce() {

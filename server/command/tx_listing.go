@@ -8,14 +8,9 @@ import (
 	"kvstore/cluster/op"
 )
 
-// hasSnapshots reports whether a database can be read at one moment.
-func (e *Env) hasSnapshots(db uint8) bool {
-	return e.isStrict(db) && e.Topology.AllowsProtocol(keyspace.SnapshotProtocol)
-}
-
 // snapshot returns a snapshot for a read of a database, or nil if the database or the levels promise less.
 func (e *Env) snapshot(ctx context.Context, db uint8, levels op.Levels) (*keyspace.Snapshot, error) {
-	if !e.hasSnapshots(db) {
+	if !e.isStrict(db) {
 		return nil, nil
 	}
 	if n, configured := e.Requests.Replication(); !levels.Or(configured).R.IsMajority(n) {
@@ -35,7 +30,7 @@ type listing struct {
 // of a transaction that keeps all other writes waiting. writes says that the command needs that in any case.
 func (c *Ctx) beginListing(writes bool) (*keyspace.Snapshot, error) {
 	t := c.Tx
-	if t == nil || !c.Env.hasSnapshots(c.Session.DB) {
+	if t == nil || !c.Env.isStrict(c.Session.DB) {
 		return nil, nil
 	}
 	err := t.run.List(writes, func() (_ op.Pause, err error) {
