@@ -239,8 +239,7 @@ func (f *founder) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte, 
 	return self.Append(a.Append(nil))
 }
 
-// checkShape returns the objection to a founder that would found another kind of cluster, in that node's words. A founder
-// of 0.9.0 tells no profile.
+// checkShape returns the objection to a founder that would found another kind of cluster, in that node's words.
 func (f *founder) checkShape(p profile.Profile, partitions int) error {
 	text := func(q int) string {
 		if q == 0 {
@@ -250,7 +249,7 @@ func (f *founder) checkShape(p profile.Profile, partitions int) error {
 	}
 	switch own := f.o.Ring; {
 	case f.ring.Load() != nil:
-	case p != own.Profile && p != profile.None && own.Profile != profile.None:
+	case p != own.Profile:
 		return fmt.Errorf("cluster.profile is %v there and %v here: set the same one on all nodes that begin a cluster", own.Profile, p)
 	case partitions != own.Partitions:
 		return fmt.Errorf("cluster.partitions is %s there and %s here: set the same cluster.profile and cluster.partitions on all nodes", text(own.Partitions), text(partitions))

@@ -50,7 +50,7 @@ type Ring struct {
 	// Protected makes nodes of 0.9.0 reject unauthenticated clients and peers, unless configured otherwise. Later ones always do.
 	// Releases before this field created only unprotected clusters.
 	Protected bool
-	Profile   profile.Profile // None in a cluster of 0.9.0, until its upgrade is final
+	Profile   profile.Profile // None in a ring of 0.9.0, until package transition stores one
 	Members   []Member        // sorted by id
 	Preferred []NodeID        // members that come first in their lists, in this order; see Prefer
 	// OnePrimary prefers a primary although Preferred names none; see PrimaryOrder.

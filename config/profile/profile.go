@@ -3,7 +3,7 @@
 // A configuration can name three profiles, and a new cluster stores one of them. A cluster that gets the profile redis
 // later keeps what its clients have seen of it, so the ring also stores how it got there:
 //
-//	None    -> Dynamo or UpgradedRedis            when the upgrade from 0.9.0 is final
+//	None    -> Dynamo or UpgradedRedis            after an upgrade from 0.9.0
 //	Dynamo  -> MovingToRedis -> MovedToRedis      by kvstore cluster profile redis
 package profile
 

@@ -2,7 +2,7 @@
 //
 // # After an upgrade
 //
-// A ring of 0.9.0 stores no profile, and each node goes by its own configuration. Once the upgrade is final, the ring
+// A ring of 0.9.0 stores no profile, and each node goes by its own configuration. Once all members are up, the ring
 // gets the profile by which all members go already. So nothing changes for clients. If the members differ, it gets none.
 //
 // # From dynamo to redis
@@ -34,9 +34,6 @@ import (
 	"kvstore/config/profile"
 )
 
-// Protocol is the first protocol version whose nodes read a ring with a profile.
-const Protocol = 17
-
 // A step that has failed is repeated after retrySoon. The pause grows to retrySeldom, because the cause may be a dead
 // member, or a setting that nobody corrects.
 const retrySoon, retrySeldom = 250 * time.Millisecond, 5 * time.Second
@@ -52,8 +49,6 @@ type Options struct {
 	// Ask calls Keeper.Serve of a member, which may be this node.
 	Ask       func(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error)
 	Connected func(ring.NodeID) bool
-	// IsFinal reports whether the upgrade to this release is final.
-	IsFinal func() bool
 
 	// Named is the profile that the configuration names, or None.
 	Named profile.Profile
@@ -113,11 +108,11 @@ func (k *Keeper) isDriver(r *ring.Ring) bool {
 	return len(voters) > 0 && voters[0] == k.o.Self
 }
 
-// Advance stores the profile after a final upgrade, or completes a move. It returns nil if neither is due.
+// Advance stores the profile in a ring without one, or completes a move. It returns nil if neither is due.
 func (k *Keeper) Advance(ctx context.Context) (err error) {
 	switch r := k.o.Ring(); {
 	case r == nil:
-	case r.Profile == profile.None && k.o.IsFinal():
+	case r.Profile == profile.None:
 		err = k.store(ctx, r)
 	case r.Profile == profile.MovingToRedis:
 		err = k.complete(ctx, r)
@@ -194,9 +189,6 @@ type Plan struct {
 // Plan returns an error with the remedy unless the cluster can move to the profile redis, or has it. It changes nothing
 // that clients see.
 func (k *Keeper) Plan(ctx context.Context) (Plan, error) {
-	if !k.o.IsFinal() {
-		return Plan{}, errors.New("the upgrade is not final: run kvstore cluster finalize first")
-	}
 	if k.o.Ring().Profile == profile.None {
 		if err := k.Advance(ctx); err != nil {
 			return Plan{}, err
@@ -245,7 +237,7 @@ func (k *Keeper) Finish(ctx context.Context) {
 func (k *Keeper) Status() string {
 	switch r := k.o.Ring(); {
 	case r == nil:
-	case r.Profile == profile.None && k.o.IsFinal():
+	case r.Profile == profile.None:
 		return "the ring stores no profile yet, so each node goes by its own: " + k.waitsFor(r, "kvstore cluster profile redis says why")
 	case r.Profile == profile.Dynamo:
 		return "the profile is dynamo; to make all but database 252 strict, as locks and job queues need: kvstore cluster profile redis"

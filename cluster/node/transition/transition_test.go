@@ -20,7 +20,6 @@ type fakeCluster struct {
 	mu       sync.Mutex
 	ring     *ring.Ring
 	keepers  []*Keeper
-	isOpen   bool               // the upgrade is not final
 	down     ring.NodeID        // or 0
 	failures map[string]error   // of "CheckStrict n2" and the like
 	compared map[[3]uint64]bool // by partition and pair
@@ -40,7 +39,7 @@ func newFakeCluster(t *testing.T, stored profile.Profile, named ...profile.Profi
 			Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 				return c.keepers[to-1].Serve(ctx, id, body)
 			},
-			Connected: func(id ring.NodeID) bool { return id != c.down }, IsFinal: func() bool { return !c.isOpen },
+			Connected:   func(id ring.NodeID) bool { return id != c.down },
 			CheckStrict: func() error { return c.failure("CheckStrict " + name) },
 			Drain:       func(context.Context, *ring.Ring) error { return c.failure("Drain " + name) },
 			Compare: func(_ context.Context, p ring.Partition, with ring.NodeID) error {
@@ -85,7 +84,7 @@ func (c *fakeCluster) change(_ context.Context, f func(*ring.Ring) (*ring.Ring, 
 
 const none, dynamo, redis = profile.None, profile.Dynamo, profile.Redis
 
-func TestFinalUpgradeStoresWhatAllGoBy(t *testing.T) {
+func TestUpgradeStoresWhatAllGoBy(t *testing.T) {
 	for _, test := range []struct {
 		named  []profile.Profile
 		change func(*fakeCluster)
@@ -95,7 +94,6 @@ func TestFinalUpgradeStoresWhatAllGoBy(t *testing.T) {
 		{[]profile.Profile{none, none, dynamo}, nil, dynamo, "kvstore cluster profile redis"},
 		{[]profile.Profile{redis, redis, redis}, nil, profile.UpgradedRedis, ""},
 		{[]profile.Profile{redis, none, redis}, nil, none, "redis only at n1, n3"},
-		{[]profile.Profile{none, none, none}, func(c *fakeCluster) { c.isOpen = true }, none, ""},
 		{[]profile.Profile{none, none, none}, func(c *fakeCluster) { c.down = 3 }, none, "start or remove n3"},
 		{[]profile.Profile{redis, redis, redis}, func(c *fakeCluster) { c.failures["CheckStrict n2"] = errors.New("w = one") }, none, "n2 has w = one"},
 	} {
@@ -112,7 +110,6 @@ func TestFinalUpgradeStoresWhatAllGoBy(t *testing.T) {
 
 func TestRefusedMoveChangesNothing(t *testing.T) {
 	for want, change := range map[string]func(*fakeCluster){
-		"cluster finalize":   func(c *fakeCluster) { c.isOpen = true },
 		"start or remove n2": func(c *fakeCluster) { c.down = 2 },
 		"n3 has w = one":     func(c *fakeCluster) { c.failures["CheckStrict n3"] = errors.New("w = one") },
 		"prefer none":        func(c *fakeCluster) { c.ring, _, _ = ring.Replan(c.ring, ring.Prefer{Local: true}) },
