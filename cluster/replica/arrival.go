@@ -109,9 +109,6 @@ func (a *Arrival) isPlain(k Key, record []byte) bool {
 	if vclock.HasCollection(record) || !key.IsOfClients(k.DB) || o.Decode(record) != nil {
 		return false
 	}
-	if o.Term != 0 && a.r.CheckFormat(o.Protocol(), false) != nil {
-		return false
-	}
 	return len(o.Siblings) > 0 && !a.r.Forget(k, o) && !a.r.Gone(k, o)
 }
 

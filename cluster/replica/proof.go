@@ -138,15 +138,14 @@ func (r *Replica) takesBase(k Key, base *Head) bool {
 	return !isFlushed && !r.paged.mayHave(k.Token, base)
 }
 
-// takesWhole reports whether a merge would neither drop a part of an object, nor wait for the format of the directory.
+// takesWhole reports whether a merge would drop no part of an object.
 // The horizon also bars a late message. It can meet the sum that it expects again, once the deletion of its key is
 // collected.
 func (r *Replica) takesWhole(k Key, sent *vclock.Object) bool {
 	if len(sent.Siblings) == 0 || sent.Paged() {
 		return false
 	}
-	isRecent := sent.Siblings[0].Time > r.outdated(k.Token) && sent.Oldest() > r.flushed.of(k.DB)
-	return isRecent && (r.format == nil || r.format.Adopted(sent.Protocol()))
+	return sent.Siblings[0].Time > r.outdated(k.Token) && sent.Oldest() > r.flushed.of(k.DB)
 }
 
 // checkProof compares the base of a proof with the local record. It returns false if it cannot read that at once. The

@@ -2,7 +2,6 @@ package replica_test
 
 import (
 	"bytes"
-	"errors"
 	"sync/atomic"
 	"testing"
 
@@ -148,12 +147,6 @@ func TestProofsKeepAllCountsWithoutALookup(t *testing.T) {
 	}
 }
 
-// oldFormat is a directory that takes no records of this release yet.
-type oldFormat struct{}
-
-func (oldFormat) Adopted(uint16) bool { return false }
-func (oldFormat) Adopt(uint16) error  { return errors.New("not yet") }
-
 // Each case begins with two empty replicas, and returns a write of the first that the second has to merge.
 func TestProofFails(t *testing.T) {
 	for name, write := range map[string]func(a, b *node) proved{
@@ -208,10 +201,6 @@ func TestProofFails(t *testing.T) {
 			b.mustTake(a.editProved(adds(1, 2)))
 			b.Flush(0, horizon)
 			return a.editProved(adds(2, 3))
-		},
-		"before the directory has the format": func(a, b *node) proved {
-			b.reopen(b.store, replica.Options{Format: oldFormat{}})
-			return a.editProved(adds(0, 1))
 		},
 		"if the write needs pages": func(a, _ *node) proved { return a.editProved(adds(0, 100)) },
 		"if only the replica has pages": func(a, b *node) proved {

@@ -7,9 +7,6 @@ import (
 	"kvstore/cluster/vclock/hlc"
 )
 
-// Protocol is the first protocol version whose nodes can store collections and strict records.
-const Protocol = 8
-
 // Type is the type of the value that a key holds, as clients see it. The numbers are stored.
 type Type uint8
 
@@ -28,15 +25,6 @@ const (
 	types
 )
 
-// JSONProtocol is the first protocol version with TypeJSON.
-const JSONProtocol = 10
-
-// BloomProtocol is the first protocol version with TypeBloom.
-const BloomProtocol = 15
-
-// laterTypes has the first protocol version of each type that ExtendedProtocol lacks.
-var laterTypes = [types]uint16{TypeJSON: JSONProtocol, TypeBloom: BloomProtocol}
-
 // Seen returns the type that clients see for a stored one.
 func (t Type) Seen() Type {
 	if t == TypeChunks {
@@ -53,7 +41,7 @@ func (t Type) IsCollection() bool { return t >= TypeHash && t < types }
 type Collection struct {
 	// Used is false for a key that has only held strings. All other fields are zero then.
 	Used bool
-	// Extended says that the key has held something that only nodes of ExtendedProtocol know. The edit that
+	// Extended says that the key has held something that needs the extended head. The edit that
 	// adds such a thing sets it. It stays, because tombstones and other replicas may still have that thing.
 	Extended bool
 	// Cleared removes every value of an element whose dot it covers. It has no exact dots.

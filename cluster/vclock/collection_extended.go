@@ -5,9 +5,6 @@ import (
 	"slices"
 )
 
-// ExtendedProtocol is the first protocol version whose nodes can store an extended collection.
-const ExtendedProtocol = 9
-
 // The head of an extended collection has the form 41. It differs from the form 40 only in the 4 counts
 // of its summary, in whose place it has
 //
@@ -58,30 +55,6 @@ func (c *Collection) contextOf(tag byte) *Context {
 		return &c.Acked
 	}
 	return nil
-}
-
-// Protocol returns the first protocol version whose nodes can store the object, if it has a collection or
-// is strict.
-func (o *Object) Protocol() uint16 {
-	protocol := uint16(Protocol)
-	if o.Incidental || o.Barred != 0 {
-		protocol = IncidentalProtocol
-	}
-	if o.Collection.Expiry.Void {
-		protocol = RulesProtocol
-	}
-	if o.Collection.Extended {
-		protocol = max(protocol, ExtendedProtocol)
-		for t, n := range o.Collection.Summary.Counts {
-			if n > 0 {
-				protocol = max(protocol, laterTypes[t])
-			}
-		}
-		for i := range o.Siblings { // a merge brings them before the elements
-			protocol = max(protocol, laterTypes[o.Siblings[i].Edited()])
-		}
-	}
-	return protocol
 }
 
 // IsExtended reports whether elements of the type need Collection.Extended.

@@ -31,7 +31,7 @@ func TestExtendedHead(t *testing.T) {
 	o.Collection.Trimmed.Add(Dot{1, 4})
 	b := o.Append(nil)
 	var got Object
-	if err := got.Decode(b); err != nil || b[0] != formExtended || !bytes.Equal(got.Append(nil), b) || got.Protocol() != ExtendedProtocol {
+	if err := got.Decode(b); err != nil || b[0] != formExtended || !bytes.Equal(got.Append(nil), b) {
 		t.Fatalf("%x decodes to %+v: %v", b, got, err)
 	}
 	if !HasCollection(b) || PeekType(b) != TypeStream || !got.Collection.Trimmed.Covers(Dot{1, 4}) {

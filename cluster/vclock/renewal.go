@@ -6,9 +6,6 @@ import (
 	"slices"
 )
 
-// RenewalProtocol is the first protocol version whose nodes know renewals; see the package comment.
-const RenewalProtocol = 15
-
 func (s *Sibling) isRenewal() bool { return s.Origin.Time != 0 }
 
 // origin returns the event that has written the content of a sibling.

@@ -15,18 +15,14 @@ type Rules struct {
 	// Distant says that the key has writers in several data centres, so that concurrent events are common. Events
 	// then note their timers, and hide no counters. It needs Sums.
 	Distant bool
-	// KeepsDeadlines lets only an event that asks for it remove the deadline of a concurrent one. It needs
-	// RulesProtocol.
+	// KeepsDeadlines lets only an event that asks for it remove the deadline of a concurrent one.
 	KeepsDeadlines bool
-	// Fractions lets counters add other numbers than whole ones. It needs Sums and RulesProtocol.
+	// Fractions lets counters add other numbers than whole ones. It needs Sums.
 	Fractions bool
 	// Horizon is a time up to which all replicas have seen all events. No counter continues a sum that was spent
 	// by then, unless the object has that counter.
 	Horizon hlc.Timestamp
 }
-
-// RulesProtocol is the first protocol version whose nodes can read the events of all Rules.
-const RulesProtocol = 12
 
 // maxTimers bounds the replaced timers that an event notes, beside those of the siblings that stay. A timer that is
 // forgotten too early can only prolong a value.

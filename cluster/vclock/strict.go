@@ -46,9 +46,6 @@ func (o *Object) Contest(horizon hlc.Timestamp) error {
 	return err
 }
 
-// IncidentalProtocol is the first protocol version with Strict.Incidental and Strict.Barred.
-const IncidentalProtocol = 10
-
 // Time returns when the object was last written.
 func (o *Object) Time() hlc.Timestamp { return max(o.Carried, o.Context.Newest()) }
 

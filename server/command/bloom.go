@@ -35,8 +35,8 @@ func bloomCommands(defaults *FilterDefaults) []*Command {
 	f := familyOf(typeBloom)
 	declare := func(synopsis string, flags Flags, use KeyUse, run func(filterCall), summary string) *Command {
 		c := f.op(synopsis, modulesSince, flags, use, func(c elementCall) { run(filterCall{c, defaults}) }, summary)
-		c.Name, c.Protocol = "bf."+c.Name, vclock.BloomProtocol
-		c.Op.Name, c.Op.Protocol = c.Name, c.Protocol
+		c.Name = "bf." + c.Name
+		c.Op.Name = c.Name
 		return c.costing("O(log N) for each hash of each item, in each layer")
 	}
 	const ofLayers, ofPiece = "O(log N) for each layer", "O(N) in the piece of the value"

@@ -6,7 +6,6 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/types/bloom"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/vclock"
 	"kvstore/resp"
 	"kvstore/server/rdb"
 	"kvstore/storage/pieces"
@@ -60,7 +59,7 @@ func appendDumpedFilter(b []byte, col *collection.Copy, _ int) []byte {
 }
 
 // opExportFilter replies with the integer 0 for a missing key. Otherwise the dumped value follows a 1.
-var opExportFilter = &op.Op{Name: "export-filter", Protocol: vclock.BloomProtocol, Run: func(c *op.Call) {
+var opExportFilter = &op.Op{Name: "export-filter", Run: func(c *op.Call) {
 	if f := (filterCall{elementCall: elementCall{c, typeBloom}}).filter(); f != nil {
 		if replyBool(c, c.Exists); c.Exists {
 			c.EmitBy(rdb.FilterPages(f))

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/vclock"
 	"kvstore/server/rdb"
 	"kvstore/tests/need"
 	"kvstore/tests/pinned"
@@ -123,9 +122,7 @@ func TestPinned080Filters(t *testing.T) {
 	p, c := pinned.Open(t), newFakeClient(t)
 	c.do("BF.INSERT", "k", "CAPACITY", "1", "ITEMS", "a", "b")
 	o := c.node.objects[fakeKey{key: "k"}]
-	if p.Check("record", o.Append(nil)); o.Protocol() != vclock.BloomProtocol {
-		t.Errorf("nodes of protocol %d could be sent a filter", o.Protocol())
-	}
+	p.Check("record", o.Append(nil))
 }
 
 // FuzzFilterDecoders checks that whatever RESTORE or BF.LOADCHUNK accepts is a filter that works.

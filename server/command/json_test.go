@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"kvstore/cluster/types/document"
-	"kvstore/cluster/vclock"
 	"kvstore/tests/pinned"
 )
 
@@ -157,7 +156,4 @@ func TestPinned030Documents(t *testing.T) {
 	o := c.node.objects[fakeKey{key: "k"}]
 	p.Check("record", o.Append(nil))
 	p.Check("dump", []byte(c.do("DUMP", "k")))
-	if o.Protocol() != vclock.JSONProtocol {
-		t.Errorf("nodes of protocol %d could be sent a document", o.Protocol())
-	}
 }

@@ -56,12 +56,12 @@ func expectFinal(t *testing.T, want bool, nodes ...*node) {
 	}
 }
 
-func TestNoWriteEndsAnUpgrade(t *testing.T) {
+func TestOpenUpgradeAllowsOnlyThePreviousRelease(t *testing.T) {
 	nodes := upgraded(t)
-	if err := nodes[0].Adopt(rpc.Oldest); err != nil {
+	if err := nodes[0].Allows(rpc.Oldest); err != nil {
 		t.Errorf("a record of the previous release: %v", err)
 	}
-	if err := nodes[0].Adopt(rpc.Newest); !errors.Is(err, op.ErrOldMember) {
+	if err := nodes[0].Allows(rpc.Newest); !errors.Is(err, op.ErrOldMember) {
 		t.Errorf("a record of this release: %v", err)
 	}
 	expectFinal(t, false, nodes...)
@@ -112,7 +112,7 @@ func TestNodesLearnFromAFinalOne(t *testing.T) {
 	expectFinal(t, true, nodes[:2]...)
 	expectFinal(t, false, nodes[2])
 	nodes[2].full.Store(false)
-	if err := nodes[2].Adopt(rpc.Newest); err != nil {
+	if err := nodes[2].Meet(t.Context(), 0); err != nil {
 		t.Fatal(err)
 	}
 	expectFinal(t, true, nodes[2])

@@ -138,7 +138,7 @@ func (t *replaceTask) Apply(s *replica.Scratch) ([]byte, error) {
 		return nil, nil // there is nothing to store that would make the record whole
 	}
 	if s.Merged.Term != 0 {
-		if err := t.c.node.Options.Replica.Learn(s, t.key, &s.Merged); err != nil {
+		if err := t.c.node.Options.Replica.Learn(t.key, &s.Merged); err != nil {
 			return nil, err
 		}
 	}

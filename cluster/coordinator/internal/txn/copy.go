@@ -290,9 +290,6 @@ func (k *workingCopy) takeEffect(inherited int64) (err error) {
 	b, c, size := k.p.b, &p.call, k.size
 	switch {
 	case c.Does() == op.Edits:
-		if err := b.c.node.Options.Replica.CheckFormat(k.s.Object.Protocol(), b.claim != nil); err != nil {
-			return err
-		}
 		edits := c.Opened().Edits()
 		size = max(size+inflight.SizeOf(nil, c.Args), c.Opened().EditBytes())
 		k.edits, b.edits = edits, b.edits+edits-k.edits

@@ -213,7 +213,7 @@ func (w *writeOp) store(s *replica.Scratch, o *vclock.Object) ([]byte, error) {
 // keepMerged ends a run without effect. It stores the object if other replicas have added to it.
 func (w *writeOp) keepMerged(s *replica.Scratch, o *vclock.Object, merged bool) (write []byte, err error) {
 	if merged && o.Term != 0 {
-		if err := w.c.node.Options.Replica.Learn(s, w.To.Key, o); err != nil {
+		if err := w.c.node.Options.Replica.Learn(w.To.Key, o); err != nil {
 			return nil, err
 		}
 	}
