@@ -17,7 +17,7 @@ const (
 	// centre. It allows for the end of a dead connection, and the first hints on a detour.
 	stalledAfter = 10 * time.Second
 	// withMovement is the body of a question whose answer has ReadableOptions.Moved too, as the mark of the member
-	// movement. Release 0.5.0 ignores the body.
+	// movement.
 	withMovement             = 1
 	movement     ring.NodeID = 0
 )

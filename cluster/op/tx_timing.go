@@ -37,8 +37,7 @@ func (s *Step) noteTime(began time.Time) {
 	}
 }
 
-// Finding encodes Found and Took for another node: 0 for a missing key, else 1 plus the microseconds. Nodes before
-// protocol 13 only compare it with 0.
+// Finding encodes Found and Took for another node: 0 for a missing key, else 1 plus the microseconds.
 func (s *Step) Finding() int {
 	if !s.Found {
 		return 0

@@ -19,7 +19,7 @@ import (
 // A message for a node that is apart has no date. It arrives with the writes before it (delay.go), and counts as published
 // there only then. A client there that subscribes and reads an old value would otherwise never hear of the new one.
 
-// readsDates is a part of each noticeBegin. Without it, a node of 0.9.0 sends no dates.
+// readsDates is a part of each noticeBegin. No node reads it, but the field after it has to keep its place.
 const readsDates = 16
 
 // Uptimes relates the clocks of the nodes.

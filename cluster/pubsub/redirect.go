@@ -19,7 +19,7 @@ type Listeners interface {
 // SetListeners sets the receiver of redirected invalidations.
 func (h *Hub) SetListeners(l Listeners) { h.redirects.Store(&l) }
 
-// Route is the way to a client of another node, which must speak protocol 13.
+// Route is the way to a client of another node.
 type Route struct {
 	out    *stream
 	client uint64

@@ -47,7 +47,7 @@ type Ring struct {
 	FormerN     int
 	FormerPerDC []DCReplicas
 	Paused      bool // no transfer begins
-	// Protected makes nodes of 0.9.0 reject unauthenticated clients and peers, unless configured otherwise. Later ones always do.
+	// Protected is false if the cluster began without protected mode. Only the checks of an old directory read it.
 	// Releases before this field created only unprotected clusters.
 	Protected bool
 	Profile   profile.Profile // None in a ring of 0.9.0, until package transition stores one

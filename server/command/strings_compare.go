@@ -29,7 +29,7 @@ func compareCommands() []*Command {
 	}
 }
 
-// newStrings is the family of the commands on strings that nodes know since protocol 9.
+// newStrings is the family of the later commands on strings.
 func newStrings(complexity string) elementFamily {
 	return elementFamily{kind: op.String, group: GroupString, category: CatString, complexity: complexity}
 }

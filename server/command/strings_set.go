@@ -35,7 +35,7 @@ const (
 	// optsDeadline are the options that affect the deadline. They exclude each other.
 	optsDeadline = optsExpiry | optKeepTTL | optPersist
 
-	// optsCompare are the conditions with an operand. Nodes know optsNewer since protocol 9.
+	// optsCompare are the conditions with an operand. A call with one of optsNewer has an operation of its own.
 	optsNewer   = optIfNe | optIfDigestEq | optIfDigestNe
 	optsCompare = optIfEq | optsNewer
 	// optsCondition are the conditions. They exclude each other.

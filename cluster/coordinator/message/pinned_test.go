@@ -25,12 +25,10 @@ func TestPinned020Errors(t *testing.T) {
 			t.Errorf("%q is taken for %#v", m.Body, got)
 		}
 	}
-	// Since protocol 15. Older nodes recognize its beginning.
 	expiring := &wire.Message{Status: wire.Failed, Body: []byte(op.ErrContended.Error() + ", or one of them is just expiring")}
 	if all = append(all, ErrExpiring); BranchError(expiring) != ErrExpiring {
 		t.Errorf("%q is taken for %#v", expiring.Body, BranchError(expiring))
 	}
-	// Since protocol 17. Older nodes pass its text on.
 	long := &wire.Message{Status: wire.Failed, Body: []byte("the reply would have 128 MiB or over 1000000 entries of one stream; ask for fewer, as by a lower COUNT")}
 	if all = append(all, op.ErrLongRead); BranchError(long) != op.ErrLongRead {
 		t.Errorf("%q is taken for %#v", long.Body, BranchError(long))

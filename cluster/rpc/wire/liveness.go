@@ -2,7 +2,7 @@ package wire
 
 import "kvstore/cluster/liveness"
 
-// supportShift is the place of the two bits in the flags of a Pong that state its support. Since protocol 16.
+// supportShift is the place of the two bits in the flags of a Pong that state its support.
 const supportShift = 2
 
 // Support returns what a Pong states.
