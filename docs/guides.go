@@ -1,11 +1,10 @@
 // Package docs embeds the manual, so that the console can show it without a network.
 //
 // A guide is asked for by its file name alone, so no two pages share one. Nodes send such names to each
-// other's consoles, also during an upgrade. So the names that the previous release sends work too.
+// other's consoles, also during an upgrade. So a name that the previous release sends has to keep working.
 package docs
 
 import (
-	"cmp"
 	"embed"
 	"io/fs"
 	"path"
@@ -14,12 +13,9 @@ import (
 //go:embed *.md */*.md
 var pages embed.FS
 
-// renamed has the names that release 0.9.0 sends and no page has, with the names of their pages.
-var renamed = map[string]string{"rebalancing.md": "nodes.md", "repair.md": "nodes.md"}
-
 // Guide returns the text for a file name such as "backup.md", and the path of its page below docs/.
 func Guide(name string) (text []byte, page string, found bool) {
-	paths := named(cmp.Or(renamed[name], name))
+	paths := named(name)
 	if len(paths) == 0 {
 		return nil, "", false
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -286,19 +285,6 @@ func TestRatesOfErrorsAndLookups(t *testing.T) {
 			after(Counters{Errors: map[string]uint64{"ERR": 2, "NOQUORUM": 85}, Failures: 85, Hits: 30, Misses: 11}),
 			after(Counters{Errors: map[string]uint64{"ERR": 1}, Hits: 3}), // CONFIG RESETSTAT
 		}, "map[ERR:2 NOQUORUM:80] 80 30 10", "map[NOQUORUM:5] 5 0 1", "map[ERR:1] 0 3 0")
-	})
-}
-
-// The page of 0.9.0 tells a node without errors from a node that does not count them.
-func TestOnlyOlderNodesReportNoErrors(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		_, m := watch(t, map[string]Vitals{"older": {}}, "a", "older")
-		for _, member := range m.Overview(t.Context(), 0).Members {
-			text, err := json.Marshal(member.Figures)
-			if err != nil || strings.Contains(string(text), `"errors_a_second":{}`) != member.Self {
-				t.Errorf("%s has %s, %v", member.Name, text, err)
-			}
-		}
 	})
 }
 

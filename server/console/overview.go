@@ -162,7 +162,7 @@ type Figures struct {
 	CacheBytes   int64            `json:"cache_bytes,omitempty"`
 	Evicted      int64            `json:"evicted,omitempty"` // keys since the start
 
-	// Errors has the error replies by their codes. It is never nil, or the console of 0.9.0 misses this whole group.
+	// Errors has the error replies by their codes.
 	Errors       map[string]float64 `json:"errors_a_second,omitzero"`
 	Failures     float64            `json:"failures_a_second,omitempty"` // the refusals and timeouts among Errors
 	Hits         float64            `json:"hits_a_second,omitempty"`     // lookups of existing keys

@@ -10,7 +10,7 @@ type rates struct {
 	reads, siblingReads    float64
 	writes, others         float64
 	failures, hits, misses float64
-	errors                 map[string]float64 // never nil; see Figures.Errors
+	errors                 map[string]float64
 	latency                []int64
 }
 
