@@ -58,15 +58,6 @@ func ParseFloat(b []byte) (float64, bool) {
 // maxFloatText is the length limit of a number, as Redis's MAX_LONG_DOUBLE_CHARS.
 const maxFloatText = 5 * 1024
 
-// FormatFloat appends f in the format of INCRBYFLOAT: without exponent, trailing zeros or negative
-// zero.
-func FormatFloat(dst []byte, f float64) []byte {
-	if f == 0 {
-		return append(dst, '0')
-	}
-	return strconv.AppendFloat(dst, f, 'f', -1, 64)
-}
-
 // longDoubleBits is the size of the mantissa of an x87 long double. Redis adds floats in that type.
 // The same precision makes 0.1 + 0.2 print as 0.3 here too.
 const longDoubleBits = 64

@@ -52,9 +52,6 @@ func TestAddFloat(t *testing.T) {
 	if _, err := AddFloat(nil, []byte("inf"), []byte("1")); err != ErrNotFinite {
 		t.Errorf("inf + 1: %v", err)
 	}
-	if got := FormatFloat([]byte("x"), 10.25); string(got) != "x10.25" {
-		t.Errorf("FormatFloat: %s", got)
-	}
 }
 
 func TestMatch(t *testing.T) {

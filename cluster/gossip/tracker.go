@@ -252,12 +252,3 @@ func (t *Tracker) Tick(now time.Time) (changes []Change) {
 	}
 	return changes
 }
-
-// Forget removes a peer.
-func (t *Tracker) Forget(id ring.NodeID) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	peers := maps.Clone(*t.peers.Load())
-	delete(peers, id)
-	t.peers.Store(&peers)
-}

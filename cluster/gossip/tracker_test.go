@@ -139,11 +139,6 @@ func TestTrackerUnknownPeer(t *testing.T) {
 	if _, changed := tracker.Answered(now, 9, time.Second); changed {
 		t.Error("an answer of an unknown peer added it")
 	}
-	tracker.Observe(now, 9, gossip.Connected)
-	tracker.Forget(9)
-	if tracker.State(9) != gossip.Dead {
-		t.Error("forgotten, but not dead")
-	}
 }
 
 func TestTrackerConcurrently(t *testing.T) {

@@ -113,7 +113,7 @@ func TestDamageFromBeforeABackupIsFound(t *testing.T) {
 		"lost records": func(n *Node) error {
 			to := datadir.Dir{FS: n.dir.FS, Path: dir}
 			damageTable(t, n.dir.FS, n.dir.Path)
-			return errors.Join(n.Storage.Scrub(t.Context()), backup.Discard(n.dir.FS, dir, true), n.Storage.Checkpoint(t.Context(), dir),
+			return errors.Join(n.Storage.Scrub(t.Context()), backup.Discard(n.dir.FS, dir, true), n.Storage.CheckpointThen(t.Context(), dir, func() {}),
 				n.dir.CopyClock(to), to.SaveRing(n.Ring()), to.SaveIdentity(n.dir.WithFormat(n.id)))
 		},
 	} {

@@ -172,7 +172,7 @@ func TestEqualReplicasAreComparedWithoutTheirData(t *testing.T) {
 			for range differing {
 				planted++
 				k := newKey(planted)
-				if _, err := p.nodes[1].Storage.SetSum(k, other, replica.Sum(k, other)); err != nil {
+				if _, err := p.nodes[1].Storage.SetTallied(k, other, replica.Sum(k, other), nil); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -254,7 +254,7 @@ func boundedObjects(rng *rand.Rand) []*Object {
 		}
 		var err error
 		if rng.IntN(4) == 0 {
-			_, err = objects[i].Increment(dot, int64(rng.IntN(9)), 0)
+			_, err = Rules{}.Increment(objects[i], dot, int64(rng.IntN(9)), 0, true)
 		} else {
 			_, err = objects[i].Update(dot, ctx, Sibling{Kind: String, Value: []byte("v"), Deadline: int64(rng.IntN(2))})
 		}

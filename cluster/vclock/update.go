@@ -88,11 +88,6 @@ func (r Rules) update(o *Object, dot Dot, ctx *Context, s Sibling) (dropped int,
 	return dropped, nil
 }
 
-// Increment is Rules.Increment of the zero Rules. The key's deadline becomes the given one.
-func (o *Object) Increment(dot Dot, delta, deadline int64) (dropped int, err error) {
-	return Rules{}.Increment(o, dot, delta, deadline, true)
-}
-
 // addEvent adds the event to the context, and bounds the context.
 func (o *Object) addEvent(dot Dot) (dropped int) {
 	o.Context.Add(dot)

@@ -19,7 +19,7 @@ func set(t *testing.T, o *Object, node Incarnation, at hlc.Timestamp, ctx *Conte
 
 func incr(t *testing.T, o *Object, node Incarnation, at hlc.Timestamp, delta int64) {
 	t.Helper()
-	if _, err := o.Increment(Dot{node, at}, delta, 0); err != nil {
+	if _, err := (Rules{}).Increment(o, Dot{node, at}, delta, 0, true); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -134,7 +134,7 @@ func TestIncrementOverflow(t *testing.T) {
 	o := new(Object)
 	incr(t, o, 1, 1, math.MaxInt64)
 	before := encode(o)
-	if _, err := o.Increment(Dot{1, 2}, 1, 0); !errors.Is(err, ErrOverflow) || encode(o) != before {
+	if _, err := (Rules{}).Increment(o, Dot{1, 2}, 1, 0, true); !errors.Is(err, ErrOverflow) || encode(o) != before {
 		t.Fatal(err)
 	}
 	incr(t, o, 2, 2, math.MaxInt64)

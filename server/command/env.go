@@ -106,7 +106,6 @@ type Requests interface {
 	// Done.
 	Do(ctx context.Context, r *op.Request) error
 	Replication() (n int, l op.Levels) // as configured
-	SetReplication(l op.Levels)
 }
 
 // Readiness tells whether clients should use the node. No method blocks.

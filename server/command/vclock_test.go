@@ -52,7 +52,7 @@ func (k *vclockKey) do(words ...string) *reply {
 	case removed:
 		_, err = k.object.Update(dot, ctx, vclock.Sibling{Kind: vclock.Tombstone})
 	case added && v.Exists:
-		_, err = k.object.Increment(dot, delta, v.Deadline)
+		_, err = vclock.Rules{}.Increment(k.object, dot, delta, v.Deadline, true)
 	case added:
 		_, err = k.object.Update(dot, nil, vclock.Sibling{Kind: vclock.Counter, Delta: delta})
 	default:

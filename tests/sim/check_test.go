@@ -157,7 +157,7 @@ func TestVerifyReportsDiskViolations(t *testing.T) {
 
 func TestCheckCounted(t *testing.T) {
 	var o vclock.Object
-	if _, err := o.Increment(vclock.Dot{Node: 7, Time: 1}, 3, 0); err != nil {
+	if _, err := (vclock.Rules{}).Increment(&o, vclock.Dot{Node: 7, Time: 1}, 3, 0, true); err != nil {
 		t.Fatal(err)
 	}
 	incr := func() *Op { return written("incr", "", 1, 2, Reply{Text: "1"}) }

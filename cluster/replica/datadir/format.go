@@ -5,12 +5,6 @@ package datadir
 // incarnation, and so refuse the directory too.
 const FormatCollections = 2
 
-// FormatExtended is the format of a directory that may hold extended collections, such as streams.
-const FormatExtended = 3
-
-// FormatHeads is the format of a directory whose engine may have heads and tallies.
-const FormatHeads = 4
-
 // newestFormat is the highest format that this release reads. A directory takes it when its cluster is new, or
 // when the upgrade is final.
 const newestFormat = 12

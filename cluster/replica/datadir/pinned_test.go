@@ -37,7 +37,7 @@ func TestPinnedFiles(t *testing.T) {
 
 func TestPinned020Files(t *testing.T) {
 	p, d := pinned.Open(t), Dir{FS: vfs.NewMem(), Path: "data"}.Shared()
-	if err := errors.Join(d.FS.MkdirAll("data"), d.SaveIdentity(Identity{Node: 1, Incarnation: 2, Since: 3, Boot: "boot"}), d.AdoptFormat(FormatExtended),
+	if err := errors.Join(d.FS.MkdirAll("data"), d.SaveIdentity(Identity{Node: 1, Incarnation: 2, Since: 3, Boot: "boot"}), d.AdoptFormat(3),
 		d.SaveKey([]byte("key")), d.SaveFunctions([]byte("functions")), d.SaveRevoked("revoked")); err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestPinned020Files(t *testing.T) {
 
 func TestPinned030Files(t *testing.T) {
 	p, d := pinned.Open(t), Dir{FS: vfs.NewMem(), Path: "data"}.Shared()
-	if err := errors.Join(d.FS.MkdirAll("data"), d.SaveIdentity(Identity{Node: 1, Incarnation: 2, Since: 3, Boot: "boot"}), d.AdoptFormat(FormatHeads),
+	if err := errors.Join(d.FS.MkdirAll("data"), d.SaveIdentity(Identity{Node: 1, Incarnation: 2, Since: 3, Boot: "boot"}), d.AdoptFormat(4),
 		d.SavePrefixes([]byte("prefixes"))); err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func TestPinned030Files(t *testing.T) {
 func TestPinned030OpenUpgrade(t *testing.T) {
 	d := Dir{FS: vfs.NewMem(), Path: "data"}
 	written := pinned.File(t, "not-final.json", func() []byte {
-		if err := errors.Join(d.FS.MkdirAll("data"), d.SaveIdentity(Identity{Format: FormatExtended, Node: 1, Incarnation: 2, Upgraded: 3})); err != nil {
+		if err := errors.Join(d.FS.MkdirAll("data"), d.SaveIdentity(Identity{Format: 3, Node: 1, Incarnation: 2, Upgraded: 3})); err != nil {
 			t.Fatal(err)
 		}
 		b, _ := vfs.ReadFile(d.FS, "data/node.json")
@@ -78,7 +78,7 @@ func TestPinned030OpenUpgrade(t *testing.T) {
 	if err := errors.Join(d.FS.MkdirAll("data"), vfs.WriteFile(d.FS, "data/node.json", written)); err != nil {
 		t.Fatal(err)
 	}
-	if id, _, err := d.Identity(); err != nil || id != (Identity{Format: FormatExtended, Node: 1, Incarnation: 2}) {
+	if id, _, err := d.Identity(); err != nil || id != (Identity{Format: 3, Node: 1, Incarnation: 2}) {
 		t.Errorf("%s is read as %+v, %v", written, id, err)
 	}
 }

@@ -94,21 +94,3 @@ func (f *Filter) stripeOf(seq uint64) int {
 	i, _ := slices.BinarySearch(f.snapshots, seq)
 	return i
 }
-
-// Clip returns the parts of range deletions within [lo, hi), so that the tables of a level do not
-// overlap. A nil bound is no limit.
-func Clip(ranges []sstable.RangeDel, lo, hi []byte) []sstable.RangeDel {
-	var out []sstable.RangeDel
-	for _, d := range ranges {
-		if lo != nil && bytes.Compare(d.Lo, lo) < 0 {
-			d.Lo = lo
-		}
-		if hi != nil && bytes.Compare(d.Hi, hi) > 0 {
-			d.Hi = hi
-		}
-		if bytes.Compare(d.Lo, d.Hi) < 0 {
-			out = append(out, d)
-		}
-	}
-	return out
-}

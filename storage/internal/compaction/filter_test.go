@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 
 	"kvstore/storage/internal/entry"
@@ -87,31 +86,6 @@ func TestFilterHidesNothing(t *testing.T) {
 	}
 	if dropped == 0 {
 		t.Error("nothing was ever dropped")
-	}
-}
-
-func TestClip(t *testing.T) {
-	ranges := []sstable.RangeDel{{Lo: []byte("b"), Hi: []byte("f"), Seq: 3}, {Lo: []byte("h"), Hi: []byte("k"), Seq: 4}}
-	for _, c := range []struct{ lo, hi, want string }{
-		{"", "", "[b f) [h k) "},
-		{"c", "i", "[c f) [h i) "},
-		{"f", "h", ""},
-		{"", "c", "[b c) "},
-	} {
-		var lo, hi []byte
-		if c.lo != "" {
-			lo = []byte(c.lo)
-		}
-		if c.hi != "" {
-			hi = []byte(c.hi)
-		}
-		var got strings.Builder
-		for _, d := range Clip(ranges, lo, hi) {
-			got.WriteString(fmt.Sprintf("[%s %s) ", d.Lo, d.Hi))
-		}
-		if got.String() != c.want {
-			t.Errorf("clip to [%s %s): %s, want %s", c.lo, c.hi, got.String(), c.want)
-		}
 	}
 }
 

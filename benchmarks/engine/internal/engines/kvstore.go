@@ -64,6 +64,8 @@ func (k *kvstore) SetMany(n int, pair func(i int) (key, value []byte)) error {
 	return k.db.Commit()
 }
 
-func (k *kvstore) Checkpoint(dir string) error { return k.db.Checkpoint(context.Background(), dir) }
+func (k *kvstore) Checkpoint(dir string) error {
+	return k.db.CheckpointThen(context.Background(), dir, func() {})
+}
 
 func (k *kvstore) Close() error { return k.db.Close() }
