@@ -66,3 +66,8 @@ func TestRegistry(t *testing.T) {
 		}
 	}
 }
+
+// Env returns the environment variable that sets the field.
+func (f Field) Env() string {
+	return envPrefix + strings.ToUpper(strings.ReplaceAll(f.Key, ".", "_"))
+}

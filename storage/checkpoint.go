@@ -12,16 +12,12 @@ import (
 	"kvstore/storage/vfs"
 )
 
-// Checkpoint creates an independent engine in dir with the current content, while writes continue.
-// dir must be absent or empty, except for lost+found and a LOCK file of the caller. Checkpoint flushes
+// CheckpointThen creates an independent engine in dir with the current content, while writes continue.
+// dir must be absent or empty, except for lost+found and a LOCK file of the caller. It flushes
 // the memtable and links the tables, so it takes no space until the originals are replaced. If the
 // file system does not support links, it copies them. After an error, or if ctx ends, dir may hold
 // files but no CURRENT.
-func (d *DB) Checkpoint(ctx context.Context, dir string) error {
-	return d.CheckpointThen(ctx, dir, func() {})
-}
-
-// CheckpointThen is Checkpoint. It calls fixed as soon as no later write can be part of the result.
+// It calls fixed as soon as no later write can be part of the result.
 func (d *DB) CheckpointThen(ctx context.Context, dir string, fixed func()) error {
 	if err := d.checkpoint(ctx, dir, fixed); err != nil {
 		return fmt.Errorf("checkpoint to %s: %w", dir, err)

@@ -66,7 +66,7 @@ func (d *DB) fixCuts(isLastChance bool) {
 	}
 }
 
-// Checkpoint is DB.Checkpoint for the content of the cut. It never copies a table, so it fails on a file system
+// Checkpoint is DB.CheckpointThen for the content of the cut. It never copies a table, so it fails on a file system
 // without links.
 func (c *Cut) Checkpoint(dir string) error {
 	if err := c.checkpoint(dir); err != nil {

@@ -339,9 +339,6 @@ func (i *Iter) resolve(key []byte, seq uint64) (live bool) {
 	return live
 }
 
-// Valid reports whether the iterator is at a key.
-func (i *Iter) Valid() bool { return i.position != unpositioned }
-
 // Key returns the key, valid until the next move. The iterator must be valid.
 func (i *Iter) Key() []byte {
 	if i.position == onRecord {

@@ -9,7 +9,7 @@ import (
 	"kvstore/storage/sstable"
 )
 
-// peekSize is the number of bytes that Peek returns.
+// peekSize is the number of bytes that PeekAt returns.
 const peekSize = 1024
 
 // beginnings has the first bytes of those long values of a table that were read. A table never changes, so
@@ -37,11 +37,9 @@ func (b *beginnings) noteLong(key, value []byte, seq uint64) {
 	b.byKey.Store(string(key), beginning{bytes.Clone(value[:peekSize]), len(value), seq, parts})
 }
 
-// Peek appends the first bytes of a value that is too long for TryGet to dst, and returns its whole length.
+// PeekAt appends the first bytes of a value that is too long for TryGet to dst, and returns its whole length.
 // It never waits for the disk. The length is 0 if memory does not have these bytes, and for all other keys.
-func (d *DB) Peek(dst, key []byte) (first []byte, length int) { return d.PeekAt(dst, key, 0, 0) }
-
-// PeekAt is Peek that also appends n bytes which begin so far before the end of the value. If memory lacks them,
+// It also appends n bytes which begin so far before the end of the value. If memory lacks them,
 // a following Get of the key puts them into the cache.
 func (d *DB) PeekAt(dst, key []byte, beforeEnd, n int) (both []byte, length int) {
 	s := d.acquire()

@@ -28,7 +28,7 @@ func (b *Batch) Tally(changes []byte) {
 	}
 }
 
-// SetTallied is SetSum with a list of changes of the tallies.
+// SetTallied is Set for a user key, with the change of its leaf's sum and a list of changes of the tallies.
 func (d *DB) SetTallied(key, value []byte, delta uint64, changes []byte) (LSN, error) {
 	if !tally.Valid(changes) {
 		return 0, errTally

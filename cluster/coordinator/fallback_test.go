@@ -9,6 +9,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/ringtest"
 )
 
 // Any two of five nodes may be down, including the soft primary. The other three serve all
@@ -159,12 +160,12 @@ func TestRemovedNodeIsNoFallback(t *testing.T) {
 		last := list[4]
 		r, _, err := ring.Replan(tc.ring, ring.Decommission{ID: last.id})
 		for err == nil && len(r.Transfers) > 0 {
-			next, step := r.Transfers[0], ring.Begin
+			next, step := r.Transfers[0], ringtest.Begin
 			switch next.Step {
 			case ring.Copying:
-				step = ring.Switch
+				step = ringtest.Switch
 			case ring.Switched:
-				step = ring.Finish
+				step = ringtest.Finish
 			}
 			r, err = step(r, next.Driver(), []ring.Partition{next.Partition})
 		}

@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/ringtest"
 )
 
 // shrinking is a partition that gets one replica fewer. The one that leaves has the lead.
@@ -53,9 +54,9 @@ func newShrinking(t *testing.T, replicas int) *shrinking {
 		removal, _ = planned.TransferOf(planned.PartitionOf(ring.TokenOf(0, []byte(s.key))))
 	}
 	parts := []ring.Partition{removal.Partition}
-	leaving := must(ring.Begin(planned, removal.From, parts))
+	leaving := must(ringtest.Begin(planned, removal.From, parts))
 	s.adopt(leaving)
-	s.last = must(ring.Finish(leaving, removal.From, parts))
+	s.last = must(ringtest.Finish(leaving, removal.From, parts))
 	s.former, s.staying = s.nodes[removal.From], s.nodes[s.last.Replicas(parts[0])[0]]
 	return s
 }

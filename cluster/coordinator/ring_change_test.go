@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/ringtest"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/tests/need"
 )
@@ -57,7 +58,7 @@ func newTransferTestOf(t *testing.T, count, pos int, more ...func(*Options)) *tr
 		}
 	}
 	j.nodes[j.ring.Replicas(j.partition)[0]].takeOffice(j.partition)
-	for i, step := range []func(*ring.Ring, ring.NodeID, []ring.Partition) (*ring.Ring, error){ring.Begin, ring.Switch, ring.Finish} {
+	for i, step := range []func(*ring.Ring, ring.NodeID, []ring.Partition) (*ring.Ring, error){ringtest.Begin, ringtest.Switch, ringtest.Finish} {
 		next, err := step(j.rings[i], j.to.id, []ring.Partition{j.partition})
 		if err != nil {
 			t.Fatal(err)

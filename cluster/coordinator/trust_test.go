@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/ringtest"
 )
 
 // Each quorum of two replicas needs the one that has just taken its place.
@@ -21,13 +22,13 @@ func TestTwoReplicasAreReadWhileOneCatchesUp(t *testing.T) {
 		planned, _, err := ring.Replan(tc.ring, ring.Decommission{ID: old.id})
 		partition := tc.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
 		move, _ := must(planned, err).TransferOf(partition)
-		copying := must(ring.Begin(planned, move.To, []ring.Partition{partition}))
+		copying := must(ringtest.Begin(planned, move.To, []ring.Partition{partition}))
 		for _, n := range tc.nodes {
 			n.SetRing(copying, false)
 		}
 		tc.deliverUntil(old.submit("set", "k", "v"))
 		for _, n := range tc.nodes {
-			n.SetRing(must(ring.Switch(copying, move.To, []ring.Partition{partition})), false)
+			n.SetRing(must(ringtest.Switch(copying, move.To, []ring.Partition{partition})), false)
 		}
 		for _, n := range tc.nodes {
 			r := n.submit("get", "k")

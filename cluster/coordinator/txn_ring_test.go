@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/ringtest"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock"
 )
@@ -21,9 +22,9 @@ import (
 func (s *txnScene) ringWithoutKeyOfB() (*ring.Ring, string) {
 	without, _, err := ring.Replan(s.ring, ring.Replication{N: 1})
 	for err == nil && len(without.Transfers) > 0 {
-		next, step := without.Transfers[0], ring.Finish
+		next, step := without.Transfers[0], ringtest.Finish
 		if next.Step == ring.Waiting {
-			step = ring.Begin
+			step = ringtest.Begin
 		}
 		without, err = step(without, next.Driver(), []ring.Partition{next.Partition})
 	}

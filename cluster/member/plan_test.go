@@ -7,6 +7,7 @@ import (
 
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/ringtest"
 	"kvstore/storage/vfs"
 )
 
@@ -31,7 +32,7 @@ func TestAPlanIsRemembered(t *testing.T) {
 	}
 	p.follow(planned)
 	moved := planned
-	for _, step := range []func(*ring.Ring, ring.NodeID, []ring.Partition) (*ring.Ring, error){ring.Begin, ring.Switch, ring.Finish} {
+	for _, step := range []func(*ring.Ring, ring.NodeID, []ring.Partition) (*ring.Ring, error){ringtest.Begin, ringtest.Switch, ringtest.Finish} {
 		if moved, err = step(moved, 2, []ring.Partition{planned.Transfers[0].Partition}); err != nil {
 			t.Fatal(err)
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/ringtest"
 )
 
 // outsider returns a world of three nodes with two replicas of each partition, a partition, and the
@@ -291,7 +292,7 @@ func TestRebuildSumsOfPartner(t *testing.T) {
 			t.Fatalf("%v, %v", r.Transfers, err)
 		}
 		moved := r.Transfers[0]
-		for _, step := range []func(*ring.Ring, ring.NodeID, []ring.Partition) (*ring.Ring, error){ring.Begin, ring.Switch} {
+		for _, step := range []func(*ring.Ring, ring.NodeID, []ring.Partition) (*ring.Ring, error){ringtest.Begin, ringtest.Switch} {
 			if r, err = step(r, moved.To, []ring.Partition{moved.Partition}); err != nil {
 				t.Fatal(err)
 			}

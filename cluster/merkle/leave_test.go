@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/ringtest"
 )
 
 // Damage costs a former replica a tombstone. It sends the replicas new data, but not the uncovered
@@ -182,7 +183,7 @@ func TestDamageAfterSwitch(t *testing.T) {
 			t.Fatal("the tombstone is there")
 		}
 		enter := func() error { return to.keeper.Enter(t.Context(), p, []ring.NodeID{from.id}, 1, nil) }
-		for _, step := range []func(*ring.Ring, ring.NodeID, []ring.Partition) (*ring.Ring, error){ring.Begin, ring.Switch} {
+		for _, step := range []func(*ring.Ring, ring.NodeID, []ring.Partition) (*ring.Ring, error){ringtest.Begin, ringtest.Switch} {
 			if r, err = step(r, moved.To, []ring.Partition{p}); err != nil {
 				t.Fatal(err)
 			}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/ringtest"
 )
 
 // A dead node may have told readers of writes that only other replicas have. So the other node of
@@ -55,7 +56,7 @@ func TestTheOtherNodeOfADeadTransferIsFilled(t *testing.T) {
 				}
 			}
 			adopt(nil)
-			for _, step := range []func(*ring.Ring, ring.NodeID, []ring.Partition) (*ring.Ring, error){ring.Begin, ring.Switch} {
+			for _, step := range []func(*ring.Ring, ring.NodeID, []ring.Partition) (*ring.Ring, error){ringtest.Begin, ringtest.Switch} {
 				r, err = step(r, moved.To, []ring.Partition{moved.Partition})
 				adopt(err)
 			}

@@ -35,9 +35,9 @@
 //	Join(d)              d is Joining: known, and without partitions
 //	Replan(Commit{})     d is Active and a voter; transfers a→d, b→d, ... are Waiting
 //	d: Queue(d)          the transfers that d may begin now, the most urgent first
-//	Begin(d, ps)         they are Copying: the table is as before, d also gets all writes
-//	Switch(d, ps)        they are Switched: d is in the table, a also gets all writes
-//	Finish(d, ps)        they are done, and a may delete those partitions
+//	Advance: Begin       they are Copying: the table is as before, d also gets all writes
+//	Advance: Switch      they are Switched: d is in the table, a also gets all writes
+//	Advance: Finish      they are done, and a may delete those partitions
 //
 // A decommissioned member is Leaving, and its partitions go to others in the same way. Retire
 // deletes it from the ring once it holds nothing.

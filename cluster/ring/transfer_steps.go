@@ -10,14 +10,18 @@ import (
 // should read the current ring and decide again.
 var ErrStale = errors.New("the ring has changed meanwhile")
 
-// ErrPaused is returned by Begin while moves are paused.
+// ErrPaused is returned for Steps.Begin while moves are paused.
 var ErrPaused = errors.New("moves are paused")
 
 // Steps groups the transfers of one driver by their next step. A partition occurs at most once.
 type Steps struct {
-	Finish []Partition // see Finish
-	Switch []Partition // see Switch
-	Begin  []Partition // see Begin
+	// Finish removes transfers. They must be Switched, or Copying if they are of a kind that is never Switched.
+	Finish []Partition
+	// Switch takes transfers from living nodes from Copying to Switched, so that the new nodes answer reads. It refuses
+	// a transfer whose source was declared dead meanwhile, because the other replicas have yet to fill the new node.
+	Switch []Partition
+	// Begin takes transfers from Waiting to Copying.
+	Begin []Partition
 }
 
 // Advance returns the ring in which transfers of a driver have taken their next steps. Either all
@@ -38,25 +42,6 @@ func Advance(r *Ring, driver NodeID, s Steps) (*Ring, error) {
 		return nil, err
 	}
 	return d.advanced()
-}
-
-// Begin returns the ring in which transfers of a driver have gone from Waiting to Copying. Either
-// all do or none.
-func Begin(r *Ring, driver NodeID, ps []Partition) (*Ring, error) {
-	return Advance(r, driver, Steps{Begin: ps})
-}
-
-// Switch returns the ring in which the new nodes answer reads: transfers from living nodes have
-// gone from Copying to Switched. It refuses a transfer whose source was declared dead meanwhile,
-// because the other replicas have yet to fill the new node.
-func Switch(r *Ring, driver NodeID, ps []Partition) (*Ring, error) {
-	return Advance(r, driver, Steps{Switch: ps})
-}
-
-// Finish returns the ring without the given transfers. They must be Switched, or Copying if they
-// are of a kind that is never Switched.
-func Finish(r *Ring, driver NodeID, ps []Partition) (*Ring, error) {
-	return Advance(r, driver, Steps{Finish: ps})
 }
 
 func (d *draft) beginOne(t *Transfer) error {

@@ -154,10 +154,6 @@ func (r *Reader) readRanges() error {
 // Info describes the table.
 func (r *Reader) Info() Info { return r.info }
 
-// Ranges returns the table's range deletions, ordered by lower bound. Get and the iterators do not
-// apply them.
-func (r *Reader) Ranges() []RangeDel { return r.ranges }
-
 // Close closes the file. All iterators must be closed, and no other call may be running.
 func (r *Reader) Close() error {
 	r.unpin()

@@ -160,12 +160,6 @@ func (w *Writer) EndBlock() (values.Block, error) {
 	return values.Block{Offset: w.pending.offset, Length: w.pending.length}, w.err
 }
 
-// AddRange adds a range deletion of [lo, hi). Range deletions may be added in any order.
-func (w *Writer) AddRange(lo, hi []byte, seq uint64) {
-	w.ranges = append(w.ranges, RangeDel{bytes.Clone(lo), bytes.Clone(hi), seq})
-	w.countSeq(seq)
-}
-
 func (w *Writer) countSeq(seq uint64) {
 	if !w.anySeq {
 		w.info.MinSeq, w.anySeq = seq, true

@@ -34,7 +34,7 @@
 // decays in the same way. So rates are correct from the first second on.
 //
 // Keys are distinguished by their tokens of 62 bits, and only the first KeyShown bytes of a name
-// are kept. So the memory of a Tracker is fixed (see Bytes), however long the keys are.
+// are kept. So the memory of a Tracker is fixed, however long the keys are.
 //
 // # Hot keys
 //

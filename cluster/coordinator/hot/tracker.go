@@ -6,7 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-	"unsafe"
 
 	"kvstore/cluster/ring"
 )
@@ -177,13 +176,3 @@ func (t *Tracker) Hot(token ring.Token) bool { return t.hot.Load().has(token) }
 
 // HotKeys returns the number of hot keys.
 func (t *Tracker) HotKeys() int { return t.hot.Load().len() }
-
-// Bytes returns an upper bound of the memory of a tracker, for a ring with the given number of
-// partitions.
-func Bytes(partitions int) int {
-	summary := int(unsafe.Sizeof(Summary{})) + counters*(int(unsafe.Sizeof(entry{}))+KeyShown+2) + 2*2*counters
-	hotKeys := int(2 / EnterShare)
-	sets := 2 * 8 * (4*2*hotKeys + hotKeys) // the current one and its replacement
-	parts := 8 * 2 * partitions             // append at most doubles
-	return int(unsafe.Sizeof(Tracker{})) + 2*(summary+parts) + sets
-}

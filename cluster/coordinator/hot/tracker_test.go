@@ -356,3 +356,13 @@ func BenchmarkTick(b *testing.B) {
 		l.tick()
 	}
 }
+
+// Bytes returns an upper bound of the memory of a tracker, for a ring with the given number of
+// partitions.
+func Bytes(partitions int) int {
+	summary := int(unsafe.Sizeof(Summary{})) + counters*(int(unsafe.Sizeof(entry{}))+KeyShown+2) + 2*2*counters
+	hotKeys := int(2 / EnterShare)
+	sets := 2 * 8 * (4*2*hotKeys + hotKeys) // the current one and its replacement
+	parts := 8 * 2 * partitions             // append at most doubles
+	return int(unsafe.Sizeof(Tracker{})) + 2*(summary+parts) + sets
+}

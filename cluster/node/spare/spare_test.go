@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/ringtest"
 )
 
 // world has a Judge for each member of a ring. Each member is in one of the states of a picture:
@@ -134,7 +135,7 @@ func TestTheReceiverOfAPartitionCounts(t *testing.T) {
 	for _, transfer := range w.ring.Queue(4) {
 		ps = append(ps, transfer.Partition)
 	}
-	if w.ring, err = ring.Begin(w.ring, 4, ps); err != nil {
+	if w.ring, err = ringtest.Begin(w.ring, 4, ps); err != nil {
 		t.Fatal(err)
 	}
 	expect(t, "without the receiver", w.judges[0].MayStop(t.Context()), "n4 is down")

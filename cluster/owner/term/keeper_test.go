@@ -14,6 +14,7 @@ import (
 
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/ringtest"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 )
@@ -237,7 +238,7 @@ func TestAnEntrantInheritsOnlyFromAVoter(t *testing.T) {
 			}
 			r, _, err := ring.Replan(to.ring, ring.Decommission{ID: from.self})
 			expect(t, "error", err, nil)
-			for _, step := range []func(*ring.Ring, ring.NodeID, []ring.Partition) (*ring.Ring, error){ring.Begin, ring.Switch} {
+			for _, step := range []func(*ring.Ring, ring.NodeID, []ring.Partition) (*ring.Ring, error){ringtest.Begin, ringtest.Switch} {
 				r, err = step(r, to.self, []ring.Partition{0})
 				expect(t, "error", err, nil)
 				for _, n := range []*node{n[1], to} {
@@ -288,7 +289,7 @@ func TestEndsTenureForetellsSetRing(t *testing.T) {
 			l.lead()
 			r, _, err := ring.Replan(to.ring, ring.Decommission{ID: n[2].self})
 			expect(t, "error", err, nil)
-			for _, step := range []func(*ring.Ring, ring.NodeID, []ring.Partition) (*ring.Ring, error){ring.Begin, ring.Switch, ring.Finish} {
+			for _, step := range []func(*ring.Ring, ring.NodeID, []ring.Partition) (*ring.Ring, error){ringtest.Begin, ringtest.Switch, ringtest.Finish} {
 				r, err = step(r, to.self, []ring.Partition{0})
 				expect(t, "error", err, nil)
 				had, foretold := l.tenure.Load() != nil, l.Keeper.table.EndsTenure(r, 0)

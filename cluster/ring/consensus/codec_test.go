@@ -122,3 +122,6 @@ func nameOf(r *ring.Ring) Base {
 	}
 	return BaseOf(r)
 }
+
+// Decode decodes the output of Encode.
+func (r *Request) Decode(b []byte) error { return r.decode(b, noBases) }

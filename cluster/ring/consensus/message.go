@@ -84,9 +84,6 @@ func (r *Request) Encode() []byte {
 	return appendRing(r.Ballot.append(r.Base.append([]byte{byte(r.Kind), flags})), r.Ring)
 }
 
-// Decode decodes the output of Encode.
-func (r *Request) Decode(b []byte) error { return r.decode(b, noBases) }
-
 func (r *Request) decode(b []byte, find bases) (err error) {
 	if len(b) < requestHead {
 		return fmt.Errorf("%w: request of %d bytes", ErrMessage, len(b))

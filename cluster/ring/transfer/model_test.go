@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/ringtest"
 	"kvstore/tests/need"
 )
 
@@ -199,12 +200,12 @@ func target(t *testing.T, r *ring.Ring) [][]ring.NodeID {
 			break
 		}
 		next := r.Transfers[0]
-		step := ring.Finish
+		step := ringtest.Finish
 		switch {
 		case next.Step == ring.Waiting:
-			step = ring.Begin
+			step = ringtest.Begin
 		case next.Step == ring.Copying && kindOf(r, next) == replaceLiving:
-			step = ring.Switch
+			step = ringtest.Switch
 		}
 		var err error
 		if r, err = step(r, next.Driver(), []ring.Partition{next.Partition}); err != nil {

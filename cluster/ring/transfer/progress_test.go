@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/ringtest"
 )
 
 // Copied partitions that wait for their last steps count as done. The remaining time is computed
@@ -24,7 +25,7 @@ func TestProgress(t *testing.T) {
 		}
 		return ps
 	}(r)
-	if r, err = ring.Begin(r, 2, ps[:2]); err != nil {
+	if r, err = ringtest.Begin(r, 2, ps[:2]); err != nil {
 		t.Fatal(err)
 	}
 	d := New(Options{Self: 2, Ring: func() *ring.Ring { return r }})

@@ -196,3 +196,6 @@ func TestRounds(t *testing.T) {
 		}
 	}
 }
+
+// IsRoot reports whether the node is the whole document.
+func (n Node) IsRoot() bool { return n.depth == 0 }

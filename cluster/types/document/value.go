@@ -75,9 +75,6 @@ type Node struct {
 // nodeSize is the size of a Node in bytes.
 const nodeSize = 16
 
-// IsRoot reports whether the node is the whole document.
-func (n Node) IsRoot() bool { return n.depth == 0 }
-
 func rootOf(text []byte) Node { return Node{to: int32(len(text))} }
 
 // Value returns the text of a node.

@@ -71,11 +71,6 @@ func (f *Filter) OldestReader() uint64 {
 	return f.snapshots[0]
 }
 
-// KeepRange reports whether a range deletion must be written.
-func (f *Filter) KeepRange(d *sstable.RangeDel) bool {
-	return !(f.bottom && f.stripeOf(d.Seq) == 0)
-}
-
 // advance updates the active range deletions for a new key.
 func (f *Filter) advance() {
 	if len(f.active) > 0 {

@@ -103,3 +103,8 @@ func TestCutter(t *testing.T) {
 		}
 	}
 }
+
+// KeepRange reports whether a range deletion must be written.
+func (f *Filter) KeepRange(d *sstable.RangeDel) bool {
+	return !(f.bottom && f.stripeOf(d.Seq) == 0)
+}

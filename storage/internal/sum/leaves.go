@@ -44,14 +44,6 @@ func (l *Leaves) grow(at uint32) *page {
 	return p
 }
 
-// At returns the sum of a leaf.
-func (l *Leaves) At(leaf uint32) uint64 {
-	if p := l.pages[leaf>>pageBits]; p != nil {
-		return p[leaf%PageLeaves]
-	}
-	return 0
-}
-
 // Total returns the XOR of all leaves of a page.
 func (l *Leaves) Total(at int) uint64 { return l.totals[at] }
 

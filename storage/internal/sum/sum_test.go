@@ -175,3 +175,11 @@ func TestLeaf(t *testing.T) {
 		}
 	}
 }
+
+// At returns the sum of a leaf.
+func (l *Leaves) At(leaf uint32) uint64 {
+	if p := l.pages[leaf>>pageBits]; p != nil {
+		return p[leaf%PageLeaves]
+	}
+	return 0
+}
