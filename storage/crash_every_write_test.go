@@ -212,6 +212,9 @@ func (f *tornFile) Write(p []byte) (int, error) {
 
 func (f *tornFile) WriteAt(p []byte, offset int64) (int, error) {
 	at := f.w.cut(len(p))
+	if size, _ := f.Size(); offset+int64(at) < size { // only the end of a file can lie within a sector
+		at = max(0, at-int(offset+int64(at))%vfs.SectorSize)
+	}
 	n, err := f.File.WriteAt(p[:at], offset)
 	if err != nil {
 		return n, err

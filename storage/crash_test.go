@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/storage/manifest"
 	"kvstore/storage/vfs"
 )
 
@@ -61,8 +62,8 @@ func TestDamagedLog(t *testing.T) {
 		{"one byte short", func(d []byte) []byte { return d[:len(d)-1] }, 49},
 		{"last record cut in its header", func(d []byte) []byte { return d[:len(d)-40] }, 49},
 		{"zeros behind", func(d []byte) []byte { return append(d, make([]byte, 5000)...) }, 50},
-		{"garbage behind", func(d []byte) []byte { return append(d, "not a record at all, only garbage"...) }, 50},
-		{"last byte wrong", func(d []byte) []byte { d[len(d)-1] ^= 1; return d }, 49},
+		{"garbage behind", func(d []byte) []byte { return append(d, "not a record at all, only garbage"...) }, -1},
+		{"last byte wrong", func(d []byte) []byte { d[len(d)-1] ^= 1; return d }, -1},
 		{"a byte wrong in the middle", func(d []byte) []byte { d[len(d)/2] ^= 0x10; return d }, -1},
 		{"a byte wrong in the first record", func(d []byte) []byte { d[70] ^= 0x10; return d }, -1},
 		{"header wrong", func(d []byte) []byte { d[9] ^= 0x10; return d }, -1},
@@ -117,7 +118,7 @@ func TestMissingFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n := range names {
-		if n == lockName || strings.HasSuffix(n, ".log") && n != firstLog(names) {
+		if n == lockName || n == manifest.SyncedName || strings.HasSuffix(n, ".log") && n != firstLog(names) {
 			continue
 		}
 		c := disk.Clone()

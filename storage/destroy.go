@@ -22,7 +22,7 @@ func Destroy(disk vfs.FS, dir string) error {
 	if err != nil {
 		return err
 	}
-	names := append(files.others, manifest.CurrentName, scrubName)
+	names := append(files.others, manifest.CurrentName, manifest.SyncedName, scrubName)
 	for _, n := range files.tables {
 		names = append(names, tableName(n))
 	}

@@ -35,7 +35,8 @@ type reserveFile struct {
 	name string
 	// size is 0 if this part is disabled.
 	size int64
-	// held reports that the file exists. Once the engine is open, only the cleaner changes it.
+	// held reports that the file exists. Once the engine is open, only the cleaner and RetryOpening
+	// change it.
 	held atomic.Bool
 }
 
@@ -60,6 +61,8 @@ const (
 	// openSpace is the maximum space that opening an engine needs, tables excluded: a manifest with
 	// the sums of all leaves, a log, and the files that a node keeps beside them.
 	openSpace = 4 << 20
+	// urgentSpace is enough for some urgent operations, such as those of a node's start.
+	urgentSpace = 64 << 10
 )
 
 // openReserve finds the reserve files of an earlier run. If the disk lacks even the space that Open
@@ -74,17 +77,18 @@ func (d *DB) openReserve() {
 	if err != nil {
 		return
 	}
-	parts, held := []*reserveFile{&r.deletions, &r.reclaiming, &r.opening}, int64(0)
-	for _, p := range parts {
-		if info, err := d.fs.Stat(d.name(p.name)); err == nil {
-			p.held.Store(true)
-			held += info.Size
-		}
+	found := func(p *reserveFile) int64 {
+		info, err := d.fs.Stat(d.name(p.name))
+		p.held.Store(err == nil)
+		return info.Size
 	}
+	opening := found(&r.opening)
+	held := opening + found(&r.deletions) + found(&r.reclaiming)
 	size := min(d.options.Reserve, (free+held)/maxReserveShare)
 	r.deletions.size = max(size/deletionShare, minReserve)
 	r.reclaiming.size = max(size-size/deletionShare, minReserve)
-	r.opening.size = min(max(size, minReserve), openSpace)
+	r.opening.size = min(max(size, minReserve, opening), openSpace)
+	r.opening.held.Store(opening >= r.opening.size)
 	if free < openSpace {
 		d.logger.Warn().Int64("free", free).Msg("the disk is nearly full; releasing the reserve to open the engine, while writes wait for disk space")
 		r.usedAtOpen = true
@@ -101,6 +105,26 @@ func (d *DB) startFull() {
 		d.reserve.urgentAllowed.Store(true)
 		d.logger.Error().Err(d.refused).Msg("writes are refused")
 	}
+}
+
+// retakeOpening takes back what an opening has not used of its part, before other writes can take
+// that space. The next opening may find the disk as full as this one.
+func (d *DB) retakeOpening() {
+	p := &d.reserve.opening
+	if size := min(p.size, d.freeSpace()-urgentSpace); size > 0 {
+		if err := d.createReserve(p, size); err != nil {
+			d.logger.Warn().Err(err).Msg("cannot allocate the disk reserve")
+		}
+	}
+}
+
+// RetryOpening repeats a write that has found the disk full, with the part of the reserve for
+// opening. It is for the few small writes without which the caller cannot start.
+func (d *DB) RetryOpening(write func() error) error {
+	d.releaseReserve(&d.reserve.opening)
+	defer d.retakeOpening()
+	d.allowUrgent()
+	return write()
 }
 
 // releaseReserve removes one file of the reserve.
@@ -130,13 +154,18 @@ func (d *DB) allocateReserve(p *reserveFile) error {
 	if d.freeSpace() < p.size {
 		return errNoSpace
 	}
+	return d.createReserve(p, p.size)
+}
+
+// createReserve creates the file of a part. A smaller file than the part's size does not count as held.
+func (d *DB) createReserve(p *reserveFile, size int64) error {
 	f, err := d.fs.Create(d.name(p.name))
 	if err != nil {
 		return err
 	}
-	err = f.Preallocate(p.size)
+	err = f.Preallocate(size)
 	if err == nil {
-		err = f.Truncate(p.size)
+		err = f.Truncate(size)
 	}
 	if closed := f.Close(); err == nil {
 		err = closed
@@ -145,7 +174,7 @@ func (d *DB) allocateReserve(p *reserveFile) error {
 		d.releaseReserve(p)
 		return err
 	}
-	p.held.Store(true)
+	p.held.Store(size == p.size)
 	return nil
 }
 
@@ -187,9 +216,8 @@ func (d *DB) lendToReclaimer() {
 // retryUrgent allows urgent operations again after the disk rejected one, if there is some space. A
 // failed flush may have freed its file meanwhile.
 func (d *DB) retryUrgent() {
-	const enough = 64 << 10
 	released := d.reserve.deletions.size > 0 && !d.reserve.deletions.held.Load()
-	if released && !d.reserve.urgentAllowed.Load() && d.probe(enough) == nil {
+	if released && !d.reserve.urgentAllowed.Load() && d.probe(urgentSpace) == nil {
 		d.allowUrgent()
 	}
 }

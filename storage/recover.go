@@ -48,6 +48,11 @@ func (d *DB) recover() error {
 		r.builder.abandon()
 		return err
 	}
+	if len(r.held) > 0 {
+		if err := r.keepLogs(files.logs); err != nil {
+			return err
+		}
+	}
 	if err := d.finishRecovery(r); err != nil {
 		return err
 	}
@@ -71,7 +76,9 @@ func (d *DB) checkNew(files fileSet) error {
 			return missing
 		}
 	}
-	return nil
+	// That of a deleted engine may name a manifest with the number that the new one gets.
+	err := d.fs.Remove(d.name(manifest.SyncedName))
+	return ignoreIf(errors.Is(err, fs.ErrNotExist), err)
 }
 
 // openTables opens the tables of the manifest. It publishes a read state with them and an empty

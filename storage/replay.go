@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"kvstore/storage/corrupt"
 	"kvstore/storage/internal/wal"
+	"kvstore/storage/manifest"
 )
 
 // replay writes the operations in the logs, from the manifest's first log on, to tables. Three
@@ -18,6 +20,8 @@ type replay struct {
 	db *DB
 	// last is the last sequence number in tables or replayed so far.
 	last uint64
+	// durable is the last sequence number that is known to have been durable.
+	durable uint64
 	// builder is owned by the goroutine that writes a table, while it runs. result receives its
 	// error.
 	builder builder
@@ -25,10 +29,12 @@ type replay struct {
 	result  chan error
 	// inMemory keeps the replayed operations in memory, because the disk has no space for their
 	// tables. held then has one memtable for each log, newest first, and they are flushed when
-	// there is space. log is the number of the log being replayed.
+	// there is space. log is the number of the log being replayed, and end the offset behind its last
+	// replayed record.
 	inMemory bool
 	held     []*memoryTable
 	log      uint64
+	end      int64
 
 	progress progress
 }
@@ -37,7 +43,8 @@ func newReplay(d *DB) *replay {
 	return &replay{db: d, last: d.tree.state.Flushed, builder: builder{db: d}, result: make(chan error, 1)}
 }
 
-// run replays the logs with the given ascending numbers, up to the end or to a torn tail.
+// run replays the logs with the given ascending numbers. It returns a *CorruptError if they have lost
+// an operation that was durable.
 func (r *replay) run(numbers []uint64) error {
 	first := r.db.tree.state.Log
 	numbers = slices.DeleteFunc(slices.Clone(numbers), func(n uint64) bool { return n < first })
@@ -47,8 +54,14 @@ func (r *replay) run(numbers []uint64) error {
 	if err := r.progress.begin(r.db, numbers); err != nil {
 		return err
 	}
-	r.inMemory = r.lacksSpace()
-	err := r.replay(numbers)
+	synced, err := manifest.ReadSynced(r.db.fs, r.db.dir)
+	if err != nil {
+		return err
+	}
+	r.durable, r.inMemory = synced.Seq, r.lacksSpace()
+	if err = r.replay(numbers); err == nil && r.last < r.durable {
+		err = corrupt.New(r.db.name(logName(cmp.Or(r.log, first))), r.end, "the operations from %d to %d are missing", r.last+1, r.durable)
+	}
 	if err == nil {
 		r.keepMemtable()
 		err = r.flushFull(0)
@@ -63,7 +76,7 @@ func (r *replay) run(numbers []uint64) error {
 	return nil
 }
 
-// replay inserts the records of the logs, up to the end or to a torn tail.
+// replay inserts the records of the logs. A torn tail ends its log, and a gap between two logs ends all.
 func (r *replay) replay(numbers []uint64) error {
 	ahead := r.db.readAhead(numbers)
 	defer ahead.stop()
@@ -78,21 +91,18 @@ func (r *replay) replay(numbers []uint64) error {
 		case part.end == nil, part.end == io.EOF:
 		case IsCorrupt(part.end) && part.log != nil:
 			tail, err := part.log.Tail()
+			if err == nil {
+				err = r.checkTail(tail, part.end)
+			}
 			if err != nil {
 				return err
 			}
-			return r.checkTail(tail, after(numbers, part.number), part.end)
 		default:
 			return part.end
 		}
 		ahead.done(part)
 	}
 	return nil
-}
-
-// after returns the numbers that follow number.
-func after(numbers []uint64, number uint64) []uint64 {
-	return numbers[slices.Index(numbers, number)+1:]
 }
 
 // record inserts one record. more is false if the logs end before this record.
@@ -105,8 +115,11 @@ func (r *replay) record(part *logPart, i int, numbers []uint64) (more bool, err 
 			return false, missing
 		}
 		// The end of the previous log is missing, or all of it.
-		later := append([]uint64{part.number}, after(numbers, part.number)...)
-		return false, r.checkTail(wal.Tail{Offset: at, Short: true, Durable: record.Durable}, later, missing)
+		durable, err := r.durableIn(numbers[slices.Index(numbers, part.number):])
+		if err != nil {
+			return false, err
+		}
+		return false, r.checkTail(wal.Tail{Unfinished: true, Durable: durable}, missing)
 	}
 	if record.First != r.last+1 {
 		return false, corrupt.New(name, at, "a record begins with operation %d, expected %d", record.First, r.last+1)
@@ -129,37 +142,56 @@ func (r *replay) record(part *logPart, i int, numbers []uint64) (more bool, err 
 		}
 		return false, corrupt.New(name, at, "%v", err)
 	}
+	r.durable, r.end = max(r.durable, record.Durable), at+wal.RecordHeaderSize+int64(len(record.Payload))
 	if d.patcher.replayed { // later patches of the log need their bases
 		return true, nil
 	}
 	return true, r.flushFull(d.options.MemtableSize)
 }
 
-// checkTail decides whether damage is a torn tail. It returns nil if the damaged operations were
-// never durable; the replay then ends before them. Otherwise it returns the damage.
-func (r *replay) checkTail(tail wal.Tail, later []uint64, damage error) error {
-	durable, followed := tail.Durable, false
-	for _, n := range later {
-		name := r.db.name(logName(n))
-		l, err := wal.Open(r.db.fs, name)
+// checkTail returns nil if damage is a torn tail, whose operations were never durable. Otherwise it
+// returns the damage.
+func (r *replay) checkTail(tail wal.Tail, damage error) error {
+	if !tail.Torn(r.last, r.durable) {
+		return damage
+	}
+	r.db.logger.Warn().Err(damage).Uint64("last", r.last).Msg("the log ends in a torn record; truncated after the last intact one")
+	return nil
+}
+
+// durableIn returns the largest durable field of the records in some logs, up to the first damage
+// of each.
+func (r *replay) durableIn(numbers []uint64) (durable uint64, _ error) {
+	for _, n := range numbers {
+		l, err := wal.Open(r.db.fs, r.db.name(logName(n)))
 		if err != nil {
-			return err
+			return 0, err
 		}
-		for {
-			record, err := l.Next()
-			if err != nil {
-				// Records after the first damage of a later log prove nothing.
-				break
-			}
-			followed = true
+		for record, err := l.Next(); err == nil; record, err = l.Next() {
 			durable = max(durable, record.Durable)
 		}
 		l.Close()
 	}
-	if !tail.Torn(r.last, durable, followed) {
-		return damage
+	return durable, nil
+}
+
+// keepLogs makes the logs of the held memtables durable, and leaves nothing behind their last
+// operation. The next log continues from there, so the next replay must find no other record first.
+// The caller syncs the directory.
+func (r *replay) keepLogs(numbers []uint64) error {
+	d := r.db
+	for _, n := range numbers {
+		if n > r.held[0].log {
+			if err := d.fs.Remove(d.name(logName(n))); err != nil {
+				return err
+			}
+		}
 	}
-	r.db.logger.Warn().Err(damage).Uint64("last", r.last).Msg("the log ends in a torn record; truncated after the last intact one")
+	for _, m := range r.held {
+		if err := wal.Keep(d.fs, d.name(logName(m.log)), r.durable); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

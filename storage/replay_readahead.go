@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"io"
 	"sync"
 
 	"kvstore/storage/corrupt"
@@ -19,7 +18,7 @@ const (
 type readAhead struct {
 	db *DB
 	// parts receives the parts from the reading goroutine. It closes the channel after the last
-	// log, or after the first part with an error.
+	// log, or after one that it cannot open.
 	parts chan logPart
 	// spare holds the buffers of finished parts for reuse.
 	spare chan []byte
@@ -102,7 +101,7 @@ func (a *readAhead) readLog(number uint64) bool {
 			return false
 		}
 		if part.end != nil {
-			return part.end == io.EOF
+			return true
 		}
 	}
 }

@@ -30,6 +30,8 @@ type Log struct {
 	// base is the size of the manifest after its first edit, which holds the complete state.
 	base   int64
 	buffer []byte
+	// hasRest says that a failed write may have left a part of its edit in the file.
+	hasRest bool
 }
 
 // Create writes a manifest whose first edit holds the complete state, and makes CURRENT name it.
@@ -60,9 +62,16 @@ func Create(fsys vfs.FS, dir string, number uint64, state *State) (*Log, error) 
 // Append writes an edit durably. After a *vfs.SyncError it is unknown whether the disk has the
 // edit. After any other error the edit is not on the disk, and the caller may try again.
 func (l *Log) Append(e *Edit) error {
+	if l.hasRest {
+		if err := l.writer.Discard(); err != nil {
+			return err
+		}
+		l.hasRest = false
+	}
 	l.buffer = e.Append(wal.Begin(l.buffer[:0]))
 	// Every edit is synced before the next is written, so all earlier edits are durable.
 	if err := l.writer.Write(l.buffer, formatEdit, l.edits+1, l.edits); err != nil {
+		l.hasRest = true
 		return err
 	}
 	l.edits++
@@ -113,14 +122,15 @@ func IsCurrent(fsys vfs.FS, dir string, number uint64) bool {
 }
 
 // unlessTorn returns nil if the damage at which r stopped is a torn last edit, and the damage
-// otherwise. Damage to the first edit is never a torn write, because that edit was durable before
-// CURRENT named the file.
+// otherwise.
 func unlessTorn(r *wal.Reader, edits uint64, damage error) error {
 	tail, err := r.Tail()
 	if err != nil {
 		return err
 	}
-	if edits > 0 && tail.Torn(edits, tail.Durable, false) {
+	// On a full disk, releases before 0.11.0 wrote an edit over a longer, failed one, and left its end.
+	isRest := tail.Headless && tail.Records == 0
+	if tail.Torn(edits, 0) || isRest {
 		return nil
 	}
 	return damage

@@ -124,13 +124,14 @@ func TestDamage(t *testing.T) {
 		change  func(d []byte) []byte
 		refused bool
 	}{
-		"last edit cut":         {func(d []byte) []byte { return d[:len(d)-3] }, false},
-		"last edit wrong":       {func(d []byte) []byte { d[len(d)-1] ^= 1; return d }, false},
-		"an edit in the middle": {func(d []byte) []byte { d[len(d)/2] ^= 1; return d }, true},
-		"first edit":            {func(d []byte) []byte { d[40] ^= 1; return d }, true},
-		"only a header":         {func(d []byte) []byte { return d[:32] }, true},
-		"nothing":               {func(d []byte) []byte { return nil }, true},
-		"a hole":                {func(d []byte) []byte { clear(d[100:4096]); return d }, true},
+		"last edit cut":             {func(d []byte) []byte { return d[:len(d)-3] }, false},
+		"last edit wrong":           {func(d []byte) []byte { d[len(d)-1] ^= 1; return d }, true},
+		"the rest of a failed edit": {func(d []byte) []byte { return append(d, "that release 0.10.0 has left on a full disk"...) }, false},
+		"an edit in the middle":     {func(d []byte) []byte { d[len(d)/2] ^= 1; return d }, true},
+		"first edit":                {func(d []byte) []byte { d[40] ^= 1; return d }, true},
+		"only a header":             {func(d []byte) []byte { return d[:32] }, true},
+		"nothing":                   {func(d []byte) []byte { return nil }, true},
+		"a hole":                    {func(d []byte) []byte { clear(d[100:4096]); return d }, true},
 	} {
 		disk := vfs.NewMem()
 		create(t, disk, 200)
@@ -145,7 +146,7 @@ func TestDamage(t *testing.T) {
 		if c.refused != corrupt.Is(err) || !c.refused && err != nil {
 			t.Errorf("%s: %v", what, err)
 		}
-		if !c.refused && len(s.Tables) != 1 {
+		if err == nil && len(s.Tables) != 1 {
 			t.Errorf("%s: %d tables", what, len(s.Tables))
 		}
 	}

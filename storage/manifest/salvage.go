@@ -3,6 +3,7 @@ package manifest
 import (
 	"errors"
 	"io"
+	"path/filepath"
 
 	"kvstore/storage/corrupt"
 	"kvstore/storage/internal/wal"
@@ -27,20 +28,29 @@ func Salvage(fsys vfs.FS, name string) (state *State, whole bool, err error) {
 // of fn, which it returns as a *corrupt.Error, at damage, and at a part that a newer release wrote
 // (*corrupt.NewerError).
 func Each(fsys vfs.FS, name string, fn func(offset int64, e *Edit) error) error {
+	synced, err := ReadSynced(fsys, filepath.Dir(name))
+	if err != nil {
+		return err
+	}
 	r, err := wal.Open(fsys, name)
 	if err != nil {
 		return err
 	}
 	defer r.Close()
+	// The first edit was durable before CURRENT named the file.
+	durable := uint64(1)
+	if synced.Manifest == r.Number() {
+		durable = max(durable, synced.Edits)
+	}
 	for edits := uint64(0); ; edits++ {
 		at := r.Offset()
 		record, err := r.Next()
 		switch {
-		case err == io.EOF && edits > 0:
+		case err == io.EOF && edits >= durable:
 			return nil
 		case err == io.EOF:
-			return corrupt.New(name, at, "the manifest is empty")
-		case corrupt.Is(err):
+			return corrupt.New(name, at, "the manifest ends before edit %d", edits+1)
+		case corrupt.Is(err) && edits >= durable:
 			return unlessTorn(r, edits, err)
 		case err != nil:
 			return err

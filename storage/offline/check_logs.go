@@ -8,6 +8,7 @@ import (
 	"kvstore/storage"
 	"kvstore/storage/corrupt"
 	"kvstore/storage/internal/wal"
+	"kvstore/storage/manifest"
 )
 
 // logState is the result of reading a log.
@@ -21,6 +22,8 @@ type logState struct {
 	damage      []*corrupt.Error
 	// torn is set if the log ends in a torn tail, as a crash leaves it, and not in damage.
 	torn *corrupt.Error
+	// followsGap is set if a crash has cost the end of the previous log. This log is then torn as a whole.
+	followsGap bool
 	// newer is set if a newer release wrote a part of the log.
 	newer *corrupt.NewerError
 }
@@ -30,6 +33,8 @@ type logScan struct {
 	dir *directory
 	// last is the last operation in the tables, or read from the logs so far.
 	last uint64
+	// synced is the last operation that is known to have been durable.
+	synced uint64
 	// lenient accepts operations that the tables already have. They are expected after the loss of
 	// a manifest, and damage otherwise.
 	lenient bool
@@ -41,6 +46,11 @@ var errStop = errors.New("stop")
 
 // run reads the logs from number first on, the one that the manifest names.
 func (s *logScan) run(first uint64) error {
+	synced, err := manifest.ReadSynced(s.dir.fs, s.dir.path)
+	if err != nil {
+		return err
+	}
+	s.synced = synced.Seq
 	numbers := s.dir.files.Logs
 	for len(numbers) > 0 && numbers[0] < first {
 		numbers = numbers[1:]
@@ -54,14 +64,30 @@ func (s *logScan) run(first uint64) error {
 			return err
 		}
 		last := &s.states[len(s.states)-1]
-		if last.torn != nil {
+		if last.followsGap {
 			return nil // recovery ignores the later operations, because none of them was durable
 		}
 		if last.newer != nil {
 			return nil // the expected content after an unknown format is unknown
 		}
 	}
+	s.checkEnd()
 	return nil
+}
+
+// checkEnd finds durable operations that are missing behind the last record, unless damage explains them.
+func (s *logScan) checkEnd() {
+	if s.last >= s.synced || len(s.states) == 0 {
+		return
+	}
+	i := len(s.states) - 1
+	for i > 0 && s.states[i].records+len(s.states[i].damage) == 0 {
+		i--
+	}
+	if l := &s.states[i]; len(l.damage) == 0 {
+		name := s.dir.name(storage.LogName(l.number))
+		l.damage = append(l.damage, corrupt.New(name, l.size, "the operations from %d to %d are missing", s.last+1, s.synced))
+	}
 }
 
 func (s *logScan) log(number uint64, later []uint64) error {
@@ -74,7 +100,7 @@ func (s *logScan) log(number uint64, later []uint64) error {
 	s.bases = wal.Bases{}
 	err = wal.Salvage(s.dir.fs, name, number, func(p *wal.Piece) error {
 		if p.Damage != nil {
-			return s.damage(&l, p, later)
+			return s.damage(&l, p)
 		}
 		return s.record(&l, p, later)
 	})
@@ -88,12 +114,8 @@ func (s *logScan) log(number uint64, later []uint64) error {
 	return err
 }
 
-func (s *logScan) damage(l *logState, p *wal.Piece, later []uint64) error {
-	durable, followed, err := s.laterDurable(later)
-	if err != nil {
-		return err
-	}
-	if p.Offset >= wal.HeaderSize && p.Tail.Torn(s.last, durable, followed) {
+func (s *logScan) damage(l *logState, p *wal.Piece) error {
+	if p.Offset >= wal.HeaderSize && p.Tail.Torn(s.last, s.synced) {
 		l.torn = p.Damage
 		return errStop
 	}
@@ -115,13 +137,13 @@ func (s *logScan) record(l *logState, p *wal.Piece, later []uint64) error {
 	case r.First <= s.last && !s.lenient:
 		l.damage = append(l.damage, corrupt.New(name, p.Offset, "the record begins with operation %d, expected %d", r.First, s.last+1))
 	case r.First > s.last+1 && p.Offset == wal.HeaderSize:
-		durable, _, err := s.laterDurable(append([]uint64{l.number}, later...))
+		durable, err := s.laterDurable(append([]uint64{l.number}, later...))
 		if err != nil {
 			return err
 		}
 		missing := corrupt.New(name, p.Offset, "the operations from %d to %d before it are missing", s.last+1, r.First-1)
-		if (wal.Tail{Short: true, Durable: r.Durable}).Torn(s.last, durable, true) {
-			l.torn = missing
+		if (wal.Tail{Unfinished: true, Durable: durable}).Torn(s.last, s.synced) {
+			l.torn, l.followsGap = missing, true
 			return errStop
 		}
 		l.damage = append(l.damage, missing)
@@ -152,16 +174,15 @@ func (s *logScan) checkPatches(payload []byte) (failed error) {
 	return failed
 }
 
-// laterDurable returns the largest durable field of the records in some logs, and whether there are
-// any records.
-func (s *logScan) laterDurable(later []uint64) (durable uint64, followed bool, err error) {
+// laterDurable returns the largest durable field of the records in some logs.
+func (s *logScan) laterDurable(later []uint64) (durable uint64, err error) {
 	for _, n := range later {
 		l, err := wal.Open(s.dir.fs, s.dir.name(storage.LogName(n)))
 		if _, damaged := damageOf(err); damaged {
 			continue
 		}
 		if err != nil {
-			return 0, false, err
+			return 0, err
 		}
 		for {
 			r, err := l.Next()
@@ -169,14 +190,13 @@ func (s *logScan) laterDurable(later []uint64) (durable uint64, followed bool, e
 				// This is the end of the log, or damage. Records after damage prove nothing.
 				break
 			}
-			followed = true
 			durable = max(durable, r.Durable)
 		}
 		if err := l.Close(); err != nil && !errors.Is(err, io.EOF) {
-			return 0, false, err
+			return 0, err
 		}
 	}
-	return durable, followed, nil
+	return durable, nil
 }
 
 // countOps returns the number of operations in a record. whole is false if they do not decode.

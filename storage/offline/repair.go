@@ -35,24 +35,38 @@ type Report struct {
 // directory. If a newer release wrote the directory, it changes nothing and returns a
 // *storage.NewerError.
 func Repair(ctx context.Context, fsys vfs.FS, dir string, o Options) (*Report, error) {
-	d, err := open(fsys, dir)
-	if err != nil {
-		return nil, err
-	}
-	r := &repair{directory: d, options: o, result: &Report{}}
-	if err = d.checkVersions(); err == nil {
-		err = r.repairFiles()
-	}
-	if closed := d.close(); err == nil {
-		err = closed
-	}
-	if err != nil {
-		return r.result, fmt.Errorf("repair %s: %w", dir, err)
+	r := &repair{options: o, result: &Report{}}
+	if err := r.run(fsys, dir); err != nil {
+		return r.result, err
 	}
 	if err := r.tables(ctx); err != nil {
 		return r.result, fmt.Errorf("repair the tables of %s: %w", dir, err)
 	}
 	return r.result, nil
+}
+
+// RepairLogs is the part of Repair that lets the engine open. It reads the tables only if the
+// manifest is lost. If there was damage, the engine then reports storage.DB.Repaired.
+func RepairLogs(fsys vfs.FS, dir string) (*Report, error) {
+	r := &repair{result: &Report{}}
+	return r.result, r.run(fsys, dir)
+}
+
+// run locks a directory, and repairs its manifest and its logs.
+func (r *repair) run(fsys vfs.FS, dir string) (err error) {
+	if r.directory, err = open(fsys, dir); err != nil {
+		return err
+	}
+	if err = r.checkVersions(); err == nil {
+		err = r.repairFiles()
+	}
+	if closed := r.close(); err == nil {
+		err = closed
+	}
+	if err != nil {
+		return fmt.Errorf("repair %s: %w", dir, err)
+	}
+	return nil
 }
 
 type repair struct {
@@ -85,7 +99,6 @@ func everything() storage.Range {
 // markAllLost marks all keys as having lost operations up to seq.
 func (r *repair) markAllLost(seq uint64) {
 	r.changed = true
-	r.state.Repaired = true
 	all := everything()
 	id := r.newNumber()
 	r.state.Marks[id] = manifest.Mark{ID: id, Seq: seq, Lo: all.Lo, Hi: all.Hi}
@@ -93,7 +106,11 @@ func (r *repair) markAllLost(seq uint64) {
 
 // repairFiles repairs the manifest and the logs.
 func (r *repair) repairFiles() error {
+	if err := r.probeDevice(); err != nil { // or each file would look damaged
+		return err
+	}
 	r.next = r.files.Last + 1
+	old := r.manifestName()
 	lenient, err := r.manifest()
 	if err != nil {
 		return err
@@ -106,23 +123,24 @@ func (r *repair) repairFiles() error {
 	if err := r.logs(lenient); err != nil {
 		return err
 	}
-	if !r.changed {
+	if !r.changed && !r.result.Damaged {
 		return nil
 	}
-	old := r.manifestName()
+	if err := r.saveState(); err != nil || old == "" {
+		return err
+	}
+	return r.quarantine(old)
+}
+
+// saveState makes the state that of a new manifest, which tells of the repair.
+func (r *repair) saveState() error {
 	number := r.newNumber()
-	r.state.Next = r.next
+	r.state.Next, r.state.Repaired = r.next, true
 	l, err := manifest.Create(r.fs, r.path, number, r.state)
 	if err != nil {
 		return err
 	}
-	if err := l.Close(); err != nil {
-		return err
-	}
-	if old == "" {
-		return nil
-	}
-	return r.quarantine(old)
+	return l.Close()
 }
 
 // manifest loads or rebuilds the state of the tree. lenient reports that it was rebuilt, so that

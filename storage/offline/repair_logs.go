@@ -43,11 +43,13 @@ func (r *repair) logs(lenient bool) error {
 			r.changed = true
 			lost = max(lost, last)
 			continue
-		case len(l.damage) == 0 && l.torn == nil && (l.ops == 0 || l.first == last+1):
+		case len(l.damage) == 0 && (l.ops == 0 || l.first == last+1): // recovery ignores a torn tail
 			last = max(last, l.last)
 			continue
-		case l.torn != nil && len(l.damage) == 0 && (l.ops == 0 || l.first == last+1):
-			continue // recovery truncates it
+		}
+		// A rewritten log looks whole. So the manifest tells of the repair first, in case of a crash.
+		if err := r.saveState(); err != nil {
+			return err
 		}
 		w := logRewriter{repair: r, last: last, read: wal.Bases{}, written: wal.Bases{}}
 		if err := w.log(l.number); err != nil {

@@ -9,10 +9,6 @@ import (
 	"slices"
 )
 
-// sector is the unit in which a power loss keeps or loses unsynced bytes. It is a page of the page
-// cache, the unit of writeback.
-const sector = 4096
-
 // Kill simulates the death of the process that uses the file system. Written data stays. Handles,
 // locks and views become invalid.
 func (m *Mem) Kill() {
@@ -22,9 +18,9 @@ func (m *Mem) Kill() {
 }
 
 // Crash simulates a loss of power. Durable content and names stay. A random prefix of the unsynced
-// name changes stays. Of each file's unsynced bytes, Crash keeps at random none, all, a prefix, or
-// any set of sectors. Lost bytes read as their old content or as zero. Handles, locks and views
-// become invalid.
+// name changes stays. Of each file's unsynced sectors, Crash keeps at random none, all, the first
+// ones, all but one, or any set. Lost bytes read as their old content or as zero. Handles, locks and
+// views become invalid.
 func (m *Mem) Crash(r *rand.Rand) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -136,39 +132,45 @@ func (m *Mem) endProcess() {
 // crash replaces the current content by the part that the power loss keeps, and makes that part
 // durable.
 func (n *memNode) crash(r *rand.Rand) {
-	total := 0
-	for _, s := range n.dirty {
-		total += s.to - s.from
-	}
-	if total > 0 {
-		n.persistSome(r, total)
+	if sectors := n.dirtySectors(); len(sectors) > 0 {
+		for _, i := range survivors(r, sectors) {
+			n.persist(i*SectorSize, (i+1)*SectorSize)
+		}
 	}
 	n.dirty = nil
 	n.data = slices.Clone(n.durable)
 }
 
-// persistSome makes a random part of the unsynced bytes durable.
-func (n *memNode) persistSome(r *rand.Rand, total int) {
-	const nothing, everything, prefix = 0, 1, 2
-	how, left := r.IntN(4), r.IntN(total+1)
+// dirtySectors returns the ascending numbers of the sectors with unsynced writes.
+func (n *memNode) dirtySectors() (sectors []int) {
 	for _, s := range n.dirty {
-		switch how {
-		case nothing:
-		case everything:
-			n.persist(s.from, s.to)
-		case prefix:
-			n.persist(s.from, min(s.to, s.from+left))
-			left = max(0, left-(s.to-s.from))
-		default:
-			for from := s.from; from < s.to; {
-				to := min(s.to, (from/sector+1)*sector)
-				if r.IntN(2) == 0 {
-					n.persist(from, to)
-				}
-				from = to
-			}
+		for i := s.from / SectorSize; i*SectorSize < s.to; i++ {
+			sectors = append(sectors, i)
 		}
 	}
+	slices.Sort(sectors)
+	return slices.Compact(sectors)
+}
+
+// survivors draws the sectors that reach the disk. It prefers early ones as the place of a loss,
+// because the later ones of a log are mostly zeros.
+func survivors(r *rand.Rand, sectors []int) []int {
+	const nothing, everything, prefix, allButOne = 0, 1, 2, 3
+	how, at := r.IntN(5), r.IntN(len(sectors))
+	if r.IntN(2) == 0 {
+		at %= 8
+	}
+	switch how {
+	case nothing:
+		return nil
+	case everything:
+		return sectors
+	case prefix:
+		return sectors[:at]
+	case allButOne:
+		return slices.Delete(sectors, at, at+1)
+	}
+	return slices.DeleteFunc(sectors, func(int) bool { return r.IntN(2) == 0 })
 }
 
 // View returns the file system as seen by the current process: after a Kill or Crash all its

@@ -25,6 +25,9 @@ import (
 	"path/filepath"
 )
 
+// SectorSize is the smallest unit that a device writes whole or not at all.
+const SectorSize = 512
+
 // FS is a file system. Names are paths as in package filepath. Errors wrap fs.ErrNotExist and
 // fs.ErrExist where these apply, and the system's error otherwise; errors.go classifies them.
 type FS interface {

@@ -32,12 +32,13 @@
 // # Torn and damaged
 //
 // A killed process leaves intact records and at most one truncated record at the end. A loss of
-// power leaves more kinds of tail, because the kernel writes pages in any order: unsynced pages
-// read as zero while later pages are present. Such a torn tail must not keep the engine from
-// opening, because none of its operations was acknowledged as durable. Damage to a durable record
-// must be reported as an error that names the file.
+// power leaves more kinds of tail, because a device writes the sectors of a sync in any order:
+// unwritten sectors read as zero while later ones are present. Such a torn tail must not keep the
+// engine from opening, because none of its operations was acknowledged as durable. All other
+// damage is a loss, and is reported as an error that names the file.
 //
-// The durable field tells the two apart. If a record after the damage claims that the damaged
-// record was durable, then durable data is lost. Without such a claim the shape of the damage
-// decides; see Tail.Torn.
+// One rule of shape tells the two apart: the first damaged record is torn only if the end of the
+// file cuts it short, or if one of its sectors is unwritten. A lost sector of a durable record has
+// that shape too. The durable fields of later records expose it, and so does the caller's own
+// knowledge; see Tail.Torn.
 package wal

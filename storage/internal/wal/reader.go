@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -23,10 +24,16 @@ type Reader struct {
 	// reads.
 	window   []byte
 	windowAt int64
+	// unreadable is the error of the last page that could not be read.
+	unreadable error
 }
 
-// windowSize is the size of one read.
-const windowSize = 256 << 10
+const (
+	// windowSize is the size of one read.
+	windowSize = 256 << 10
+	// page is the unit of the page cache.
+	page = 4096
+)
 
 // Open opens a log for reading. A log whose creation was interrupted reads as empty: it is shorter
 // than its header or all zero.
@@ -53,7 +60,7 @@ func newReader(f vfs.File, name string) (*Reader, error) {
 		r.offset = size
 		return r, nil
 	}
-	zero, err := r.zeroFrom(0)
+	zero, err := r.isZero(0, size)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +73,7 @@ func newReader(f vfs.File, name string) (*Reader, error) {
 		return nil, err
 	}
 	if r.number, err = parseHeader(header[:], name); err != nil {
-		return nil, err
+		return nil, r.damage(err)
 	}
 	r.tag = tagOf(r.number)
 	return r, nil
@@ -96,14 +103,14 @@ func (r *Reader) Next() (Record, error) {
 		return Record{}, err
 	}
 	if reason != "" {
-		zero, err := r.zeroFrom(r.offset)
+		zero, err := r.isZero(r.offset, r.size)
 		if err != nil {
 			return Record{}, err
 		}
 		if zero {
 			return Record{}, io.EOF
 		}
-		return Record{}, corrupt.New(r.name, r.offset, "%s", reason)
+		return Record{}, r.damage(corrupt.New(r.name, r.offset, "%s", reason))
 	}
 	r.offset += RecordHeaderSize + int64(len(record.Payload))
 	return record, nil
@@ -136,20 +143,14 @@ func (r *Reader) recordAt(offset int64) (record Record, reason string, err error
 
 const reasonShort = "the record is cut short"
 
-// zeroFrom reports whether all bytes from offset to the end are zero.
-func (r *Reader) zeroFrom(offset int64) (bool, error) {
-	chunk := make([]byte, min(64<<10, max(0, r.size-offset)))
-	for offset < r.size {
-		part := chunk[:min(int64(len(chunk)), r.size-offset)]
-		if err := r.readAt(part, offset); err != nil {
+// isZero reports whether all bytes in [from, to) are zero.
+func (r *Reader) isZero(from, to int64) (bool, error) {
+	var chunk [page]byte
+	for ; from < to; from += page {
+		part := chunk[:min(page, to-from)]
+		if err := r.readAt(part, from); err != nil || !bytes.Equal(part, zeros[:len(part)]) {
 			return false, err
 		}
-		for _, b := range part {
-			if b != 0 {
-				return false, nil
-			}
-		}
-		offset += int64(len(part))
 	}
 	return true, nil
 }
@@ -170,11 +171,39 @@ func (r *Reader) readAt(p []byte, offset int64) error {
 	return nil
 }
 
+// readFile reads from the file. After a read error it tries each page once more. An unreadable page
+// is damage like any other, so it reads as bytes that are neither a record nor zero.
 func (r *Reader) readFile(p []byte, offset int64) error {
+	err := r.readFull(p, offset)
+	if !vfs.IsUnreadable(err) {
+		return err
+	}
+	for len(p) > 0 {
+		part := p[:min(page-offset%page, int64(len(p)))]
+		if err := r.readFull(part, offset); vfs.IsUnreadable(err) {
+			r.unreadable = err
+			copy(part, bytes.Repeat([]byte{0xff}, len(part)))
+		} else if err != nil {
+			return err
+		}
+		p, offset = p[len(part):], offset+int64(len(part))
+	}
+	return nil
+}
+
+func (r *Reader) readFull(p []byte, offset int64) error {
 	if n, err := r.file.ReadAt(p, offset); n < len(p) {
 		return fmt.Errorf("read log %s at %d: %w", r.name, offset, err)
 	}
 	return nil
+}
+
+// damage returns the error for damage that was found, or for the failed read that may have caused it.
+func (r *Reader) damage(found error) error {
+	if r.unreadable != nil && corrupt.Is(found) {
+		return corrupt.Unreadable(r.name, r.offset, r.unreadable)
+	}
+	return found
 }
 
 func resize(b []byte, n int) []byte {

@@ -1,7 +1,6 @@
 package wal
 
 import (
-	"errors"
 	"fmt"
 	"hash/crc32"
 
@@ -21,7 +20,7 @@ const LeastStaged = page
 // that part for the next Write. So the long write needs no sequence number. Until that Write the
 // first page ends in zeros, and the log counts as torn.
 //
-// After an error, and instead of the Write, the caller must call Unstage.
+// After an error, and instead of the Write, the caller must call Discard.
 func (w *Writer) Stage(payload []byte) (record []byte, err error) {
 	const inFirstPage = page - HeaderSize - RecordHeaderSize
 	if w.offset != HeaderSize || len(payload) > MaxPayload {
@@ -33,15 +32,6 @@ func (w *Writer) Stage(payload []byte) (record []byte, err error) {
 	}
 	w.staged, w.end = staged{len(rest), pieces.Update(0, castagnoli(), rest)}, page+int64(len(rest))
 	return append(Begin(nil), payload[:inFirstPage]...), nil
-}
-
-// Unstage durably empties the log again.
-func (w *Writer) Unstage() error {
-	w.staged, w.reserved, w.end = staged{}, 0, 0
-	if err := errors.Join(w.file.Truncate(HeaderSize), w.file.Sync()); err != nil {
-		return fmt.Errorf("empty log %s: %w", w.name, err)
-	}
-	return nil
 }
 
 // after returns the checksum of bytes with the checksum head, followed by the staged ones. A CRC is

@@ -3,6 +3,9 @@ package wal
 import (
 	"bytes"
 	"encoding/binary"
+	"math/bits"
+
+	"kvstore/storage/vfs"
 )
 
 // Tail describes the first damaged record of a log and the bytes after it.
@@ -13,71 +16,103 @@ type Tail struct {
 	Records int
 	// Durable is the largest durable field among these records.
 	Durable uint64
-	// Short reports that the damaged record runs past the end of the file and that no intact record
-	// follows it.
-	Short bool
-	// Hole reports that zeros end at a page boundary, or at the end of the file, between the damage
-	// and the next intact record.
-	Hole bool
+	// Unfinished reports that the damaged record has the shape of an unfinished write: the end of
+	// the file cuts it short, or one of its sectors is unwritten.
+	Unfinished bool
+	// Headless reports that the damage begins with no record header, not even one with a flipped bit.
+	Headless bool
 }
 
-// Torn reports whether a killed process or a loss of power explains the damage. last is the
-// sequence number of the last intact record before the damage. durable is the largest durable field
-// of any record after it, in this log and later ones. followed reports whether later logs hold
-// records.
-//
-// Damage at or below a later durable field is lost data. Without such a field, a hole of zeros is
-// an unsynced page. A truncated record at the end of the last log is an unfinished write. No crash
-// leaves any other damage, such as a wrong byte in a record with intact records after it.
-func (t Tail) Torn(last, durable uint64, followed bool) bool {
-	if durable > last || t.Durable > last {
-		return false
-	}
-	if t.Records > 0 {
-		return t.Hole
-	}
-	return !followed || t.Hole || t.Short
+// Torn reports whether a killed process or a loss of power explains the damage. All other damage
+// is a loss. last is the sequence number of the last intact record before the damage. durable is
+// the largest number that is known from elsewhere to have been durable.
+func (t Tail) Torn(last, durable uint64) bool {
+	return t.Unfinished && max(t.Durable, durable) <= last
 }
-
-// page is the unit in which the kernel writes back the page cache.
-const page = 4096
 
 // scanChunk is the size of the buffer with which findRecord searches the file.
-const scanChunk = 1 << 20
+const scanChunk = page
 
 // Tail examines the file from the damaged record at which Next stopped.
 func (r *Reader) Tail() (Tail, error) {
 	t := Tail{Offset: r.offset}
-	for from := r.offset; from < r.size; {
-		at, record, err := r.findRecord(from + 1)
-		if err != nil {
-			return Tail{}, err
-		}
-		hole, err := r.holeIn(from, at)
-		if err != nil {
-			return Tail{}, err
-		}
-		// Only the gap before the first intact record decides between torn and damaged.
-		if t.Records == 0 {
-			t.Hole = hole
-		}
-		if at == r.size {
-			break
-		}
+	next, record, err := r.findRecord(r.offset + 1)
+	if err == nil {
+		err = r.shape(&t, next)
+	}
+	for err == nil && next < r.size {
 		t.Records++
 		t.Durable = max(t.Durable, record.Durable)
-		// The next search starts at the end of this record, so that a record directly after it is
-		// found.
-		from = at + RecordHeaderSize + int64(len(record.Payload)) - 1
+		next, record, err = r.findRecord(next + RecordHeaderSize + int64(len(record.Payload)))
 	}
-	if t.Records == 0 {
-		_, reason, err := r.recordAt(r.offset)
-		if err != nil {
-			return Tail{}, err
+	return t, err
+}
+
+// shape sets the fields of t that describe the damaged record. next is the offset of the next
+// intact record, or the file's size.
+func (r *Reader) shape(t *Tail, next int64) (err error) {
+	end, isLast := r.offset+RecordHeaderSize, next == r.size
+	if end > r.size {
+		t.Unfinished = true
+		return nil
+	}
+	var header [RecordHeaderSize]byte
+	if err := r.readAt(header[:], r.offset); err != nil {
+		return err
+	}
+	wrongBits := bits.OnesCount32(binary.LittleEndian.Uint32(header[4:]) ^ r.tag)
+	if t.Headless = wrongBits > 1; wrongBits == 0 { // otherwise the length means nothing
+		length := payloadLength(header[:])
+		if isWhole, err := r.hasFlippedLength(length); isWhole || err != nil {
+			return err
 		}
-		t.Short = reason == reasonShort
+		end += length
 	}
-	return t, nil
+	if t.Unfinished = isLast && end > r.size; !t.Unfinished {
+		t.Unfinished, err = r.hasUnwrittenSector(r.offset, min(end, next))
+	}
+	return err
+}
+
+// hasFlippedLength reports whether the damaged record is the last one, and intact but for one bit
+// of its length. It would seem to run past the end of the file, or into the zeros before that.
+func (r *Reader) hasFlippedLength(stored int64) (bool, error) {
+	for bit := range 32 {
+		length := stored &^ (1 << bit)
+		end := r.offset + RecordHeaderSize + length
+		if length == stored || end > r.size {
+			continue
+		}
+		isLast, err := r.isZero(end, r.size)
+		if err != nil {
+			return false, err
+		}
+		if !isLast {
+			continue
+		}
+		r.buffer = resize(r.buffer[:0], int(end-r.offset))
+		if err := r.readAt(r.buffer, r.offset); err != nil {
+			return false, err
+		}
+		binary.LittleEndian.PutUint32(r.buffer[8:], uint32(length))
+		if _, reason := unseal(r.buffer, r.tag); reason == "" {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// hasUnwrittenSector reports whether the bytes in [from, to) have never reached one of their sectors.
+// A log only grows, so such a sector is zero from its first one of these bytes to its own end.
+func (r *Reader) hasUnwrittenSector(from, to int64) (bool, error) {
+	for from < to {
+		end := min((from/vfs.SectorSize+1)*vfs.SectorSize, r.size)
+		if isUnwritten, err := r.isZero(from, end); isUnwritten || err != nil {
+			return isUnwritten, err
+		}
+		from = end
+	}
+	return false, nil
 }
 
 // findRecord returns the offset of the first intact record that begins at or after from, or the
@@ -85,9 +120,9 @@ func (r *Reader) Tail() (Tail, error) {
 func (r *Reader) findRecord(from int64) (int64, Record, error) {
 	var tag [4]byte
 	binary.LittleEndian.PutUint32(tag[:], r.tag)
-	chunk := make([]byte, min(scanChunk, max(0, r.size-from)))
+	var chunk [scanChunk]byte
 	for from+RecordHeaderSize <= r.size {
-		part := chunk[:min(int64(len(chunk)), r.size-from)]
+		part := chunk[:min(scanChunk, r.size-from)]
 		if err := r.readAt(part, from); err != nil {
 			return 0, Record{}, err
 		}
@@ -110,29 +145,4 @@ func (r *Reader) findRecord(from int64) (int64, Record, error) {
 		from += max(1, int64(len(part))-7)
 	}
 	return r.size, Record{}, nil
-}
-
-// holeIn reports whether zeros end at a page boundary or at the end of the file within [from, to).
-// A record may itself contain a few zeros, so holeIn requires eight, or all bytes between from and
-// the boundary if they are fewer.
-func (r *Reader) holeIn(from, to int64) (bool, error) {
-	const enough = 8
-	var zeros, got [enough]byte
-	// Bytes of got that are not read stay zero.
-	for boundary := (from/page + 1) * page; ; boundary += page {
-		end := min(boundary, to)
-		if end == to && to != r.size && end != boundary {
-			return false, nil
-		}
-		n := min(end-from, enough)
-		if err := r.readAt(got[:n], end-n); err != nil {
-			return false, err
-		}
-		if got == zeros {
-			return true, nil
-		}
-		if end == to {
-			return false, nil
-		}
-	}
 }

@@ -101,78 +101,86 @@ func TestEveryCut(t *testing.T) {
 			t.Fatalf("cut at %d: %v", n, err)
 		}
 		whole := max(0, n-HeaderSize) / (RecordHeaderSize + 20)
-		if len(got) != whole || tail != nil && !tail.Torn(uint64(whole), 0, false) {
+		if len(got) != whole || tail != nil && !tail.Torn(uint64(whole), 0) {
 			t.Fatalf("cut at %d: %d records, %+v", n, len(got), tail)
 		}
 	}
 }
 
-// TestEveryBit flips every bit of every record but the last. With intact records after it, this is
-// damage and never a torn tail.
+// TestEveryBit flips every bit of every record. That is never a torn tail, whether the file ends with the last
+// record or has zeros behind it.
 func TestEveryBit(t *testing.T) {
-	data := write(t, vfs.NewMem(), payloads(4, 20), 0)
-	for at := HeaderSize; at < len(data)-RecordHeaderSize-20; at++ {
-		for bit := range 8 {
-			bad := bytes.Clone(data)
-			bad[at] ^= 1 << bit
-			got, tail, err := read(t, bad)
-			record := (at - HeaderSize) / (RecordHeaderSize + 20)
-			if err != nil || len(got) != record || tail == nil {
-				t.Fatalf("bit %d of byte %d: %d records, %v, %v", bit, at, len(got), tail, err)
-			}
-			if tail.Torn(uint64(record), 0, false) {
-				t.Fatalf("bit %d of byte %d: %+v counts as torn", bit, at, tail)
+	const records, size = 4, 120 // the last record begins in the first sector, and ends in the second
+	data := write(t, vfs.NewMem(), payloads(records, size), 0)
+	for _, ahead := range []int{0, 2 * page} {
+		for at := HeaderSize; at < len(data); at++ {
+			for bit := range 8 {
+				bad := slices.Concat(data, zeros[:ahead])
+				bad[at] ^= 1 << bit
+				got, tail, err := read(t, bad)
+				record := (at - HeaderSize) / (RecordHeaderSize + size)
+				if err != nil || len(got) != record || tail == nil {
+					t.Fatalf("bit %d of byte %d: %d records, %v, %v", bit, at, len(got), tail, err)
+				}
+				if tail.Torn(uint64(record), 0) || tail.Headless {
+					t.Fatalf("bit %d of byte %d, %d zeros behind: %+v counts as torn", bit, at, ahead, tail)
+				}
 			}
 		}
 	}
 }
 
-func TestHoles(t *testing.T) {
-	data := write(t, vfs.NewMem(), payloads(40, 1000), 0)
+func TestShapesOfDamage(t *testing.T) {
+	const sector, size = vfs.SectorSize, HeaderSize + 40*(RecordHeaderSize+1000)
 	for _, c := range []struct {
-		name     string
-		from, to int
-		durable  uint64
-		torn     bool
+		name           string
+		from, to       int
+		with           byte
+		claimed, known uint64 // durable, by the later records and from elsewhere
+		torn           bool
 	}{
-		{"a page", 2 * page, 3 * page, 0, true},
-		{"two pages", 2 * page, 4 * page, 0, true},
-		{"a page partly synced", 2*page + 700, 3 * page, 0, true},
-		{"the last page", len(data) / page * page, len(data), 0, true},
-		{"zeros within a page", 2*page + 700, 2*page + 1500, 0, false},
-		{"a page that was durable", 2 * page, 3 * page, 40, false},
+		{name: "a sector", from: 17 * sector, to: 18 * sector, torn: true},
+		{name: "two pages", from: 2 * page, to: 4 * page, torn: true},
+		{name: "a sector partly synced", from: HeaderSize + RecordHeaderSize + 1000, to: 3 * sector, torn: true},
+		{name: "the last sector", from: size / sector * sector, to: size, torn: true},
+		{name: "zeros within a sector", from: 17*sector + 1, to: 18*sector - 1},
+		{name: "zeros at the end of the last record", from: size - 100, to: size},
+		{name: "a sector of garbage", from: 17 * sector, to: 18 * sector, with: 0xa5},
+		{name: "garbage over the last record", from: size - 1500, to: size, with: 0xa5},
+		{name: "a sector that later records call durable", from: 17 * sector, to: 18 * sector, claimed: 40},
+		{name: "a last sector that is known to be durable", from: size / sector * sector, to: size, known: 40},
+		{name: "a sector behind all that is durable", from: 17 * sector, to: 18 * sector, claimed: 8, known: 8, torn: true},
 	} {
-		bad := write(t, vfs.NewMem(), payloads(40, 1000), c.durable)
-		clear(bad[c.from:c.to])
+		bad := write(t, vfs.NewMem(), payloads(40, 1000), c.claimed)
+		copy(bad[c.from:], bytes.Repeat([]byte{c.with}, c.to-c.from))
 		got, tail, err := read(t, bad)
 		if err != nil || tail == nil {
 			t.Fatalf("%s: %v, %v", c.name, tail, err)
 		}
-		if torn := tail.Torn(uint64(len(got)), tail.Durable, false); torn != c.torn {
+		if torn := tail.Torn(uint64(len(got)), c.known); torn != c.torn {
 			t.Errorf("%s: torn %v with %d records and %+v", c.name, torn, len(got), tail)
 		}
 	}
 }
 
-func TestTornRule(t *testing.T) {
-	for _, c := range []struct {
-		name          string
-		tail          Tail
-		last, durable uint64
-		followed      bool
-		want          bool
-	}{
-		{"last record of the last log", Tail{}, 5, 0, false, true},
-		{"cut short, later logs go on", Tail{Short: true}, 5, 0, true, true},
-		{"wrong bytes, later logs go on", Tail{}, 5, 0, true, false},
-		{"a later log claims it", Tail{Short: true}, 5, 6, true, false},
-		{"a later record claims it", Tail{Records: 1, Hole: true, Durable: 6}, 5, 6, false, false},
-		{"a claim up to the damage", Tail{Records: 1, Hole: true, Durable: 5}, 5, 5, false, true},
-		{"records behind, no hole", Tail{Records: 1}, 5, 0, false, false},
-	} {
-		if got := c.tail.Torn(c.last, c.durable, c.followed); got != c.want {
-			t.Errorf("%s: torn %v", c.name, got)
+// The records before an unreadable page stay readable, and so do those behind it.
+func TestUnreadablePageIsALoss(t *testing.T) {
+	disk := vfs.NewMem()
+	write(t, disk, payloads(40, 1000), 0)
+	if err := disk.Spoil("log", 2*page+5); err != nil {
+		t.Fatal(err)
+	}
+	intact := 0
+	err := Salvage(disk, "log", 7, func(p *Piece) error {
+		if p.Damage == nil {
+			intact++
+		} else if !vfs.IsUnreadable(p.Damage) || p.Tail.Torn(uint64(intact), 0) {
+			t.Errorf("%v: %+v", p.Damage, p.Tail)
 		}
+		return nil
+	})
+	if err != nil || intact != 35 {
+		t.Errorf("%d records are intact: %v", intact, err)
 	}
 }
 
@@ -224,8 +232,8 @@ func TestExtend(t *testing.T) {
 			t.Fatalf("%d records of %d, %+v, %v", len(got), i+1, tail, err)
 		}
 		torn := bytes.Clone(data)
-		clear(torn[w.Size()-100:])
-		if got, tail, err := read(t, torn); len(got) != i || tail == nil || !tail.Torn(uint64(i), 0, true) || err != nil {
+		clear(torn[(w.Size()-1)/vfs.SectorSize*vfs.SectorSize:])
+		if got, tail, err := read(t, torn); len(got) != i || tail == nil || !tail.Torn(uint64(i), 0) || err != nil {
 			t.Fatalf("torn: %d records of %d, %+v, %v", len(got), i, tail, err)
 		}
 	}
@@ -284,7 +292,7 @@ func FuzzReader(f *testing.F) {
 		if whole := max(0, from-HeaderSize) / 82; from >= HeaderSize && len(got) < min(whole, 6) {
 			t.Fatalf("%d records of %d, %v", len(got), whole, tail)
 		}
-		if last := uint64(len(got)); tail != nil && tail.Durable > last && tail.Torn(last, 0, false) {
+		if last := uint64(len(got)); tail != nil && tail.Durable > last && tail.Torn(last, 0) {
 			t.Fatalf("%+v claims more than the %d records before it and counts as torn", tail, last)
 		}
 	})
@@ -328,10 +336,7 @@ func FuzzOps(f *testing.F) {
 // TestPowerLoss writes and syncs at random and cuts the power. Every synced record must remain, and
 // the log must not be reported as damaged.
 func TestPowerLoss(t *testing.T) {
-	for seed := range uint64(301) {
-		if seed == 300 {
-			seed = 13100 // a record begins four bytes before the end of a lost page
-		}
+	for seed := range uint64(2000) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		disk := vfs.NewMem()
 		w, err := Create(disk, "/log", 9, 64<<10)
@@ -372,7 +377,7 @@ func TestPowerLoss(t *testing.T) {
 		if err != nil || len(got) < synced || len(got) > written {
 			t.Fatalf("seed %d: %d records, %d synced of %d, %v", seed, len(got), synced, written, err)
 		}
-		if tail != nil && !tail.Torn(uint64(len(got)), tail.Durable, false) {
+		if tail != nil && !tail.Torn(uint64(len(got)), 0) {
 			t.Fatalf("seed %d: %+v after %d records is rejected", seed, tail, len(got))
 		}
 	}
