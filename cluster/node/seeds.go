@@ -16,7 +16,7 @@ import (
 // openEngine opens the engine. If the node has only run alone and stores nothing, and is now meant to be with others,
 // the directory first becomes that of a new node.
 func (n *Node) openEngine() (*storage.DB, error) {
-	db, err := storage.Open(n.o.Dir, n.o.Storage)
+	db, err := n.openOrSalvage()
 	if err != nil || !n.isAloneAgainstItsOptions() || !n.storesNothing(db) {
 		return db, err
 	}

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"context"
-	"errors"
 	"io"
 	"math/rand/v2"
 	"path/filepath"
@@ -10,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"kvstore/cluster/replica/datadir"
 	"kvstore/storage"
 	"kvstore/storage/manifest"
 	"kvstore/storage/offline"
@@ -120,10 +120,14 @@ func (m *machine) repairStorage(p *process, err error) {
 	})
 }
 
-// isDamaged reports whether a machine may fail to start because a fault damaged its files.
-func (m *machine) isDamaged(err error) bool {
-	_, damage := errors.AsType[*storage.CorruptError](err)
-	return m.damagedFiles && damage
+// needsOperator reports whether a machine may fail to start because a fault damaged its files. A node with other
+// replicas must start by itself.
+func (m *machine) needsOperator(err error) bool {
+	if !m.damagedFiles || !storage.IsCorrupt(err) {
+		return false
+	}
+	r, _ := datadir.Dir{FS: m.disk, Path: directory}.Ring()
+	return r == nil || len(r.Replicas(0)) == 1
 }
 
 // impatient is a disk on which a file ends at a bad sector. An engine would wait for the device to recover, and

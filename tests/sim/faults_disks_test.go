@@ -54,8 +54,8 @@ func TestReplacedDiskIsFenced(t *testing.T) {
 	}
 }
 
-// TestDamagedFilesAreRepaired flips bits in logs and manifests. The repair that the error message
-// names must let the node start, and the other nodes restore the lost records.
+// TestDamagedFilesAreRepaired flips bits in logs and manifests. The node must start by itself, and
+// the other nodes restore the lost records.
 func TestDamagedFilesAreRepaired(t *testing.T) {
 	need.Long(t)
 	for _, fault := range []Fault{RotLog, RotManifest} {
@@ -102,8 +102,8 @@ func TestImageOfDamagedDiskNeedsRepair(t *testing.T) {
 		s.await(time.Minute, "the image to be repaired", s.whole)
 		s.runFor(introduction)
 		s.get(1, quorums, last)
-		if m.starts != lives+2 {
-			t.Errorf("%d starts, want one that finds the damage and one after the repair", m.starts-lives)
+		if m.starts != lives+1 {
+			t.Errorf("%d starts, want one", m.starts-lives)
 		}
 	})
 }

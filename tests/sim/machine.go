@@ -240,7 +240,7 @@ func (m *machine) opened(p *process, node *node.Node, err error) {
 	}
 	switch {
 	case err == nil:
-	case m.isDamaged(err):
+	case m.needsOperator(err):
 		m.repairStorage(p, err)
 		return
 	case errors.Is(err, member.ErrNoPart) && m.w.dynamicMembership(): // it was killed as it left

@@ -60,8 +60,9 @@ const (
 type Dir struct {
 	FS   vfs.FS
 	Path string
-	// OnFull, unless nil, is told of a write that has found no space.
-	OnFull func(error)
+	// OnFull, unless nil, gets the error of a write that has found no space, and may repeat that write. It returns
+	// the outcome.
+	OnFull func(err error, write func() error) error
 	// NewID, unless nil, chooses the ID for a new directory, which is otherwise random.
 	NewID func() ring.NodeID
 
@@ -71,10 +72,12 @@ type Dir struct {
 // write replaces a file. After a crash it has either the old or the new content.
 func (d Dir) write(name string, data []byte) error {
 	path := filepath.Join(d.Path, name)
-	if err := vfs.WriteFile(d.FS, path, data); err != nil {
-		if d.OnFull != nil && vfs.IsFull(err) {
-			d.OnFull(err)
-		}
+	write := func() error { return vfs.WriteFile(d.FS, path, data) }
+	err := write()
+	if d.OnFull != nil && vfs.IsFull(err) {
+		err = d.OnFull(err, write)
+	}
+	if err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return nil
