@@ -75,8 +75,8 @@ func Open(o Options, found Found) (*Member, error) {
 	m := &Member{shared: s, addresses: newAddresses(), fence: newFence(s), planned: &planned{shared: s}}
 	m.fetcher = newFetcher(&fetcher{shared: s, adopt: m.adopt})
 	m.admission = &admission{shared: s, isDispensable: func(r *ring.Ring) bool { return m.data.IsDispensable(r) }, fence: m.fence, newerRing: m.fetcher.newerRing}
-	m.rollback = &rollback{shared: s, proved: func() { m.data.Proven() }}
-	if err := m.rollback.open(found.Reserved, found.How, found.Filled); err != nil {
+	m.rollback = &rollback{shared: s}
+	if err := m.rollback.open(found.Reserved, found.Filled); err != nil {
 		return nil, err
 	}
 	m.rollback.handle()
@@ -84,7 +84,7 @@ func Open(o Options, found Found) (*Member, error) {
 	if err := m.founder.open(); err != nil {
 		return nil, err
 	}
-	m.register = &register{shared: s, addresses: m.addresses, fence: m.fence, rollback: m.rollback, adopt: m.adopt}
+	m.register = &register{shared: s, addresses: m.addresses, fence: m.fence, adopt: m.adopt}
 	if err := m.register.open(found.Ring, m.now()); err != nil {
 		return nil, err
 	}
@@ -141,9 +141,6 @@ func (m *Member) Await(ctx context.Context, from ring.NodeID, epoch ring.Epoch) 
 
 // PlannedTransfers returns how many transfers the last plan gave this node.
 func (m *Member) PlannedTransfers() int { return int(m.planned.transfers.Load()) }
-
-// OutOfDate reports whether the promises and hints of the directory may be out of date.
-func (m *Member) OutOfDate() bool { return m.rollback.isOpen() }
 
 // TellTrace tells the other members how far this node is.
 func (m *Member) TellTrace() { m.rollback.tell() }

@@ -38,7 +38,6 @@ func (n *lone) Follow(_, r *ring.Ring) error     { n.View.Store(r); return nil }
 func (*lone) Move()                              {}
 func (*lone) Abandon() error                     { return nil }
 func (*lone) IsDispensable(*ring.Ring) bool      { return true }
-func (*lone) Proven()                            {}
 func (*lone) ReachOf(ring.NodeID) quorum.Reach   { return quorum.Unknown }
 func (*lone) SetReach(ring.NodeID, quorum.Reach) {}
 func (*lone) SetStarting(bool)                   {}

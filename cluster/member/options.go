@@ -65,7 +65,6 @@ type Options struct {
 type Found struct {
 	Ring     *ring.Ring    // nil if the directory has none
 	Reserved hlc.Timestamp // up to which the clock may have issued timestamps
-	How      datadir.Move  // how the directory came to its location
 	Filled   bool          // the directory is new, or the other replicas fill it
 }
 
@@ -81,8 +80,6 @@ type Data interface {
 	Abandon() error
 	// IsDispensable reports whether other nodes have everything that this one holds by r.
 	IsDispensable(r *ring.Ring) bool
-	// Proven reports that Member.OutOfDate has become false.
-	Proven()
 }
 
 // Transport is the connections with other nodes; see package rpc.

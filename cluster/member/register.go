@@ -21,9 +21,7 @@ type register struct {
 	*shared
 	addresses *addresses
 	fence     *fence
-	// rollback says whether what the voter has promised may be out of date.
-	rollback *rollback
-	adopt    func(*ring.Ring) error
+	adopt     func(*ring.Ring) error
 
 	acceptor *consensus.Acceptor
 	proposer *consensus.Proposer
@@ -74,7 +72,7 @@ func (g *register) adopting(r *ring.Ring) error { return g.acceptor.Adopting(r) 
 // ring at its address.
 func (g *register) ask(ctx context.Context, m *ring.Member, body []byte) ([]byte, error) {
 	if m.ID == g.id.Node {
-		return g.vote(body)
+		return g.acceptor.Handle(body)
 	}
 	if g.calls.Connected(m.ID) || !consensus.IsLearn(body) {
 		return g.calls.Ask(ctx, m.ID, call.Consensus, body)
@@ -88,15 +86,6 @@ func (g *register) ask(ctx context.Context, m *ring.Member, body []byte) ([]byte
 func (g *register) serve(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 	if rpc.IsCaller(from) && !consensus.IsLearn(body) {
 		return nil, fmt.Errorf("%w: only members change the ring", ErrRefused)
-	}
-	return g.vote(body)
-}
-
-// vote hands a request to the acceptor, once the promises in the directory are known to be up to
-// date.
-func (g *register) vote(body []byte) ([]byte, error) {
-	if g.rollback.prove(g.id.Node); g.rollback.isOpen() && !consensus.IsLearn(body) {
-		return nil, fmt.Errorf("%w: the directory was remounted, and the other members have not confirmed yet that it is up to date", ErrRefused)
 	}
 	return g.acceptor.Handle(body)
 }

@@ -30,19 +30,15 @@ const spaceTrace = 0x49
 // then starts again, and treats its directory as any old copy. A loss of less than the clock reserves
 // ahead, two seconds, is not noticed.
 //
-// The start is proven when most voters have been asked, and a witness among them. Until then a
-// directory that was remounted casts no vote and replays no hint, because its promises and its hints
-// may be out of date.
+// The start is proven when most voters have been asked, and a witness among them. Until then the
+// node tells no trace, which would replace the one that could expose it.
 type rollback struct {
 	*shared
-	proved func() // called when a remounted directory is proven to be up to date
 
 	// run names this run of the process. start is the time up to which the directory was complete
 	// when this run began. If the runs before it were not proven, it is that of the first of them.
 	run   uint64
 	start hlc.Timestamp
-	// remounted says that the directory may be a snapshot by its location, too.
-	remounted bool
 
 	mu     sync.Mutex
 	asked  map[ring.NodeID]bool  // guarded by mu: nodes that remember nothing later than start
@@ -80,16 +76,16 @@ func decodeTrace(b []byte) (t trace, err error) {
 	return trace{run: binary.BigEndian.Uint64(b), at: hlc.Timestamp(binary.BigEndian.Uint64(b[8:]))}, nil
 }
 
-// open begins to ask about a directory that was moved as how says, and in which the clock had
-// reserved time up to reserved. A directory that the other replicas fill anyway is not asked about.
-func (b *rollback) open(reserved hlc.Timestamp, how datadir.Move, filled bool) error {
-	b.run, b.start, b.remounted = datadir.Random64(), reserved, how == datadir.Remounted
+// open begins to ask about a directory in which the clock had reserved time up to reserved. A
+// directory that the other replicas fill anyway is not asked about.
+func (b *rollback) open(reserved hlc.Timestamp, filled bool) error {
+	b.run, b.start = datadir.Random64(), reserved
 	b.asked, b.heard = make(map[ring.NodeID]bool), make(map[ring.NodeID]trace)
 	if b.id.Unproven != 0 {
 		b.start = min(b.start, b.id.Unproven)
 	}
 	unproven := b.start
-	if b.proven = filled || how == datadir.Copied; b.proven {
+	if b.proven = filled; b.proven {
 		b.start, unproven = hlc.MaxTimestamp, 0
 	}
 	if b.id.Unproven == unproven {
@@ -113,13 +109,6 @@ func (b *rollback) unproven() hlc.Timestamp {
 		return 0
 	}
 	return b.start
-}
-
-// isOpen reports whether the promises and hints of the directory may be out of date.
-func (b *rollback) isOpen() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.remounted && !b.proven
 }
 
 // recall takes the trace of this node that another one has answered with.
@@ -190,10 +179,6 @@ func (b *rollback) prove(by ring.NodeID) {
 		return
 	}
 	b.proven = true
-	if b.remounted {
-		b.log.Info().Msg("the directory was remounted and is up to date: hints and promises hold")
-		b.proved()
-	}
 }
 
 // witnesses returns the members that get every trace of a node. Its co-replicas are among them, because

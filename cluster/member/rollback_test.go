@@ -20,17 +20,17 @@ func TestAnUnprovenStartIsRemembered(t *testing.T) {
 	dir, id := datadir.Dir{FS: disk, Path: "data"}, datadir.Identity{Node: 1, Incarnation: 1}
 	for i, c := range []struct {
 		reserved hlc.Timestamp
-		how      datadir.Move
+		isFilled bool
 		start    hlc.Timestamp
 	}{
-		{100, datadir.Stayed, 100}, {200, datadir.Stayed, 100}, {300, datadir.Remounted, 100}, {400, datadir.Copied, hlc.MaxTimestamp}, {500, datadir.Stayed, 500},
+		{100, false, 100}, {200, false, 100}, {400, true, hlc.MaxTimestamp}, {500, false, 500},
 	} {
 		b := &rollback{shared: &shared{dir: dir, id: &id}}
-		if err := b.open(c.reserved, c.how, false); err != nil {
+		if err := b.open(c.reserved, c.isFilled); err != nil {
 			t.Fatal(err)
 		}
-		if b.start != c.start || b.isOpen() != (c.how == datadir.Remounted) {
-			t.Errorf("start %d counts from %d, want %d; open: %v", i, b.start, c.start, b.isOpen())
+		if b.start != c.start {
+			t.Errorf("start %d counts from %d, want %d", i, b.start, c.start)
 		}
 		saved, found, err := dir.Identity()
 		if err != nil || !found || saved.Unproven != b.unproven() {

@@ -33,19 +33,19 @@ type engineOwner struct {
 	emptied bool
 }
 
-// inspectCopy returns how the directory came to its location. If the directory is a copy, check
-// finds a loss afterwards. It comes before the identity says that the directory is an original.
-func (e *engineOwner) inspectCopy(at datadir.Location) (datadir.Move, error) {
+// inspectCopy reports whether the directory is a copy. If it is, check finds a loss afterwards.
+// It comes before the identity says that the directory is an original.
+func (e *engineOwner) inspectCopy(at datadir.Location) (isCopy bool, _ error) {
 	id, found, err := e.dir.Identity()
 	if err != nil || !found {
-		return datadir.Stayed, nil // Dir.Start reports the error
+		return false, nil // Dir.Start reports the error
 	}
-	if how := at.Since(id.Location); !id.Restored && how != datadir.Copied {
-		return how, nil
+	if !id.Restored && !at.IsCopyOf(id.Location) {
+		return false, nil
 	}
 	e.log.Warn().Msg("the directory is a copy, which may be old: it is brought level with the other replicas before it answers reads; keep the original stopped, and if this is a single node, run kvstore cluster recover --force before you add others")
 	if err := (datadir.Register{Dir: e.dir}).Remove(); err != nil {
-		return datadir.Copied, err // promises that the node has made since may be missing
+		return true, err // promises that the node has made since may be missing
 	}
 	// Hints end. The other nodes may have got those writes since, and the keys may have been
 	// deleted after that and their tombstones be collected. Comparing the copies finds what the
@@ -53,9 +53,9 @@ func (e *engineOwner) inspectCopy(at datadir.Location) (datadir.Move, error) {
 	lower, _ := hints.Bounds(0, 0, 0)
 	_, upper := hints.Bounds(^ring.NodeID(0), 0, ring.TokenEnd)
 	if err := e.store.DB.DropRange(lower, upper); err != nil {
-		return datadir.Copied, engine.Error(err)
+		return true, engine.Error(err)
 	}
-	return datadir.Copied, e.disown()
+	return true, e.disown()
 }
 
 // disown has check find that the engine lacks what the node has acknowledged.

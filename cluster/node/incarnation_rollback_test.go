@@ -40,11 +40,12 @@ func shut(t *testing.T, n *Node) {
 }
 
 // A volume that is mounted again has another device number. The node keeps its promises, its
-// hints and its data, and only begins a new incarnation.
+// hints, its data and its votes.
 func TestARemountedVolumeIsNoCopy(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	m, o := besideAt(t, n, datadir.Location{File: "1:2", Born: "5.1"})
+	soon(t, "its votes", func() bool { return len(m.Ring().Transfers)+len(m.Terms().Abstaining()) == 0 })
 	id := m.id
 	owed := hints.AppendKey(nil, ring.NodeID(77), replica.Key{Token: ring.TokenOf(0, []byte("k")), Name: []byte("k")})
 	if _, err := m.Storage.Set(owed, make([]byte, 9)); err != nil {
@@ -64,10 +65,12 @@ func TestARemountedVolumeIsNoCopy(t *testing.T) {
 	if now, err := vfs.ReadFile(o.Storage.FS, filepath.Join(o.Dir, datadir.RegisterName)); err != nil || string(now) != string(promised) {
 		t.Errorf("it promised %x and promises %x: %v", promised, now, err)
 	}
-	if m.id.Node != id.Node || m.id.Incarnation == id.Incarnation {
+	if m.id.Node != id.Node || m.id.Incarnation != id.Incarnation {
 		t.Errorf("it was %+v and is %+v", id, m.id)
 	}
-	soon(t, "the others' word", func() bool { return !m.Members.OutOfDate() })
+	if without := m.Terms().Abstaining(); len(without) > 0 {
+		t.Errorf("it has no vote in %v", without)
+	}
 	if e := &m.Repair.Metrics; e.Filling.Load() != 0 || e.Filled.Load() != 0 {
 		t.Error("it is filled as a copy is")
 	}

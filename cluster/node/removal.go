@@ -53,7 +53,7 @@ func (n *Node) serveAntiEntropy(ctx context.Context, from ring.NodeID, body []by
 // handOver prepares for the case that the node stays away and is removed. A node that the cluster
 // has rejected has no data that the others may trust.
 func (n *Node) handOver(ctx context.Context) {
-	if n.rpc == nil || n.Members.Rejected() || n.Members.OutOfDate() {
+	if n.rpc == nil || n.Members.Rejected() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, share(ctx, handOverWithin))

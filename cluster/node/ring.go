@@ -146,9 +146,6 @@ func (d *ringData) IsDispensable(r *ring.Ring) bool {
 	return true
 }
 
-// Proven implements member.Data.
-func (d *ringData) Proven() { d.handoff.Wake() }
-
 // appointed returns the partitions whose copies here have to be filled before they answer reads by
 // the ring r:
 //

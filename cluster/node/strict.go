@@ -36,7 +36,7 @@ func (s *strictKeys) open(n *Node, found opened) {
 	complete := !found.Filled && !found.reborn
 	s.table = term.NewTable(term.TableOptions{
 		Self: n.id.Node, Store: termStore{n.Storage}, Without: n.o.Testing.Without, Incarnation: func() uint64 { return n.id.Incarnation },
-		Synced: n.o.Storage.Fsync == storage.SyncAlways, Original: found.How == datadir.Stayed && !found.Filled,
+		Synced: n.o.Storage.Fsync == storage.SyncAlways, Original: !found.Filled,
 		Unused: found.fresh || complete && n.id.Format < datadir.FormatCollections, Clocks: n.clocks,
 	})
 }

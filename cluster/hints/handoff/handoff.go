@@ -84,8 +84,6 @@ type Options struct {
 	Pacer *pace.Pacer
 	// Prompt reports whether a node is connected and answers as it should.
 	Prompt func(ring.NodeID) bool
-	// OutOfDate reports whether the directory may be an old state of itself.
-	OutOfDate func() bool
 	// Updated is called when a node may be owed nothing any more.
 	Updated func(ring.NodeID)
 	// Dropped is called before a hint is dropped, and Forgot if any may be lost. They must not block, and may be nil.
@@ -230,7 +228,7 @@ func (h *Handoff) Run() {
 // begin reports whether a pass over a target's hints is to begin now, and marks it as begun.
 func (h *Handoff) begin(id ring.NodeID) bool {
 	r := h.o.Ring()
-	if r == nil || h.o.OutOfDate() {
+	if r == nil {
 		return false
 	}
 	// A pass for a node that is away only ends hints that are too old, which is not urgent.

@@ -64,8 +64,8 @@ func newWorld(t *testing.T, change ...func(*Options)) *world {
 	o := Options{
 		Self: self, Ring: current, Store: engine.Store{DB: db}, Replica: w.replica, Now: time.Now,
 		Commit: db.Commit, EndTurn: func() { _ = db.Commit() }, Pacer: pace.Idle(),
-		Prompt:    func(id ring.NodeID) bool { return id == self || w.prompt[id] },
-		OutOfDate: func() bool { return false }, Updated: func(ring.NodeID) {}, Calls: calls, Work: group, Logger: zerolog.Nop(),
+		Prompt:  func(id ring.NodeID) bool { return id == self || w.prompt[id] },
+		Updated: func(ring.NodeID) {}, Calls: calls, Work: group, Logger: zerolog.Nop(),
 	}
 	for _, fn := range change {
 		fn(&o)

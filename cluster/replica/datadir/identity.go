@@ -64,37 +64,19 @@ type Location struct {
 	CacheLost bool `json:"-"`
 }
 
-// Move is how a directory came from one location to another.
-type Move uint8
-
-const (
-	// Stayed: the directory is where it was.
-	Stayed Move = iota
-	// Remounted: the directory is the same inode on a device with another number. Either the volume
-	// was mounted again, or a snapshot of it was mounted in its place. Only the other members know
-	// which.
-	Remounted
-	// Copied: the directory is another inode, so its files were copied, maybe long ago.
-	Copied
-)
-
-// Since returns how the directory came here from an earlier location.
-func (l Location) Since(before Location) Move {
+// IsCopyOf reports whether the directory here is another inode than the one at an earlier location, so that its files
+// were copied, maybe long ago. The number of the device means nothing: Linux may number each disk anew at each start.
+// Only the other members notice a snapshot that is put in the place of its volume.
+func (l Location) IsCopyOf(before Location) bool {
 	if l.File == "" || before.File == "" {
-		return Stayed
+		return false
 	}
-	wasOn, was, _ := strings.Cut(before.File, ":")
-	isOn, is, _ := strings.Cut(l.File, ":")
-	sameBirth := l.Born != "" && l.Born == before.Born
-	switch {
-	case l.Layered && sameBirth && l.File != before.File:
-		return Remounted
-	case was != is, l.Born != before.Born && l.Born != "" && before.Born != "":
-		return Copied
-	case wasOn != isOn:
-		return Remounted
+	_, was, _ := strings.Cut(before.File, ":")
+	_, is, _ := strings.Cut(l.File, ":")
+	if l.Born == "" || before.Born == "" {
+		return was != is
 	}
-	return Stayed
+	return l.Born != before.Born || was != is && !l.Layered
 }
 
 // Identity reads the identity. found is false when the directory is new.
@@ -150,7 +132,7 @@ func (d Dir) Start(boot string, at Location, now hlc.Timestamp) (id Identity, fr
 		id = Identity{Node: d.newID()}
 		id.Renew(now)
 		fresh = true
-	case !id.Clean && (id.Boot != boot || at.CacheLost), id.Restored, at.Since(id.Location) != Stayed:
+	case !id.Clean && (id.Boot != boot || at.CacheLost), id.Restored, at.IsCopyOf(id.Location):
 		id.Renew(now)
 		reborn = true
 	}

@@ -77,26 +77,26 @@ func TestLocationOfADirectory(t *testing.T) {
 	was := Location{File: "1:2", Born: "5.000000001"}
 	for name, c := range map[string]struct {
 		was, is Location
-		how     Move
+		isCopy  bool
 	}{
-		"the same":                                 {was, was, Stayed},
-		"mounted again":                            {was, Location{File: "9:2", Born: was.Born}, Remounted},
-		"a snapshot in its place":                  {was, Location{File: "9:2", Born: was.Born}, Remounted},
-		"copied":                                   {was, Location{File: "1:3", Born: "6.000000001"}, Copied},
-		"copied, and the inode is used again":      {was, Location{File: "1:2", Born: "6.000000001"}, Copied},
-		"copied to the root of another volume":     {was, Location{File: "9:2", Born: "6.000000001"}, Copied},
-		"inodes say nothing of their birth":        {was, Location{File: "1:2", Born: ""}, Stayed},
-		"copied where inodes say nothing of it":    {was, Location{File: "9:3", Born: ""}, Copied},
-		"the release before, upgraded":             {Location{File: "1:2", Born: ""}, was, Stayed},
-		"the release before, upgraded and mounted": {Location{File: "1:2", Born: ""}, Location{File: "9:2", Born: was.Born}, Remounted},
-		"the release before, copied":               {Location{File: "1:2", Born: ""}, Location{File: "1:3", Born: was.Born}, Copied},
-		"an overlay, mounted again":                {was, Location{File: "9:3", Born: was.Born, Layered: true}, Remounted},
-		"copied in an overlay":                     {was, Location{File: "1:3", Born: "6.000000001", Layered: true}, Copied},
-		"nothing was known":                        {Location{}, was, Stayed},
-		"nothing is known":                         {was, Location{}, Stayed},
+		"the same":                                 {was, was, false},
+		"mounted again":                            {was, Location{File: "9:2", Born: was.Born}, false},
+		"a snapshot in its place":                  {was, Location{File: "9:2", Born: was.Born}, false},
+		"copied":                                   {was, Location{File: "1:3", Born: "6.000000001"}, true},
+		"copied, and the inode is used again":      {was, Location{File: "1:2", Born: "6.000000001"}, true},
+		"copied to the root of another volume":     {was, Location{File: "9:2", Born: "6.000000001"}, true},
+		"inodes say nothing of their birth":        {was, Location{File: "1:2", Born: ""}, false},
+		"copied where inodes say nothing of it":    {was, Location{File: "9:3", Born: ""}, true},
+		"the release before, upgraded":             {Location{File: "1:2", Born: ""}, was, false},
+		"the release before, upgraded and mounted": {Location{File: "1:2", Born: ""}, Location{File: "9:2", Born: was.Born}, false},
+		"the release before, copied":               {Location{File: "1:2", Born: ""}, Location{File: "1:3", Born: was.Born}, true},
+		"an overlay, mounted again":                {was, Location{File: "9:3", Born: was.Born, Layered: true}, false},
+		"copied in an overlay":                     {was, Location{File: "1:3", Born: "6.000000001", Layered: true}, true},
+		"nothing was known":                        {Location{}, was, false},
+		"nothing is known":                         {was, Location{}, false},
 	} {
-		if got := c.is.Since(c.was); got != c.how {
-			t.Errorf("%s: %v, want %v", name, got, c.how)
+		if got := c.is.IsCopyOf(c.was); got != c.isCopy {
+			t.Errorf("%s: %v, want %v", name, got, c.isCopy)
 		}
 	}
 }
