@@ -98,7 +98,7 @@ func TestOneSyncOfAStepWritesNewPages(t *testing.T) {
 	const steps, size = 3, 5000
 	l := newWatchedLog(t)
 	l.add(t, steps*extendStep/size, size-RecordHeaderSize)
-	if l.watched.slowSyncs > steps {
+	if l.watched.slowSyncs > zerosFromSyncs+steps {
 		t.Errorf("%d of %d syncs wrote new pages", l.watched.slowSyncs, len(l.payloads))
 	}
 	l.expectAllRecords(t)
@@ -107,12 +107,12 @@ func TestOneSyncOfAStepWritesNewPages(t *testing.T) {
 func TestZerosFollowTheFrequencyOfSyncs(t *testing.T) {
 	l := newWatchedLog(t)
 	l.add(t, 12, extendStep/2)
-	if l.watched.zeros > extendStep {
-		t.Errorf("long records got %d zeros, more than the first step", l.watched.zeros)
+	if l.watched.zeros > 0 {
+		t.Errorf("long records got %d zeros", l.watched.zeros)
 	}
-	l.watched.zeros = 0
-	if l.add(t, 40, extendStep/20); l.watched.zeros == 0 {
-		t.Error("short records after long records got no zeros")
+	l.watched.slowSyncs = 0
+	if l.add(t, 100, page); l.watched.slowSyncs > zerosFromSyncs+2 { // they may reach a second step
+		t.Errorf("after long records, %d of 100 syncs wrote new pages", l.watched.slowSyncs)
 	}
 	l.expectAllRecords(t)
 }
@@ -120,6 +120,7 @@ func TestZerosFollowTheFrequencyOfSyncs(t *testing.T) {
 func TestZerosSpareAStagedRecord(t *testing.T) {
 	for _, size := range []int{LeastStaged + 1, extendStep / 2, 2 * extendStep} {
 		l := newWatchedLog(t)
+		l.syncs.Store(zerosFromSyncs) // by stages that were given up
 		record, err := l.Stage(l.nextPayload(size))
 		if err := errors.Join(err, l.commit(record)); err != nil {
 			t.Fatal(err)
@@ -138,6 +139,7 @@ func TestRecordsNeedNoRoomForZeros(t *testing.T) {
 
 func TestExtendReportsAFailingDisk(t *testing.T) {
 	l := newWatchedLog(t)
+	l.add(t, zerosFromSyncs, 100)
 	l.watched.zerosErr = syscall.EIO
 	if err := l.Extend(100); !errors.Is(err, syscall.EIO) {
 		t.Errorf("got %v, want the error of the disk", err)
