@@ -53,6 +53,7 @@
 //	MANIFEST-000007  the tables of the tree, and the first log to replay (package manifest)
 //	000008.log       operations that are not in a table yet (package wal)
 //	000005.sst       a table of the tree, or a value table (package sstable)
+//	SYNCED           how far the logs and the manifest were durable (manifest.Synced)
 //	SCRUB            the position of the scrubber
 //	RESERVE          disk space that is released for deletions when the disk is full
 //	RESERVE-WORK     the same, for reclaiming what they delete
@@ -109,8 +110,8 @@
 //     for the disk, so event loops never block.
 //   - Sums (sums.go, sum): one XOR of record hashes for each leaf of the token space. They are exact after
 //     any crash. sums_present.go keeps them in one array, for a reader of single leaves.
-//   - Recovery (recover.go, replay.go) replays the logs. It truncates a torn end, and refuses damage before
-//     that.
+//   - Recovery (recover.go, replay.go) replays the logs. It ignores a torn end, and refuses all other
+//     damage.
 //   - Damage: damage_salvage.go salvages readable blocks, and damage_lost.go remembers the ranges that lost
 //     records.
 package storage

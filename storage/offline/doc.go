@@ -11,12 +11,14 @@
 //   - It rewrites a damaged CURRENT if the newest manifest is intact. It rebuilds a damaged
 //     manifest from the existing tables, and merges all of them into new ones, because without the
 //     manifest the order of the tables is unknown.
-//   - It rewrites a log that is damaged in the middle with its intact records. The operations
-//     between them are lost. Deletions of an unused key replace them, so that the later operations
+//   - It rewrites a damaged log with its intact records. The operations between them and after
+//     them are lost. Deletions of an unused key replace them, so that the later operations
 //     keep their sequence numbers.
 //   - It opens the engine, which salvages damaged tables as it does in service: their readable
 //     records are written to new tables.
 //   - It takes lost data back from those tables of the quarantine that verify; see storage.DB.TakeBack.
+//
+// RepairLogs does the first two steps, for a node that starts.
 //
 // A damaged table loses records in a range of keys. A damaged log or manifest may lose records of
 // any key. Both are recorded as marks in the manifest. The engine then returns errors for reads in
