@@ -83,7 +83,7 @@ func upgradeFromACrash(t *testing.T, released string, conductOf map[string][]exc
 		c.storeAndCrash(t, n, buildReleased(t, released))
 		c.opensWhole(t, n)
 		destroy(t, n)
-		mustRun(t, "restore", filepath.Join(n.Dir, "backup"), "--all=monday", "--storage.dir="+n.Data())
+		mustRun(t, "restore", filepath.Join(n.Dir, "backup"), "--all=monday", "--node.name="+n.Name, "--storage.dir="+n.Data())
 		expectAll(t, process.Dial(t, n.Start().Client), c.reads)
 	}
 }
