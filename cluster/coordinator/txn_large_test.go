@@ -4,6 +4,11 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock"
 	"kvstore/tests/need"
 )
 
@@ -19,4 +24,20 @@ func TestLargeEffectsPassThroughAnOverflowRecord(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Effects are decided only behind the term of their journal.
+func TestNothingFollowsTheRecordOfAJournal(t *testing.T) {
+	inStrictScene(t, func(s *txnScene) {
+		v, k := s.a.node.View(), replica.Key{Token: ring.TokenOf(0, []byte("k")), Name: []byte("k")}
+		journal := s.a.node.JournalKey(v, v.Ring.PartitionOf(k.Token))
+		o := &vclock.Object{Term: 1}
+		if _, err := o.Update(vclock.Dot{Node: 1, Time: 2}, nil, vclock.Sibling{Kind: vclock.String}); err != nil {
+			t.Fatal(err)
+		}
+		entries := message.AppendEntry(message.AppendEntry(nil, 0, journal, o.Append(nil)), 0, k, o.Append(nil))
+		if _, err := s.a.reads.MergeEntries(v, journal, entries); err != wire.ErrMalformed {
+			t.Errorf("the merge has ended with %v", err)
+		}
+	})
 }
