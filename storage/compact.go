@@ -163,6 +163,9 @@ func (d *DB) runJob(choose chooser) (ran bool, err error) {
 	s = s.withoutMemtables()
 	err = d.perform(j, s)
 	s.release()
+	if j.overlay != nil {
+		j.overlay.state.release()
+	}
 	c.mu.Lock()
 	for _, t := range j.inputs {
 		delete(c.busy, t.Number)

@@ -334,8 +334,7 @@ func (d *DB) flushLiveRecords() {
 
 // rewrite rewrites a table without its hidden records, unless a compaction uses the table.
 func (d *DB) rewrite(t *table) (ran bool, err error) {
-	var above *overlay
-	ran, err = d.runJob(func(s *readState, _ compaction.Levels) (*job, bool) {
+	return d.runJob(func(s *readState, _ compaction.Levels) (*job, bool) {
 		now, level := s.version.tableAndLevel(t.Number)
 		if now == nil || d.compactor.busy[t.Number] || d.salvager.pending()[t.Number] {
 			return nil, false
@@ -345,16 +344,17 @@ func (d *DB) rewrite(t *table) (ran bool, err error) {
 			j.discard, j.paced = now.live.Load() == 0, !d.isFull()
 			return j, true
 		}
-		s.retain()
-		above = d.overlayOf(s, now, level)
-		cutter := compaction.NewCutter(&compaction.Plan{}, max(now.Size, d.options.TableSize))
-		if d.lowOnSpace(s) {
-			cutter = d.smallTableCutter()
-		}
-		return &job{inputs: []*table{now}, level: level, upper: 1, output: level, cutter: cutter, overlay: above, paced: !d.isFull()}, true
+		return d.newRewrite(s, now, level), true
 	})
-	if above != nil {
-		above.state.release()
+}
+
+// newRewrite returns the job that rewrites a table of the tree in place, without the records that its overlay hides.
+// The job must be run, because runJob releases the read state of the overlay.
+func (d *DB) newRewrite(s *readState, t *table, level int) *job {
+	s.retain()
+	cutter := compaction.NewCutter(&compaction.Plan{}, max(t.Size, d.options.TableSize))
+	if d.lowOnSpace(s) {
+		cutter = d.smallTableCutter()
 	}
-	return ran, err
+	return &job{inputs: []*table{t}, level: level, upper: 1, output: level, cutter: cutter, overlay: d.overlayOf(s, t, level), paced: !d.isFull()}
 }
