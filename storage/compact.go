@@ -28,8 +28,9 @@ type compactor struct {
 	ingests       []*Ingest
 	paused        bool
 	keepLastUntil time.Time
-	// sweep is the running sweep, or nil. It is guarded by mu.
+	// sweep is the running sweep, and pass that of an erasure. Both may be nil, and are guarded by mu.
 	sweep *sweep
+	pass  *pass
 	// lastDrop is the time of the last noteDrop, in Unix nanoseconds.
 	lastDrop atomic.Int64
 	// idle is signalled when tables are removed from busy, and when a pause ends.
@@ -73,6 +74,9 @@ type job struct {
 	sweep  *sweep
 	resume []byte
 	mover  *mover
+	// pass is the pass of an erasure to which the job belongs, or nil. outputs are the tables that the job has made.
+	pass    *pass
+	outputs []*table
 }
 
 // chooser picks a job. It must not use busy tables.
@@ -173,6 +177,8 @@ func (d *DB) runJob(choose chooser) (ran bool, err error) {
 	c.running = slices.DeleteFunc(c.running, func(o *job) bool { return o == j })
 	if j.sweep != nil {
 		c.endStep(j, err)
+	} else if j.pass != nil {
+		j.pass.endStep(j, err)
 	}
 	c.idle.Broadcast()
 	c.mu.Unlock()
@@ -204,8 +210,12 @@ func (c *compactor) pickerLevels(v *version, damaged map[uint64]bool) compaction
 
 // chooseUrgent prefers jobs that free space without any writing, then the picker's choice, then
 // rewrites for range deletions, then sweeps and collections. Urgent ones go before the picker's choice.
+// An erasure takes turns with all that writes.
 func (d *DB) chooseUrgent(s *readState, l compaction.Levels) (*job, bool) {
 	if j, ok := d.chooseCovered(s, l); ok {
+		return j, true
+	}
+	if j := d.pickErasure(s); j != nil {
 		return j, true
 	}
 	ofValues, isUrgent := d.pickValueJob(s, l)
@@ -218,6 +228,9 @@ func (d *DB) chooseUrgent(s *readState, l compaction.Levels) (*job, bool) {
 	}
 	if j, ok := d.chooseRewrite(s, l); ok {
 		return j, true
+	}
+	if ofValues == nil {
+		ofValues = d.pickErasure(s) // no other job wants the turn
 	}
 	return ofValues, ofValues != nil
 }
@@ -296,6 +309,11 @@ func tablesOf(tables []*table, files []compaction.File) []*table {
 
 // perform runs a job on the read state from which it was chosen.
 func (d *DB) perform(j *job, s *readState) error {
+	if j.pass != nil {
+		if isDue, err := d.examine(j, s); !isDue {
+			return err
+		}
+	}
 	if j.level == valueLevel && !j.discard {
 		return d.collect(j, s)
 	}
@@ -325,10 +343,8 @@ func (d *DB) perform(j *job, s *readState) error {
 		}
 	} else if len(j.inputs) > 0 && !j.move {
 		b.separate(s.version)
-		filter := d.newRecordFilter(s, s.version.flushed, j.bottom)
-		filter.overlay = j.overlay
 		it := compaction.NewMerge(j.iterators(b.uncached)...)
-		tables, err := b.build(it, filter, d.quit)
+		tables, err := b.build(it, d.filterOf(j, s), d.quit)
 		d.metrics.compactionRest.Add(int64(b.pacer.rested()))
 		if closed := it.Close(); err == nil && closed != nil {
 			d.dropTables(tables)
@@ -350,7 +366,7 @@ func (d *DB) perform(j *job, s *readState) error {
 		} else {
 			d.compactor.backoff.Store(nil)
 		}
-		c.added, c.released = tables, b.released
+		c.added, c.released, j.outputs = tables, b.released, tables
 		d.metrics.compactionRead.Add(read)
 		d.metrics.compactionWrites.Add(b.bytes)
 	}

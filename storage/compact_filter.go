@@ -14,6 +14,17 @@ type recordFilter struct {
 	appliedRange uint64
 	// overlay, if set, also drops the records that newer ones in the overlay hide.
 	overlay *overlay
+	// isSpent, if set, also drops the deletions for which it returns true.
+	isSpent func(key []byte, seq uint64) (bool, error)
+}
+
+// filterOf returns the filter for one pass over the inputs of a job.
+func (d *DB) filterOf(j *job, s *readState) recordFilter {
+	f := d.newRecordFilter(s, s.version.flushed, j.bottom)
+	if f.overlay = j.overlay; j.pass != nil {
+		f.isSpent = func(key []byte, seq uint64) (bool, error) { return j.pass.isSpent(s.version, j.inputs[0], key, seq) }
+	}
+	return f
 }
 
 // newRecordFilter returns a filter that keeps every record that current and later readers can see,
@@ -40,6 +51,11 @@ func (d *DB) newRecordFilter(s *readState, upTo uint64, bottom bool) recordFilte
 func (f *recordFilter) keeps(key []byte, seq uint64, kind entry.Kind) (bool, error) {
 	if f.Filter != nil && !f.Keep(key, seq, kind) {
 		return false, nil
+	}
+	if kind == entry.KindDelete && f.isSpent != nil {
+		if isSpent, err := f.isSpent(key, seq); isSpent || err != nil {
+			return false, err
+		}
 	}
 	if f.overlay == nil {
 		return true, nil

@@ -13,7 +13,7 @@ import (
 )
 
 // QuarantineName is the subdirectory to which damaged files are moved. Only DB.TakeBack reads them.
-// The engine removes only tables, oldest first, when they exceed Options.MaxQuarantine bytes.
+// The engine removes tables, oldest first, when they exceed Options.MaxQuarantine bytes. DB.Erase removes all files.
 const QuarantineName = "quarantine"
 
 // quarantineTable links a table's file into the quarantine. It returns an error only for a
@@ -84,4 +84,29 @@ func (d *DB) trimQuarantine(latest uint64) error {
 		d.logger.Warn().Uint64("table", f.number).Int64("bytes", f.size).Msg("the quarantine is full; removed its oldest table")
 	}
 	return errors.Join(errs...)
+}
+
+// listQuarantine returns the names of the quarantined files.
+func (d *DB) listQuarantine() ([]string, error) {
+	names, err := d.fs.List(d.name(QuarantineName))
+	return names, ignoreIf(errors.Is(err, fs.ErrNotExist), err)
+}
+
+// emptyQuarantine removes the quarantined files. It refuses while records are lost, because TakeBack may find the
+// only copy of a living value there.
+func (d *DB) emptyQuarantine() error {
+	names, err := d.listQuarantine() // first, because a file arrives before the mark of its loss
+	if len(names) == 0 {
+		return err
+	}
+	dir := d.name(QuarantineName)
+	if len(d.salvager.pending()) > 0 || len(d.Lost()) > 0 {
+		return fmt.Errorf("%s stays until the damage is repaired", dir)
+	}
+	for _, name := range names {
+		if err := d.fs.Remove(filepath.Join(dir, name)); err != nil {
+			return err
+		}
+	}
+	return d.fs.SyncDir(dir)
 }

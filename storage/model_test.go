@@ -180,6 +180,9 @@ func (w *world) step() {
 	case n < 970:
 		w.check(w.db.Flush())
 		w.floor = max(w.floor, len(w.model.ops))
+	case n < 972 && len(w.snapshots) == 0:
+		w.check(w.db.Erase(context.Background(), func(EraseProgress) {}))
+		w.floor = max(w.floor, len(w.model.ops))
 	case n < 973:
 		w.check(w.db.Compact())
 		w.floor = max(w.floor, len(w.model.ops))

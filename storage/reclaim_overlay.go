@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"slices"
 
 	"kvstore/storage/internal/entry"
@@ -19,8 +20,8 @@ type overlay struct {
 	memories []*memoryTable // newest first
 	level0   []*table       // tables of level 0, newest first
 	level    int            // levels from 1 up to and excluding this one
-	// durable is the last operation that counts.
-	durable uint64
+	// durable is the last operation that counts in memtables, and newest that in tables.
+	durable, newest uint64
 	// snapshots holds the sequence numbers of the open snapshots, ascending.
 	snapshots []uint64
 	// consistentAt is the newest operation in a memtable that hides a record below; see
@@ -65,13 +66,22 @@ func (d *DB) newOverlay(s *readState) *overlay {
 	// The order matters: a snapshot taken after this line sees all operations that are durable
 	// here.
 	durable := d.durable.Load()
-	return &overlay{state: s, durable: durable, snapshots: d.openSnapshots()}
+	return &overlay{state: s, durable: durable, newest: entry.MaxSeq, snapshots: d.openSnapshots()}
+}
+
+// viewAsOldestReader makes the overlay hide exactly the records that are hidden for the oldest snapshot. Otherwise
+// it looks only at the newest record of a key, and misses an older one that hides the record from all snapshots.
+func (o *overlay) viewAsOldestReader() {
+	if len(o.snapshots) > 0 {
+		o.durable, o.newest, o.snapshots = min(o.durable, o.snapshots[0]), o.snapshots[0], nil
+	}
 }
 
 // hidingLayer returns the layer that hides a record from every reader, and the size of the value there.
 func (o *overlay) hidingLayer(key []byte, seq uint64) (by layer, size int, err error) {
 	for _, m := range o.memories {
-		if value, _, newer, _ := m.table.Get(key, o.durable); newer != 0 { // 0 too if that version is overwritten
+		if value, _, newer, found := m.table.Get(key, o.durable); found {
+			newer = cmp.Or(newer, o.durable) // a version that is overwritten in place has lost its number
 			if by = o.visibleLayer(seq, newer, layerRecent); by != layerNone {
 				o.consistentAt = max(o.consistentAt, newer)
 			}
@@ -101,7 +111,7 @@ func (o *overlay) newestIn(t *table, key []byte, probe sstable.Probe) (seq uint6
 	if t.reader.Excludes(probe) || !t.mayHold(key) {
 		return 0, 0, nil
 	}
-	value, kind, seq, found, err := t.reader.Get(o.buffer[:0], key, entry.MaxSeq)
+	value, kind, seq, found, err := t.reader.Get(o.buffer[:0], key, o.newest)
 	if cap(value) <= maxKeptBuffer {
 		o.buffer = value
 	}
