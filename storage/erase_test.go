@@ -41,7 +41,7 @@ func withErasable(t *testing.T, test func(*testing.T, *erasable)) {
 
 func (e *erasable) open() {
 	o := reclaimOptions(e.disk, SyncNever)
-	o.Compression, o.LevelSize, o.LevelRatio = "none", 64<<10, 3
+	o.Compression, o.LevelSize, o.LevelRatio, o.ScrubPeriod = "none", 64<<10, 3, 7*24*time.Hour
 	var err error
 	e.DB, err = Open("/db", o)
 	must(e.t, err)
@@ -315,6 +315,23 @@ func TestEraseWaitsForReaders(t *testing.T) {
 			})
 		})
 	}
+}
+
+// After a start the scrubber spends days on the first table.
+func TestEraseDoesNotWaitForTheScrubber(t *testing.T) {
+	withErasable(t, func(t *testing.T, e *erasable) {
+		e.put(1)
+		must(t, e.Close())
+		e.open()
+		synctest.Wait()
+		e.remove(1)
+		result, step := e.begin(t.Context())
+		if len(result) == 0 {
+			t.Fatalf("the erasure is %s", step())
+		}
+		must(t, <-result)
+		e.expectErased()
+	})
 }
 
 func TestEraseEndsWithItsCaller(t *testing.T) {

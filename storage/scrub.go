@@ -41,7 +41,12 @@ const (
 	scrubIdle = time.Minute
 	// scrubRest is the shortest pause that is worth a timer.
 	scrubRest = 10 * time.Millisecond
+	// scrubLook is how often a pausing scrubber looks whether its table is still in the tree.
+	scrubLook = time.Second
 )
+
+// errReplaced ends the scrubbing of a table that has left the tree. Its file would otherwise stay for days.
+var errReplaced = errors.New("the table is replaced")
 
 // runScrubber is the scrubber's goroutine.
 func (d *DB) runScrubber() {
@@ -131,7 +136,7 @@ func (d *DB) nextToScrub(place uint64) (number uint64, bytes int64) {
 
 // scrubTable verifies one table if it still exists. It reports damage to the salvager and returns
 // no error for it.
-func (d *DB) scrubTable(number uint64, pace func(int) error) error {
+func (d *DB) scrubTable(number uint64, pace func(*table, int) error) error {
 	s := d.acquire()
 	if s == nil {
 		return ErrClosed
@@ -145,12 +150,12 @@ func (d *DB) scrubTable(number uint64, pace func(int) error) error {
 	t.refs.Add(1)
 	defer d.releaseTable(t)
 	s.release()
-	err := t.reader.VerifyAt(pace)
+	err := t.reader.VerifyAt(func(n int) error { return pace(t, n) })
 	if IsCorrupt(err) {
 		d.noticeDamage(err)
 		return nil
 	}
-	return err
+	return ignoreIf(errors.Is(err, errReplaced), err)
 }
 
 // scrubPace spreads the reads over the available time.
@@ -163,19 +168,21 @@ type scrubPace struct {
 	bytes   int64
 }
 
-// pause is called after n more bytes were verified. It sleeps if the scrubber is ahead of its pace.
-func (p *scrubPace) pause(n int) error {
+// pause is called after n more bytes of a table were verified. It sleeps if the scrubber is ahead of its pace.
+func (p *scrubPace) pause(t *table, n int) error {
 	p.bytes += int64(n)
 	p.db.scrub.bytes.Add(int64(n))
-	ahead := time.Duration(float64(p.bytes)*p.perByte) - time.Since(p.began)
-	if ahead < scrubRest {
-		return p.ctx.Err()
+	for !t.obsolete.Load() {
+		ahead := time.Duration(float64(p.bytes)*p.perByte) - time.Since(p.began)
+		if ahead < scrubRest || p.ctx.Err() != nil {
+			return p.ctx.Err()
+		}
+		select {
+		case <-time.After(min(ahead, scrubLook)):
+		case <-p.ctx.Done():
+		}
 	}
-	select {
-	case <-time.After(ahead):
-	case <-p.ctx.Done():
-	}
-	return p.ctx.Err()
+	return errReplaced
 }
 
 // Scrub verifies all data at full speed. It returns when all damaged tables have been replaced.
@@ -189,7 +196,7 @@ func (d *DB) Scrub(ctx context.Context) error {
 		if number == 0 {
 			break
 		}
-		if err := d.scrubTable(number, func(n int) error {
+		if err := d.scrubTable(number, func(_ *table, n int) error {
 			d.scrub.bytes.Add(int64(n))
 			if d.closing() {
 				return ErrClosed
