@@ -52,8 +52,18 @@ func (r *Replica) Sweep(pace func() bool) error {
 	if r.swept.Swap(true) {
 		return nil
 	}
+	done, err := r.SweepAll(pace)
+	if !done {
+		r.swept.Store(false)
+	}
+	return err
+}
+
+// SweepAll is Sweep that does not rely on another call, which may still run. done says that no tree is left that was
+// obsolete before.
+func (r *Replica) SweepAll(pace func() bool) (done bool, err error) {
 	r.Exclusively(func() {}) // tasks announce an obsolete tree before they store its record
-	done, err := r.deleteAll([]byte{spaceObsolete}, []byte{spaceObsolete + 1}, pace, func(k []byte) (bool, error) {
+	return r.deleteAll([]byte{spaceObsolete}, []byte{spaceObsolete + 1}, pace, func(k []byte) (bool, error) {
 		if !key.IsPage(k[1:]) {
 			return true, nil
 		}
@@ -63,10 +73,6 @@ func (r *Replica) Sweep(pace func() bool) error {
 		}
 		return r.deleteAll(k[1:], key.AppendPage(nil, token, tree, key.PageEnd), pace, func([]byte) (bool, error) { return true, nil })
 	})
-	if !done {
-		r.swept.Store(false)
-	}
-	return err
 }
 
 // deleteAll deletes the records of a range, each after first has returned true for it.

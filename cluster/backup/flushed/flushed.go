@@ -17,6 +17,7 @@ package flushed
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -219,6 +220,14 @@ func (k *Keeper) Drop() (dropped int, err error) {
 		err = errors.Join(err, k.remove(c, "an operator has dropped it"))
 	}
 	return len(all), errors.Join(err, dropReplaced(k.o.FS, k.o.Dir))
+}
+
+// DropAll is Drop that also fails for a directory which an earlier removal has left, or a later flush has made.
+func (k *Keeper) DropAll() error {
+	if _, err := k.Drop(); err != nil || !MayExist(k.o.FS, k.o.Dir) {
+		return err
+	}
+	return fmt.Errorf("%s* is left: delete it", filepath.Join(k.o.Dir, prefix))
 }
 
 // take takes checkpoints off the list.

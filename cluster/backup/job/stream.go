@@ -16,6 +16,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
+	"kvstore/storage/vfs"
 )
 
 const (
@@ -78,6 +79,22 @@ func (b *Runner) discardStaged() {
 	if err := backup.Discard(b.o.Dir.FS, b.stagedDir(), false); err != nil {
 		b.o.Logger.Warn().Err(err).Str("dir", b.stagedDir()).Msg("cannot remove the files of a backup: delete the directory")
 	}
+}
+
+// AwaitStaged waits until the backup that is staged now, if any, is removed. Its links keep the tables of its time.
+func (b *Runner) AwaitStaged(ctx context.Context) error {
+	if s := b.staged.Load(); s != nil {
+		select {
+		case <-s.gone:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	isLeft, err := vfs.Exists(b.o.Dir.FS, b.stagedDir())
+	if isLeft && b.staged.Load() == nil {
+		return fmt.Errorf("%s is left: delete it", b.stagedDir())
+	}
+	return err
 }
 
 // stage begins a backup, which is removed when its lease ends.

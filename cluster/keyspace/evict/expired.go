@@ -2,9 +2,11 @@ package evict
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"time"
 
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -113,6 +115,15 @@ func (e *Evictor) pass(r *ring.Ring, now time.Time, short bool) (sum replica.Exp
 	}
 	e.o.Work.Jobs.NoteOnDemand("removing expired keys", failure)
 	return sum
+}
+
+// DropExpired drops the values and fields of keys of a partition that had expired at a time. It first leaves them for
+// as long as a pass does.
+func (e *Evictor) DropExpired(ctx context.Context, r *ring.Ring, p ring.Partition, keys []replica.Key, at time.Time) error {
+	if !work.Sleep(ctx.Done(), min(at.Add(expiredFor).Sub(e.o.Now()), expiredFor)) {
+		return ctx.Err()
+	}
+	return e.drop(r, p, keys)
 }
 
 // drop leaves out a partition of which a fallback has writes, because a tombstone would hide them. A node

@@ -20,6 +20,7 @@
 //	sums        the checksums of tables, for backups
 //	backedup    the time of the last good backup
 //	expected    since when a first backup is expected
+//	erasure     there while an erasure of dead values runs, and after one has failed
 //	restoring   there while Restore fills the directory
 //
 // A crash at any time leaves the old or the new content of a file. Numbers in the binary files are

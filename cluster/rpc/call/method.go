@@ -148,6 +148,8 @@ const (
 	Profile Method = 194
 	// ClientPause brings or asks for the CLIENT PAUSE of the cluster; see package clientpause.
 	ClientPause Method = 195
+	// Erase makes the callee remove dead values from its files, and asks whether it has; see package erasure.
+	Erase Method = 196
 	// Greeting carries the first requests of a connection; see package greeting.
 	Greeting Method = 230
 	// Spans asks how far apart the keys of recent transactions lie; see package span.
@@ -187,7 +189,7 @@ func (m Method) answerNeeds() flush.Position {
 	switch m {
 	case Query, Links, Waive, Hold, Unhold, Snapshot, Scripts,
 		Election, Opinions, Watch, Owed, Stranded, Pressure, Parting, Reaches, Greet, Ring,
-		Hot, Vitals, Clients, ClientPause, Report, Spans, Configured, Configuration:
+		Hot, Vitals, Clients, ClientPause, Report, Spans, Configured, Configuration, Erase:
 		return flush.None
 	}
 	return flush.All
