@@ -22,7 +22,7 @@
 //	                     Kvstore-Backup has its Backup, with an error if it is incomplete
 //	POST /v1/backup/repository   {"repository": "s3://bucket/prefix", "dc": ""}: backs up the cluster.
 //	                     Returns an Upload on each line, the last one with "done" or "error"
-//	POST /v1/backup/drop-flushed   {}: all members remove the data from before flushes; returns
+//	POST /v1/backup/drop-flushed   {}: all members remove the checkpoints of flushes, and begin an erasure; returns
 //	                     {"dropped": 3}, or 409 with those that may not have
 //	GET  /v1/cluster     Cluster: the members and the progress of transfers between them
 //	POST /v1/cluster/plan     Change: returns its Plan without making the change

@@ -162,7 +162,7 @@ command fails if a restore would fail or give CORRUPT. It needs no running node.
 			example: "backup prune s3://backups/shop --keep=14d",
 		},
 		{
-			name: "backup drop-flushed", summary: "delete what all nodes keep to undo FLUSHALL and FLUSHDB",
+			name: "backup drop-flushed", summary: "give up undoing flushes, and erase dead values at all nodes",
 			example: "backup drop-flushed",
 		},
 		{

@@ -36,6 +36,7 @@ type Env struct {
 	Dump      *dumpfile.File  // nil refuses SAVE
 	Shutdown  func(save bool) // starts a graceful shutdown and returns immediately
 	SyncLog   func() error    // waits until the disk has all writes of this node
+	Erasure   Erasure         // nil refuses BGREWRITEAOF
 	Info      Info
 	Users     *acl.Users
 	// Passwords returns the configured passwords of the default user.

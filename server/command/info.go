@@ -231,9 +231,7 @@ func infoPersistence(_ context.Context, c *Ctx, w *infoWriter) {
 	w.number("async_loading", 0)
 	infoDump(c.Env, w)
 	w.number("aof_enabled", 1)
-	w.number("aof_rewrite_in_progress", 0)
-	w.number("aof_rewrite_scheduled", 0)
-	w.line("aof_last_bgrewrite_status", "ok")
+	infoErasure(c.Env, w)
 	w.either("aof_last_write_status", c.Env.Readiness.WriteError() == nil, "ok", "err")
 }
 

@@ -6,7 +6,7 @@ import (
 )
 
 // infoConstants has, by section, the fields of Redis about things that a node never does: it does not fork, write
-// snapshots, rewrite a log, feed replicas of Redis, defragment, rehash, close a client for its input, or use threads for
+// snapshots, feed replicas of Redis, defragment, rehash, close a client for its input, or use threads for
 // I/O alone. Each has the value of a Redis that has never done so, which is 0 unless it is given.
 var infoConstants = map[string]string{
 	"server": `io_threads_active`,
@@ -14,8 +14,7 @@ var infoConstants = map[string]string{
 		lazyfree_pending_objects lazyfreed_objects mem_overhead_db_hashtable_rehashing`,
 	"persistence": `current_cow_peak current_cow_size current_cow_size_age current_fork_perc:0.00
 		current_save_keys_processed current_save_keys_total
-		rdb_last_cow_size rdb_last_load_keys_expired rdb_last_load_keys_loaded aof_last_rewrite_time_sec:-1
-		aof_current_rewrite_time_sec:-1 aof_rewrites aof_rewrites_consecutive_failures aof_last_cow_size
+		rdb_last_cow_size rdb_last_load_keys_expired rdb_last_load_keys_loaded aof_last_cow_size
 		module_fork_in_progress module_fork_last_cow_size`,
 	"stats": `total_net_repl_input_bytes total_net_repl_output_bytes instantaneous_input_repl_kbps:0.00
 		instantaneous_output_repl_kbps:0.00 sync_full sync_partial_ok sync_partial_err latest_fork_usec total_forks

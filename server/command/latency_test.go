@@ -25,6 +25,7 @@ func TestLatencyHistogram(t *testing.T) {
 
 func TestCommandsAboutTheDisk(t *testing.T) {
 	f := newFamily(t, 3)
+	f.env.Erasure = new(fakeErasure)
 	f.env.SyncLog = func() error { return errors.New("the disk has failed") }
 	f.script(`
 		BGREWRITEAOF   => -ERR the disk has failed
@@ -37,7 +38,7 @@ func TestCommandsAboutTheDisk(t *testing.T) {
 	f.env.SyncLog = func() error { return nil }
 	f.config.values["storage.fsync"], f.env.Info.ConfigFile = "always", "/etc/kvstore.toml"
 	f.script(`
-		BGREWRITEAOF   => +OK
+		BGREWRITEAOF   => +Background append only file rewriting started
 		CONFIG REWRITE => -ERR Rewriting config file: kvstore never writes it; put the changed settings into /etc/kvstore.toml
 		WAITAOF 1 2 0  => *2 :1 :1`)
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"path/filepath"
-	"time"
 
 	"github.com/tidwall/redcon"
 
@@ -15,7 +14,7 @@ import (
 	"kvstore/server/rdb"
 )
 
-// saveCommands returns the commands about the file dump.rdb, which is for other programs. A node never reads it.
+// saveCommands returns the commands about files. dump.rdb is for other programs, and a node never reads it.
 func saveCommands() []*Command {
 	const flags, ofAllData = Admin | NoScript | NoAsyncLoading, "O(N) in the size of the data"
 	return []*Command{
@@ -36,9 +35,10 @@ func saveCommands() []*Command {
 			Args:    []Arg{tokenArg("schedule", "SCHEDULE").since("3.2.2").optional()}, Wait: runBackgroundSave,
 		},
 		{
-			Name: "bgrewriteaof", Arity: 1, Flags: flags, Since: "1.0.0", Complexity: "O(N) in the writes that are not on the disk yet",
-			Summary: "Waits until the disk of this node has all that the node has stored. There is nothing to rewrite: a node replaces its log by tables all the time.",
-			Wait:    func(_ context.Context, c *Ctx) { c.Err = c.Env.SyncLog(); c.OK() },
+			Name: "bgrewriteaof", Arity: 1, Flags: flags, Since: "1.0.0", Complexity: ofAllData,
+			Summary: "Begins to erase deleted, overwritten, expired and flushed values from the files of the nodes within `server.scope`. " +
+				"No earlier flush can be undone afterwards. It replies once the disk of this node has all that the node has stored.",
+			Wait: runRewrite,
 		},
 	}
 }
@@ -112,13 +112,8 @@ func (e *Env) lastSave(s dumpfile.Status) int64 { return cmp.Or(s.Saved, e.Info.
 
 // infoDump writes the lines of INFO persistence about the file.
 func infoDump(e *Env, w *infoWriter) {
-	s, took, running := e.dumpStatus(), int64(-1), int64(-1)
-	if s.Took > 0 {
-		took = int64(s.Took.Seconds())
-	}
-	if !s.Began.IsZero() {
-		running = int64(time.Since(s.Began).Seconds())
-	}
+	s := e.dumpStatus()
+	took, running := infoSeconds(s.Took, s.Began)
 	w.number("rdb_changes_since_last_save", int64(s.Changes))
 	w.flag("rdb_bgsave_in_progress", running >= 0)
 	w.number("rdb_last_save_time", e.lastSave(s))

@@ -9,12 +9,12 @@ import (
 // scopes says whom the commands without keys concern. The manual marks each command with its scope. A name
 // stands for those of its subcommands that no other scope has.
 var scopes = map[string]string{
-	"by `server.scope`":    "CLIENT LIST, CLIENT KILL, CLIENT PAUSE, CLIENT UNPAUSE, CONFIG SET, MONITOR",
+	"by `server.scope`":    "BGREWRITEAOF, CLIENT LIST, CLIENT KILL, CLIENT PAUSE, CLIENT UNPAUSE, CONFIG SET, MONITOR",
 	"a client of any node": "CLIENT UNBLOCK, CLIENT TRACKING",
 	"the cluster": "ACL, CLUSTER, DBSIZE, FLUSHALL, FLUSHDB, FUNCTION, KEYS, PSUBSCRIBE, PSYNC, " +
 		"PUBLISH, PUBSUB, PUNSUBSCRIBE, RANDOMKEY, SCAN, SCRIPT, SUBSCRIBE, SWAPDB, " +
 		"SYNC, UNSUBSCRIBE, VCLOCK SCAN",
-	"the node": "ACL LOG, ACL SAVE, BGREWRITEAOF, BGSAVE, COMMAND, CONFIG, HEALTH, INFO, " +
+	"the node": "ACL LOG, ACL SAVE, BGSAVE, COMMAND, CONFIG, HEALTH, INFO, " +
 		"LASTSAVE, LATENCY, LOLWUT, MEMORY, MODULE, PING, REPLICAOF, ROLE, " +
 		"SAVE, SHUTDOWN, SLAVEOF, SLOWLOG, TIME",
 	"the connection": "ASKING, AUTH, CLIENT, DISCARD, ECHO, EXEC, HELLO, MULTI, QUIT, QUORUM, " +

@@ -23,7 +23,7 @@ func TestCommandsOfOperators(t *testing.T) {
 		}
 	}
 	c.Expect("BGSAVE SCHEDULE", "Background saving started")
-	c.Expect("BGREWRITEAOF", "OK")
+	c.Expect("BGREWRITEAOF", "Background append only file rewriting started")
 	c.Expect("MEMORY PURGE", "OK")
 	c.Expect("CLUSTER REPLICAS "+c.Do("CLUSTER", "MYID"), "[]")
 	c.Expect("CLUSTER REPLICAS nobody", "-ERR Unknown node nobody")

@@ -67,6 +67,7 @@ func TestUndoAFlush(t *testing.T) {
 	if left, _ := filepath.Glob(nodes[2].Data() + "/replaced-*"); left != nil {
 		t.Errorf("%s is left", left)
 	}
+	awaitErased(t, nodes[2]) // it would drop the next checkpoints too
 	c.Expect("CONFIG SET storage.keep_flushed 0s", "OK")
 	c.Expect("FLUSHALL", "OK")
 	if said := mustRun(t, "backup", "drop-flushed", "--admin.listen="+nodes[2].Admin); !strings.Contains(said, "dropped 2 checkpoints") {
