@@ -176,6 +176,22 @@ func TestEraseEachKindOfDeadValue(t *testing.T) {
 	}
 }
 
+// Background work removes these values from their records within a second or two, which an erasure must not outrun.
+func TestEraseRightAfterTheDeletion(t *testing.T) {
+	need.Long(t)
+	t.Parallel()
+	nodes := process.Cluster(t, 3, searchable...)
+	awaitLevel(t, nodes)
+	c := process.Dial(t, nodes[0].Client)
+	for range 2 {
+		for _, name := range []string{"pages", "entry of a journal", "overflow record"} {
+			send(t, c, name, deaths[name].write+"; "+deaths[name].kill)
+			erase(t, nodes[0])
+			expectNoSecrets(t, nodes...)
+		}
+	}
+}
+
 // Either command is enough, and the names of flushed keys go too.
 func TestEraseFlushedData(t *testing.T) {
 	need.Long(t)
