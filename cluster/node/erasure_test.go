@@ -8,6 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/vfs"
 )
 
@@ -42,6 +46,33 @@ func TestErasureWaitsForAStagedBackup(t *testing.T) {
 	})
 	if n.awaitErasure(t); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestErasureWaitsForJournalsAndOverflowRecords(t *testing.T) {
+	t.Parallel()
+	for _, nameOf := range []func(*ring.Ring, ring.Partition) []byte{journal.Name, journal.OverflowName} {
+		n := openAlone(t)
+		name := nameOf(n.ring.Load(), 0)
+		store := func(run uint64) {
+			at, err := n.clock.Now()
+			entry := journal.Entry{Run: journal.Run{ID: journal.ID{Node: 1, Number: run}}, Effects: []byte("a value")}
+			var o vclock.Object
+			if err == nil {
+				_, err = o.Update(vclock.Dot{Node: 1, Time: at}, nil, vclock.Sibling{Kind: vclock.String, Value: entry.Append(nil)})
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			n.put(t, replica.Journals, string(name), o.Append(nil))
+		}
+		store(1)
+		n.beginErasure(t, "waiting for transactions")
+		if time.Sleep(200 * time.Millisecond); n.Erasure.Status().Step != "waiting for transactions" {
+			t.Errorf("the erasure has not waited for the record %q", name)
+		}
+		store(2) // a later run does not hold it up
+		n.awaitErasure(t)
 	}
 }
 
