@@ -65,6 +65,8 @@ func (d *DB) pickErasure(s *readState) (j *job) {
 		return nil
 	case c.busy[t.Number] || d.salvager.pending()[t.Number]:
 		return nil
+	case !d.cleaner.isDone() && !d.hasRoomToErase(t):
+		return nil // the space of the last table is about to return
 	case p.level == valueLevel:
 		j = newCollection(t)
 		j.paced = true
@@ -129,11 +131,14 @@ func (d *DB) examine(j *job, s *readState) (isDue bool, err error) {
 			return false, err
 		}
 	}
-	if t := j.inputs[0]; t.Size+d.mergeMargin() > d.freeSpace() || d.pinningOf(s.version).pins(t) {
+	if t := j.inputs[0]; !d.hasRoomToErase(t) || d.pinningOf(s.version).pins(t) {
 		return false, refusal(errNoSpace)
 	}
 	return true, nil
 }
+
+// hasRoomToErase reports whether the rewrite of a table leaves writers their space.
+func (d *DB) hasRoomToErase(t *table) bool { return t.Size+d.mergeMargin() <= d.freeSpace() }
 
 // dropsAny reports whether the filter of a job drops a record of its table that is not later than the erasure.
 func (d *DB) dropsAny(j *job, s *readState) (drops bool, err error) {

@@ -155,8 +155,10 @@ func TestEraseLeavesNoDeadValue(t *testing.T) {
 		lo, hi := []byte{0x10}, []byte{0x11}
 		must(t, e.DropRange(lo, hi))
 		maps.DeleteFunc(e.now, func(k, _ string) bool { return k[0] == lo[0] })
+		must(t, e.Flush())
+		synctest.Wait()
 		e.put(1)
-		e.put(1)
+		e.put(1) // the log has the value before
 		e.expectDead()
 		kinds := map[string]bool{}
 		for _, name := range e.dead(e.now, e.made) {
