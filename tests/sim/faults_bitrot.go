@@ -130,6 +130,15 @@ func (m *machine) needsOperator(err error) bool {
 	return r == nil || len(r.Replicas(0)) == 1
 }
 
+// checkNoFalseLoss fails if a start has taken what a kill or a power failure has left for damage. The node would hide
+// that, because it salvages its files and starts.
+func (m *machine) checkNoFalseLoss() {
+	names, _ := m.disk.List(filepath.Join(directory, storage.QuarantineName)) // mostly there is none
+	if !m.hasRotted && !m.damagedFiles && slices.ContainsFunc(names, RotManifest.damages) {
+		m.w.fail("available", "%s has salvaged files that no fault has damaged: %v", m.name(), names)
+	}
+}
+
 // impatient is a disk on which a file ends at a bad sector. An engine would wait for the device to recover, and
 // an inspection must take no time.
 type impatient struct{ vfs.FS }

@@ -94,6 +94,7 @@ func TestDamagedEndOfALogTakesNoWriteBack(t *testing.T) {
 					damaged.cutPower()
 				}
 				end := damaged.findLogEnd(t, value)
+				damaged.hasRotted = true
 				if err := vfs.WriteFile(damaged.disk, end.name, c.damage(end)); err != nil {
 					t.Fatal(err)
 				}

@@ -264,6 +264,7 @@ func (m *machine) opened(p *process, node *node.Node, err error) {
 	if p.node = node; m.nodeID == 0 || m.w.wasNeverMember(m.nodeID) || m.w.autoRemoved(m.nodeID) {
 		m.nodeID = node.Self().ID // a replacement node keeps the ID of the place that it takes
 	}
+	m.checkNoFalseLoss()
 	m.watchRefusal(p)
 	if m.w.c.Pipeliners > 0 {
 		p.frontend = m.w.serve(p)
