@@ -105,7 +105,8 @@
 //   - Tables (sstable): compressed blocks with checksums, bloom filters and an index. cache keeps blocks
 //     outside the Go heap.
 //   - Levels: flush.go writes level 0, compaction picks and merges tables, and manifest records each change
-//     of the tree. reclaim.go rewrites tables that are partly obsolete.
+//     of the tree. reclaim.go rewrites tables that are partly obsolete, and erase.go all that have an
+//     obsolete record.
 //   - Reading: readers hold an immutable read state (state.go). TryGet gives up where it would have to wait
 //     for the disk, so event loops never block.
 //   - Sums (sums.go, sum): one XOR of record hashes for each leaf of the token space. They are exact after
