@@ -97,6 +97,9 @@ func (k *Keeper) fillWith(ctx context.Context, n ring.Partition, moved func(keys
 	if o.whole() == 0 && !o.all() {
 		return fmt.Errorf("no whole replica to fill from: %w", o.failure)
 	}
+	if err := k.checkDamagedLogs(ctx, r, n, o); err != nil {
+		return err
+	}
 	// Records that are lost from here on are restored by the next attempt, which first checks its
 	// sources.
 	if err := k.restoreLost(ctx, r, n, k.lost(r, n), o); err != nil {
@@ -306,7 +309,7 @@ func (k *Keeper) endFill(r *ring.Ring, n ring.Partition, edition uint32, horizon
 	ended := false
 	err := k.change([]ring.Partition{n}, true, func(_ int, p *partition) {
 		if ended = p.filling && p.edition == edition && p.clean >= p.reported; ended {
-			p.filling, p.sources, p.reason = false, nil, ""
+			p.filling, p.sources, p.reason, p.forgetLost = false, nil, "", false
 			p.agreed, p.collected, p.parted = p.clean, horizon, 0
 		}
 	})

@@ -3,6 +3,7 @@ package merkle
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 
 	"kvstore/cluster/internal/codec"
@@ -35,6 +36,39 @@ func (k *Keeper) lostInAllCopies(r *ring.Ring, n ring.Partition, o *sources) boo
 		k.o.Logger.Error().Uint16("partition", uint16(n)).Msg(errLostInAllCopies.Error())
 	}
 	return len(spans) > 0
+}
+
+var errMostLogsDamaged = errors.New("most replicas have damaged logs, so acknowledged writes may be missing; " +
+	"kvstore repair --forget-lost goes on with what is left")
+
+// checkDamagedLogs returns an error while a copy that may have lost any record, as by a damaged log, must not be filled.
+// If a majority has such a loss, no replica may have a write that it has acknowledged, so an operator has to decide. A
+// fill clears the evidence. So it also waits for the absent replicas that could complete that majority.
+func (k *Keeper) checkDamagedLogs(ctx context.Context, r *ring.Ring, n ring.Partition, o *sources) error {
+	isAll := func(lost []span) bool { return len(without([]span{leavesOf(r, n).tokens()}, lost)) == 0 }
+	if o.living == 0 || k.partitionState(n).forgetLost || !isAll(k.lost(r, n)) {
+		return nil
+	}
+	damaged, absent, majority := 1, o.living-len(o.states), len(r.Replicas(n))/2+1
+	for id, s := range o.states {
+		if s.whole() {
+			continue
+		}
+		lost, err := k.lostAt(ctx, n, id, s)
+		if err != nil {
+			return fmt.Errorf("node %s: %w", k.o.Peers.Name(id), err)
+		}
+		if isAll(lost) {
+			damaged++
+		}
+	}
+	switch {
+	case damaged >= majority:
+		return errMostLogsDamaged
+	case damaged+absent >= majority:
+		return fmt.Errorf("too few replicas are known to be undamaged: %w", o.failure)
+	}
+	return nil
 }
 
 // notLostAt returns the parts of spans that another copy has not lost.

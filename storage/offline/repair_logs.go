@@ -24,9 +24,10 @@ func (r *repair) logs(lenient bool) error {
 	if err := s.run(r.state.Log); err != nil {
 		return err
 	}
-	last, lost, cut := r.state.Flushed, uint64(0), false
+	last, lost, cut, isDamaged := r.state.Flushed, uint64(0), false, false
 	for _, l := range s.states {
 		for _, d := range l.damage {
+			isDamaged = true
 			r.report("%s %s", storage.LogName(l.number), describe(d))
 		}
 		there, err := r.exists(storage.LogName(l.number))
@@ -65,6 +66,9 @@ func (r *repair) logs(lenient bool) error {
 	}
 	if r.changed {
 		r.state.Log = 0
+	}
+	if isDamaged && last == 0 { // nothing is left, but a mark needs a number that later operations exceed
+		r.state.Flushed, lost = 1, 1
 	}
 	if lost > 0 {
 		r.markAllLost(lost)

@@ -40,6 +40,15 @@ func (m *machine) findLogEnd(t *testing.T, value string) logEnd {
 	return logEnd{}
 }
 
+// damageLogEnd replaces the log that has a value.
+func (m *machine) damageLogEnd(t *testing.T, value string, damage func(logEnd) []byte) {
+	end := m.findLogEnd(t, value)
+	m.hasRotted = true
+	if err := vfs.WriteFile(m.disk, end.name, damage(end)); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func playDurableScene(t *testing.T, schedule func(*journalScene)) {
 	limitGC(t)
 	c := journalSceneConfig(*fromSeed)
@@ -93,11 +102,7 @@ func TestDamagedEndOfALogTakesNoWriteBack(t *testing.T) {
 				} else {
 					damaged.cutPower()
 				}
-				end := damaged.findLogEnd(t, value)
-				damaged.hasRotted = true
-				if err := vfs.WriteFile(damaged.disk, end.name, c.damage(end)); err != nil {
-					t.Fatal(err)
-				}
+				damaged.damageLogEnd(t, value, c.damage)
 				s.runFor(2 * time.Second)
 				damaged.start()
 				behind.start()
@@ -108,6 +113,45 @@ func TestDamagedEndOfALogTakesNoWriteBack(t *testing.T) {
 				whole.kill() // the other two have their copies and their votes now
 				s.runFor(3 * time.Second)
 				s.expectValue(s.b, key, value, false)
+			})
+		})
+	}
+}
+
+// The logs of both machines that have a write are damaged. All three start, but serve nothing until an operator accepts
+// the loss. In a young cluster, a log that is gone leaves nothing at all.
+func TestTwoDamagedLogsWaitForTheOperator(t *testing.T) {
+	for name, damage := range map[string]func(logEnd) []byte{
+		"a flipped bit": func(e logEnd) []byte { e.content[e.at] ^= 1; return e.content },
+		"no content":    func(logEnd) []byte { return nil },
+	} {
+		t.Run(name, func(t *testing.T) {
+			playDurableScene(t, func(s *journalScene) {
+				const key, value = "order", "paid in full"
+				s.finish(s.command(s.a, "set", key, "open"))
+				s.runFor(time.Second)
+				s.machines[s.c].kill()
+				s.runFor(3 * time.Second)
+				s.finish(s.command(s.a, "set", key, value))
+				s.runFor(2 * time.Second)
+				damaged := []*machine{s.machines[s.a], s.machines[s.b]}
+				for _, m := range damaged {
+					m.kill()
+					m.damageLogEnd(t, value, damage)
+				}
+				s.machines[s.c].start()
+				for _, m := range damaged { // the first one must not forget its loss before it has met the second
+					m.start()
+					s.runFor(20 * time.Second)
+				}
+				for _, m := range s.machines {
+					s.expectValue(m.index, key, value, true)
+				}
+				if _, err := s.machines[s.c].up().Repair.Repair(0, 0, true); err != nil {
+					t.Fatal(err)
+				}
+				s.runFor(20 * time.Second)
+				s.expectValue(s.a, key, "open", false)
 			})
 		})
 	}
