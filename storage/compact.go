@@ -400,7 +400,7 @@ func (d *DB) builderOf(j *job, s *readState) builder {
 		b.pacer.spareReaders()
 	}
 	if j.overlay == nil {
-		b.minFree = d.mergeMargin()
+		b.minFree = d.marginOf(j)
 		return b
 	}
 	b.splitLevel0 = d.lowOnSpace(s)

@@ -138,7 +138,19 @@ func (d *DB) examine(j *job, s *readState) (isDue bool, err error) {
 }
 
 // hasRoomToErase reports whether the rewrite of a table leaves writers their space.
-func (d *DB) hasRoomToErase(t *table) bool { return t.Size+d.mergeMargin() <= d.freeSpace() }
+func (d *DB) hasRoomToErase(t *table) bool { return t.Size+d.eraseMargin() <= d.freeSpace() }
+
+// eraseMargin returns the space that an erasure leaves free: that of one flush. Unlike a merge, it gives the space of
+// each table back before it takes the next.
+func (d *DB) eraseMargin() int64 { return d.options.MemtableSize }
+
+// marginOf returns the space that a job must leave free before it begins a table.
+func (d *DB) marginOf(j *job) int64 {
+	if j.pass != nil {
+		return d.eraseMargin()
+	}
+	return d.mergeMargin()
+}
 
 // dropsAny reports whether the filter of a job drops a record of its table that is not later than the erasure.
 func (d *DB) dropsAny(j *job, s *readState) (drops bool, err error) {

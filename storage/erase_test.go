@@ -365,11 +365,11 @@ func TestEraseNeedsLittleSpaceAndLeavesWritersTheirs(t *testing.T) {
 		}
 		must(t, e.Flush())
 		size := storedBytes(e.DB)
-		e.disk.SetCapacity(e.disk.Used() + e.mergeMargin())
+		e.disk.SetCapacity(e.disk.Used() + e.eraseMargin())
 		if err := e.erase(); !errors.Is(err, ErrFull) || e.WriteError() != nil {
 			t.Fatalf("without room the erasure returns %v, and writes %v", err, e.WriteError())
 		}
-		e.disk.SetCapacity(e.disk.Used() + e.mergeMargin() + size/10)
+		e.disk.SetCapacity(e.disk.Used() + e.eraseMargin() + size/10)
 		must(t, e.erase())
 		e.expectErased()
 	})
