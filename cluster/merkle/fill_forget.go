@@ -64,6 +64,9 @@ func (k *Keeper) checkDamagedLogs(ctx context.Context, r *ring.Ring, n ring.Part
 	}
 	switch {
 	case damaged >= majority:
+		if text := errMostLogsDamaged.Error(); k.partitionState(n).reason != text {
+			k.o.Logger.Error().Uint16("partition", uint16(n)).Msg(text)
+		}
 		return errMostLogsDamaged
 	case damaged+absent >= majority:
 		return fmt.Errorf("too few replicas are known to be undamaged: %w", o.failure)
