@@ -97,7 +97,7 @@ func (k *Keeper) fillWith(ctx context.Context, n ring.Partition, moved func(keys
 	if o.whole() == 0 && !o.all() {
 		return fmt.Errorf("no whole replica to fill from: %w", o.failure)
 	}
-	if err := k.checkDamagedLogs(ctx, r, n, o); err != nil {
+	if err := k.checkDamagedCopies(ctx, r, n, o); err != nil {
 		return err
 	}
 	// Records that are lost from here on are restored by the next attempt, which first checks its

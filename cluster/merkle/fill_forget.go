@@ -38,13 +38,14 @@ func (k *Keeper) lostInAllCopies(r *ring.Ring, n ring.Partition, o *sources) boo
 	return len(spans) > 0
 }
 
-var errMostLogsDamaged = errors.New("most replicas have damaged logs, so acknowledged writes may be missing; " +
+var errMostCopiesDamaged = errors.New("most replicas are damaged, so acknowledged writes may be missing; " +
 	"kvstore repair --forget-lost goes on with what is left")
 
-// checkDamagedLogs returns an error while a copy that may have lost any record, as by a damaged log, must not be filled.
-// If a majority has such a loss, no replica may have a write that it has acknowledged, so an operator has to decide. A
-// fill clears the evidence. So it also waits for the absent replicas that could complete that majority.
-func (k *Keeper) checkDamagedLogs(ctx context.Context, r *ring.Ring, n ring.Partition, o *sources) error {
+// checkDamagedCopies returns an error while a damaged copy must not be filled. It is for a copy that may have lost any
+// record, by a damaged log or a missing table. If a majority has such a loss, no other replica may have a write that they
+// have acknowledged, so an operator has to decide. A fill clears the evidence. So it also waits for the absent replicas
+// that could complete that majority.
+func (k *Keeper) checkDamagedCopies(ctx context.Context, r *ring.Ring, n ring.Partition, o *sources) error {
 	isAll := func(lost []span) bool { return len(without([]span{leavesOf(r, n).tokens()}, lost)) == 0 }
 	if o.living == 0 || k.partitionState(n).forgetLost || !isAll(k.lost(r, n)) {
 		return nil
@@ -64,10 +65,10 @@ func (k *Keeper) checkDamagedLogs(ctx context.Context, r *ring.Ring, n ring.Part
 	}
 	switch {
 	case damaged >= majority:
-		if text := errMostLogsDamaged.Error(); k.partitionState(n).reason != text {
+		if text := errMostCopiesDamaged.Error(); k.partitionState(n).reason != text {
 			k.o.Logger.Error().Uint16("partition", uint16(n)).Msg(text)
 		}
-		return errMostLogsDamaged
+		return errMostCopiesDamaged
 	case damaged+absent >= majority:
 		return fmt.Errorf("too few replicas are known to be undamaged: %w", o.failure)
 	}

@@ -126,7 +126,7 @@ does not serve requests, the command prints the reason, and the exit code is 1.
 --admin.listen=HOST:PORT.
   --partition P   repairs one partition instead of all
   --forget-lost   accepts the loss of records that are damaged on all replicas,
-                  or in the logs of most. Until then, reads of their keys fail
+                  or may be lost on most. Until then, reads of their keys fail
   --json          prints JSON
 `
 	case "ring":
