@@ -69,7 +69,7 @@ kind: StatefulSet
 metadata:
   name: kvstore
   annotations:
-    checksum/pods: ac3afd7aef811030bb300dd34d61f6cb828f4944101de7a116987d9972cf3cda
+    checksum/pods: 123b48148853c40906ed7c7ac047358d46b343ec7f8b99c84bd751395b8422e8
 spec:
   replicas: 3
   serviceName: kvstore-nodes
