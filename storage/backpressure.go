@@ -154,7 +154,7 @@ func (d *DB) delayWriter(bytes int) {
 		d.owed.Store(0)
 		return // The backlog then grows for another reason than the rate of writes.
 	}
-	filled := d.filled(d.active)
+	filled := float64(d.used()) / float64(d.room())
 	s := d.state.Load()
 	rest := d.backpressure.charge(s, filled, bytes, time.Now())
 	if d.options.SelfPaced {

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 
 	"kvstore/storage/internal/wal"
@@ -16,9 +17,10 @@ type Batch struct {
 	ops   []byte
 	count int
 	// ranges counts the range deletions in the batch. They need a new read state.
-	ranges int
-	sums   int // operations that change a sum
-	err    error
+	ranges  int
+	sums    int // operations that change a sum
+	entries batchEntries
+	err     error
 	// patched is memory for Apply; see patcher.prepare.
 	patched []patchedOp
 	// Urgent allows the batch on a full disk, as long as the reserve lasts (Options.Reserve); see
@@ -82,14 +84,11 @@ func (b *Batch) Reset() { *b = Batch{ops: b.ops[:0], patched: b.patched[:0]} }
 // add appends an operation. If the operation exceeds a limit, it is dropped and Apply returns the
 // error.
 func (b *Batch) add(kind wal.OpKind, key, value []byte, delta uint64) {
-	err := checkSize(key, value)
-	if err == nil && len(b.ops)+len(key)+len(value)+wal.OpOverhead > MaxBatchSize {
-		err = fmt.Errorf("batch of more than %d bytes: %w", MaxBatchSize, ErrTooLarge)
+	if err := checkSize(key, value); err != nil {
+		b.err = cmp.Or(b.err, err)
+		return
 	}
-	if err != nil {
-		if b.err == nil {
-			b.err = err
-		}
+	if !b.fits(len(key) + len(value)) {
 		return
 	}
 	if delta == 0 {
@@ -102,12 +101,24 @@ func (b *Batch) add(kind wal.OpKind, key, value []byte, delta uint64) {
 	b.count++
 }
 
+// fits reports whether the batch takes another operation with size bytes. If not, Apply returns the error.
+func (b *Batch) fits(size int) bool {
+	if size > MaxBatchSize-wal.OpOverhead-b.weight() {
+		b.err = cmp.Or(b.err, fmt.Errorf("batch of more than %d bytes: %w", MaxBatchSize, ErrTooLarge))
+		return false
+	}
+	return true
+}
+
+// weight is Size with the values that lie in entries.
+func (b *Batch) weight() int { return len(b.ops) + b.entries.referenced }
+
 func checkSize(key, value []byte) error {
 	if len(key) > MaxKeySize {
 		return longKeyError(key)
 	}
 	if len(value) > MaxValueSize {
-		return fmt.Errorf("value of %d bytes: %w", len(value), ErrTooLarge)
+		return longValueError(len(value))
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func (d *DB) nextFlushSize() int64 {
 	if s == nil || len(s.immutable) == 0 {
 		return 0
 	}
-	return s.immutable[len(s.immutable)-1].table.Bytes()
+	return s.immutable[len(s.immutable)-1].table.Bytes() + d.carrySize()
 }
 
 // minFreeSpace returns the space that reclaiming must leave on the disk, for its manifest edits.

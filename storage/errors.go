@@ -60,3 +60,7 @@ func longKeyError(k []byte) error {
 	}
 	return fmt.Errorf("key of %d bytes: %w; the limit is %d", len(k), ErrTooLarge, limit)
 }
+
+func longValueError(length int) error {
+	return fmt.Errorf("value of %d bytes: %w", length, ErrTooLarge)
+}

@@ -386,7 +386,19 @@ func TestEveryCallFails(t *testing.T) {
 func (o modelOp) addTo(b *Batch) {
 	switch o.kind {
 	case 's':
-		b.Set([]byte(o.key), []byte(o.value))
+		if o.at.Index == 0 {
+			b.Set([]byte(o.key), []byte(o.value))
+		} else {
+			b.SetFromEntry([]byte(o.key), o.at, 0)
+		}
+	case opEntry:
+		b.AppendEntry(o.at.Stream, o.at.Index, o.term, []byte(o.value))
+	case opCut:
+		b.CutEntries(o.at.Stream, o.at.Index)
+	case opRestart:
+		b.RestartStream(o.at.Stream, o.at.Index)
+	case opApplied:
+		b.MarkApplied(o.at.Stream, o.at.Index)
 	case 'd':
 		b.Delete([]byte(o.key))
 	case 'r':

@@ -53,10 +53,13 @@ func (d *DB) flushOldest() bool {
 
 // flush writes m, the oldest immutable memtable, to the tree.
 func (d *DB) flush(m *memoryTable) error {
+	if err := d.awaitCarry(m); err != nil {
+		return err
+	}
 	began := time.Now()
 	s := d.acquire()
 	defer s.release()
-	c := change{flushed: m, edit: manifest.Edit{Log: d.logAfter(m), Flushed: m.last}}
+	c := change{flushed: m, edit: manifest.Edit{Log: d.logAfter(m), Flushed: m.last, Applied: m.applied}}
 	for _, r := range s.ranges.list() {
 		if r.Seq <= m.last && r.Seq > s.version.flushed {
 			c.edit.Ranges = append(c.edit.Ranges, r)

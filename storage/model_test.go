@@ -17,14 +17,18 @@ import (
 type modelOp struct {
 	key, value string
 	hi         string
-	kind       byte // 's'et, 'd'elete, 'r'ange
+	kind       byte // 's'et, 'd'elete, 'r'ange, or a kind for streams
+	// at is the place of an operation on a stream. A set with an index takes its value from there.
+	at   EntrySpan
+	term uint64
 }
 
 // model is the expected state of an engine: its operations, and the sorted map that results from
 // them.
 type model struct {
-	ops []modelOp
-	now map[string]string
+	ops     []modelOp
+	now     map[string]string
+	streams modelStreams
 }
 
 func (m *model) do(o modelOp) {
@@ -32,7 +36,11 @@ func (m *model) do(o modelOp) {
 	if m.now == nil {
 		m.now = map[string]string{}
 	}
+	if m.streams == nil {
+		m.streams = modelStreams{}
+	}
 	o.apply(m.now)
+	m.streams.apply(o)
 }
 
 func (o modelOp) apply(to map[string]string) {
@@ -49,9 +57,10 @@ func (o modelOp) apply(to map[string]string) {
 // cut removes the operations after the first n, as a crash may.
 func (m *model) cut(n int) {
 	m.ops = m.ops[:n]
-	m.now = map[string]string{}
+	m.now, m.streams = map[string]string{}, modelStreams{}
 	for _, o := range m.ops {
 		o.apply(m.now)
+		m.streams.apply(o)
 	}
 }
 
@@ -79,6 +88,8 @@ type world struct {
 	snapshots        map[*Snapshot]map[string]string
 	// inject, if set, makes calls of the file system fail; see vfs.Faulty.
 	inject func(vfs.Op, string) error
+	// hasEntries adds operations on streams.
+	hasEntries bool
 }
 
 func newWorld(t *testing.T, seed uint64, policy SyncPolicy) *world {
@@ -166,6 +177,8 @@ func (w *world) check(err error) {
 // step does one random operation on the engine and the model.
 func (w *world) step() {
 	switch n := w.r.IntN(1000); {
+	case n < 300 && w.hasEntries:
+		w.check(w.apply(false, w.streamOps()...))
 	case n < 700:
 		w.writeOne()
 	case n < 800:
@@ -214,35 +227,31 @@ func (w *world) writeOne() {
 	case 'd':
 		lsn, err = w.db.Delete([]byte(o.key))
 	case 'r':
-		err = w.db.DropRange([]byte(o.key), []byte(o.hi))
-		lsn = LSN(len(w.model.ops) + 1)
+		w.check(w.dropRange(o))
+		return
 	}
 	w.check(err)
-	w.model.do(o)
-	if lsn != LSN(len(w.model.ops)) {
-		w.t.Fatalf("LSN %d after %d operations", lsn, len(w.model.ops))
+	w.did(lsn, o)
+}
+
+func (w *world) dropRange(o modelOp) error {
+	if w.hasEntries { // DropRange returns no LSN, and a carry may come first
+		defer w.db.requestDropFlush([]byte(o.key), []byte(o.hi))
+		return w.apply(false, o)
 	}
+	err := w.db.DropRange([]byte(o.key), []byte(o.hi))
+	if err == nil {
+		w.model.do(o)
+	}
+	return err
 }
 
 func (w *world) applyBatch() {
-	var b Batch
+	var ops []modelOp
 	for range 1 + w.r.IntN(20) {
-		o := w.randomOp()
-		switch o.kind {
-		case 's':
-			b.Set([]byte(o.key), []byte(o.value))
-		case 'd':
-			b.Delete([]byte(o.key))
-		case 'r':
-			b.DeleteRange([]byte(o.key), []byte(o.hi))
-		}
-		w.model.do(o)
+		ops = append(ops, w.randomOp())
 	}
-	lsn, err := w.db.Apply(&b)
-	w.check(err)
-	if lsn != LSN(len(w.model.ops)) {
-		w.t.Fatalf("LSN %d after %d operations", lsn, len(w.model.ops))
-	}
+	w.check(w.apply(false, ops...))
 }
 
 func (w *world) get() {
@@ -349,6 +358,7 @@ func (w *world) checkpoint() {
 	db, err := Open(dir, tinyOptions(w.disk.View(), w.policy))
 	w.check(err)
 	compareAll(w.t, db, w.model.now)
+	compareStreams(w.t, db, w.model.streams.withoutEntries())
 	w.check(auditValues(db))
 	w.check(db.Close())
 	names, err := w.disk.List(dir)
@@ -381,13 +391,13 @@ func (w *world) restart() {
 		w.closeDead(old)
 	}
 	w.open()
-	last := int(w.db.Metrics().Visible)
-	if last < floor || last > len(w.model.ops) {
+	last := recoveredBy(w.db)
+	if last < floor || !w.model.recoverTo(last) {
 		w.t.Fatalf("recovered %d operations of %d, at least %d were promised", last, len(w.model.ops), floor)
 	}
-	w.model.cut(last)
 	w.floor, w.committed = last, last
 	compareAll(w.t, w.db, w.model.now)
+	compareStreams(w.t, w.db, w.model.streams)
 	w.check(auditValues(w.db))
 }
 
@@ -428,12 +438,15 @@ func compareAll(t *testing.T, db *DB, now map[string]string) {
 	}
 }
 
-func TestEngineAgainstModel(t *testing.T) {
-	for n := range 16 * *seeds {
+func TestEngineAgainstModel(t *testing.T) { againstModel(t, 16, false) }
+
+func againstModel(t *testing.T, runs int, hasEntries bool) {
+	for n := range runs * *seeds {
 		seed := *fromSeed + uint64(n)
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, seed, SyncPolicy(seed%3))
+			w.hasEntries = hasEntries
 			for range 1500 {
 				w.step()
 			}

@@ -317,7 +317,7 @@ func (d *DB) flushLiveRecords() {
 	}
 	m := s.immutable[len(s.immutable)-1]
 	above := d.overlayOfOldest(s)
-	remains := d.minFreeSpace()
+	remains := d.minFreeSpace() + d.carrySize()
 	it := m.table.NewIter()
 	defer it.Close()
 	for ok := it.First(); ok; ok = it.Next() {

@@ -38,7 +38,7 @@ func (d *DB) recover() error {
 	if err != nil {
 		return err
 	}
-	d.tree.state = state
+	d.tree.state, d.streams = state, wal.NewStreams(state.Applied)
 	d.nextFile.Store(max(state.Next, files.last+1))
 	if err := d.openTables(); err != nil {
 		return err
@@ -188,7 +188,12 @@ func (d *DB) finishRecovery(r *replay) error {
 		return err
 	}
 	d.pending = segment{log: w, record: wal.Begin(nil)}
-	c := change{edit: manifest.Edit{Log: w.Number(), Flushed: r.last}, added: tables}
+	last, err := d.carryReplayed(r, w)
+	if err != nil {
+		d.dropTables(tables)
+		return err
+	}
+	c := change{edit: manifest.Edit{Log: w.Number(), Flushed: r.last, Applied: d.streams.Applied()}, added: tables}
 	for _, rd := range d.state.Load().ranges.list() {
 		if rd.Seq > d.tree.state.Flushed {
 			c.edit.Ranges = append(c.edit.Ranges, rd)
@@ -222,7 +227,9 @@ func (d *DB) finishRecovery(r *replay) error {
 	if len(r.held) == 0 {
 		d.active = d.newMemoryTable(d.sums.newLayer())
 	}
-	d.active.log = w.Number()
+	if d.active.log = w.Number(); last > r.last {
+		d.active.last, d.active.entryBytes = last, d.streams.Bytes()
+	}
 	s := d.state.Load()
 	d.publish(d.active, r.held, s.version, s.ranges)
 	c.edit.Inexact = nil // already applied
@@ -230,10 +237,10 @@ func (d *DB) finishRecovery(r *replay) error {
 	if len(r.held) == 0 {
 		d.foldSums(replayed)
 	}
-	d.seq = r.last
-	d.visible.Store(r.last)
-	d.written.Store(r.last)
-	d.durable.Store(r.last)
+	d.seq = last
+	d.visible.Store(last)
+	d.written.Store(last)
+	d.durable.Store(last)
 	return nil
 }
 

@@ -232,6 +232,10 @@ func (r *replay) keepMemtable() {
 		return
 	}
 	d.active.log, d.active.last = r.log, r.last
+	if d.active.entryBytes > 0 { // the log has the carry for all earlier ones
+		d.uncarried = nil
+	}
+	d.noteStreams(d.active)
 	r.held = append([]*memoryTable{d.active}, r.held...)
 	d.active = d.newMemoryTable(d.sums.newLayer())
 	s := d.state.Load()

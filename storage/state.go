@@ -24,6 +24,12 @@ type memoryTable struct {
 	refs atomic.Int64
 	// extra counts the bytes of DB.overfill. It is guarded by DB.mu.
 	extra int64
+	// entryBytes is about the size of the operations on streams in the log.
+	entryBytes int64
+	// applied has the applied indexes of the streams after the last operation. It is set by the rotation.
+	applied map[uint16]uint64
+	// carriedAt is the last operation of the carry that the flush waits for, or 0. It is guarded by DB.mu.
+	carriedAt uint64
 }
 
 // readState is the complete set of data that a reader needs. It is immutable, except for the

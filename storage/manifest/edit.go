@@ -31,6 +31,7 @@
 //	16 mark     id, sequence number, lower bound, upper bound of keys that lost records
 //	17 unmark   id
 //	18 repaired 1: repaired, writes may be lost; 2: acknowledged by the user
+//	19 applied  a stream of entries, and the index up to which tables hold its effects
 //
 // For example, 02 03 05 07 means: replay from log 3, and remove table 7.
 package manifest
@@ -94,6 +95,8 @@ type Edit struct {
 	Dates []byte
 	// Exact and Inexact are the leaves whose sums become exact or inexact with this edit.
 	Exact, Inexact sum.Set
+	// Applied has the new applied indexes of streams.
+	Applied map[uint16]uint64
 }
 
 const (
@@ -147,7 +150,7 @@ func (e *Edit) Append(dst []byte) []byte {
 		dst = appendBytes(append(dst, tagDates), e.Dates)
 	}
 	dst = appendLeaves(appendLeaves(dst, tagExact, e.Exact), tagInexact, e.Inexact)
-	return e.appendDamage(dst)
+	return e.appendApplied(e.appendDamage(dst))
 }
 
 func appendLeaves(dst []byte, tag byte, s sum.Set) []byte {
@@ -213,6 +216,8 @@ func Decode(payload []byte) (Edit, error) {
 			e.Exact = append(e.Exact, d.leaves())
 		case tagInexact:
 			e.Inexact = append(e.Inexact, d.leaves())
+		case tagApplied:
+			e.decodeApplied(&d)
 		default:
 			if !e.decodeDamage(tag, &d) {
 				return Edit{}, &unknownField{tag}

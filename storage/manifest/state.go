@@ -36,6 +36,8 @@ type State struct {
 	Tallies tally.Table
 	// Calendar counts them by a second.
 	Calendar calendar.Calendar
+	// Applied has the applied index of each stream of entries at the operation Flushed.
+	Applied map[uint16]uint64
 }
 
 // NewState returns the state of an empty tree. Exact is empty; a caller that knows that the sums
@@ -79,6 +81,10 @@ func (s *State) Apply(e *Edit) error {
 	for _, m := range e.Marks {
 		s.Marks[m.ID] = m
 	}
+	if s.Applied == nil && len(e.Applied) > 0 {
+		s.Applied = map[uint16]uint64{}
+	}
+	maps.Copy(s.Applied, e.Applied)
 	if e.Repair != 0 {
 		s.Repaired = e.Repair == Mended
 	}
@@ -102,7 +108,7 @@ func (s *State) Apply(e *Edit) error {
 func (s *State) Edit() *Edit {
 	e := &Edit{
 		Exact: s.Exact, Dates: s.Calendar.Append(nil),
-		Next: s.Next, Log: s.Log, Flushed: s.Flushed,
+		Next: s.Next, Log: s.Log, Flushed: s.Flushed, Applied: maps.Clone(s.Applied),
 		Added:  slices.SortedFunc(maps.Values(s.Tables), func(a, b Table) int { return cmp.Compare(a.Number, b.Number) }),
 		Ranges: slices.SortedFunc(maps.Values(s.Ranges), func(a, b Range) int { return cmp.Compare(a.Seq, b.Seq) }),
 		Marks:  slices.SortedFunc(maps.Values(s.Marks), func(a, b Mark) int { return cmp.Compare(a.ID, b.ID) }),

@@ -29,7 +29,24 @@ const (
 	// OpTally has no key. Its Value is a list of changes of package tally.
 	OpTally OpKind = 7
 
-	lastOp = OpTally
+	// OpEntry appends an entry to a stream. Its Value is the payload; see op_stream.go.
+	OpEntry OpKind = 8
+	// OpCut drops the entries after an index.
+	OpCut OpKind = 9
+	// OpRestart drops all entries of a stream, and sets its applied index.
+	OpRestart OpKind = 10
+	// OpApplied drops the entries up to an index, which becomes the applied one.
+	OpApplied OpKind = 11
+	// OpSetFrom and OpSetFromSum are OpSet and OpSetSum whose Value names bytes of an unapplied entry.
+	OpSetFrom    OpKind = 12
+	OpSetFromSum OpKind = 13
+	// OpCutAll drops the unapplied entries of all streams. Only a repair writes it, where a cut may be lost.
+	OpCutAll OpKind = 14
+
+	lastOp = OpCutAll
+
+	// kindsWithDelta has a bit for each kind that has the change of a sum.
+	kindsWithDelta = 1<<OpSetSum | 1<<OpDeleteSum | 1<<OpPatchSum | 1<<OpSetFromSum
 )
 
 // FormatOps is the record format whose payload is a sequence of operations. Each operation has the
@@ -38,7 +55,7 @@ const (
 //	kind     1 byte
 //	key      length (uvarint)
 //	value    length (uvarint); absent for deletions; a range deletion's is its upper bound
-//	delta    8 bytes, of OpSetSum, OpDeleteSum and OpPatchSum only
+//	delta    8 bytes, of OpSetSum, OpDeleteSum, OpPatchSum and OpSetFromSum only
 //	key, value
 const FormatOps uint8 = 1
 
@@ -80,6 +97,8 @@ func AppendSumOp(dst []byte, kind OpKind, key, value []byte, delta uint64) []byt
 		kind = OpSetSum
 	case OpPatch:
 		kind = OpPatchSum
+	case OpSetFrom:
+		kind = OpSetFromSum
 	default:
 		kind = OpDeleteSum
 	}
@@ -113,7 +132,7 @@ func NextOp(ops []byte) (op Op, rest []byte, ok bool) {
 		}
 		ops = ops[n:]
 	}
-	if op.Kind >= OpSetSum && op.Kind != OpPatch && op.Kind != OpTally {
+	if uint(kindsWithDelta)>>op.Kind&1 != 0 {
 		if len(ops) < 8 {
 			return Op{}, nil, false
 		}

@@ -121,7 +121,7 @@ func (b Bases) Apply(op Op) (value []byte, err error) {
 	}
 	if value != nil {
 		b[string(op.Key)] = value
-	} else if op.Kind != OpDeleteRange && op.Kind != OpTally {
+	} else if op.Kind != OpDeleteRange && op.Kind != OpTally && !op.IsOnStream() {
 		delete(b, string(op.Key))
 	}
 	return value, err
