@@ -1,0 +1,144 @@
+package replica
+
+import (
+	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
+)
+
+// blocking says for what an attempt may wait under the key's lock.
+type blocking uint8
+
+const (
+	blockNever blocking = iota
+	blockForObject
+	blockForPages // and for the object
+)
+
+// maxPrepared is how often a worker reads one missing page without the lock and repeats the task. It
+// suffices for a few elements. A task that needs more reads them while it lends the lock out.
+const maxPrepared = 24
+
+// attemptAtOnce is attempt for a caller that cannot wait.
+func (r *Replica) attemptAtOnce(t Applier, k Key) (ready bool, err error) {
+	if ready, err = r.attempt(t, k, blockNever, nil, !mayReplace(t)); err == vclock.ErrOutline {
+		return r.attempt(t, k, blockNever, nil, true)
+	}
+	return ready, err
+}
+
+// attempt runs a task under its stripe's lock. Ready is false when it would have to block for more
+// than it may. If that is for pages, the error is a *Wait. If lent is that lock, others may use it
+// until the write is stored. Unless whole is set, the task may get an outline.
+func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock, whole bool) (ready bool, err error) {
+	r.counts.prefetch(k)
+	s := r.borrow()
+	defer r.giveBack(s)
+	var over chan struct{}
+	takeBack := func() {
+		if lent != nil {
+			lent.takeBack(over)
+			close(over)
+			lent = nil
+		}
+	}
+	if lent != nil {
+		over = lent.lend(k.Token)
+		defer takeBack()
+	}
+	if p, ok := t.(Prover); ok && r.loadProved(s, k, p, &s.Other) {
+		ready = true
+	} else {
+		ready, err = r.loadFor(s, k, block != blockNever, whole)
+	}
+	if !ready || block == blockNever && err == nil && isCostly(t, len(s.raw)) {
+		return false, err
+	}
+	repairs := false
+	if err != nil {
+		if m, ok := t.(Repairer); !ok || !m.Repairs(err) {
+			return true, err
+		}
+		r.loadSalvaged(s, k)
+		repairs = true
+	}
+	s.MayBlock = block == blockForPages
+	write, err := t.Apply(s)
+	if err != nil {
+		_, waits := err.(*Wait)
+		return !waits, r.noteBroken(k.Token, err)
+	}
+	if s.Remove {
+		write = nil
+	}
+	if write != nil || s.Remove {
+		r.retireTree(s, k, write)
+	}
+	more := s.Remove || len(s.Beside) > 0
+	if write == nil && !more {
+		return true, nil
+	}
+	if r.frozen.Load() {
+		return true, ErrFrozen
+	}
+	delta, touched := uint64(0), write != nil || s.Remove
+	var changes []byte
+	if touched {
+		if delta, changes = r.replace(s, write); repairs {
+			changes = r.spoilTally(changes, k.Token.Slot(), s.after.Sum)
+		} else {
+			r.giveProof(s, k, write)
+		}
+		if !s.InOrder && r.onBypass != nil {
+			defer r.onBypass(k.Token)()
+		}
+	}
+	if more || s.Frees || s.Borrows {
+		err = r.store.Apply(&Change{Key: s.key, Value: write, Remove: s.Remove, Delta: delta, Tally: changes, Frees: s.Frees, Borrows: s.Borrows, Beside: s.Beside})
+	} else {
+		err = r.set(s.key, write, delta, changes)
+	}
+	if takeBack(); err != nil {
+		return true, err
+	}
+	if !r.wrote.Load() {
+		r.wrote.Store(true)
+	}
+	if touched {
+		r.account(s, k, write, repairs)
+	}
+	return true, nil
+}
+
+// account updates the key counts after a write, and notes when the record may become dead. A nil
+// write is a removal. Replica.replace has described it.
+func (r *Replica) account(s *Scratch, k Key, write []byte, repaired bool) {
+	if r.change(k.Token); s.isProved {
+		r.proved.Add(1)
+	}
+	after := notKey
+	if h := &s.after; write != nil {
+		if h.Unreadable {
+			return // no task writes such a record; the next reader reports it
+		}
+		if r.onStrict != nil && vclock.IsStrict(write) {
+			r.onStrict(k, write)
+		}
+		if h.Newest.Time > r.flushed.of(k.DB) { // a flush may have overtaken a transaction
+			after = h.expiry()
+		}
+		r.noteEnd(k.Token, h)
+	}
+	if !repaired { // a damaged record counts as before, until StartRecount
+		r.space.replace(k.Token.Slot(), &s.before, &s.after)
+		r.counts.change(k.DB, k.Token.Slot(), s.expiry, after)
+	} else if r.onRepaired != nil {
+		r.onRepaired(k)
+	}
+	r.observe(s, k, after)
+}
+
+// noteEnd notes when a stored record may expire or become dead.
+func (r *Replica) noteEnd(t ring.Token, h *Head) {
+	r.noteDeath(t, h)
+	r.noteDeadline(t, h)
+}
