@@ -206,7 +206,7 @@ func (p publisher) Added(stored, head []byte) (hash uint64, changes []byte) {
 	r.space.replace(slot, &Head{}, &h)
 	r.counts.change(h.Key.DB, slot, notKey, h.expiry())
 	r.noteEnd(h.Key.Token, &h)
-	r.observe(&p.scratch, h.Key, h.expiry())
+	r.observe(&p.scratch.transition, h.Key, h.expiry())
 	p.buf = r.appendTally(p.buf[:0], stored, &Head{}, &h)
 	return h.Sum, p.buf
 }

@@ -53,13 +53,11 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock, wh
 	if !ready || block == blockNever && err == nil && isCostly(t, len(s.raw)) {
 		return false, err
 	}
-	repairs := false
 	if err != nil {
 		if m, ok := t.(Repairer); !ok || !m.Repairs(err) {
 			return true, err
 		}
 		r.loadSalvaged(s, k)
-		repairs = true
 	}
 	s.MayBlock = block == blockForPages
 	write, err := t.Apply(s)
@@ -83,7 +81,7 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock, wh
 	delta, touched := uint64(0), write != nil || s.Remove
 	var changes []byte
 	if touched {
-		if delta, changes = r.replace(s, write); repairs {
+		if delta, changes = r.replace(s, write); s.isRepair {
 			changes = r.spoilTally(changes, k.Token.Slot(), s.after.Sum)
 		} else {
 			r.giveProof(s, k, write)
@@ -100,23 +98,21 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock, wh
 	if takeBack(); err != nil {
 		return true, err
 	}
-	if !r.wrote.Load() {
-		r.wrote.Store(true)
-	}
+	r.MarkHoldsData()
 	if touched {
-		r.account(s, k, write, repairs)
+		r.account(&s.transition, k, write)
 	}
 	return true, nil
 }
 
 // account updates the key counts after a write, and notes when the record may become dead. A nil
 // write is a removal. Replica.replace has described it.
-func (r *Replica) account(s *Scratch, k Key, write []byte, repaired bool) {
-	if r.change(k.Token); s.isProved {
+func (r *Replica) account(t *transition, k Key, write []byte) {
+	if r.change(k.Token); t.isProved {
 		r.proved.Add(1)
 	}
 	after := notKey
-	if h := &s.after; write != nil {
+	if h := &t.after; write != nil {
 		if h.Unreadable {
 			return // no task writes such a record; the next reader reports it
 		}
@@ -128,13 +124,13 @@ func (r *Replica) account(s *Scratch, k Key, write []byte, repaired bool) {
 		}
 		r.noteEnd(k.Token, h)
 	}
-	if !repaired { // a damaged record counts as before, until StartRecount
-		r.space.replace(k.Token.Slot(), &s.before, &s.after)
-		r.counts.change(k.DB, k.Token.Slot(), s.expiry, after)
+	if !t.isRepair { // a damaged record counts as before, until StartRecount
+		r.space.replace(k.Token.Slot(), &t.before, &t.after)
+		r.counts.change(k.DB, k.Token.Slot(), t.expiry, after)
 	} else if r.onRepaired != nil {
 		r.onRepaired(k)
 	}
-	r.observe(s, k, after)
+	r.observe(t, k, after)
 }
 
 // noteEnd notes when a stored record may expire or become dead.

@@ -3,8 +3,12 @@ package replica
 // HoldsData reports whether the replica stores anything, or ever did.
 func (r *Replica) HoldsData() bool { return r.wrote.Load() }
 
-// MarkHoldsData records that the store contained data when it was opened.
-func (r *Replica) MarkHoldsData() { r.wrote.Store(true) }
+// MarkHoldsData records that the store has data. Each write calls it, and so does a node that opens such a store.
+func (r *Replica) MarkHoldsData() {
+	if !r.wrote.Load() { // a store would take the cache line from the other writers
+		r.wrote.Store(true)
+	}
+}
 
 // Freeze makes the replica refuse writes with ErrFrozen from now on. If something is stored
 // already, it changes nothing and returns false. No write is in progress when it returns.

@@ -33,7 +33,7 @@ func (s *Scratch) begin(k Key) {
 	}
 	s.raw, s.expiry, s.Reported, s.InOrder, s.collectionUse = nil, notKey, false, false, collectionUse{}
 	s.Frees, s.Borrows = false, k.DB == Journals // a transaction may be what frees a full disk
-	s.Found, s.isOutline, s.isProved, s.ProofTo = false, false, false, nil
+	s.Found, s.isOutline, s.isProved, s.isRepair, s.ProofTo = false, false, false, false, nil
 }
 
 // read is load after begin.

@@ -28,12 +28,12 @@ func (r *Replica) SetObserver(o Observer) { r.observed.observer = o }
 func (r *Replica) ObserveStores(on bool) { r.observed.stores.Store(on) }
 
 // observe tells the Observer of a write. The caller holds the lock of the key.
-func (r *Replica) observe(s *Scratch, k Key, after expiry) {
+func (r *Replica) observe(t *transition, k Key, after expiry) {
 	o := &r.observed
-	if d := o.deadlines.Load(); d != nil && s.expiry != after && d.replace(k, s.expiry, after) {
+	if d := o.deadlines.Load(); d != nil && t.expiry != after && d.replace(k, t.expiry, after) {
 		o.observer.Expired(k, false)
 	}
 	if o.stores.Load() && k.DB != Journals {
-		o.observer.Stored(k, s.Reported)
+		o.observer.Stored(k, t.Reported)
 	}
 }

@@ -60,13 +60,32 @@ func (r *Replica) giveProof(s *Scratch, k Key, write []byte) {
 	}
 	start := len(*s.ProofTo)
 	list := append(*s.ProofTo, 0)
-	if r.leaves != nil && isProvable(s, write) {
-		if leaf, exact := r.leaves.LeafSum(uint64(k.Token)); exact {
-			list = s.before.appendBase(binary.LittleEndian.AppendUint64(list, leaf^s.after.Sum))
-			list[start] = byte(len(list) - start - 1)
-		}
+	if leaf, ok := r.provenLeaf(s, k, write); ok {
+		list = s.appendProof(list, leaf)
+		list[start] = byte(len(list) - start - 1)
 	}
 	*s.ProofTo = list
+}
+
+// provenLeaf returns the sum that the key's leaf has in the store, if a write can have a proof.
+func (r *Replica) provenLeaf(s *Scratch, k Key, write []byte) (sum uint64, ok bool) {
+	if r.leaves == nil || !isProvable(s, write) {
+		return 0, false
+	}
+	return r.leaves.LeafSum(uint64(k.Token))
+}
+
+// appendProof appends the proof of a write to a leaf with a sum.
+func (t *transition) appendProof(dst []byte, leaf uint64) []byte {
+	return t.before.appendBase(binary.LittleEndian.AppendUint64(dst, leaf^t.after.Sum))
+}
+
+// readProof sets before from a proof, and returns the seal.
+func (t *transition) readProof(proof []byte) (seal uint64, ok bool) {
+	in := codec.NewReader(proof)
+	seal = in.LittleUint64()
+	t.before.readBase(&in)
+	return seal, !in.Failed()
 }
 
 // isProvable reports whether a write is one record that builds on all of another. A replica may lack the horizon that
@@ -120,9 +139,8 @@ func (r *Replica) holdsProof(s *Scratch, k Key, p Prover, sent *vclock.Object) b
 		return false
 	}
 	s.begin(k)
-	in := codec.NewReader(proof)
-	seal := in.LittleUint64()
-	if s.before.readBase(&in); in.Failed() {
+	seal, ok := s.readProof(proof)
+	if !ok {
 		return false
 	}
 	leaf, exact := r.leaves.LeafSum(uint64(k.Token))
@@ -145,7 +163,13 @@ func (r *Replica) takesWhole(k Key, sent *vclock.Object) bool {
 	if len(sent.Siblings) == 0 || sent.Paged() {
 		return false
 	}
-	return sent.Siblings[0].Time > r.outdated(k.Token) && sent.Oldest() > r.flushed.of(k.DB)
+	return r.takesTimes(k, sent.Siblings[0].Time, sent.Oldest())
+}
+
+// takesTimes is takesWhole for an object of one record. written is the time of its first sibling that has to follow
+// the horizon, and oldest its vclock.Object.Oldest.
+func (r *Replica) takesTimes(k Key, written, oldest hlc.Timestamp) bool {
+	return written > r.outdated(k.Token) && oldest > r.flushed.of(k.DB)
 }
 
 // checkProof compares the base of a proof with the local record. It returns false if it cannot read that at once. The
@@ -153,15 +177,23 @@ func (r *Replica) takesWhole(k Key, sent *vclock.Object) bool {
 func (r *Replica) checkProof(k Key, base *Head) bool {
 	s := r.borrow()
 	defer r.giveBack(s)
+	if !r.loadHead(s, k) {
+		return false
+	}
+	s.Buf = s.before.appendBase(s.Buf[:0])
+	held := len(s.Buf)
+	s.Buf = base.appendBase(s.Buf)
+	invariant.Check(slices.Equal(s.Buf[:held], s.Buf[held:]) && !vclock.IsPaged(s.raw), "replica: a proof holds for another record")
+	return true
+}
+
+// loadHead sets s.before to the head of a stored record, and reports whether it could read that at once.
+func (r *Replica) loadHead(s *Scratch, k Key) bool {
 	if ready, err := r.loadFor(s, k, false, false); !ready || err != nil {
 		return false
 	}
 	if !s.isOutline {
 		s.before.peekSum(s.key, s.raw, xxhash.Sum64(s.key))
 	}
-	s.Buf = s.before.appendBase(s.Buf[:0])
-	held := len(s.Buf)
-	s.Buf = base.appendBase(s.Buf)
-	invariant.Check(slices.Equal(s.Buf[:held], s.Buf[held:]) && !vclock.IsPaged(s.raw), "replica: a proof holds for another record")
 	return true
 }

@@ -27,7 +27,7 @@ func (r *Replica) loadSalvaged(s *Scratch, k Key) {
 		r.onLost(k.Token)
 	}
 	s.Object.Reset()
-	s.stored, s.raw, s.Found, s.expiry = s.stored[:0], nil, false, notKey
+	s.stored, s.raw, s.Found, s.expiry, s.isRepair = s.stored[:0], nil, false, notKey, true
 	left, ok := r.store.(Salvager)
 	if !ok {
 		return

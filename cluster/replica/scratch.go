@@ -14,11 +14,10 @@ type Scratch struct {
 	*Merging
 
 	// Apply sets these to do more than replace the record.
-	Beside   []Record // stored in the same batch
-	Remove   bool     // remove the record, whatever Apply returns
-	Frees    bool     // see Change.Frees
-	Borrows  bool     // see Change.Borrows
-	Reported bool     // the soft primary reports the write to caches; see Observer
+	Beside  []Record // stored in the same batch
+	Remove  bool     // remove the record, whatever Apply returns
+	Frees   bool     // see Change.Frees
+	Borrows bool     // see Change.Borrows
 	// InOrder says that the partition's first replica has the object, and sends it to all others in
 	// order. Leaving it false is always safe, but makes reads slower; see OnBypass.
 	InOrder bool
@@ -28,16 +27,24 @@ type Scratch struct {
 	key    []byte
 	stored []byte
 	raw    []byte // the record as stored, even if it counts as absent
-	expiry expiry // expiry of the record as it is counted
 	// isOutline says that only the head was read, which before has. raw and stored are empty then.
-	isOutline     bool
-	isProved      bool // before comes from a proof, and Object is empty
-	before, after Head // of the loaded record and of its successor; see replace
+	isOutline bool
 
+	transition
 	collectionUse
 	work     *workspace // nil before the first collection
 	snapshot Snapshot   // of a View; else nil
 	tallied  []byte     // memory of replace
+}
+
+// transition is what Replica.account needs to know of a write.
+type transition struct {
+	// Reported says that the soft primary reports the write to caches; see Observer. Apply sets it.
+	Reported      bool
+	isProved      bool   // before comes from a proof, and the record was not loaded
+	isRepair      bool   // the record could not be read, and before describes what was salvaged
+	expiry        expiry // of the record as it is counted
+	before, after Head   // of the loaded record and of its successor; see replace
 }
 
 // Merging is the memory of a merge.
