@@ -169,7 +169,8 @@ func (p publisher) Exclusively(fn func()) bool {
 		time.Sleep(lockAgain)
 	}
 	defer g.Unlock()
-	if r.frozen.Load() || r.flushes() != p.flushes || !p.isLearnt() {
+	isBarred := r.frozen.Load() || r.stripes.hasPendingIn(p.first.Slot(), p.last.Slot())
+	if isBarred || r.flushes() != p.flushes || !p.isLearnt() {
 		return false
 	}
 	if r.onBypass != nil {

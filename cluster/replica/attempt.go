@@ -45,10 +45,11 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock, wh
 		over = lent.lend(k.Token)
 		defer takeBack()
 	}
-	if p, ok := t.(Prover); ok && r.loadProved(s, k, p, &s.Other) {
+	proposer, log := proposerOf(t)
+	if p, ok := t.(Prover); ok && log == nil && r.loadProved(s, k, p, &s.Other) {
 		ready = true
 	} else {
-		ready, err = r.loadFor(s, k, block != blockNever, whole)
+		ready, err = r.loadNewest(s, k, log, block != blockNever, whole)
 	}
 	if !ready || block == blockNever && err == nil && isCostly(t, len(s.raw)) {
 		return false, err
@@ -68,41 +69,47 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock, wh
 	if s.Remove {
 		write = nil
 	}
-	if write != nil || s.Remove {
-		r.retireTree(s, k, write)
-	}
-	more := s.Remove || len(s.Beside) > 0
-	if write == nil && !more {
+	switch {
+	case write == nil && !s.Remove && len(s.Beside) == 0:
 		return true, nil
-	}
-	if r.frozen.Load() {
+	case r.frozen.Load():
 		return true, ErrFrozen
+	case log == nil:
+		return true, r.storeWrite(s, k, write, takeBack)
+	case write == nil:
+		return true, errNotLoggable
 	}
-	delta, touched := uint64(0), write != nil || s.Remove
-	var changes []byte
+	return true, log.propose(proposer, []staged{{s, k}}, []Change{r.changeOf(s, k, write)}, takeBack)
+}
+
+// storeWrite ends a task that is not logged. takeBack ends its loan, if it has lent out its lock.
+func (r *Replica) storeWrite(s *Scratch, k Key, write []byte, takeBack func()) (err error) {
+	c, touched := Change{Key: s.key, Borrows: s.Borrows, Beside: s.Beside}, write != nil || s.Remove
 	if touched {
-		if delta, changes = r.replace(s, write); s.isRepair {
-			changes = r.spoilTally(changes, k.Token.Slot(), s.after.Sum)
-		} else {
+		if r.stripeOf(k.Token).putsOff(k.Token, s.key) {
+			return ErrPending
+		}
+		if c = r.changeOf(s, k, write); !s.isRepair {
 			r.giveProof(s, k, write)
 		}
 		if !s.InOrder && r.onBypass != nil {
 			defer r.onBypass(k.Token)()
 		}
 	}
-	if more || s.Frees || s.Borrows {
-		err = r.store.Apply(&Change{Key: s.key, Value: write, Remove: s.Remove, Delta: delta, Tally: changes, Frees: s.Frees, Borrows: s.Borrows, Beside: s.Beside})
+	if more := s.Remove || len(s.Beside) > 0; more || s.Frees || s.Borrows {
+		batch := c // only this copy escapes
+		batch.Remove, batch.Frees = s.Remove, s.Frees
+		err = r.store.Apply(&batch)
 	} else {
-		err = r.set(s.key, write, delta, changes)
+		err = r.set(s.key, write, c.Delta, c.Tally)
 	}
 	if takeBack(); err != nil {
-		return true, err
+		return err
 	}
-	r.MarkHoldsData()
-	if touched {
+	if r.MarkHoldsData(); touched {
 		r.account(&s.transition, k, write)
 	}
-	return true, nil
+	return nil
 }
 
 // account updates the key counts after a write, and notes when the record may become dead. A nil
@@ -119,9 +126,7 @@ func (r *Replica) account(t *transition, k Key, write []byte) {
 		if r.onStrict != nil && vclock.IsStrict(write) {
 			r.onStrict(k, write)
 		}
-		if h.Newest.Time > r.flushed.of(k.DB) { // a flush may have overtaken a transaction
-			after = h.expiry()
-		}
+		after = r.countedExpiry(k.DB, h) // a flush may have overtaken a transaction
 		r.noteEnd(k.Token, h)
 	}
 	if !t.isRepair { // a damaged record counts as before, until StartRecount
@@ -131,6 +136,14 @@ func (r *Replica) account(t *transition, k Key, write []byte) {
 		r.onRepaired(k)
 	}
 	r.observe(t, k, after)
+}
+
+// countedExpiry returns the expiry with which the counts have a record. The zero head is no record.
+func (r *Replica) countedExpiry(db uint8, h *Head) expiry {
+	if h.Newest.Time <= r.flushed.of(db) {
+		return notKey
+	}
+	return h.expiry()
 }
 
 // noteEnd notes when a stored record may expire or become dead.

@@ -14,9 +14,22 @@ type Change struct {
 	Borrows bool
 	Beside  []Record
 	Next    *Change // a further change of the same batch, or nil
+	// Entry, unless 0, is the index of an entry that has Value from Offset on; see EntryStore.
+	Entry  uint64
+	Offset int
 }
 
-// size returns the bytes of the values, without those of Next.
+// changeOf returns the change that stores the successor of a loaded record, and describes it for account. s and write
+// have the meaning that they have after Task.Apply, but a nil write is a removal.
+func (r *Replica) changeOf(s *Scratch, k Key, write []byte) Change {
+	r.retireTree(s, k, write)
+	c := Change{Key: s.key, Value: write, Borrows: s.Borrows, Beside: s.Beside}
+	if c.Delta, c.Tally = r.replace(s, write); s.isRepair {
+		c.Tally = r.spoilTally(c.Tally, k.Token.Slot(), s.after.Sum)
+	}
+	return c
+}
+
 // Record is a record of the engine. In Change.Beside it is a record of a system key, which is
 // stored with the object, or removed if Value is nil.
 type Record struct{ Key, Value []byte }

@@ -21,6 +21,8 @@ func (r *Replica) obsolete(t ring.Token, tree uint64) Record {
 	return Record{key.AppendPage([]byte{spaceObsolete}, uint64(t), tree, 0), []byte{}}
 }
 
+func marksObsolete(r Record) bool { return r.Key[0] == spaceObsolete }
+
 // retireTree makes the tree of the loaded record obsolete, unless its successor write goes on with
 // it. A nil write is a removal.
 func (r *Replica) retireTree(s *Scratch, k Key, write []byte) {

@@ -223,7 +223,9 @@ func (r *Replica) collectSlot(slot ring.Slot, h hlc.Timestamp, pace func(bytes i
 			if err == nil && !gone {
 				err = r.collectElements(k, pace)
 			}
-			if err != nil {
+			if err == ErrPending {
+				r.dying.note(slot, h.Millis(), urgent) // for the next call
+			} else if err != nil {
 				return removed, read, err
 			}
 			if gone {
@@ -262,6 +264,9 @@ func (r *Replica) removeIf(k []byte, salvage bool, which func(o *vclock.Object) 
 	}
 	if !which(o) {
 		return false, nil
+	}
+	if st.putsOff(ring.Token(token), k) {
+		return false, ErrPending
 	}
 	if !salvage { // a repair brings the record back
 		r.vanished.note(ring.Token(token), o)

@@ -39,6 +39,12 @@
 // instead of deleting the pages, which Sweep does later. Pull and Push exchange elements with another
 // replica, and a View serves long reads.
 //
+// # A log in front of the store
+//
+// With a Log, a task or a Group does not store its effects. They become an entry of a replicated log,
+// and wait in an overlay in memory, where later runs read them. Each replica stores an entry once
+// it is committed. Repair, sums, scans, counts and snapshots see only the store.
+//
 // # Work on many keys
 //
 // Expiry, collection, purges and scans read heads instead of records (head.go). A start takes its counts from
@@ -49,6 +55,7 @@
 //
 //   - The key's lock is held from reading an object until its successor is stored, so no task works
 //     on an object that another one has replaced.
+//     A logged task holds it until its effect is in the overlay.
 //   - Done and Loaded run without any lock.
 //   - Flushed data (see Flush) is never returned: siblings at or before a database's horizon are
 //     dropped from every object that is read or merged.

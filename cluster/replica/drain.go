@@ -61,10 +61,13 @@ func (r *Replica) Drain(ctx context.Context, lo, hi ring.Token) error {
 // Abandon calls drop, which must remove all records of the slots from first to last, while no task
 // is between reading and storing. Unless drop fails, it then resets the counts of these slots. Drop
 // must be short, and must not use the replica. The keys from before the start must be counted
-// already (Count).
+// already (Count). It returns ErrPending while the overlay has keys of these slots.
 func (r *Replica) Abandon(first, last ring.Slot, drop func() error) error {
 	r.lockAll()
 	defer r.unlockAll()
+	if r.stripes.hasPendingIn(first, last) {
+		return ErrPending
+	}
 	defer r.changeAll()
 	if err := drop(); err != nil {
 		return err

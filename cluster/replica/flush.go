@@ -161,8 +161,13 @@ func (r *Replica) Unpurged() (tags Tags) {
 	return tags
 }
 
-// Purge removes the flushed records of these databases. It calls stop between batches.
+// Purge removes the flushed records of these databases. It calls stop between batches. If the overlay has flushed
+// records, or effects on them, it removes the others and returns ErrPending. The caller has to repeat it then.
 func (r *Replica) Purge(stop func() bool) (removed int, err error) {
+	var putOff error
+	if r.stripes.hasPending(func(k Key, record []byte) bool { return vclock.PeekOldest(record) <= r.flushed.of(k.DB) }) {
+		putOff = ErrPending // the scan may be over before the store has that record
+	}
 	q := HeadScan{Lower: key.AppendToken(nil, 0), Upper: key.AppendToken(nil, uint64(ring.TokenEnd)), Tags: r.Unpurged()}
 	for q.Tags != 0 && !stop() {
 		var batch [][]byte
@@ -177,13 +182,17 @@ func (r *Replica) Purge(stop func() bool) (removed int, err error) {
 			return removed, fmt.Errorf("scan for flushed records: %w", err)
 		}
 		for _, k := range batch {
-			if err := r.purge(k); err != nil {
+			switch err := r.purge(k); err {
+			case nil:
+				removed++
+			case ErrPending:
+				putOff = err
+			default:
 				return removed, err
 			}
-			removed++
 		}
 		if len(batch) < purgeBatch {
-			return removed, nil
+			return removed, putOff
 		}
 		q.Lower = append(batch[len(batch)-1], 0)
 		r.endTurn()

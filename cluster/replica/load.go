@@ -14,6 +14,23 @@ func (r *Replica) load(s *Scratch, k Key, block bool) (ready bool, err error) {
 	return r.read(s, k, block)
 }
 
+// loadNewest is loadFor that looks into the overlay first, unless l is nil.
+func (r *Replica) loadNewest(s *Scratch, k Key, l *Log, block, whole bool) (ready bool, err error) {
+	if l == nil || r.stripeOf(k.Token).pending.Load() == 0 || !l.keeps(RuleNewest) {
+		return r.loadFor(s, k, block, whole)
+	}
+	s.begin(k)
+	s.stored, s.pending, ready, err = r.stripeOf(k.Token).getPending(s.stored[:0], k.Token, s.key, block)
+	switch {
+	case s.pending == 0:
+		return r.loadFor(s, k, block, whole)
+	case !ready || err != nil:
+		return ready, err
+	}
+	s.Found = true
+	return true, r.decode(s, k)
+}
+
 func (r *Replica) countLoad() {
 	if invariant.Enabled {
 		r.loads.Add(1)
@@ -32,6 +49,7 @@ func (s *Scratch) begin(k Key) {
 		s.Beside, s.Remove = s.Beside[:0], false
 	}
 	s.raw, s.expiry, s.Reported, s.InOrder, s.collectionUse = nil, notKey, false, false, collectionUse{}
+	s.pending = 0
 	s.Frees, s.Borrows = false, k.DB == Journals // a transaction may be what frees a full disk
 	s.Found, s.isOutline, s.isProved, s.isRepair, s.ProofTo = false, false, false, false, nil
 }
@@ -54,12 +72,17 @@ func (r *Replica) read(s *Scratch, k Key, block bool) (ready bool, err error) {
 		s.stored = s.stored[:0]
 		return true, nil
 	}
+	return true, r.decode(s, k)
+}
+
+// decode ends a load that has found a record.
+func (r *Replica) decode(s *Scratch, k Key) error {
 	s.raw = s.stored
 	if err := s.Object.Decode(s.stored); err != nil {
-		return true, fmt.Errorf("object of key %q in database %d: %w", k.Name, k.DB, err)
+		return fmt.Errorf("object of key %q in database %d: %w", k.Name, k.DB, err)
 	}
 	r.applyHorizons(s, k)
-	return true, nil
+	return nil
 }
 
 // applyHorizons takes out of a loaded object what is flushed or dead.

@@ -14,7 +14,7 @@ type Peeker interface {
 // s now has its outline: see vclock.Object.DecodeOutline. That object must be neither stored nor sent.
 func (r *Replica) TryOutline(s *Scratch, k Key) bool {
 	store, ok := r.store.(Peeker)
-	if !ok {
+	if !ok || s.pending != 0 { // the store's record is not the newest
 		return false
 	}
 	var length int

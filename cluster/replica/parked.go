@@ -108,7 +108,7 @@ func (r *Replica) runReader(j *job) {
 	defer r.giveBack(s)
 	err := ErrLate
 	if !j.reader.Late() {
-		if _, err = r.load(s, j.reader.Key(), true); err == nil {
+		if _, err = r.loadNewest(s, j.reader.Key(), j.log, true, true); err == nil {
 			r.noteProgress(j.since)
 		}
 	}
@@ -184,10 +184,12 @@ func (r *Replica) runParked(j *job) {
 		}
 	}
 	j.stripe.mu.lockUnparked()
-	whole := j.needsValue || !mayReplace(j.stripe.first(j.token))
+	first := j.stripe.first(j.token)
+	whole := j.needsValue || !mayReplace(first)
+	_, log := proposerOf(first)
 	j.stripe.mu.Unlock()
 	s := r.borrow()
-	_, err := r.loadFor(s, Key{j.token, j.db, j.name}, true, whole)
+	_, err := r.loadNewest(s, Key{j.token, j.db, j.name}, log, true, whole)
 	stored := len(s.raw)
 	if r.giveBack(s); r.awaitsMemory(j, err) {
 		return

@@ -159,7 +159,7 @@ func (r *Replica) Seen(k, value []byte) (seen []byte, ok bool) {
 	return o.Append(nil), true
 }
 
-// CleanUp replaces a stored record with the result of Seen, or removes it.
+// CleanUp replaces a stored record with the result of Seen, or removes it. It leaves out a key in the overlay.
 func (r *Replica) CleanUp(k []byte) error {
 	token, _, _, err := key.ParseUser(k)
 	if err != nil {
@@ -174,10 +174,10 @@ func (r *Replica) CleanUp(k []byte) error {
 	}
 	seen, ok := r.Seen(k, value)
 	switch {
+	case ok && bytes.Equal(seen, value), st.putsOff(ring.Token(token), k):
+		return nil
 	case !ok:
 		return r.deleteRecord(ring.Token(token), &Scratch{key: k, raw: value})
-	case bytes.Equal(seen, value):
-		return nil
 	}
 	s := Scratch{key: k, raw: value}
 	delta, changes := r.replace(&s, seen)

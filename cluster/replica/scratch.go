@@ -24,9 +24,10 @@ type Scratch struct {
 	// ProofTo, unless nil, is a list to which the proof of the write is appended; see proof.go.
 	ProofTo *[]byte
 
-	key    []byte
-	stored []byte
-	raw    []byte // the record as stored, even if it counts as absent
+	key     []byte
+	stored  []byte
+	raw     []byte // the record as stored, even if it counts as absent
+	pending uint64 // see Pending
 	// isOutline says that only the head was read, which before has. raw and stored are empty then.
 	isOutline bool
 
@@ -35,6 +36,7 @@ type Scratch struct {
 	work     *workspace // nil before the first collection
 	snapshot Snapshot   // of a View; else nil
 	tallied  []byte     // memory of replace
+	proof    []byte     // memory for that of a logged write
 }
 
 // transition is what Replica.account needs to know of a write.
@@ -60,6 +62,10 @@ func (s *Scratch) Stored() []byte { return s.stored }
 // IsProved reports whether the key was not loaded, because the object of a Prover replaces all of its record. Object is
 // empty then. Apply must return that object, or an error.
 func (s *Scratch) IsProved() bool { return s.isProved }
+
+// Pending returns the index of the entry in the overlay from which the key was loaded, or 0 if it comes from the store.
+// Whatever tells of the object has to wait until that entry is committed.
+func (s *Scratch) Pending() uint64 { return s.pending }
 
 // maxKept bounds the buffers that a scratch keeps between uses.
 const maxKept = 64 << 10

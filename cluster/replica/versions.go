@@ -70,7 +70,7 @@ func (r *Replica) NoteVersion(s *Scratch, k Key, before Mark, now int64) uint64 
 		return version
 	}
 	defer st.mu.Unlock()
-	if r.MarkOf(k) == before {
+	if r.MarkOf(k) == before && st.pendingIndex(k) == 0 { // the store's version may be old, and the overlay's is not decided
 		_, deadline := s.Object.Shown()
 		if e.key.Store(keyAt(k.Token, now)); version != 0 && !vclock.Expired(deadline, now+versionPeriod) {
 			e.version.Store(versionHash(k.Token, before, version, s.Object.Term, now))

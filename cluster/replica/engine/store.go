@@ -8,6 +8,7 @@
 // The engine releases a reserve when the disk is full. Store lets three kinds of writes use it: the node's
 // own records, objects that delete a key or elements (replica.Frees), and up to half of it, merges of a large
 // collection that a write waits for. cluster/keyspace/evict replaces expired values by tombstones meanwhile.
+// The committed entries of a log use it too, because one refused entry would hold up every later deletion.
 package engine
 
 import (
@@ -137,26 +138,46 @@ func (s Store) WriteError(frees bool) error {
 
 // Apply stores changes of the replica in one batch.
 func (s Store) Apply(c *replica.Change) error {
-	b := s.DB.NewBatch()
+	b, size := s.batchOf(c, 0)
 	defer s.DB.ReleaseBatch(b)
-	size := 0
-	for c := c; c != nil; c = c.Next {
-		size += len(c.Key) + len(c.Value) + len(c.Tally) + 20
-		for _, r := range c.Beside {
-			size += len(r.Key) + len(r.Value) + 8
-		}
-	}
-	b.Grow(size)
-	for c := c; c != nil; c = c.Next {
-		addChange(b, c)
-		b.Tally(c.Tally)
-	}
 	_, err := s.DB.Apply(b)
 	if errors.Is(err, storage.ErrFull) && (s.makesRoom(c) || c.Borrows && s.DB.Borrow(size)) {
 		b.Urgent = true
 		_, err = s.DB.Apply(b)
 	}
 	return Error(err)
+}
+
+// ApplyEntries implements replica.EntryStore.
+func (s Store) ApplyEntries(stream uint16, applied uint64, c *replica.Change) error {
+	b, _ := s.batchOf(c, stream)
+	defer s.DB.ReleaseBatch(b)
+	b.MarkApplied(stream, applied)
+	_, err := s.DB.Apply(b)
+	if errors.Is(err, storage.ErrFull) {
+		b.Urgent = true
+		_, err = s.DB.Apply(b)
+	}
+	return Error(err)
+}
+
+// batchOf returns a batch with a list of changes, and about its size. stream has the entries to which they refer.
+func (s Store) batchOf(c *replica.Change, stream uint16) (b *storage.Batch, size int) {
+	for c := c; c != nil; c = c.Next {
+		if size += len(c.Key) + len(c.Tally) + 20; c.Entry == 0 {
+			size += len(c.Value)
+		}
+		for _, r := range c.Beside {
+			size += len(r.Key) + len(r.Value) + 8
+		}
+	}
+	b = s.DB.NewBatch()
+	b.Grow(size)
+	for c := c; c != nil; c = c.Next {
+		addChange(b, c, stream)
+		b.Tally(c.Tally)
+	}
+	return b, size
 }
 
 // makesRoom reports whether all changes free space. A change without a record of its own does if it
@@ -176,10 +197,12 @@ func (s Store) makesRoom(c *replica.Change) bool {
 	return true
 }
 
-func addChange(b *storage.Batch, c *replica.Change) {
+func addChange(b *storage.Batch, c *replica.Change, stream uint16) {
 	switch {
 	case c.Remove:
 		b.DeleteSum(c.Key, c.Delta)
+	case c.Entry != 0:
+		b.SetFromEntry(c.Key, storage.EntrySpan{Stream: stream, Index: c.Entry, Offset: c.Offset, Length: len(c.Value)}, c.Delta)
 	case c.Value != nil:
 		b.SetSum(c.Key, c.Value, c.Delta)
 	}

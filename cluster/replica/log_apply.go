@@ -1,0 +1,277 @@
+package replica
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"kvstore/cluster/ring"
+	"kvstore/storage/invariant"
+)
+
+// Entry is a committed entry of a Log.
+type Entry struct {
+	Index uint64
+	// Payload is what Propose has got, or empty for an entry without effects.
+	Payload []byte
+	// Offset is where Payload begins in the entry of the store's stream. The store refers to those bytes, so that it
+	// logs a record only once.
+	Offset int
+	// IsInherited says that the entry's leader may not have reported its writes; see Observer.Stored.
+	IsInherited bool
+}
+
+var errNotDropped = errors.New("the overlay has entries that the log has replaced")
+
+// Apply stores committed entries, which follow the applied index without a gap, and returns how many. The store's
+// stream must have them. It stores each entry whole, in one batch with the applied index. It may block, and the caller
+// commits the store's log afterwards.
+//
+// Apply judges no entry: a record of the store that is later than an effect stays, and all else is stored. It stops
+// early with a *MissingBase, or if the store cannot be read or written. Then the caller passes the rest again.
+func (l *Log) Apply(entries []Entry) (applied int, err error) {
+	for applied < len(entries) && err == nil {
+		l.r.AwaitStore()
+		var n int
+		n, err = l.applier.round(entries[applied:])
+		applied += n
+	}
+	return applied, err
+}
+
+const (
+	// A round takes no further entry once it has roundEffects effects or roundBytes. It holds the locks of their
+	// keys, for which event loops may wait. So many effects take some tens of microseconds.
+	roundEffects = 32
+	roundBytes   = 64 << 10
+)
+
+// applier stores entries in rounds. A round locks the keys of some entries, stages their effects, and stores them in
+// one batch. An entry that has to read what the batch is about to store begins another batch. A long entry, or one
+// that needs the disk, has a round of its own, which lends out its locks.
+type applier struct {
+	log   *Log
+	r     *Replica
+	store EntryStore
+
+	mu        sync.Mutex // guards the rest, and is held during a round
+	omissions []omission
+	group     Group
+
+	// These describe the round.
+	planned []plannedEntry
+	tokens  []ring.Token
+	own     []*pendingEntry // the first entries of the overlay
+	sent    []sentEffect    // of the other entries
+	made    []effect        // memory for each of sent
+	keys    []byte          // their engine keys
+	merges  []*Scratch      // borrowed for their merges
+
+	// batch has the effects that are staged, up to the entry with the index staged.
+	batch  []*effect
+	staged uint64
+}
+
+// plannedEntry is an entry of a round.
+type plannedEntry struct {
+	*Entry
+	own      *pendingEntry // nil unless the overlay has the entry
+	from, to int           // otherwise its effects in applier.sent
+}
+
+// round applies some of the first entries, and returns how many.
+func (a *applier) round(entries []Entry) (applied int, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	before := a.log.Applied()
+	size, err := a.plan(entries)
+	if len(a.planned) > 0 { // an error of a later entry comes again in the next round
+		err = a.run(size > large)
+	}
+	if _, waits := err.(*Wait); waits {
+		a.warm()
+		if _, err = a.plan(entries[a.log.Applied()-before:][:1]); err == nil {
+			err = a.run(true)
+		}
+	}
+	a.reset()
+	return int(a.log.Applied() - before), err
+}
+
+// plan chooses the entries of a round, and returns their size. After an error it has chosen those before it.
+func (a *applier) plan(entries []Entry) (size int, err error) {
+	a.reset()
+	entries = entries[:min(len(entries), roundEffects)]
+	a.own, a.staged = a.log.appendFirst(a.own, len(entries)), a.log.Applied()
+	own := a.own
+	for i := 0; i < len(entries) && len(a.tokens) < roundEffects && size < roundBytes; i++ {
+		p := plannedEntry{Entry: &entries[i], from: len(a.sent)}
+		if want := a.staged + uint64(i) + 1; p.Index != want {
+			return size, fmt.Errorf("apply entry %d: entry %d is next", p.Index, want)
+		}
+		more := len(p.Payload)
+		if len(own) > 0 && (more > 0 || own[0].index <= p.Index) {
+			p.own, own, more = own[0], own[1:], len(own[0].buf)
+		}
+		if i > 0 && more > roundBytes {
+			break
+		}
+		if err := a.add(p); err != nil {
+			return size, fmt.Errorf("apply entry %d: %w", p.Index, err)
+		}
+		size += more
+	}
+	return size, nil
+}
+
+// add adds an entry to the plan.
+func (a *applier) add(p plannedEntry) (err error) {
+	if p.own == nil {
+		a.sent, err = appendEffects(a.sent, p.Payload)
+	} else if p.own.index != p.Index || !bytes.Equal(p.own.payload, p.Payload) {
+		err = errNotDropped
+	}
+	if err != nil {
+		return err
+	}
+	for t := range TokensOf(p.Payload) {
+		a.tokens = append(a.tokens, t)
+	}
+	p.to = len(a.sent)
+	a.planned = append(a.planned, p)
+	return nil
+}
+
+// run stores the planned entries. Unless the round is long, it returns a *Wait at an entry that needs a long round.
+func (a *applier) run(isLong bool) (err error) {
+	n, token := len(a.tokens), func(i int) ring.Token { return a.tokens[i] }
+	a.made = slices.Grow(a.made, len(a.sent))[:len(a.sent)]
+	if a.group.PrefetchWrites(n, token); isLong {
+		a.group.LockLong(n, token)
+	} else {
+		a.group.Lock(n, token, true)
+	}
+	defer a.group.Unlock()
+	for i := 0; i < len(a.planned) && err == nil; i++ {
+		if err = a.stage(&a.planned[i], isLong); err == errInBatch {
+			if err := a.storeBatch(); err != nil {
+				return err
+			}
+			err = a.stage(&a.planned[i], isLong)
+		}
+	}
+	if err := a.storeBatch(); err != nil {
+		return err
+	}
+	return err
+}
+
+// stage adds all effects of an entry to the batch, or none.
+func (a *applier) stage(p *plannedEntry, block bool) error {
+	earlier := a.batch
+	if p.own != nil {
+		for i := range p.own.effects {
+			a.stageOwn(p, &p.own.effects[i])
+		}
+	}
+	for i := p.from; i < p.to; i++ {
+		if err := a.stageSent(p, &a.sent[i], &a.made[i], earlier, block); err != nil {
+			a.batch = a.batch[:len(earlier)]
+			return err
+		}
+	}
+	a.staged = p.Index
+	return nil
+}
+
+// stageOwn adds an effect of the overlay, whose pages are finished.
+func (a *applier) stageOwn(p *plannedEntry, f *effect) {
+	if invariant.Enabled {
+		a.checkBase(f)
+	}
+	f.expiry = a.r.countedExpiry(f.key.DB, &f.before) // a flush may have come since the run
+	a.addToBatch(p, f)
+}
+
+func (a *applier) addToBatch(p *plannedEntry, f *effect) {
+	if f.recordAt != 0 {
+		f.Entry, f.Offset = p.Index, p.Offset+f.recordAt
+	}
+	a.batch = append(a.batch, f)
+}
+
+// checkBase checks that an effect of the overlay replaces the record on which its run has built.
+func (a *applier) checkBase(f *effect) {
+	const text = "replica: the store has changed under a pending effect"
+	if last := lastOf(a.batch[max(0, len(a.batch)-2*roundEffects):], f.key); last != nil {
+		invariant.Check(last.after.Sum == f.before.Sum, text)
+		return
+	}
+	s := a.r.borrow()
+	defer a.r.giveBack(s)
+	invariant.Check(f.isRepair || !a.r.loadHead(s, f.key) || s.before.Sum == f.before.Sum, text)
+}
+
+// lastOf returns the last effect on a key, or nil.
+func lastOf(effects []*effect, k Key) *effect {
+	for _, f := range slices.Backward(effects) {
+		if f.key.equals(k) {
+			return f
+		}
+	}
+	return nil
+}
+
+// storeBatch stores the staged entries, and takes them out of the overlay.
+func (a *applier) storeBatch() error {
+	r, batch := a.r, a.batch
+	if a.staged == a.log.Applied() {
+		return nil
+	}
+	if r.frozen.Load() && len(batch) > 0 {
+		return ErrFrozen
+	}
+	var first *Change
+	for _, f := range slices.Backward(batch) {
+		f.Next, first = first, &f.Change
+	}
+	err := a.store.ApplyEntries(a.log.o.Stream, a.staged, first)
+	if a.group.takeBack(); err != nil {
+		return fmt.Errorf("apply the entries up to %d: %w", a.staged, err)
+	}
+	for _, f := range batch {
+		if slices.ContainsFunc(f.Beside, marksObsolete) {
+			r.swept.Store(false) // a sweep may have passed since the run
+		}
+		r.MarkHoldsData()
+		r.account(&f.transition, f.key, f.Value)
+	}
+	a.batch = batch[:0]
+	if a.log.applied.Store(a.staged); len(a.own) > 0 {
+		a.log.release(a.log.cutUpTo(a.staged))
+	}
+	return nil
+}
+
+// reset forgets a round, and lets go of the memory that is not the applier's.
+func (a *applier) reset() {
+	for _, s := range a.merges {
+		a.r.giveBack(s)
+	}
+	a.planned, a.tokens, a.own, a.sent = emptied(a.planned), emptied(a.tokens), emptied(a.own), emptied(a.sent)
+	a.made, a.merges, a.batch = emptied(a.made), emptied(a.merges), emptied(a.batch)
+	if a.keys = a.keys[:0]; cap(a.keys) > maxKept {
+		a.keys = nil
+	}
+}
+
+// emptied returns a list of a round for the next round. It gives up the memory of a large entry.
+func emptied[T any](list []T) []T {
+	if cap(list) > 8*roundEffects {
+		return nil
+	}
+	clear(list)
+	return list[:0]
+}
