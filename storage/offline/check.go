@@ -10,6 +10,7 @@ import (
 
 	"kvstore/storage"
 	"kvstore/storage/corrupt"
+	"kvstore/storage/internal/wal"
 	"kvstore/storage/manifest"
 	"kvstore/storage/plural"
 	"kvstore/storage/sstable"
@@ -233,12 +234,12 @@ func openTable(d *directory, number uint64) (r *sstable.Reader, size int64, err 
 
 // logs checks the logs. Without a state it is unknown which operations the tables already have.
 func (c *checker) logs(state *manifest.State) error {
-	s := logScan{dir: c.directory}
+	s := logScan{dir: c.directory, streams: wal.NewStreams(nil)}
 	first := uint64(0)
 	if state == nil {
 		s.lenient = true
 	} else {
-		s.last, first = state.Flushed, state.Log
+		s.last, first, s.streams = state.Flushed, state.Log, wal.NewStreams(state.Applied)
 	}
 	if state == nil && len(c.files.Logs) > 0 {
 		s.last = beforeFirst(c.directory)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"io"
+	"slices"
 
 	"kvstore/storage"
 	"kvstore/storage/corrupt"
@@ -26,6 +27,9 @@ type logState struct {
 	followsGap bool
 	// newer is set if a newer release wrote a part of the log.
 	newer *corrupt.NewerError
+	// usesStreams is set if an operation changes a stream or refers to an entry. streams is their state before the log.
+	usesStreams bool
+	streams     *wal.Streams
 }
 
 // logScan reads the logs in the same way as recovery, but continues after damage.
@@ -40,6 +44,7 @@ type logScan struct {
 	lenient bool
 	states  []logState
 	bases   wal.Bases // of the log that is being read
+	streams *wal.Streams
 }
 
 var errStop = errors.New("stop")
@@ -96,7 +101,7 @@ func (s *logScan) log(number uint64, later []uint64) error {
 	if err != nil {
 		return err
 	}
-	l := logState{number: number, size: info.Size}
+	l := logState{number: number, size: info.Size, streams: s.streams.Clone()}
 	s.bases = wal.Bases{}
 	err = wal.Salvage(s.dir.fs, name, number, func(p *wal.Piece) error {
 		if p.Damage != nil {
@@ -153,6 +158,9 @@ func (s *logScan) record(l *logState, p *wal.Piece, later []uint64) error {
 	if err := s.checkPatches(r.Payload); err != nil && len(l.damage) == 0 { // after damage, bases are missing
 		l.damage = append(l.damage, corrupt.New(name, p.Offset, "%v", err))
 	}
+	if err := s.checkStreams(l, r.Payload); err != nil && s.knowsStreams(l) {
+		l.damage = append(l.damage, corrupt.New(name, p.Offset, "%v", err))
+	}
 	if l.first == 0 {
 		l.first = r.First
 	}
@@ -172,6 +180,31 @@ func (s *logScan) checkPatches(payload []byte) (failed error) {
 		failed = cmp.Or(failed, err)
 	}
 	return failed
+}
+
+// checkStreams does the operations on streams of a record whose operations decode, and finds the values of its sets.
+func (s *logScan) checkStreams(l *logState, payload []byte) (failed error) {
+	for len(payload) > 0 {
+		var op wal.Op
+		var err error
+		switch op, payload, _ = wal.NextOp(payload); {
+		case op.IsOnStream():
+			err = s.streams.Apply(op)
+		case op.IsSetFrom():
+			_, err = s.streams.Resolve(op)
+		default:
+			continue
+		}
+		l.usesStreams, failed = true, cmp.Or(failed, err)
+	}
+	return failed
+}
+
+// knowsStreams reports whether the scan has seen all that has changed the streams. Unlike the bases of patches,
+// they outlast a log.
+func (s *logScan) knowsStreams(current *logState) bool {
+	isDamaged := func(l logState) bool { return len(l.damage) > 0 }
+	return !s.lenient && !isDamaged(*current) && !slices.ContainsFunc(s.states, isDamaged)
 }
 
 // laterDurable returns the largest durable field of the records in some logs.

@@ -13,7 +13,8 @@
 //     manifest the order of the tables is unknown.
 //   - It rewrites a damaged log with its intact records. The operations between them and after
 //     them are lost. Deletions of an unused key replace them, so that the later operations
-//     keep their sequence numbers.
+//     keep their sequence numbers. Unapplied entries before the damage are dropped too, and a set
+//     from a lost entry is lost. The applied index of a stream may then have passed lost effects.
 //   - It opens the engine, which salvages damaged tables as it does in service: their readable
 //     records are written to new tables.
 //   - It takes lost data back from those tables of the quarantine that verify; see storage.DB.TakeBack.

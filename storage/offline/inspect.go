@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -137,6 +139,9 @@ func describeEdit(e *manifest.Edit) string {
 	if e.Flushed != 0 {
 		add("operations flushed up to %d", e.Flushed)
 	}
+	for _, stream := range slices.Sorted(maps.Keys(e.Applied)) {
+		add("stream %d is applied up to %d", stream, e.Applied[stream])
+	}
 	if e.Tallies != nil {
 		add("changes tallies")
 	}
@@ -219,9 +224,33 @@ func (i *inspector) operations(seq uint64, payload []byte) {
 			i.line("    %d delete %s", seq, Key(op.Key))
 		case wal.OpPatch, wal.OpPatchSum:
 			i.line("    %d patch %s with %d bytes", seq, Key(op.Key), len(op.Value))
-		default:
+		case wal.OpSet, wal.OpSetSum:
 			i.line("    %d set %s = %d bytes", seq, Key(op.Key), len(op.Value))
+		default:
+			i.line("    %d %s", seq, describeWithStreams(op))
 		}
+	}
+}
+
+// describeWithStreams describes an operation that changes streams, or takes its value from an entry.
+func describeWithStreams(op wal.Op) string {
+	if op.Kind == wal.OpCutAll {
+		return "cut all unapplied entries"
+	}
+	if s, ok := op.Span(); ok && op.IsSetFrom() {
+		return fmt.Sprintf("set %s = %d bytes from offset %d in entry %d of stream %d", Key(op.Key), s.Length, s.Offset, s.Index, s.Stream)
+	}
+	switch at, ok := op.Position(); {
+	case !ok || op.IsSetFrom():
+		return "an operation whose stream and index do not decode"
+	case op.Kind == wal.OpEntry:
+		return fmt.Sprintf("entry %d of stream %d, term %d, %d bytes", at.Index, at.Stream, at.Term, len(op.Value))
+	case op.Kind == wal.OpCut:
+		return fmt.Sprintf("cut stream %d after %d", at.Stream, at.Index)
+	case op.Kind == wal.OpRestart:
+		return fmt.Sprintf("restart stream %d after %d", at.Stream, at.Index)
+	default:
+		return fmt.Sprintf("stream %d is applied up to %d", at.Stream, at.Index)
 	}
 }
 

@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"cmp"
 	"errors"
 
 	"kvstore/storage"
@@ -20,12 +21,14 @@ var errTooManyMissing = errors.New("too many operations are missing")
 
 // logs rewrites the logs that are damaged, or that do not continue the previous one.
 func (r *repair) logs(lenient bool) error {
-	s := logScan{dir: r.directory, last: r.state.Flushed, lenient: lenient}
+	s := logScan{dir: r.directory, last: r.state.Flushed, lenient: lenient, streams: wal.NewStreams(r.state.Applied)}
 	if err := s.run(r.state.Log); err != nil {
 		return err
 	}
 	last, lost, cut, isDamaged := r.state.Flushed, uint64(0), false, false
+	var streams *wal.Streams // after the logs so far, once one of them is rewritten
 	for _, l := range s.states {
+		mayNotFit := l.usesStreams && (lenient || streams != nil)
 		for _, d := range l.damage {
 			isDamaged = true
 			r.report("%s %s", storage.LogName(l.number), describe(d))
@@ -44,7 +47,7 @@ func (r *repair) logs(lenient bool) error {
 			r.changed = true
 			lost = max(lost, last)
 			continue
-		case len(l.damage) == 0 && (l.ops == 0 || l.first == last+1): // recovery ignores a torn tail
+		case len(l.damage) == 0 && !mayNotFit && (l.ops == 0 || l.first == last+1): // recovery ignores a torn tail
 			last = max(last, l.last)
 			continue
 		}
@@ -52,7 +55,9 @@ func (r *repair) logs(lenient bool) error {
 		if err := r.saveState(); err != nil {
 			return err
 		}
+		streams = cmp.Or(streams, l.streams)
 		w := logRewriter{repair: r, last: last, read: wal.Bases{}, written: wal.Bases{}}
+		w.streams = streamRewriter{read: wal.NewStreams(nil), written: streams}
 		if err := w.log(l.number); err != nil {
 			return err
 		}
@@ -61,6 +66,10 @@ func (r *repair) logs(lenient bool) error {
 			lost = max(lost, w.lostUpTo, w.last)
 			r.report("%s: kept %s, dropped %d damaged bytes, lost %s; the original file is in %s",
 				storage.LogName(l.number), plural.Of(int(w.kept), "operation"), w.dropped, lostOps(w.filled), r.name(storage.QuarantineName))
+		}
+		if w.streams.cut > 0 {
+			r.report("%s: dropped the unapplied entries before the damage (%d), because a lost operation may have cut them",
+				storage.LogName(l.number), w.streams.cut)
 		}
 		last, cut = w.last, w.cut
 	}
@@ -98,6 +107,7 @@ type logRewriter struct {
 	// read has the bases of the patches since the last damage, and written those that the new log has.
 	read, written wal.Bases
 	next          uint64 // the operation that continues the last record read
+	streams       streamRewriter
 }
 
 func (w *logRewriter) log(number uint64) error {
@@ -131,7 +141,7 @@ func (w *logRewriter) log(number uint64) error {
 }
 
 // piece writes the operations of an intact record that the tables do not have. It writes filler for
-// missing operations first, and for patches whose bases are missing.
+// missing operations first, and for those whose bases or entries are missing.
 func (w *logRewriter) piece(p *wal.Piece) error {
 	r := &p.Record
 	n, whole := uint64(0), false
@@ -144,6 +154,7 @@ func (w *logRewriter) piece(p *wal.Piece) error {
 	}
 	if r.First != w.next { // the gap may have changed any base
 		clear(w.read)
+		w.streams.forget()
 	}
 	w.next = r.First + n
 	if r.First > w.last+1 {
@@ -156,16 +167,19 @@ func (w *logRewriter) piece(p *wal.Piece) error {
 	for seq, ops := r.First, r.Payload; len(ops) > 0; seq++ {
 		op, rest, _ := wal.NextOp(ops)
 		value, err := w.read.Apply(op)
-		switch {
-		case seq < first:
-		case err != nil:
+		if w.streams.note(op); seq < first {
+			ops = rest
+			continue
+		}
+		switch op, fits := w.streams.rewrite(op); {
+		case err != nil, !fits:
 			record = wal.AppendOp(record, wal.OpDelete, fillerKey(), nil)
 			w.filled, w.lostUpTo = w.filled+1, seq
 		case op.IsPatch():
 			record = w.appendPatch(record, op, value)
 			w.kept++
 		default:
-			record = append(record, ops[:len(ops)-len(rest)]...)
+			record = op.Append(record)
 			_, _ = w.written.Apply(op) // only patches fail
 			w.kept++
 		}
@@ -187,7 +201,7 @@ func (w *logRewriter) appendPatch(record []byte, op wal.Op, value []byte) []byte
 	return wal.AppendSumOp(record, wal.OpPatch, op.Key, patch, op.Delta)
 }
 
-// fill writes filler operations, which have no effect, up to a sequence number.
+// fill writes filler operations, which change no key, up to a sequence number.
 func (w *logRewriter) fill(upTo uint64) error {
 	if upTo-w.last > maxFiller {
 		return errTooManyMissing
@@ -198,7 +212,7 @@ func (w *logRewriter) fill(upTo uint64) error {
 		record := wal.Begin(nil)
 		first := w.last + 1
 		for n := 0; w.last < upTo && n < fillerBatch; n++ {
-			record = wal.AppendOp(record, wal.OpDelete, fillerKey(), nil)
+			record = w.streams.appendFiller(record)
 			w.last++
 		}
 		if err := w.out.Write(record, wal.FormatOps, first, first-1); err != nil {

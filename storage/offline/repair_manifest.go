@@ -20,6 +20,7 @@ func notExist(err error) bool { return errors.Is(err, fs.ErrNotExist) }
 // rebuild creates a state from the existing tables. partial is the readable part of the manifest.
 func (r *repair) rebuild(partial *manifest.State) error {
 	r.state = manifest.NewState()
+	r.state.Applied = partial.Applied // the tables do not say how far they are ahead of it
 	var walks []*sstable.Salvage
 	var readers []*sstable.Reader
 	var used []uint64

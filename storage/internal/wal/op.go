@@ -44,10 +44,12 @@ const (
 	OpCutAll OpKind = 14
 
 	lastOp = OpCutAll
-
-	// kindsWithDelta has a bit for each kind that has the change of a sum.
-	kindsWithDelta = 1<<OpSetSum | 1<<OpDeleteSum | 1<<OpPatchSum | 1<<OpSetFromSum
 )
+
+// hasDelta reports whether the operation has the change of a sum.
+func (k OpKind) hasDelta() bool {
+	return k == OpSetSum || k == OpDeleteSum || k == OpPatchSum || k == OpSetFromSum
+}
 
 // FormatOps is the record format whose payload is a sequence of operations. Each operation has the
 // sequence number after the previous one's:
@@ -102,6 +104,10 @@ func AppendSumOp(dst []byte, kind OpKind, key, value []byte, delta uint64) []byt
 	default:
 		kind = OpDeleteSum
 	}
+	return appendWithDelta(dst, kind, key, value, delta)
+}
+
+func appendWithDelta(dst []byte, kind OpKind, key, value []byte, delta uint64) []byte {
 	dst = append(dst, byte(kind))
 	dst = binary.AppendUvarint(dst, uint64(len(key)))
 	if kind != OpDeleteSum {
@@ -110,6 +116,14 @@ func AppendSumOp(dst []byte, kind OpKind, key, value []byte, delta uint64) []byt
 	dst = binary.LittleEndian.AppendUint64(dst, delta)
 	dst = append(dst, key...)
 	return pieces.Append(dst, value)
+}
+
+// Append appends the encoding of a decoded operation to dst.
+func (op *Op) Append(dst []byte) []byte {
+	if op.Kind.hasDelta() {
+		return appendWithDelta(dst, op.Kind, op.Key, op.Value, op.Delta)
+	}
+	return AppendOp(dst, op.Kind, op.Key, op.Value)
 }
 
 // NextOp decodes the first operation of ops and returns the rest. ok is false if ops does not begin
@@ -132,7 +146,7 @@ func NextOp(ops []byte) (op Op, rest []byte, ok bool) {
 		}
 		ops = ops[n:]
 	}
-	if uint(kindsWithDelta)>>op.Kind&1 != 0 {
+	if op.Kind.hasDelta() {
 		if len(ops) < 8 {
 			return Op{}, nil, false
 		}

@@ -226,6 +226,8 @@ func (s *Streams) try(op Op) (err error) {
 		}
 		t := s.trialOf(span.Stream)
 		_, err = s.get(span.Stream).valueAt(span, bounds{t.applied, t.kept})
+	case op.Kind == OpCutAll:
+		return fmt.Errorf("%w: only a repair cuts all streams", ErrStream)
 	case op.IsOnStream():
 		at, ok := op.Position()
 		if !ok {
