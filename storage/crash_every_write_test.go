@@ -234,10 +234,17 @@ func (w *crashChecker) checkCrash(what string, crashed *vfs.Mem, floor, copied i
 		w.t.Errorf("%s: open: %v", what, err)
 		return
 	}
-	v.last = int(db.Metrics().Visible)
+	streams, visible := modelStreams(db.Streams()), int(db.Metrics().Visible)
+	if v.last = recoveredBy(db); visible != v.last+streams.carryOps() {
+		w.t.Errorf("%s: %d operations after a recovery of %d with %v", what, visible, v.last, streams)
+	}
+	if w.exact >= 0 && v.last == w.exact+streams.carryOps() { // the crashed recovery has left its carry
+		v.last = w.exact
+	}
 	if v.digest, err = digestOf(db); err != nil {
 		w.t.Errorf("%s: read: %v", what, err)
 	}
+	v.digest += streams.digest()
 	if inner == nil && r.IntN(10) == 0 {
 		// The recovered engine must accept a write, which must survive a kill.
 		if _, err := db.Set([]byte("after"), []byte("crash")); err != nil {
@@ -246,8 +253,8 @@ func (w *crashChecker) checkCrash(what string, crashed *vfs.Mem, floor, copied i
 		if err := db.Commit(); err != nil {
 			w.t.Errorf("%s: commit: %v", what, err)
 		}
-		if n := openAndCount(w.t, crashed.Clone()); n != v.last+1 {
-			w.t.Errorf("%s: %d operations after %d and one more", what, n, v.last)
+		if n := openAndCount(w.t, crashed.Clone()); n != visible+1 {
+			w.t.Errorf("%s: %d operations after %d and one more", what, n, visible)
 		}
 	}
 	if err := errors.Join(auditValues(db), db.Close()); err != nil {
@@ -290,6 +297,7 @@ func (w *crashChecker) checkCheckpoint(v *outcome, crashed *vfs.Mem, copied int)
 	if v.copiedDigest, err = digestOf(db); err != nil {
 		w.t.Errorf("%s: read the checkpoint: %v", v.moment, err)
 	}
+	v.copiedDigest += modelStreams(db.Streams()).digest()
 	if err := db.Close(); err != nil {
 		w.t.Errorf("%s: close the checkpoint: %v", v.moment, err)
 	}
@@ -306,23 +314,24 @@ func openAndCount(t *testing.T, disk *vfs.Mem) int {
 		return -1
 	}
 	defer db.Close()
-	return int(db.Metrics().Visible)
+	return recoveredBy(db)
 }
 
 // compare checks that every crash left the result of a prefix of the operations.
 func (w *crashChecker) compare(ops []modelOp) {
 	w.t.Helper()
-	digests := make([]uint64, 1, len(ops)+1)
-	now := map[string]string{}
+	digests, copies := []uint64{0}, []uint64{0}
+	var m model
 	for _, o := range ops {
-		o.apply(now)
-		digests = append(digests, digestMap(now))
+		m.do(o)
+		keys := digestMap(m.now)
+		digests, copies = append(digests, keys+m.streams.digest()), append(copies, keys+m.streams.withoutEntries().digest())
 	}
 	for _, v := range w.verdicts {
 		switch {
 		case v.last >= len(digests) || digests[v.last] != v.digest:
 			w.t.Errorf("%s: the content is not that of the first %d operations of %d", v.moment, v.last, len(ops))
-		case v.copied >= 0 && (v.copied >= len(digests) || digests[v.copied] != v.copiedDigest):
+		case v.copied >= 0 && (v.copied >= len(digests) || copies[v.copied] != v.copiedDigest):
 			w.t.Errorf("%s: the checkpoint is not that of the first %d operations", v.moment, v.copied)
 		}
 	}
@@ -333,18 +342,20 @@ func (w *crashChecker) compare(ops []modelOp) {
 // everything guaranteed. After a kill these are all committed operations, under every policy. After
 // a loss of power they are all committed operations under SyncAlways, and those older than a second
 // under SyncEverySecond. Recoveries are crashed in the same way.
-func TestCrashAtEveryWrite(t *testing.T) {
+func TestCrashAtEveryWrite(t *testing.T) { crashUnderAllPolicies(t, 2, false) }
+
+func crashUnderAllPolicies(t *testing.T, runs int, hasEntries bool) {
 	for _, policy := range []SyncPolicy{SyncAlways, SyncEverySecond, SyncNever} {
 		t.Run(policy.String(), func(t *testing.T) {
 			t.Parallel()
-			eachSeed(t, 2, func(t *testing.T, seed uint64) {
-				synctest.Test(t, func(t *testing.T) { crashAtEveryWrite(t, seed, policy) })
+			eachSeed(t, runs, func(t *testing.T, seed uint64) {
+				synctest.Test(t, func(t *testing.T) { crashAtEveryWrite(t, seed, policy, hasEntries) })
 			})
 		})
 	}
 }
 
-func crashAtEveryWrite(t *testing.T, seed uint64, policy SyncPolicy) {
+func crashAtEveryWrite(t *testing.T, seed uint64, policy SyncPolicy, hasEntries bool) {
 	disk := vfs.NewMem()
 	told := &guarantees{copied: -1}
 	var engine atomic.Pointer[DB]
@@ -358,7 +369,7 @@ func crashAtEveryWrite(t *testing.T, seed uint64, policy SyncPolicy) {
 			return 0
 		},
 	}
-	h := world{t: t, r: rand.New(rand.NewPCG(seed, 2)), policy: policy}
+	h := world{t: t, r: rand.New(rand.NewPCG(seed, 2)), policy: policy, hasEntries: hasEntries}
 	open := func() {
 		db, err := Open("/db", tinyOptions(w.fs(), policy))
 		if err != nil {
@@ -387,7 +398,9 @@ func crashAtEveryWrite(t *testing.T, seed uint64, policy SyncPolicy) {
 	}
 	open()
 	for step := range 100 {
-		if time.Sleep(time.Duration(h.r.IntN(300)) * time.Millisecond); h.r.IntN(4) == 0 {
+		if time.Sleep(time.Duration(h.r.IntN(300)) * time.Millisecond); hasEntries && h.r.IntN(2) == 0 {
+			h.check(h.apply(false, h.streamOps()...))
+		} else if h.r.IntN(4) == 0 {
 			h.applyBatch()
 		} else {
 			h.writeOne()
@@ -403,11 +416,11 @@ func crashAtEveryWrite(t *testing.T, seed uint64, policy SyncPolicy) {
 			h.check(h.db.Compact())
 			tell(true)
 		case 50:
-			n := len(h.model.ops)
 			h.check(h.db.Checkpoint(context.Background(), "/copy"))
+			h.did(LSN(max(len(h.model.ops), int(h.db.state.Load().version.flushed)))) // it may have flushed a carry
 			tell(true)
 			told.mu.Lock()
-			told.copied = n
+			told.copied = len(h.model.ops)
 			told.mu.Unlock()
 		case 62:
 			commit()
@@ -421,6 +434,7 @@ func crashAtEveryWrite(t *testing.T, seed uint64, policy SyncPolicy) {
 		}
 	}
 	h.check(h.db.Close())
+	h.did(h.db.Appended())
 	w.compare(h.model.ops)
 	for _, kind := range []string{
 		"create .log", "write .log", "torn .log", "sync .log", "remove .log", "create .sst", "write .sst", "torn .sst", "sync .sst",

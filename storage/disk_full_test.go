@@ -16,32 +16,26 @@ import (
 // Refused writes must have no effect, and accepted ones must all remain.
 func TestFullDiskAgainstModel(t *testing.T) {
 	need.Long(t)
-	for seed := range uint64(20) {
+	fillUnderSeeds(t, 20, false)
+}
+
+func fillUnderSeeds(t *testing.T, runs uint64, hasEntries bool) {
+	for seed := range runs {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { fillAndFree(t, seed) })
+			synctest.Test(t, func(t *testing.T) { fillAndFree(t, seed, hasEntries) })
 		})
 	}
 }
 
-func fillAndFree(t *testing.T, seed uint64) {
+func fillAndFree(t *testing.T, seed uint64, hasEntries bool) {
 	w := newWorld(t, seed, SyncPolicy(seed%3))
+	w.hasEntries = hasEntries
 	refused := 0
 	for range 20 {
 		w.disk.SetCapacity(w.disk.Used() + w.r.Int64N(40_000))
 		for range 100 {
-			o := w.randomOp()
-			var b Batch
-			switch o.kind {
-			case 's':
-				b.Set([]byte(o.key), []byte(o.value))
-			case 'd':
-				b.Delete([]byte(o.key))
-			case 'r':
-				b.DeleteRange([]byte(o.key), []byte(o.hi))
-			}
-			_, err := w.db.Apply(&b)
+			err := w.apply(false, w.someOps()...)
 			if err == nil {
-				w.model.do(o)
 				err = w.db.Commit()
 			}
 			if err != nil {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -162,10 +163,7 @@ func (i *injected) checkError(what string, err error) {
 
 func (i *injected) write(n int) {
 	for range n {
-		o := i.randomOp()
-		var b Batch
-		o.addTo(&b)
-		_, err := i.db.Apply(&b)
+		err := i.apply(false, i.someOps()...)
 		i.checkError("Apply", err)
 		if errors.Is(err, ErrFull) && !i.mode.forever {
 			// The next retry recovers from a single failure.
@@ -173,9 +171,6 @@ func (i *injected) write(n int) {
 			if err := i.db.WriteError(); err != nil {
 				i.fatalf("writes are refused although there is space: %v", err)
 			}
-		}
-		if err == nil {
-			i.model.do(o)
 		}
 	}
 	err := i.db.Commit()
@@ -219,7 +214,7 @@ func (i *injected) script() {
 	i.write(6)
 	i.checkError("Compact", i.db.Compact())
 	i.read()
-	copied := maps.Clone(i.model.now)
+	copied, applied := maps.Clone(i.model.now), i.model.streams.withoutEntries()
 	err := i.db.Checkpoint(context.Background(), "/copy")
 	i.checkError("Checkpoint", err)
 	if err != nil {
@@ -233,27 +228,23 @@ func (i *injected) script() {
 		}
 	}
 	s.Close()
-	err = i.db.DropRange([]byte("a"), []byte("b1"))
-	i.checkError("DropRange", err)
-	if err == nil {
-		i.model.do(modelOp{kind: 'r', key: "a", hi: "b1"})
-	}
+	i.checkError("DropRange", i.dropRange(modelOp{kind: 'r', key: "a", hi: "b1"}))
 	i.checkError("Compact", i.db.Compact())
 	i.read()
 	i.write(3)
 	if copied != nil {
-		i.checkCopy(copied)
+		i.checkCopy(copied, applied)
 	}
 }
 
 // checkCopy opens the checkpoint on a working disk.
-func (i *injected) checkCopy(want map[string]string) {
+func (i *injected) checkCopy(want map[string]string, applied modelStreams) {
 	db, err := Open("/copy", tinyOptions(i.disk.CrashClone(rand.New(rand.NewPCG(1, 1))), SyncNever))
 	if err != nil {
 		i.fatalf("open the checkpoint: %v", err)
 	}
 	got, err := digestOf(db)
-	if err != nil || got != digestMap(want) {
+	if err != nil || got != digestMap(want) || applied.digest() != modelStreams(db.Streams()).digest() {
 		i.fatalf("the checkpoint differs from the model (%v)", err)
 	}
 	if err := db.Close(); err != nil {
@@ -269,7 +260,7 @@ func (i *injected) run() bool {
 	if err == nil {
 		i.db = db
 		db.SeparateIf(isLong)
-		if int(db.Metrics().Visible) != len(i.model.ops) {
+		if !i.model.carryTo(int(db.Metrics().Visible)) {
 			i.fatalf("%d operations recovered of %d", db.Metrics().Visible, len(i.model.ops))
 		}
 		i.script()
@@ -296,14 +287,13 @@ func (i *injected) reopen(disk *vfs.Mem, floor int) {
 	if err != nil {
 		i.fatalf("open again: %v", err)
 	}
-	last := int(db.Metrics().Visible)
-	then := model{ops: i.model.ops}
-	if last < floor || last > len(then.ops) {
-		i.fatalf("%d operations recovered of %d, %d were promised", last, len(then.ops), floor)
+	last := recoveredBy(db)
+	then := model{ops: slices.Clone(i.model.ops)}
+	if last < floor || !then.recoverTo(last) {
+		i.fatalf("%d operations recovered of %d, %d were promised", last, len(i.model.ops), floor)
 	}
-	then.cut(last)
 	got, err := digestOf(db)
-	if err != nil || got != digestMap(then.now) {
+	if err != nil || got != digestMap(then.now) || then.streams.digest() != modelStreams(db.Streams()).digest() {
 		i.fatalf("the content is not that of the first %d operations (%v)", last, err)
 	}
 	if err := errors.Join(auditValues(db), db.Close()); err != nil {
@@ -334,10 +324,13 @@ func (i *injected) reopen(disk *vfs.Mem, floor int) {
 }
 
 // populated returns a disk with tables, range deletions and a log to be replayed, and its model.
-func populated(t *testing.T, seed uint64, policy SyncPolicy) (*vfs.Mem, model) {
+func populated(t *testing.T, seed uint64, policy SyncPolicy, hasEntries bool) (*vfs.Mem, model) {
 	w := newWorld(t, seed, policy)
+	w.hasEntries = hasEntries
 	for step := range 60 {
-		w.writeOne()
+		if w.writeOne(); hasEntries && step%2 == 0 {
+			w.check(w.apply(false, w.streamOps()...))
+		}
 		if step == 30 {
 			w.check(w.db.Flush())
 		}
@@ -354,18 +347,22 @@ func populated(t *testing.T, seed uint64, policy SyncPolicy) (*vfs.Mem, model) {
 // wrong, and no handle may stay open. The next Open on a working disk must succeed.
 func TestEveryCallFails(t *testing.T) {
 	need.Long(t)
+	failEveryCall(t, false)
+}
+
+func failEveryCall(t *testing.T, hasEntries bool) {
 	eachSeed(t, 1, func(t *testing.T, seed uint64) {
 		for n, how := range failureModes() {
 			t.Run(how.name, func(t *testing.T) {
 				t.Parallel()
 				policy := SyncPolicy((seed + uint64(n)) % 3)
-				disk, m := populated(t, seed, policy)
+				disk, m := populated(t, seed, policy, hasEntries)
 				for at := int64(n % sampleEvery); ; at += sampleEvery {
 					more := false
 					synctest.Test(t, func(t *testing.T) {
 						i := injected{mode: how, at: at}
-						i.world = world{t: t, r: rand.New(rand.NewPCG(seed, 3)), disk: disk.Clone(), policy: policy}
-						i.model = model{ops: append([]modelOp(nil), m.ops...), now: maps.Clone(m.now)}
+						i.world = world{t: t, r: rand.New(rand.NewPCG(seed, 3)), disk: disk.Clone(), policy: policy, hasEntries: hasEntries}
+						i.model = model{ops: append([]modelOp(nil), m.ops...), now: maps.Clone(m.now), streams: maps.Clone(m.streams)}
 						i.committed = len(m.ops)
 						if policy == SyncAlways {
 							i.floor = len(m.ops)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"kvstore/tests/need"
 )
 
 // The kinds of modelOp for streams. opCarried stands for an operation that the engine logs by itself.
@@ -134,6 +136,14 @@ func (w *world) apply(isUrgent bool, ops ...modelOp) error {
 	return err
 }
 
+// someOps returns one operation on keys, or a batch on streams.
+func (w *world) someOps() []modelOp {
+	if w.hasEntries && w.r.IntN(2) == 0 {
+		return w.streamOps()
+	}
+	return []modelOp{w.randomOp()}
+}
+
 // streamOps returns a batch that changes one or two streams, and some keys.
 func (w *world) streamOps() (ops []modelOp) {
 	ids := []uint16{0, 300, 65535}
@@ -191,3 +201,12 @@ func (w *world) applyEntries(ops []modelOp, id uint16, s Stream, index uint64) [
 }
 
 func TestEntriesAgainstModel(t *testing.T) { againstModel(t, 6, true) }
+
+func TestCrashAtEveryWriteWithEntries(t *testing.T) { crashUnderAllPolicies(t, 1, true) }
+
+func TestEveryCallFailsWithEntries(t *testing.T) {
+	need.Long(t)
+	failEveryCall(t, true)
+}
+
+func TestFullDiskWithEntries(t *testing.T) { fillUnderSeeds(t, 6, true) }
