@@ -17,6 +17,12 @@
 // A record that PatchIf selects is overwritten in the memtable, and the log gets only its changed
 // bytes; see write_patch.go.
 //
+// # Entries
+//
+// A caller with a replicated log appends its entries to streams (entries.go). An entry goes only to
+// the log. A later batch applies it, with sets that name bytes of the entry instead of repeating
+// them. Unapplied entries are logged again before a flush removes their log (entries_carry.go).
+//
 // # The life of a read
 //
 // Get acquires the current read state, an immutable set of memtables, tables and range deletions.
@@ -72,6 +78,8 @@
 //     batch. After the death of the process that number is at least that of the last Commit. Under
 //     SyncAlways the same holds after a loss of power.
 //   - A record is dropped from a table only if the operation that hides it cannot be lost.
+//   - A log has every entry to which it refers. It is removed only when a later log has its
+//     unapplied entries durably.
 //   - A file is removed only when neither the manifest nor any reader needs it.
 //   - Damage is reported as an error with file and offset, never as an absent key.
 //
