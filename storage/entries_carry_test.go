@@ -92,6 +92,7 @@ func TestDeletionsDoNotWaitForACarry(t *testing.T) {
 	withStream(t, reserveOptions, func(s *streamed) {
 		large := strings.Repeat("e", 2<<20)
 		s.append(1, large)
+		synctest.Wait() // for the reserve
 		s.disk.SetCapacity(s.disk.Used())
 		s.kill()
 		time.Sleep(3 * retryInterval)
@@ -99,6 +100,20 @@ func TestDeletionsDoNotWaitForACarry(t *testing.T) {
 		must(s.t, errors.Join(err, s.Sync()))
 		s.kill()
 		s.expect(0, large)
+	})
+}
+
+func TestKeptLogNeedsNoCarryIfALaterOneHasIt(t *testing.T) {
+	withStream(t, reserveOptions, func(s *streamed) {
+		s.append(1, "value")
+		synctest.Wait() // for the reserve
+		s.disk.SetCapacity(s.disk.Used())
+		s.kill()
+		s.do(func(b *Batch) { b.Urgent = true; b.MarkApplied(testStream, 1) })
+		s.kill()
+		if kept, waiting := len(s.state.Load().immutable), len(s.uncarried); kept != 2 || waiting != 0 {
+			s.t.Errorf("%d of %d kept logs wait for a carry", waiting, kept)
+		}
 	})
 }
 
