@@ -23,7 +23,7 @@ PROFILE := benchmarks/cpu.pgo
 # With PGO=off, the program and the packages are built without it.
 export PGO ?= $(PROFILE)
 
-.PHONY: build cross package test test-times test-all test-rest test-sim test-release test-arm64 test-engines test-alerts test-packages test-helm test-kubernetes manifests test-libraries test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos differ soak test-large fuzz lint costs bench bench-results bench-scale bench-big bench-datacenters bench-durable bench-spike bench-moving bench-once profile cover cover-ways check help
+.PHONY: build cross package test test-times test-all test-rest test-sim test-release test-arm64 test-engines test-alerts test-packages test-helm test-kubernetes manifests test-libraries test-moving test-s3 test-s3-large race sim search replay test-memory hit-rate chaos differ soak test-large fuzz lint costs bench bench-results bench-scale bench-big bench-datacenters bench-durable bench-spike bench-moving bench-once profile cover cover-ways check help
 
 build: ## build ./kvstore, optimised by a profile
 	go build -pgo=$(PGO) -o kvstore .
@@ -131,6 +131,9 @@ sim: ## run the simulated cluster; SEEDS=300 says how many schedules, FROM=1 whi
 	run -seed=$$(($(FROM) + 1)) -seeds=$$(($(SEEDS) / 2)) & \
 	run -seed=$(FROM) -seeds=$$((($(SEEDS) + 1) / 2)) || failed=1; \
 	wait $$! || failed=1; exit $$failed
+
+search: ## search the rules of the replicated log for faults, with SEEDS=300 for each kind of cluster, from FROM=1
+	$(TEST) ./cluster/raft -run '^TestSearchLonger$$' -count=1 -v -timeout 0 -seeds=$(SEEDS) -seed=$(FROM)
 
 replay: ## check that a simulated run repeats exactly, for one seed of each profile; prints their fingerprints
 	go run ./tests/sim/replay -v -run '^TestReplay$$' -seed=1000000 $(FLAGS) | awk '{ print } /^--- PASS/ { ran = 1 } END { exit !ran }'

@@ -1,0 +1,165 @@
+package raft
+
+import (
+	"slices"
+
+	"kvstore/cluster/ring"
+)
+
+// leadership is what the leader knows of its term.
+type leadership struct {
+	// first is the index of the term's empty entry.
+	first     Index
+	followers []progress
+	rounds    rounds
+}
+
+// progress is what the leader knows of one follower.
+type progress struct {
+	id ring.NodeID
+	// next is the first entry that was not sent. The follower has stored the log up to match, and knows of commit.
+	next, match, commit Index
+	// round is the last one that the follower has confirmed.
+	round uint64
+	// attempt tells the rejections of old messages from those of the present ones.
+	attempt uint32
+	// windowFrom is the offset in the log up to which the follower has answered.
+	windowFrom int64
+	// mustJump says that the tail is of no use to the follower.
+	mustJump   bool
+	isProbeDue bool
+	told       news
+	read       waitingRead
+}
+
+// news is what makes a message worth sending, apart from entries.
+type news struct {
+	commit, stored Index
+	round          uint64
+}
+
+func (n *Node) becomeLeader() {
+	last := n.log.last()
+	l := &leadership{first: last + 1}
+	for _, id := range n.peers {
+		l.followers = append(l.followers, progress{id: id, next: l.first, windowFrom: n.log.offset(last)})
+	}
+	n.candidacy, n.leadership, n.voteAt = nil, l, l.first
+	n.appendEntry(Entry{Position: Position{n.state.Term, l.first}})
+}
+
+// IsServing reports whether the replica leads, and its store has all that earlier terms have committed.
+func (n *Node) IsServing() bool {
+	if n.leadership == nil {
+		return false
+	}
+	isApplied, isWhole := n.applied >= n.leadership.first, n.state.Hole == 0
+	return (isApplied || !n.keeps(LeaderApplied)) && (isWhole || !n.keeps(LeaderWhole))
+}
+
+func (n *Node) progressOf(id ring.NodeID) *progress {
+	if n.leadership == nil || !slices.Contains(n.peers, id) {
+		return nil
+	}
+	return &n.leadership.followers[slices.Index(n.peers, id)]
+}
+
+// feedFollowers sends each follower the entries that its window has room for, and the news.
+func (n *Node) feedFollowers() {
+	l := n.leadership
+	l.rounds.asked = l.rounds.wanted
+	now := news{commit: n.commit, round: l.rounds.asked}
+	if n.isPairAMajority() {
+		now.stored = n.ownCopy()
+	}
+	for i := range l.followers {
+		f := &l.followers[i]
+		for n.hasEntriesFor(f) {
+			n.sendAppend(f, n.suffixAfter(f.next-1, f.mustJump), now)
+		}
+		if f.told != now || f.isProbeDue {
+			n.sendAppend(f, Suffix{Prev: n.log.position(f.next - 1)}, now)
+		}
+		n.answerReadIndex(f)
+	}
+}
+
+func (n *Node) hasEntriesFor(f *progress) bool {
+	hasRoom := n.log.offset(f.next-1)-f.windowFrom < n.config.Window
+	return f.mustJump || f.next <= n.log.last() && hasRoom
+}
+
+func (n *Node) sendAppend(f *progress, s Suffix, now news) {
+	n.sendSuffix(Message{
+		Type: MsgAppend, To: f.id, Suffix: s, Last: n.log.position(n.log.last()), Commit: n.log.position(now.commit),
+		Stored: now.stored, Round: now.round, Attempt: f.attempt, WantsReply: f.isProbeDue,
+	})
+	f.next, f.told, f.mustJump, f.isProbeDue = s.Prev.Index+Index(len(s.Entries))+1, now, false, false
+}
+
+// probeFollowers asks the followers for an answer that have not confirmed all. A lost message then shows as a rejection.
+func (n *Node) probeFollowers() {
+	l := n.leadership
+	for i := range l.followers {
+		f := &l.followers[i]
+		f.isProbeDue = f.match < n.log.last() || f.commit < n.commit || f.round < l.rounds.asked
+	}
+}
+
+func (n *Node) takeAppendReply(m *Message) {
+	f := n.progressOf(m.From)
+	if f == nil {
+		return
+	}
+	f.round = max(f.round, m.Round)
+	// A follower may have committed first. A new leader may also need its word, to apply a base for which that one waits.
+	if n.log.has(m.Commit) {
+		f.commit = max(f.commit, m.Commit.Index)
+		n.commitUpTo(m.Commit.Index)
+	}
+	switch {
+	case m.Type == MsgAppendReply:
+		f.match = max(f.match, m.Stored)
+		f.next, f.windowFrom = max(f.next, f.match+1), max(f.windowFrom, n.log.offset(f.match))
+		n.commitByMajority()
+	case m.Attempt == f.attempt:
+		common, mustJump := n.commonWith(m)
+		f.next, f.match, f.mustJump = common+1, min(f.match, common), mustJump
+		f.attempt, f.windowFrom, f.isProbeDue = f.attempt+1, n.log.offset(common), true
+	}
+}
+
+// ownCopy returns the index up to which the leader's own disk counts.
+func (n *Node) ownCopy() Index {
+	if !n.keeps(StoreOwnCopy) {
+		return n.log.last()
+	}
+	return n.out.stored
+}
+
+func (n *Node) commitByMajority() {
+	own := n.ownCopy()
+	n.assert(own <= n.out.stored, "4: the leader counts a copy that it has not stored")
+	n.commitStored(ofMajority(n, own, func(f *progress) Index { return f.match }))
+}
+
+// commitStored commits up to an index that a majority has stored. An entry of an earlier term could still be replaced
+// (Ongaro, figure 3.7), so it waits for the first entry of this term.
+func (n *Node) commitStored(i Index) {
+	isOwn := n.log.terms.at(i) == n.state.Term
+	if i > n.commit && (isOwn || !n.keeps(CommitInOwnTerm)) {
+		n.assert(isOwn, "4: an entry of an earlier term is committed by its copies")
+		n.commitUpTo(i)
+	}
+}
+
+// ofMajority returns the highest value that a majority has reached, the leader included.
+func ofMajority[T ~uint64](n *Node, own T, of func(*progress) T) T {
+	const usual = 7 // replicas; more of them allocate
+	values := append(make([]T, 0, usual), own)
+	for i := range n.leadership.followers {
+		values = append(values, of(&n.leadership.followers[i]))
+	}
+	slices.Sort(values)
+	return values[len(values)-n.majority()]
+}

@@ -1,0 +1,112 @@
+package raft
+
+import (
+	"errors"
+
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
+)
+
+// After these errors the request has had no effect.
+var (
+	// ErrNotLeader says that the replica does not serve in the term of the request.
+	ErrNotLeader = errors.New("the replica does not lead the partition")
+	// ErrBeforeHorizon says that the run must be repeated with a later timestamp.
+	ErrBeforeHorizon = errors.New("the run began before the horizon of tombstones")
+)
+
+// ErrForgotten refuses a retry of which nobody knows any more whether its first attempt has run.
+var ErrForgotten = errors.New("the tail of the log does not reach back to the first attempt")
+
+// Request is an attempt of a write, as the leader gets it.
+type Request struct {
+	// ID is zero for a write that is never retried.
+	ID RequestID
+	// Term is the one for which the attempt is meant.
+	Term vclock.Term
+	// IsRetry says that the outcome of an earlier attempt is unknown. Since is then the commit index that the sender knew
+	// before the first one. If that attempt was for the same term, the host first makes sure that it cannot begin any more.
+	IsRetry bool
+	Since   Index
+}
+
+// Run is a Request that may run.
+type Run struct {
+	id   RequestID
+	term vclock.Term
+}
+
+// Admit comes before a write reads its keys. If earlier is not zero, that entry has an earlier attempt, and the write must
+// not run again.
+func (n *Node) Admit(r Request) (run Run, earlier Position, err error) {
+	if !n.IsServing() || r.Term != n.state.Term && n.keeps(NamedTerm) {
+		return Run{}, Position{}, ErrNotLeader
+	}
+	n.assert(n.applied >= n.leadership.first && n.state.Hole == 0, "5: a leader serves although its store lacks entries")
+	n.assert(r.Term == n.state.Term, "11: a write runs in a term that it does not name")
+	if r.IsRetry {
+		for _, e := range n.log.entries(min(max(r.Since, n.log.base), n.log.last()), n.log.last()) {
+			if e.Request == r.ID {
+				return Run{}, e.Position, nil
+			}
+		}
+		if r.Since < n.log.base && n.keeps(RetryNeedsTail) {
+			return Run{}, Position{}, ErrForgotten
+		}
+		n.assert(r.Since >= n.log.base, "11: a retry runs although its first attempt may have run")
+	}
+	return Run{r.ID, n.state.Term}, Position{}, nil
+}
+
+// Propose appends the effects of a run, whose earliest timestamp is at. The host has made all its other checks, and still
+// holds the keys. After a success, only Outcome can say that the write has had no effect.
+func (n *Node) Propose(r Run, at hlc.Timestamp, effects []byte) (Position, error) {
+	switch {
+	case !n.IsServing(), r.term != n.state.Term && n.keeps(RunInItsTerm):
+		return Position{}, ErrNotLeader
+	case at <= n.state.Horizon && n.keeps(RunAfterHorizon):
+		return Position{}, ErrBeforeHorizon
+	}
+	n.assert(r.term == n.state.Term, "1: a run builds on the state of an earlier term")
+	n.assert(at > n.state.Horizon, "12: an effect follows a later horizon")
+	return n.propose(Entry{Request: r.id, Data: effects}), nil
+}
+
+// ProposeHorizon appends an entry behind which no effect has a timestamp up to a horizon; see Agreed. Timestamps are not
+// in the order of indexes, so no other entry could tell that.
+func (n *Node) ProposeHorizon(horizon hlc.Timestamp) (Position, error) {
+	if !n.IsServing() {
+		return Position{}, ErrNotLeader
+	}
+	return n.propose(Entry{Horizon: horizon}), nil
+}
+
+func (n *Node) propose(e Entry) Position {
+	e.Position = Position{n.state.Term, n.log.last() + 1}
+	n.appendEntry(e)
+	return e.Position
+}
+
+// Outcome is what has become of a proposed entry.
+type Outcome uint8
+
+// The outcomes. The last two are final.
+const (
+	Pending   Outcome = iota
+	Committed         // the client gets its reply
+	Replaced          // the entry will never be committed, so the write may run again
+)
+
+// Outcome returns what this replica knows of an entry, whichever replica has proposed it. An entry that this log has cut
+// is still Pending: a later leader may adopt it from another log.
+func (n *Node) Outcome(p Position) Outcome {
+	isPassed := p.Index <= n.commit || n.log.terms.at(n.commit) > p.Term
+	switch {
+	case p.Index <= n.commit && n.log.has(p):
+		return Committed
+	case isPassed, !n.keeps(NoLateRefusal) && p.Term < n.state.Term:
+		n.assert(isPassed, "17: a write is refused although its entry may still be committed")
+		return Replaced
+	}
+	return Pending
+}

@@ -1,0 +1,93 @@
+package raft
+
+import (
+	"slices"
+
+	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
+)
+
+// Standing says for what a replica counts. One that may have lost writes goes from Abstains over Accepts to Votes.
+type Standing uint8
+
+// The standings.
+const (
+	// Abstains is that of a replica that may have forgotten promises. It only recalls them.
+	Abstains Standing = iota
+	// Accepts is that of a replica that may lack entries which it has acknowledged. Its new acknowledgements count.
+	Accepts
+	// Votes is that of a replica whose log counts in elections.
+	Votes
+)
+
+// recallRounds is how often a replica asks all others for their terms.
+//
+// All must answer, because a candidate may hold a forgotten vote that no other replica knows of yet. That candidate may
+// also win during the first round, and forget its term before it answers. Its other voters tell that term in the second.
+const recallRounds = 2
+
+// recall is the search for the highest term that a replica may have promised.
+type recall struct {
+	round    uint64
+	answered []ring.NodeID
+	highest  vclock.Term
+}
+
+func (n *Node) beginRecall() {
+	n.recall = recall{highest: n.state.Term}
+	n.nextRecallRound()
+}
+
+func (n *Node) nextRecallRound() {
+	r := &n.recall
+	if r.round < recallRounds && len(n.peers) > 0 && (r.round == 0 || n.keeps(RecallTwice)) {
+		r.round, r.answered = r.round+1, nil
+		n.askRecall()
+		return
+	}
+	if n.keeps(RecallPromises) {
+		n.raise(r.highest)
+	}
+	n.assert(n.state.Term >= r.highest, "8: a replica has forgotten a promise")
+	n.state.Standing = Accepts
+	n.saveState()
+}
+
+func (n *Node) askRecall() {
+	for _, id := range n.peers {
+		if !slices.Contains(n.recall.answered, id) {
+			n.send(Message{Type: MsgRecall, To: id, Round: n.recall.round})
+		}
+	}
+}
+
+// serveRecall answers with any standing. After a power failure with lazy flushes, all replicas abstain.
+func (n *Node) serveRecall(m *Message) {
+	n.send(Message{Type: MsgRecallReply, To: m.From, Round: m.Round})
+}
+
+func (n *Node) takeRecall(m *Message) {
+	r := &n.recall
+	if n.state.Standing != Abstains || m.Round != r.round || slices.Contains(r.answered, m.From) {
+		return
+	}
+	r.highest, r.answered = max(r.highest, m.Term), append(r.answered, m.From)
+	if len(r.answered) == len(n.peers) {
+		n.nextRecallRound()
+	}
+}
+
+// regainVote gives a replica its vote once it has all that it may have acknowledged before its loss. A leader of its
+// recalled term, or of a later one, had all those entries when they first met.
+func (n *Node) regainVote() {
+	if n.state.Standing != Accepts || n.voteAt == 0 {
+		return
+	}
+	isApplied, isWhole := n.applied >= n.voteAt, n.state.Hole == 0
+	if !isApplied && n.keeps(VoterApplied) || !isWhole && n.keeps(VoterWhole) {
+		return
+	}
+	n.assert(isApplied && isWhole, "8: a replica votes although it may lack entries that it has acknowledged")
+	n.state.Standing = Votes
+	n.saveState()
+}
