@@ -8,6 +8,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+
+	"github.com/rs/zerolog"
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
@@ -18,6 +21,7 @@ import (
 	"kvstore/storage"
 	"kvstore/storage/invariant"
 	"kvstore/storage/key"
+	"kvstore/storage/vfs"
 )
 
 // use gives the node another replica and another log, which use a store.
@@ -255,6 +259,7 @@ func TestApplierStopsAtEntriesThatDoNotFit(t *testing.T) {
 	}{
 		"a gap":                        {replica.Entry{Index: 3}, true},
 		"a payload that is cut short":  {replica.Entry{Index: 2, Payload: foreign[:len(foreign)-1]}, true},
+		"a record that is no object":   {replica.Entry{Index: 2, Payload: []byte("\x01\x07\x00\x00\x00\x00\x00\x00\x00\x01\x00\x01k\x01\xff")}, true},
 		"an effect before the drop":    {replica.Entry{Index: 2, Payload: foreign}, false},
 		"an empty one before the drop": {replica.Entry{Index: 2}, false},
 	} {
@@ -267,6 +272,43 @@ func TestApplierStopsAtEntriesThatDoNotFit(t *testing.T) {
 			t.Errorf("%s: %d entries are applied, with %v", name, applied, err)
 		}
 	}
+}
+
+func TestAFrozenReplicaAppliesNothing(t *testing.T) {
+	leader, follower := openLogPair(t)
+	if leader.run(theKey, setTo("v")); leader.Freeze() || !follower.Freeze() {
+		t.Fatal("only a replica without effects may freeze")
+	}
+	follower.receive(leader)
+	if err := follower.applyUpTo(1); err != replica.ErrFrozen || follower.log.Applied() != 0 {
+		t.Fatalf("%v at index %d", err, follower.log.Applied())
+	}
+	follower.Thaw()
+	if follower.follow(leader); follower.Freeze() {
+		t.Error("a replica freezes after it has applied an entry")
+	}
+}
+
+func TestAFullDiskTakesCommittedEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader, disk := openLogNode(t, 0), vfs.NewMem()
+		db, err := storage.Open("data", storage.Options{FS: disk, Logger: zerolog.Nop(), MemtableSize: 64 << 10, Reserve: 512 << 10})
+		leader.must(err)
+		follower := &logNode{node: &node{TB: t, store: engine.Store{DB: db}}}
+		follower.Replica = replica.New(follower.store, replica.Options{})
+		defer func() { follower.Close(); leader.must(db.Close()) }()
+		follower.use(follower.store)
+		synctest.Wait() // for the reserve
+		disk.SetCapacity(disk.Used())
+		for i := 0; !follower.RefusesGrowth(); i++ {
+			_, _ = db.Set([]byte("system key "+strconv.Itoa(i)), make([]byte, 200)) // it fails in the end
+			_ = db.Commit()
+		}
+		leader.run(theKey, setTo("v"))
+		if follower.follow(leader); follower.stored(theKey) != "v" {
+			t.Error("the entry is not stored")
+		}
+	})
 }
 
 // storesSeen is an Observer.

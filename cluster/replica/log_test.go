@@ -13,10 +13,12 @@ import (
 	"time"
 
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/budget"
+	"kvstore/storage/key"
 )
 
 var otherKey = keyIn(0, "other")
@@ -293,6 +295,47 @@ func TestReadersWaitForAnEntryThatHasItsIndex(t *testing.T) {
 	n.must(n.runGroup(false, n.command(theKey, setTo("1")), n.command(otherKey, setTo("2"))).err)
 	if got := <-read; got != (outcome{"2", 1, nil}) {
 		t.Errorf("the reader gets %v", got)
+	}
+}
+
+func TestALoggedRunWritesNothingBesideItsKey(t *testing.T) {
+	for name, more := range map[string]func(s *replica.Scratch){
+		"a hint":    func(s *replica.Scratch) { s.Beside = append(s.Beside, replica.Record{Key: []byte{key.FirstSpace}}) },
+		"a removal": func(s *replica.Scratch) { s.Remove = true },
+	} {
+		n := openLogNode(t, 0)
+		got := n.runTask(n.command(theKey, func(x *execution) (string, bool) { more(x.s); return setTo("v")(x) }))
+		if got.err != replica.ErrNotLoggable || n.last() != 0 {
+			t.Errorf("%s: %v, with %d entries", name, got.err, n.last())
+		}
+	}
+}
+
+// peeking has the beginnings of all records in memory.
+type peeking struct{ engine.Store }
+
+func (s peeking) PeekAt(dst, key []byte, _, _ int) (first []byte, length int) {
+	record, _, _ := s.Get(dst, key)
+	return record[:min(len(record), 100)], len(record)
+}
+
+// An event loop does not copy a huge value, and must not take the outline of the stored one in its place.
+func TestAWorkerReadsAHugePendingValue(t *testing.T) {
+	const size = 9 << 20
+	n := openLogNode(t, 0)
+	n.use(peeking{n.store})
+	n.run(theKey, setTo(strings.Repeat("s", 100_000)))
+	if n.follow(n); !n.HasOutline(theKey) {
+		t.Fatal("the stored value has no outline")
+	}
+	n.run(theKey, setTo(strings.Repeat("p", size)))
+	s, ready, err := n.log.TryRead(theKey)
+	defer n.Release(s)
+	if ready || err != nil || n.TryOutline(s, theKey) {
+		t.Errorf("the read does not wait: %v, %v", ready, err)
+	}
+	if got := n.read(theKey); len(got.reply) != size || got.pending != 2 {
+		t.Errorf("%d bytes from entry %d: %v", len(got.reply), got.pending, got.err)
 	}
 }
 
