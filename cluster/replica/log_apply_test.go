@@ -69,6 +69,36 @@ func TestEqualFollowersStoreBatchesWithoutALookup(t *testing.T) {
 	wantSame(leader, follower)
 }
 
+// In each case the follower has the sum that the proof names, and has to merge all the same.
+func TestAFinishedEffectObeysTheFollower(t *testing.T) {
+	slot := theKey.Token.Slot()
+	for name, forbid := range map[string]func(n *logNode, at hlc.Timestamp){
+		"its flush":               func(n *logNode, at hlc.Timestamp) { n.Flush(0, at) },
+		"the horizon of its fill": func(n *logNode, at hlc.Timestamp) { n.SetTakenHorizon(slot, slot, at) },
+	} {
+		leader, follower := openLogPair(t)
+		leader.run(theKey, setTo("gone since"))
+		forbid(follower, leader.dot.Time+1)
+		if follower.follow(leader); follower.store.DB.Sum(0, storage.SumLeaves) != 0 {
+			t.Errorf("the follower stores a record from before %s", name)
+		}
+	}
+	t.Run("its pages", func(t *testing.T) {
+		leader, follower := openLogPair(t)
+		direct := follower.unlogged()
+		direct.run(theKey, zadd(0, 60))
+		for i := 1; i < 60; i += 4 {
+			direct.run(theKey, edit(vclock.TypeSortedSet, removes(i, i+3)))
+		}
+		if leader.must(leader.repair(follower, theKey)); leader.hasPages() || !follower.hasPages() {
+			t.Fatal("the collection has the same shape at both")
+		}
+		leader.run(theKey, setTo("v"))
+		follower.follow(leader)
+		follower.swept()
+	})
+}
+
 func TestAValueIsLoggedOnce(t *testing.T) {
 	const size = 50_000
 	leader, equal := openLogPair(t)
@@ -303,6 +333,7 @@ func TestAFullDiskTakesCommittedEntries(t *testing.T) {
 		for i := 0; !follower.RefusesGrowth(); i++ {
 			_, _ = db.Set([]byte("system key "+strconv.Itoa(i)), make([]byte, 200)) // it fails in the end
 			_ = db.Commit()
+			synctest.Wait() // for the release of the reserve
 		}
 		leader.run(theKey, setTo("v"))
 		if follower.follow(leader); follower.stored(theKey) != "v" {
