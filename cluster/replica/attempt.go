@@ -45,11 +45,16 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock, wh
 		over = lent.lend(k.Token)
 		defer takeBack()
 	}
-	proposer, log := proposerOf(t)
-	if p, ok := t.(Prover); ok && log == nil && r.loadProved(s, k, p, &s.Other) {
+	var log *Log
+	if r.hasLog.Load() {
+		log = logOf(t)
+	}
+	if log != nil {
+		ready, err = r.loadNewest(s, k, log, block != blockNever, whole)
+	} else if p, ok := t.(Prover); ok && r.loadProved(s, k, p, &s.Other) {
 		ready = true
 	} else {
-		ready, err = r.loadNewest(s, k, log, block != blockNever, whole)
+		ready, err = r.loadFor(s, k, block != blockNever, whole)
 	}
 	if !ready || block == blockNever && err == nil && isCostly(t, len(s.raw)) {
 		return false, err
@@ -69,27 +74,21 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock, wh
 	if s.Remove {
 		write = nil
 	}
+	touched := write != nil || s.Remove
 	switch {
-	case write == nil && !s.Remove && len(s.Beside) == 0:
+	case !touched && len(s.Beside) == 0:
 		return true, nil
 	case r.frozen.Load():
 		return true, ErrFrozen
-	case log == nil:
-		return true, r.storeWrite(s, k, write, takeBack)
-	case write == nil:
-		return true, errNotLoggable
+	case log != nil:
+		return true, log.proposeWrite(t.(Proposer), s, k, write, takeBack)
+	case touched && r.stripeOf(k.Token).putsOff(k.Token, s.key):
+		return true, ErrPending
 	}
-	return true, log.propose(proposer, []staged{{s, k}}, []Change{r.changeOf(s, k, write)}, takeBack)
-}
-
-// storeWrite ends a task that is not logged. takeBack ends its loan, if it has lent out its lock.
-func (r *Replica) storeWrite(s *Scratch, k Key, write []byte, takeBack func()) (err error) {
-	c, touched := Change{Key: s.key, Borrows: s.Borrows, Beside: s.Beside}, write != nil || s.Remove
+	var delta uint64
+	var changes []byte
 	if touched {
-		if r.stripeOf(k.Token).putsOff(k.Token, s.key) {
-			return ErrPending
-		}
-		if c = r.changeOf(s, k, write); !s.isRepair {
+		if delta, changes = r.prepareWrite(s, k, write); !s.isRepair {
 			r.giveProof(s, k, write)
 		}
 		if !s.InOrder && r.onBypass != nil {
@@ -97,19 +96,17 @@ func (r *Replica) storeWrite(s *Scratch, k Key, write []byte, takeBack func()) (
 		}
 	}
 	if more := s.Remove || len(s.Beside) > 0; more || s.Frees || s.Borrows {
-		batch := c // only this copy escapes
-		batch.Remove, batch.Frees = s.Remove, s.Frees
-		err = r.store.Apply(&batch)
+		err = r.store.Apply(&Change{Key: s.key, Value: write, Remove: s.Remove, Delta: delta, Tally: changes, Frees: s.Frees, Borrows: s.Borrows, Beside: s.Beside})
 	} else {
-		err = r.set(s.key, write, c.Delta, c.Tally)
+		err = r.set(s.key, write, delta, changes)
 	}
 	if takeBack(); err != nil {
-		return err
+		return true, err
 	}
 	if r.MarkHoldsData(); touched {
 		r.account(&s.transition, k, write)
 	}
-	return nil
+	return true, nil
 }
 
 // account updates the key counts after a write, and notes when the record may become dead. A nil

@@ -19,15 +19,20 @@ type Change struct {
 	Offset int
 }
 
-// changeOf returns the change that stores the successor of a loaded record, and describes it for account. s and write
-// have the meaning that they have after Task.Apply, but a nil write is a removal.
-func (r *Replica) changeOf(s *Scratch, k Key, write []byte) Change {
+// prepareWrite comes before the successor of a loaded record is stored. It completes s.Beside, describes the write for
+// account, and returns Change.Delta and Change.Tally. A nil write is a removal.
+func (r *Replica) prepareWrite(s *Scratch, k Key, write []byte) (delta uint64, tally []byte) {
 	r.retireTree(s, k, write)
-	c := Change{Key: s.key, Value: write, Borrows: s.Borrows, Beside: s.Beside}
-	if c.Delta, c.Tally = r.replace(s, write); s.isRepair {
-		c.Tally = r.spoilTally(c.Tally, k.Token.Slot(), s.after.Sum)
+	if delta, tally = r.replace(s, write); s.isRepair {
+		tally = r.spoilTally(tally, k.Token.Slot(), s.after.Sum)
 	}
-	return c
+	return delta, tally
+}
+
+// changeOf is prepareWrite that returns the whole change. write is not nil.
+func (r *Replica) changeOf(s *Scratch, k Key, write []byte) Change {
+	delta, tally := r.prepareWrite(s, k, write)
+	return Change{Key: s.key, Value: write, Delta: delta, Tally: tally, Borrows: s.Borrows, Beside: s.Beside}
 }
 
 // Record is a record of the engine. In Change.Beside it is a record of a system key, which is

@@ -27,8 +27,7 @@ func (r *Replica) loadNewest(s *Scratch, k Key, l *Log, block, whole bool) (read
 	case !ready || err != nil:
 		return ready, err
 	}
-	s.Found = true
-	return true, r.decode(s, k)
+	return r.read(s, k, block)
 }
 
 func (r *Replica) countLoad() {
@@ -58,6 +57,8 @@ func (s *Scratch) begin(k Key) {
 func (r *Replica) read(s *Scratch, k Key, block bool) (ready bool, err error) {
 	var value []byte
 	switch ready = true; {
+	case s.pending != 0:
+		value, s.Found = s.stored, true // from the overlay
 	case s.snapshot != nil:
 		value, s.Found, err = s.snapshot.Get(s.stored[:0], s.key)
 	case block:
@@ -72,17 +73,12 @@ func (r *Replica) read(s *Scratch, k Key, block bool) (ready bool, err error) {
 		s.stored = s.stored[:0]
 		return true, nil
 	}
-	return true, r.decode(s, k)
-}
-
-// decode ends a load that has found a record.
-func (r *Replica) decode(s *Scratch, k Key) error {
 	s.raw = s.stored
 	if err := s.Object.Decode(s.stored); err != nil {
-		return fmt.Errorf("object of key %q in database %d: %w", k.Name, k.DB, err)
+		return true, fmt.Errorf("object of key %q in database %d: %w", k.Name, k.DB, err)
 	}
 	r.applyHorizons(s, k)
-	return nil
+	return true, nil
 }
 
 // applyHorizons takes out of a loaded object what is flushed or dead.

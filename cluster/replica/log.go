@@ -77,14 +77,12 @@ type Proposer interface {
 	Propose(payload []byte) (index uint64, err error)
 }
 
-// proposerOf returns the Proposer of a logged task with its log, or nil twice.
-func proposerOf(task any) (Proposer, *Log) {
+// logOf returns the log of a task or a Proposer, or nil if it is not logged.
+func logOf(task any) *Log {
 	if p, ok := task.(Proposer); ok {
-		if l := p.Log(); l != nil {
-			return p, l
-		}
+		return p.Log()
 	}
-	return nil, nil
+	return nil
 }
 
 // EntryStore is a Store that keeps the entries of logs.
@@ -102,6 +100,7 @@ func NewLog(r *Replica, o LogOptions) *Log {
 	l := &Log{r: r, o: o}
 	l.spare.New = func() any { return &pendingEntry{log: l} }
 	l.applied.Store(o.Applied)
+	r.hasLog.Store(true)
 	l.applier.log, l.applier.r, l.applier.store, l.applier.group.r = l, r, r.store.(EntryStore), r
 	return l
 }

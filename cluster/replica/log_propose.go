@@ -211,6 +211,14 @@ func (l *Log) propose(p Proposer, writes []staged, changes []Change, takeBack fu
 	return nil
 }
 
+// proposeWrite is propose for a task.
+func (l *Log) proposeWrite(p Proposer, s *Scratch, k Key, write []byte, takeBack func()) error {
+	if write == nil {
+		return errNotLoggable
+	}
+	return l.propose(p, []staged{{s, k}}, []Change{l.r.changeOf(s, k, write)}, takeBack)
+}
+
 // checkRun checks that a run has read the newest state of its keys, and still has their locks.
 func (l *Log) checkRun(e *pendingEntry) {
 	for i := range e.effects {

@@ -226,10 +226,11 @@ func (s *stripe) pendingIndex(k Key) uint64 {
 // putsOff reports whether the overlay has an engine key, so that only the applier may store it. The caller holds
 // the key's lock.
 func (s *stripe) putsOff(t ring.Token, stored []byte) bool {
-	o := s.lockOverlay()
-	if o == nil {
-		return false
-	}
+	return s.pending.Load() != 0 && s.overlay.putsOff(t, stored) // inlined: it is on the path of every write
+}
+
+func (o *overlay) putsOff(t ring.Token, stored []byte) bool {
+	o.mu.Lock()
 	defer o.mu.Unlock()
 	v := o.find(t, stored)
 	return v != nil && v.entry.log.keeps(RulePutOff)

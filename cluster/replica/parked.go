@@ -186,7 +186,7 @@ func (r *Replica) runParked(j *job) {
 	j.stripe.mu.lockUnparked()
 	first := j.stripe.first(j.token)
 	whole := j.needsValue || !mayReplace(first)
-	_, log := proposerOf(first)
+	log := logOf(first)
 	j.stripe.mu.Unlock()
 	s := r.borrow()
 	_, err := r.loadNewest(s, Key{j.token, j.db, j.name}, log, true, whole)
