@@ -289,7 +289,7 @@ func (m *logModel) moveHorizon() {
 
 func (m *logModel) closeHole() {
 	if m.hasHole {
-		m.apply(m.peer, m.peer.last()+m.leader.last())
+		m.apply(m.peer, m.leader.last())
 		m.jumping.must(m.jumping.repair(m.peer, m.keys...))
 		m.apply(m.jumping, m.leader.last())
 		m.hasHole = false
