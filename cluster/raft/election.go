@@ -1,6 +1,9 @@
 package raft
 
-import "kvstore/cluster/ring"
+import (
+	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
+)
 
 // candidacy is an election of this replica. It collects votes, and then fetches the latest log of its voters.
 type candidacy struct {
@@ -14,16 +17,20 @@ type candidacy struct {
 }
 
 // Campaign begins an election in the next term. A replica that abstains cannot.
-func (n *Node) Campaign() {
-	if n.state.Standing == Abstains {
-		return
+func (n *Node) Campaign() { n.CampaignIn(n.state.Term + 1) }
+
+// CampaignIn is Campaign for a host that numbers the terms itself. It reports whether the election has begun, which takes
+// a term above the promised one.
+func (n *Node) CampaignIn(term vclock.Term) bool {
+	if n.state.Standing == Abstains || !n.raise(term) {
+		return false
 	}
-	n.raise(n.state.Term + 1)
 	n.votedFor, n.candidacy = n.config.Self, &candidacy{votes: map[ring.NodeID]Standing{}}
 	n.takeVote(&Message{From: n.config.Self, Last: n.log.position(n.log.last()), Standing: n.state.Standing})
 	if n.candidacy != nil {
 		n.canvass()
 	}
+	return true
 }
 
 // Resign ends this replica's leadership or candidacy. Its uncommitted entries stay, until a later term decides on them.

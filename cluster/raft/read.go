@@ -36,6 +36,9 @@ type Read struct {
 	index Index // at a follower: the leader's answer; 0 before that
 }
 
+// IsAfter reports whether r waits for a later round than another read of its term.
+func (r Read) IsAfter(other Read) bool { return r.round > other.round }
+
 // BeginRead begins a read. A read before a write of the same client needs none: the commit of that write confirms both.
 func (n *Node) BeginRead() (Read, error) {
 	switch {
