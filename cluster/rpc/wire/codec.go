@@ -54,7 +54,7 @@ func (k Kind) HasKey() bool { return layout(k)&fKey != 0 }
 // layout returns the fields of a kind, or 0 for an unknown kind.
 func layout(k Kind) field {
 	switch k {
-	case Hello, Notice:
+	case Hello, Notice, Log:
 		return fMethod | fEpoch | fBody
 	case HelloAck:
 		return fStatus | fEpoch | fBody

@@ -18,7 +18,7 @@ import (
 func kinds() []wire.Kind {
 	return []wire.Kind{wire.Hello, wire.HelloAck, wire.Write, wire.WriteReply, wire.Replicate, wire.ReplicateAck,
 		wire.Read, wire.ReadReply, wire.Control, wire.ControlReply, wire.Ping, wire.Pong, wire.ReplicateMany, wire.Branch, wire.Notice,
-		wire.Sync, wire.SyncReply, wire.Collect, wire.Evaluate}
+		wire.Sync, wire.SyncReply, wire.Collect, wire.Evaluate, wire.Log}
 }
 
 // randomMessage sets every field, regardless of the kind.
@@ -62,7 +62,7 @@ func carried(m wire.Message) wire.Message {
 	}
 	place := func() { out.Timeout, out.Token, out.DB, out.Key = m.Timeout, m.Token, m.DB, m.Key }
 	switch m.Kind {
-	case wire.Hello, wire.Notice:
+	case wire.Hello, wire.Notice, wire.Log:
 		out.Method, out.Body = m.Method, m.Body
 	case wire.Sync:
 		out.Body = m.Body

@@ -1,0 +1,100 @@
+package replog
+
+import (
+	"errors"
+
+	"kvstore/cluster/flush"
+	"kvstore/cluster/raft"
+	"kvstore/storage"
+)
+
+// disk says how far the writes of a Log have come, by their numbers. Log.mu guards it.
+type disk struct {
+	// written is the last write that the engine has taken, and flushing the last one of those that waits or has waited
+	// for a flush. All up to finished have ended, and the node knows that of those up to reported.
+	written, flushing, finished, reported uint64
+	// refusesWrite says that the driver keeps a write which the engine has refused. refusesFlush says that the last
+	// flush has failed. Both are tried again with each tick.
+	refusesWrite, refusesFlush bool
+	isRetryDue                 bool
+}
+
+func (d *disk) refuses() bool { return d.refusesWrite || d.refusesFlush }
+
+// write gives the engine one batch, and reports whether that has to be flushed. A full disk takes it from its reserve,
+// because one refused entry would block all later deletions.
+func (l *Log) write(w *raft.Write, size int) (needsFlush bool, err error) {
+	db := l.o.DB
+	b := db.NewBatch()
+	defer db.ReleaseBatch(b)
+	b.Grow(size)
+	if w.State != nil {
+		l.setState(b, *w.State)
+	}
+	switch {
+	case w.Restart:
+		b.RestartStream(l.stream(), uint64(w.After))
+	case w.Cut:
+		b.CutEntries(l.stream(), uint64(w.After))
+	}
+	for i := range w.Entries {
+		e := &w.Entries[i]
+		b.AppendEntry(l.stream(), uint64(e.Index), uint64(e.Term), e.Data)
+	}
+	if _, err = db.Apply(b); errors.Is(err, storage.ErrFull) {
+		b.Urgent = true
+		_, err = db.Apply(b)
+	}
+	if err != nil {
+		return false, err
+	}
+	return w.Flush || db.WriteLog() != nil, nil // the engine keeps what its log has refused, and a flush tells when it has that
+}
+
+// noteWritten follows write. The caller holds mu.
+func (l *Log) noteWritten(number uint64, needsFlush bool) {
+	d := &l.disk
+	switch d.written = number; {
+	case needsFlush:
+		d.flushing = number
+	case d.finished >= d.flushing:
+		d.finished, l.driver.isAskedAgain = number, true
+		l.reportStored()
+	}
+}
+
+// awaitFlush asks for the flush of a write, and of all earlier ones. It begins when the turn ends.
+func (l *Log) awaitFlush(number uint64) {
+	l.o.Flusher.Await(l.o.Flusher.Now(), flush.Urgent, (*flushWaiter)(l), number)
+}
+
+// flushWaiter implements flush.Waiter.
+type flushWaiter Log
+
+func (w *flushWaiter) Flushed(number uint64, err error) {
+	l := (*Log)(w)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	d := &l.disk
+	switch d.refusesFlush = err != nil; {
+	case err != nil:
+		l.markDue()
+	case number >= d.flushing:
+		d.finished = d.written
+	default:
+		d.finished = max(d.finished, number)
+	}
+	l.reportStored()
+}
+
+// reportStored tells the node of the finished writes. A follower puts that off while its backlog is too long. It then
+// acknowledges nothing, and the leader's window closes. The caller holds mu.
+func (l *Log) reportStored() {
+	d := &l.disk
+	isBehind := l.applier.backlog > l.o.Limits.Backlog && l.campaignTerm() == 0
+	if d.finished > d.reported && !isBehind {
+		d.reported = d.finished
+		l.node.Stored(d.finished)
+		l.noteChange()
+	}
+}

@@ -1,0 +1,42 @@
+// Package replog runs the replicated log of a partition in a node.
+//
+// Package raft has the rules, the engine has the entries (storage/entries.go), and a replica.Log has the overlay and
+// applies the entries. A Log connects these three with each other, with the other replicas, and with the requests.
+//
+// # The life of a write
+//
+//	run, _, err := log.Admit(raft.Request{Term: term})  // after an error: AwaitAdmission, or go to Leader
+//	...                                                 // a replica.Task or Group runs, with &run as its Proposer
+//	mark := run.Mark(scratch.Pending())                 // also if the run has had no effect
+//	if log.Await(mark, session, id) == Pending {        // then session.Decided(id, outcome) follows
+//
+// The reply leaves once the mark is Done. It waits for no flush.Position: a majority of the disks has the entry then,
+// and this node's disk need not be among them. After Void the command has had no effect, and may run again.
+//
+//	leader    the turn ends: one batch for the engine, and one message for each follower (turn.go, peer.go)
+//	follower  the turn ends: one batch for the engine; after the flush, one acknowledgement
+//	leader    the turn of that message ends the waits (wait.go)
+//	all       the applier stores the committed entries, and the tail drops the oldest ones (apply.go)
+//
+// # The life of a read
+//
+//	mark, err := log.BeginRead()       // one serves all commands that have arrived before it
+//	...                                // log.Store().TryRead, Read or NewView
+//	mark = mark.Seen(scratch.Pending())
+//
+// Its reply waits like that of a write. A session joins the marks of a packet (Mark.Join), and waits once for all.
+//
+// # Who leads
+//
+// Packages election and term choose the leader. The log campaigns in the term of this node's tenure, and resigns when
+// that ends (lead.go). So entries and records have the same terms. The log starts no election: a request first gets the
+// lead and the tenure from package owner, and then waits with AwaitAdmission until the log serves.
+//
+// # Concurrency
+//
+// All methods may be called concurrently, and only Wait blocks. None of them writes or sends: EndTurn does, so a
+// turn has to end after Propose, BeginRead, Run.Mark and Sync.
+//
+// Log.mu is the partition's mutex. It comes after the locks of the keys, and is never held during I/O, a wait, or a call
+// of a Waiter. Each Log has two goroutines: the applier, and one for ticks and for writes that may block.
+package replog

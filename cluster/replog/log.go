@@ -1,0 +1,176 @@
+package replog
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"kvstore/cluster/flush"
+	"kvstore/cluster/internal/work"
+	"kvstore/cluster/raft"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage"
+)
+
+// Options configure a Log.
+type Options struct {
+	Partition ring.Partition
+	Self      ring.NodeID
+	// Replicas includes Self, and never changes.
+	Replicas []ring.NodeID
+
+	DB      *storage.DB
+	Replica *replica.Replica
+	// Flusher is not nil. Unless it flushes always, entries count before their flush.
+	Flusher *flush.Flusher
+	// Incarnation changes whenever the directory may have lost writes. IsOriginal says that it has lost at most those
+	// that were not flushed.
+	Incarnation uint64
+	IsOriginal  bool
+
+	Transport Transport
+	Tenures   Tenures
+	Clock     *hlc.Clock
+	// EndTurn ends a turn of the node. It calls Log.EndTurn, sends the messages, and begins the flush.
+	EndTurn func()
+
+	// Limits has defaults for its zero fields.
+	Limits Limits
+	// Stopped is node.Testing.Stopped.
+	Stopped func() bool
+	Work    *work.Group
+	Logger  zerolog.Logger
+}
+
+// Transport carries the messages of a Log. Those to one node keep their order, but any of them may be lost.
+type Transport interface {
+	// Reaches reports whether messages may go to a node, and come from it.
+	Reaches(id ring.NodeID) bool
+	// Send queues a message until the turn ends. The message leaves after the engine's log has been written.
+	Send(to ring.NodeID, m *wire.Message) error
+}
+
+// Log is the replicated log of one partition, at one of its replicas.
+type Log struct {
+	o      Options
+	logger zerolog.Logger
+	store  *replica.Log
+	// edition names this process in messages.
+	edition uint64
+	peers   []*peer
+
+	// These change under mu, and may be read without it.
+	status   atomic.Pointer[Status]
+	campaign atomic.Uint32 // the term in which this replica leads or tries to, or 0
+	isDue    atomic.Bool   // the next EndTurn has something to do
+
+	mu       sync.Mutex
+	node     *raft.Node    // guarded by mu, like the next group
+	arena    arena         // has the entries that this replica proposes
+	proposed raft.Position // the last of those
+	received raft.Message  // memory for the message that is being decoded
+	// ownCommit is the commit index when this replica last led. Its overlay has no replaced entry up to there.
+	ownCommit raft.Index
+	tailBytes int64
+	disk      disk
+	waits     waits
+	applier   applier
+	driver    driver
+}
+
+// Status is what a replica knows of its log. It changes rarely.
+type Status struct {
+	// Term is the highest one that the replica has promised, and Leader the leader of that term, or 0.
+	Term   vclock.Term
+	Leader ring.NodeID
+	// IsServing says that this replica leads, and that its store has all that earlier terms have committed.
+	IsServing bool
+	// HasHole says that the store may lack committed entries. It must answer no read of a strict key, and cannot serve.
+	HasHole bool
+}
+
+// tickEvery is the time after which a question without an answer is repeated.
+const tickEvery = 100 * time.Millisecond
+
+// Open loads the log of a partition, or begins a new one. Its goroutines run until Options.Work is cancelled.
+func Open(o Options) (*Log, error) {
+	o.Limits.ensureDefaults()
+	l := &Log{o: o, logger: o.Logger.With().Uint16("partition", uint16(o.Partition)).Logger(), edition: max(rand.Uint64(), 1)}
+	state, applied, tail, err := l.load()
+	if err != nil {
+		return nil, fmt.Errorf("load the replicated log of partition %d: %w", o.Partition, err)
+	}
+	l.node = raft.New(raft.Config{
+		Self: o.Self, Replicas: o.Replicas, Edition: l.edition, FlushesLazily: !o.Flusher.IsAlways(),
+		MessageSize: messageSize, Window: o.Limits.Window,
+	}, state, applied, tail)
+	l.store = replica.NewLog(o.Replica, replica.LogOptions{Stream: l.stream(), Applied: uint64(applied)})
+	for _, id := range o.Replicas {
+		if id != o.Self {
+			l.peers = append(l.peers, &peer{id: id})
+		}
+	}
+	l.applier.wake, l.driver.wake, l.driver.handedOver = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
+	l.status.Store(new(Status))
+	l.noteChange()
+	o.Work.TryGo(l.runApplier)
+	o.Work.TryGo(l.runDriver)
+	return l, nil
+}
+
+func (l *Log) stream() uint16 { return uint16(l.o.Partition) }
+
+// Store returns the overlay and the store behind it, for the reads of a leader.
+func (l *Log) Store() *replica.Log { return l.store }
+
+// Status takes no lock.
+func (l *Log) Status() Status { return *l.status.Load() }
+
+// Progress says how far a replica is, and what memory its log holds.
+type Progress struct {
+	Commit, Applied raft.Index
+	// TailBytes is the size of the retained entries after the last step of the applier.
+	TailBytes, OverlayBytes int64
+}
+
+// Progress returns the present one.
+func (l *Log) Progress() Progress {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return Progress{l.node.Commit(), l.node.Copy().Applied, l.tailBytes, l.store.OverlayBytes()}
+}
+
+// noteChange follows each call of the node that may change its role, or decide a wait. The caller holds mu.
+func (l *Log) noteChange() {
+	n, was := l.node, l.Status()
+	now := Status{Term: n.Term(), Leader: n.Leader(), IsServing: n.IsServing(), HasHole: n.Copy().Hole != 0}
+	l.waits.hasNews = true
+	l.isDue.Store(true)
+	if was.IsServing && (!now.IsServing || now.Term != was.Term) {
+		l.applier.dropAbove(l.ownCommit)
+	}
+	if now.IsServing {
+		l.ownCommit = n.Commit()
+	}
+	if now == was {
+		return
+	}
+	l.status.Store(new(now))
+	l.waits.endsAdmissions = true
+}
+
+// signal wakes the goroutine that receives from a channel of capacity 1.
+func signal(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,187 @@
+package replog
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/raft"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+)
+
+// A message of the kind wire.Log has the partition as its id, and the sender's clock. Its body begins with the editions
+// of two processes, 8 bytes each, big endian: that of the sender, and that of the receiver as far as the sender knows.
+//
+// A process takes only the messages that name it, and answers any other with a hello. So none reaches a later process of
+// its receiver. The transport delivers those of an earlier sender first, so a new edition means raft.Node.Reconnected.
+//
+// The method says what follows the editions. Numbers are uvarints.
+const (
+	methodHello    = 0 // nothing
+	methodMessage  = 1 // a raft.Message (message.go)
+	methodFragment = 2 // serial number ‖ size ‖ offset ‖ bytes: a part of a long raft.Message (peer_fragment.go)
+	methodReceipt  = 3 // serial number ‖ how many bytes of that message have arrived
+)
+
+// peer is another replica.
+type peer struct {
+	id ring.NodeID
+
+	// Log.mu guards these.
+	contact
+	incoming incoming
+
+	// These belong to the driver. seen is the contact at the beginning of the round.
+	seen     contact
+	outgoing outgoing
+}
+
+// contact is what the driver has to know of a peer.
+type contact struct {
+	// edition names the peer's process; 0 before its first message. losses counts how often messages may have been lost.
+	edition, losses uint64
+	ticks           uint64
+	// receipt is the peer's last one, and owed one that it has not got yet.
+	receipt, owed receipt
+	isHelloOwed   bool
+}
+
+// beginRound binds the messages of a round to the peer's present process. The caller holds Log.mu.
+func (p *peer) beginRound() {
+	if p.losses != p.seen.losses {
+		p.outgoing.abandon()
+	}
+	p.seen, p.owed, p.isHelloOwed = p.contact, receipt{}, false
+}
+
+func (l *Log) peerOf(id ring.NodeID) *peer {
+	if i := slices.IndexFunc(l.peers, func(p *peer) bool { return p.id == id }); i >= 0 {
+		return l.peers[i]
+	}
+	return nil
+}
+
+// sendAll sends the messages of a round, behind all that their receivers are still owed.
+func (l *Log) sendAll(messages []raft.Message) {
+	for _, p := range l.peers {
+		if !l.o.Transport.Reaches(p.id) {
+			p.outgoing.abandon()
+			continue
+		}
+		if p.seen.isHelloOwed {
+			l.send(p, methodHello, l.address(p))
+		}
+		if r := p.seen.owed; r != (receipt{}) {
+			l.send(p, methodReceipt, appendNumbers(l.address(p), r.serial, r.bytes))
+		}
+		for i := range messages {
+			if m := &messages[i]; m.To == p.id {
+				l.sendMessage(p, m)
+			}
+		}
+		l.sendQueued(p)
+	}
+}
+
+// address begins the body of a message, in the driver's memory.
+func (l *Log) address(p *peer) []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(l.driver.encoded[:0], l.edition), p.seen.edition)
+}
+
+func (l *Log) sendMessage(p *peer, m *raft.Message) {
+	if len(p.outgoing.queue) > 0 || isLong(m) {
+		p.outgoing.add(m, p.seen.ticks)
+		return
+	}
+	l.sendWhole(p, m)
+}
+
+func (l *Log) sendWhole(p *peer, m *raft.Message) {
+	body := appendHead(l.address(p), m)
+	for i := range m.Entries {
+		body = append(body, m.Entries[i].Data...)
+	}
+	l.send(p, methodMessage, body)
+}
+
+// send takes a body that address has begun. A message that the transport refuses is lost, and a tick makes up for it.
+func (l *Log) send(p *peer, method uint8, body []byte) (isSent bool) {
+	d := &l.driver
+	d.message = wire.Message{Kind: wire.Log, ID: uint64(l.o.Partition), Method: method, Now: int64(l.o.Clock.Last()), Body: body}
+	d.encoded = body
+	return l.o.Transport.Send(p.id, &d.message) == nil
+}
+
+// Receive takes a message of the kind wire.Log, whose clock the node has observed. A turn has to end afterwards.
+func (l *Log) Receive(from ring.NodeID, m *wire.Message) error {
+	p, in := l.peerOf(from), codec.NewReader(m.Body)
+	sender, receiver := in.Uint64(), in.Uint64()
+	switch {
+	case in.Failed(), m.Method > methodReceipt:
+		return errMessage
+	case p == nil, !l.o.Transport.Reaches(from):
+		return nil
+	}
+	rest := in.Rest()
+	if m.Method == methodMessage && receiver == l.edition && mayHaveEntries(rest) {
+		rest = bytes.Clone(rest) // the tail keeps them
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.disk.refusesWrite {
+		return nil
+	}
+	if l.markDue(); sender != p.edition {
+		p.edition = sender
+		l.forget(p)
+		l.node.Tick() // asks again what the peer has dropped
+	}
+	switch {
+	case receiver != l.edition:
+		p.isHelloOwed = true
+	case m.Method == methodMessage:
+		return l.step(p, rest)
+	case m.Method == methodFragment:
+		return l.takeFragment(p, rest)
+	case m.Method == methodReceipt:
+		return p.takeReceipt(rest)
+	}
+	return nil
+}
+
+// step gives the node an encoded message. The caller holds mu.
+func (l *Log) step(from *peer, encoded []byte) error {
+	m := &l.received
+	err := decode(m, encoded)
+	if err == nil {
+		m.From, m.To = from.id, l.o.Self
+		l.node.Step(m)
+		l.noteChange()
+	}
+	clear(m.Entries)
+	return err
+}
+
+// Disconnected says that the connection to a node has ended. A turn has to end afterwards.
+func (l *Log) Disconnected(id ring.NodeID) {
+	p := l.peerOf(id)
+	if p == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.forget(p)
+	if l.campaignTerm() != 0 && l.node.Leader() != l.o.Self { // it may be fetching that node's log, and other voters need a new term
+		l.resign()
+	}
+}
+
+// forget drops all that is under way to a peer, and from it. The caller holds mu.
+func (l *Log) forget(p *peer) {
+	p.losses++
+	p.incoming, p.owed = incoming{}, receipt{}
+	l.node.Reconnected(p.id)
+	l.markDue()
+}

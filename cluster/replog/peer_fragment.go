@@ -1,0 +1,148 @@
+package replog
+
+import (
+	"slices"
+
+	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/raft"
+	"kvstore/cluster/rpc/wire"
+	"kvstore/storage"
+	"kvstore/storage/budget"
+)
+
+// A long message travels in fragments, and later messages of the log wait behind it. As one message of the transport it
+// could be overtaken, exceed wire.MaxMessage, and hold up pings and the requests on other keys.
+
+const (
+	// fragmentSize keeps a fragment below the size from which the transport lets others overtake it.
+	fragmentSize = wire.PacketTarget * 3 / 4
+	// maxQueued bounds the messages that wait behind a long one. Further ones are lost.
+	maxQueued = 1024
+	// stalledAfter is the number of ticks without a receipt after which a long message counts as lost.
+	stalledAfter = 20
+)
+
+func isLong(m *raft.Message) bool {
+	const termOverhead = 16
+	return sizeOf(m.Entries)+termOverhead*len(m.Terms) > fragmentSize
+}
+
+// receipt says how many bytes of a long message have arrived.
+type receipt struct{ serial, bytes uint64 }
+
+// outgoing is the messages for a peer that begin with a long one.
+type outgoing struct {
+	queue []raft.Message
+	// serial numbers the first message, once it has begun. unsent is then the rest of its size bytes.
+	serial              uint64
+	unsent              [][]byte
+	size, sent, arrived uint64
+	// movedAt is the tick of the last progress.
+	movedAt uint64
+}
+
+func (o *outgoing) add(m *raft.Message, tick uint64) {
+	if len(o.queue) == 0 {
+		o.movedAt = tick
+	}
+	if len(o.queue) < maxQueued {
+		o.queue = append(o.queue, *m)
+	}
+}
+
+func (o *outgoing) abandon() { *o = outgoing{serial: o.serial} }
+
+// begin makes the first message the one whose fragments are sent.
+func (o *outgoing) begin() {
+	m := &o.queue[0]
+	o.serial, o.unsent, o.size, o.sent, o.arrived = o.serial+1, [][]byte{appendHead(nil, m)}, 0, 0, 0
+	for i := range m.Entries {
+		o.unsent = append(o.unsent, m.Entries[i].Data)
+	}
+	for _, part := range o.unsent {
+		o.size += uint64(len(part))
+	}
+}
+
+// appendFragment appends the next fragment.
+func (o *outgoing) appendFragment(dst []byte) []byte {
+	dst = appendNumbers(dst, o.serial, o.size, o.sent)
+	for room := fragmentSize; room > 0 && len(o.unsent) > 0; {
+		n := min(room, len(o.unsent[0]))
+		dst, room, o.sent = append(dst, o.unsent[0][:n]...), room-n, o.sent+uint64(n)
+		if o.unsent[0] = o.unsent[0][n:]; len(o.unsent[0]) == 0 {
+			o.unsent = o.unsent[1:]
+		}
+	}
+	return dst
+}
+
+// sendQueued sends as much of the queue as the receipts allow.
+func (l *Log) sendQueued(p *peer) {
+	// An event loop copies that much in one turn.
+	const inFlight = maxWriteInTurn
+	o := &p.outgoing
+	if r := p.seen.receipt; r.serial == o.serial && r.bytes > o.arrived {
+		o.arrived, o.movedAt = min(r.bytes, o.sent), p.seen.ticks
+	}
+	for ; len(o.queue) > 0; o.queue = slices.Delete(o.queue, 0, 1) {
+		if !isLong(&o.queue[0]) {
+			l.sendWhole(p, &o.queue[0])
+			continue
+		}
+		if len(o.unsent) == 0 {
+			o.begin()
+		}
+		isLost := p.seen.ticks-o.movedAt > stalledAfter
+		for len(o.unsent) > 0 && o.sent-o.arrived < inFlight && !isLost {
+			isLost = !l.send(p, methodFragment, o.appendFragment(l.address(p)))
+		}
+		if isLost {
+			o.abandon()
+		}
+		if isLost || len(o.unsent) > 0 {
+			return
+		}
+		o.unsent = nil
+	}
+}
+
+func (p *peer) takeReceipt(body []byte) error {
+	in := codec.NewReader(body)
+	r := receipt{in.Uvarint(), in.Uvarint()}
+	if in.Failed() || in.More() {
+		return errMessage
+	}
+	p.receipt = r
+	return nil
+}
+
+// incoming is the beginning of a long message of a peer. The capacity of arrived is its size.
+type incoming struct {
+	serial  uint64
+	arrived []byte
+}
+
+// takeFragment adds a fragment to its message, and gives the node that once it is whole. A message is lost if one of its
+// fragments is, or if memory is short. The caller holds mu.
+func (l *Log) takeFragment(p *peer, body []byte) error {
+	in, m := codec.NewReader(body), &p.incoming
+	serial, size, offset := in.Uvarint(), readAtMost(&in, storage.MaxBatchSize), in.Uvarint()
+	if in.Failed() || offset > size || uint64(len(in.Rest())) > size-offset {
+		return errMessage
+	}
+	if offset == 0 && budget.Poll(int(size)) == nil {
+		*m = incoming{serial, make([]byte, 0, size)}
+	}
+	if serial != m.serial || offset != uint64(len(m.arrived)) || size != uint64(cap(m.arrived)) {
+		*m = incoming{}
+		return nil
+	}
+	if m.arrived = append(m.arrived, in.Rest()...); len(m.arrived) < cap(m.arrived) {
+		p.owed = receipt{serial, uint64(len(m.arrived))}
+		return nil
+	}
+	whole := m.arrived
+	*m = incoming{}
+	return l.step(p, whole)
+}

@@ -1,0 +1,111 @@
+package replog
+
+import (
+	"errors"
+	"fmt"
+
+	"kvstore/cluster/raft"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage/budget"
+)
+
+// ErrOverlayFull puts off a write until the applier has caught up; see AwaitAdmission. It is a replica.ErrBusy.
+var ErrOverlayFull = fmt.Errorf("%w: too many writes wait for the replicated log", replica.ErrBusy)
+
+// ErrTooLarge refuses a run whose effects no entry can hold.
+var ErrTooLarge = errors.New("the effects of the command are too large for the replicated log")
+
+// Run is an admitted write. *Run is the replica.Proposer of its task or group.
+//
+// A Run without a raft.RequestID may serve several writes in turn, such as those of one packet. It is not for concurrent use.
+type Run struct {
+	// Earliest is at or before each timestamp of the effects. Admit sets it for timestamps that are issued afterwards.
+	Earliest hlc.Timestamp
+
+	log     *Log
+	id      raft.RequestID
+	term    vclock.Term
+	run     raft.Run
+	written raft.Index // by Propose since the last Mark, or 0
+}
+
+// Admit comes before a write reads its keys. r.Term is that of the tenure, which the records get too.
+//
+// The errors are raft.ErrNotLeader, ErrOverlayFull and raft.ErrForgotten. If earlier is not zero, the write is a retry whose
+// first attempt has an entry. It must not run again unless that mark becomes Void.
+func (l *Log) Admit(r raft.Request) (run Run, earlier Mark, err error) {
+	l.mu.Lock()
+	admitted, at, err := l.node.Admit(r)
+	l.mu.Unlock()
+	switch {
+	case err != nil, at != raft.Position{}:
+		return Run{}, MarkOf(at), err
+	case l.isOverlayFull():
+		return Run{}, Mark{}, ErrOverlayFull
+	}
+	return Run{Earliest: l.o.Clock.Last() + 1, log: l, id: r.ID, term: r.Term, run: admitted}, Mark{}, nil
+}
+
+func (l *Log) isOverlayFull() bool { return l.store.OverlayBytes() >= l.o.Limits.Overlay }
+
+// Log implements replica.Proposer. The zero Run returns nil, so its task stores its effects itself.
+func (r *Run) Log() *replica.Log {
+	if r.log == nil {
+		return nil
+	}
+	return r.log.store
+}
+
+// Propose implements replica.Proposer. After an error the write has had no effect. That is raft.ErrNotLeader,
+// raft.ErrBeforeHorizon, ErrTooLarge, or a replica.ErrBusy.
+func (r *Run) Propose(payload []byte) (index uint64, err error) {
+	l := r.log
+	var data []byte
+	if len(payload) > maxInArena {
+		if err := l.reserve(len(payload)); err != nil {
+			return 0, err
+		}
+		data = appendEntry(make([]byte, 0, maxEntryHead+len(payload)), r.id, payload)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if data == nil {
+		data = l.arena.add(r.id, payload)
+	}
+	at, err := l.node.Propose(r.run, r.Earliest, data)
+	if err != nil {
+		return 0, err
+	}
+	r.written, l.proposed = at.Index, at
+	l.markDue()
+	return uint64(at.Index), nil
+}
+
+// reserve comes before a payload is copied that is too large for the arena.
+func (l *Log) reserve(size int) error {
+	switch pending := l.store.OverlayBytes(); {
+	case size > maxEntry:
+		return ErrTooLarge
+	case pending+int64(size) > maxEntry:
+		return ErrOverlayFull
+	}
+	if err := budget.Poll(size); err != nil {
+		return fmt.Errorf("%w: %w", replica.ErrBusy, err)
+	}
+	return nil
+}
+
+// Mark returns what the reply of the last write waits for. That is its entry, if it has had an effect. Otherwise it is a
+// read, and seen is its Scratch.Pending or Group.Pending.
+func (r *Run) Mark(seen uint64) Mark {
+	if written := r.written; written != 0 {
+		r.written = 0
+		return MarkOf(raft.Position{Term: r.term, Index: written})
+	}
+	if m, err := r.log.BeginRead(); err == nil && m.term == r.term {
+		return m.Seen(seen)
+	}
+	return Mark{term: r.term, reads: readLost}
+}

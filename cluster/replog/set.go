@@ -1,0 +1,44 @@
+package replog
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"kvstore/cluster/ring"
+)
+
+// Set is the logs of a node. A nil Set has none, and the zero Set none yet.
+type Set struct{ all atomic.Pointer[[]*Log] }
+
+// All returns the logs. The caller must not change the slice.
+func (s *Set) All() []*Log {
+	if s == nil {
+		return nil
+	}
+	if all := s.all.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// Of returns the log of a partition, or nil if this node has none. It takes no lock. A partition gets its log before
+// requests go by the first ring, and keeps it.
+func (s *Set) Of(p ring.Partition) *Log {
+	for _, l := range s.All() {
+		if l.o.Partition == p {
+			return l
+		}
+	}
+	return nil
+}
+
+// Add adds a log. Only one goroutine may call it at a time.
+func (s *Set) Add(l *Log) { s.all.Store(new(append(slices.Clip(s.All()), l))) }
+
+// EndTurn is Log.EndTurn for all logs.
+func (s *Set) EndTurn() (hasEndedWaits bool) {
+	for _, l := range s.All() {
+		hasEndedWaits = l.EndTurn() || hasEndedWaits
+	}
+	return hasEndedWaits
+}

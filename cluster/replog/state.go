@@ -1,0 +1,95 @@
+package replog
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/raft"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage"
+	"kvstore/storage/key"
+)
+
+// Space is the space of the system keys that hold, for each partition (2 bytes, big endian), the state of its log:
+//
+//	incarnation (8, big endian) ‖ flushes always (1) ‖ standing (1) ‖ term ‖ hole ‖ repaired ‖ horizon ‖ terms
+//
+// The other numbers are uvarints, and terms has the form that it has in a message.
+const Space = 0x4c
+
+// record is a raft.State, with what the next process needs to know whether it has lost writes.
+type record struct {
+	raft.State
+	incarnation   uint64
+	flushesAlways bool
+}
+
+var errRecord = errors.New("the record of its state is malformed")
+
+func (r *record) append(dst []byte) []byte {
+	dst = binary.BigEndian.AppendUint64(dst, r.incarnation)
+	dst = append(dst, bit(r.flushesAlways, 1), byte(r.Standing))
+	return appendTerms(appendNumbers(dst, uint64(r.Term), uint64(r.Hole), uint64(r.Repaired), uint64(r.Horizon)), r.Terms)
+}
+
+func parseRecord(b []byte) (r record, _ error) {
+	in := codec.NewReader(b)
+	r.incarnation, r.flushesAlways, r.Standing = in.Uint64(), in.Byte() != 0, readStanding(&in)
+	r.Term, r.Hole, r.Repaired = readTerm(&in), raft.Index(in.Uvarint()), raft.Index(in.Uvarint())
+	r.Horizon, r.Terms = hlc.Timestamp(in.Uvarint()), readTerms(&in)
+	if in.Failed() || in.More() {
+		return record{}, errRecord
+	}
+	return r, nil
+}
+
+func (l *Log) stateKey() []byte {
+	return key.AppendSystem(nil, Space, binary.BigEndian.AppendUint16(nil, l.stream()))
+}
+
+// setState adds the state of this process to a batch.
+func (l *Log) setState(b *storage.Batch, s raft.State) {
+	r := record{s, l.o.Incarnation, l.o.Flusher.IsAlways()}
+	b.Set(l.stateKey(), r.append(nil))
+}
+
+// load returns what the disk has of the log, and flushes it. A replica that may have lost writes abstains.
+func (l *Log) load() (_ raft.State, applied raft.Index, tail []raft.Entry, _ error) {
+	stream := l.o.DB.Streams()[l.stream()]
+	stored, found, err := l.o.DB.Get(nil, l.stateKey())
+	if err != nil && !storage.IsCorrupt(err) {
+		return raft.State{}, 0, nil, err
+	}
+	b := storage.Batch{Urgent: true}
+	was, malformed := parseRecord(stored)
+	switch isNew := !found && err == nil && stream.Applied == 0 && len(stream.Entries) == 0; {
+	case isNew && l.o.IsOriginal: // a replica flushes its state before it promises anything
+		was.Standing = raft.Votes
+	case isNew:
+		was.Standing = raft.Abstains
+	case malformed != nil: // nobody knows the terms of the applied entries any more
+		end := raft.Index(max(stream.Applied, 1))
+		was.State, stream = raft.State{Standing: raft.Abstains, Hole: end, Repaired: end}, storage.Stream{}
+		b.RestartStream(l.stream(), 0)
+	case !l.o.IsOriginal: // any record may be missing
+		was.Standing, was.Hole = raft.Abstains, max(was.Hole, raft.Index(stream.Applied))
+	case was.incarnation != l.o.Incarnation && !was.flushesAlways:
+		was.Standing = raft.Abstains
+	}
+	for _, e := range stream.Entries {
+		id, _, err := parseEntry(e.Payload)
+		if err != nil {
+			return raft.State{}, 0, nil, fmt.Errorf("entry %d: %w", e.Index, err)
+		}
+		at := raft.Position{Term: vclock.Term(e.Term), Index: raft.Index(e.Index)}
+		tail = append(tail, raft.Entry{Position: at, Request: id, Data: e.Payload})
+	}
+	l.setState(&b, was.State)
+	if _, err := l.o.DB.Apply(&b); err != nil {
+		return raft.State{}, 0, nil, err
+	}
+	return was.State, raft.Index(stream.Applied), tail, l.o.DB.Sync()
+}

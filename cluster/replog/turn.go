@@ -1,0 +1,221 @@
+package replog
+
+import (
+	"time"
+
+	"kvstore/cluster/raft"
+	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock"
+)
+
+// driver is the right to do what raft.Ready says. One goroutine has it at a time, so writes and messages keep their
+// order. Nobody waits for it: a turn that finds it taken leaves its work to the holder.
+type driver struct {
+	isTaken      bool // guarded by Log.mu
+	isAskedAgain bool // guarded by Log.mu: the holder has to make another round
+	// wake has runDriver end a turn. handedOver passes it the driver, in the middle of a round.
+	wake, handedOver chan struct{}
+
+	// The rest belongs to the holder.
+	ready   raft.Ready
+	size    int // of the entries in ready.Write
+	ended   []wait
+	spent   vclock.Term
+	message wire.Message // memory for the next one, and encoded for its body
+	encoded []byte
+	hadHole bool
+	// awaitsRetry says that the engine has refused ready.Write, and that no tick has come since.
+	awaitsRetry bool
+}
+
+const (
+	// maxRounds bounds how often one turn also does the work that other turns have left to it.
+	maxRounds = 4
+	// maxWriteInTurn is the most that an event loop copies into the engine. That takes about a millisecond.
+	maxWriteInTurn = 1 << 20
+	// entryOverhead is about what an entry takes beside its data, in a batch and in the applier's queue.
+	entryOverhead = 24
+)
+
+// markDue gives the next EndTurn something to do. The caller holds mu.
+func (l *Log) markDue() {
+	if !l.isDue.Load() { // a store would take the cache line from the other loops
+		l.isDue.Store(true)
+	}
+}
+
+// EndTurn does all that has become due: it ends waits, gives the engine one batch, and queues one message for each
+// replica. Its caller then sends the messages, and begins the flush. EndTurn reports whether it has called a Waiter.
+// Then it has to be called again, for what that waiter has begun.
+func (l *Log) EndTurn() (hasEndedWaits bool) {
+	if !l.isDue.Load() && l.tenure() == l.campaignTerm() {
+		return false
+	}
+	d := &l.driver
+	for round := 0; l.beginRound(round); round++ {
+		hasEndedWaits = l.endWaits() || hasEndedWaits
+		if d.awaitsRetry {
+			continue
+		}
+		if d.ready.Write.Number != 0 && (d.size > maxWriteInTurn || l.o.Replica.Pressed()) {
+			d.handedOver <- struct{}{}
+			break
+		}
+		l.finishRound()
+	}
+	return hasEndedWaits
+}
+
+// beginRound takes what has become due, and reports whether the caller has the driver. From the second round on, the
+// caller has had it.
+func (l *Log) beginRound(round int) bool {
+	d := &l.driver
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case round == 0 && d.isTaken:
+		d.isAskedAgain = true
+		return false
+	case round > 0 && (!d.isAskedAgain || round == maxRounds):
+		if d.isTaken = false; d.isAskedAgain {
+			l.markDue()
+			signal(d.wake)
+		}
+		return false
+	}
+	d.isTaken, d.isAskedAgain = true, false
+	d.spent = l.followTenure()
+	d.awaitsRetry, l.disk.isRetryDue = l.disk.refusesWrite && !l.disk.isRetryDue, false
+	if !l.disk.refusesWrite {
+		d.ready = l.node.Ready()
+		d.size = sizeOf(d.ready.Write.Entries)
+	}
+	for _, p := range l.peers {
+		p.beginRound()
+	}
+	d.ended = l.takeEnded(d.ended)
+	l.isDue.Store(false)
+	return true
+}
+
+func sizeOf(entries []raft.Entry) (size int) {
+	for i := range entries {
+		size += entryOverhead + len(entries[i].Data)
+	}
+	return size
+}
+
+func (l *Log) endWaits() (hasEnded bool) {
+	d := &l.driver
+	for _, w := range d.ended {
+		w.by.Decided(w.id, w.outcome)
+	}
+	clear(d.ended)
+	hasEnded, d.ended = len(d.ended) > 0, d.ended[:0]
+	return hasEnded
+}
+
+// finishRound does what the Ready of a round says.
+func (l *Log) finishRound() {
+	d := &l.driver
+	r, needsFlush := &d.ready, false
+	if d.spent != 0 {
+		l.o.Tenures.EndTenure(l.o.Partition, d.spent)
+	}
+	if r.Write.Number != 0 {
+		var err error
+		if needsFlush, err = l.write(&r.Write, d.size); err != nil {
+			l.keepRefused(err)
+			return
+		}
+	}
+	l.sendAll(r.Messages)
+	if r.Write.Number != 0 || len(r.Committed) > 0 {
+		l.noteRound(r, needsFlush)
+	}
+	if needsFlush {
+		l.awaitFlush(r.Write.Number)
+	}
+	l.logHole(r.Diverged)
+	*r = raft.Ready{}
+}
+
+// noteRound follows the write of a round. Only then may the applier have the entries, because it refers to the engine's copies.
+func (l *Log) noteRound(r *raft.Ready, needsFlush bool) {
+	size := sizeOf(r.Committed)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if r.Write.Restart {
+		l.applier.jumpTo(r.Write.After)
+	}
+	l.applier.add(r.Committed, size)
+	if r.Write.Number != 0 {
+		l.noteWritten(r.Write.Number, needsFlush)
+	}
+	if l.disk.refusesWrite {
+		l.disk.refusesWrite, l.driver.isAskedAgain = false, true
+	}
+}
+
+// keepRefused keeps a write for later rounds. The replica takes no part in the log until the engine has taken it.
+func (l *Log) keepRefused(err error) {
+	l.driver.ready.Messages = nil
+	l.mu.Lock()
+	isNew := !l.disk.refusesWrite
+	if isNew {
+		l.disk.refusesWrite, l.driver.isAskedAgain = true, true // so a leader resigns at once
+	}
+	if l.mu.Unlock(); isNew {
+		l.logger.Error().Err(err).Msg("the disk refuses entries of the replicated log; this replica neither leads nor acknowledges until it takes them")
+	}
+}
+
+// logHole tells the operator why this replica has stopped serving.
+func (l *Log) logHole(hasDiverged bool) {
+	d, hasHole := &l.driver, l.Status().HasHole
+	switch {
+	case hasDiverged:
+		l.logger.Error().Msg("this replica has applied entries that the replicated log lacks, because a majority has lost data; it serves no strict keys")
+	case hasHole && !d.hadHole:
+		l.logger.Error().Msg("this replica lacks entries that the replicated log no longer retains; it still acknowledges new ones, but serves no strict keys")
+	}
+	d.hadHole = hasHole
+}
+
+// runDriver makes the ticks, and the rounds that no event loop should make.
+func (l *Log) runDriver() {
+	ticker := time.NewTicker(tickEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-l.o.Work.Done():
+			return
+		case <-l.driver.wake:
+		case <-l.driver.handedOver:
+			l.finishRound()
+			l.beginRound(maxRounds) // gives the driver back
+		case <-ticker.C:
+			if !l.o.Work.AwaitRunning(l.o.Stopped) {
+				return
+			}
+			l.tick()
+		}
+		l.o.EndTurn()
+	}
+}
+
+func (l *Log) tick() {
+	l.mu.Lock()
+	if !l.disk.refusesWrite { // or its messages would pile up
+		l.node.Tick()
+	}
+	for _, p := range l.peers {
+		p.ticks++
+	}
+	l.noteChange()
+	l.waits.endsAdmissions, l.disk.isRetryDue = true, true
+	disk := l.disk
+	if l.mu.Unlock(); disk.refusesFlush {
+		l.awaitFlush(disk.written)
+	}
+}
