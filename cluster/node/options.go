@@ -17,6 +17,7 @@ import (
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/datadir"
+	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/wire"
@@ -168,6 +169,11 @@ type Testing struct {
 	GatherFor time.Duration
 	// TrustsPreviews is coordinator.Options.TrustsPreviews.
 	TrustsPreviews bool
+	// ReplicatedLog gives a cluster with one partition and a strict profile a replicated log; see package replog. All its
+	// nodes must have it from their first start, and found the cluster together, because such a partition cannot move.
+	ReplicatedLog bool
+	// LogLimits replace the defaults of that log.
+	LogLimits replog.Limits
 }
 
 // Replication says how many copies there are and how many must answer.

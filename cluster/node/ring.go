@@ -58,6 +58,7 @@ type ringData struct {
 	transition       *transition.Keeper
 	adoptProfile     func(before, r *ring.Ring)
 	followStrictKeys func()
+	followWithLogs   func(*ring.Ring) error
 }
 
 // Appoint implements member.Data.
@@ -83,6 +84,9 @@ func (d *ringData) Follow(before, r *ring.Ring) error {
 	} else {
 		d.hub.MeetOnly(r.Members)
 	}
+	if err := d.followWithLogs(r); err != nil {
+		return err
+	}
 	// A node that founds a ring alone has missed no write. A node that is in a ring with others may
 	// have, although it holds nothing.
 	d.requests.SetRing(r, before == nil && len(r.Members) == 1 && !d.replica.HoldsData())
@@ -107,6 +111,9 @@ func (d *ringData) resume(known *ring.Ring) error {
 		return nil
 	}
 	d.adoptProfile(nil, known)
+	if err := d.followWithLogs(known); err != nil {
+		return err
+	}
 	d.ring.Store(known)
 	d.requests.SetRing(known, false)
 	d.cleared.Follow(known)

@@ -119,7 +119,11 @@ func (h termHost) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte,
 // campaigns implements nodestate.Campaigns.
 type campaigns struct{ n *Node }
 
-func (c campaigns) Campaign(known map[ring.Partition]vclock.Term) { c.n.strict.Campaign(known) }
+func (c campaigns) Campaign(known map[ring.Partition]vclock.Term) {
+	if c.n.strict.Campaign(known); c.n.Logs != nil {
+		c.n.commits.EndTurn() // the log campaigns in the new term
+	}
+}
 
 func (c campaigns) Tell(to ring.NodeID, body []byte) { c.n.calls.Tell(to, call.Election, body) }
 

@@ -1,0 +1,5 @@
+//go:build replicatedlog
+
+package daemon
+
+const hasReplicatedLog = true
