@@ -22,6 +22,8 @@ type MergeRule struct {
 	ReplaceUpTo hlc.Timestamp
 	// Awaited says that a client's write waits for the merge; see Change.Borrows.
 	Awaited bool
+
+	isOfLog bool // the part is the effect of a committed entry
 }
 
 // mergePart merges s.Other, which has all elements of the other copy in some ranges. The local

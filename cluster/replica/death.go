@@ -85,19 +85,19 @@ func raise(horizon *atomic.Uint64, h hlc.Timestamp) {
 }
 
 // deadHere reports whether an object counts as absent under the horizon of its slot.
-func (r *Replica) deadHere(t ring.Token, o *vclock.Object) bool {
+func (r *Replica) deadHere(k Key, o *vclock.Object) bool {
 	for i := range o.Siblings {
 		if s := &o.Siblings[i]; s.Kind != vclock.Tombstone && s.Kind != vclock.Edit && o.DeadlineOf(s) == 0 {
 			return false // the common case, which needs no look at the horizon
 		}
 	}
-	h := r.deaths.horizon[t.Slot()].Load()
-	return h != 0 && Dead(o, hlc.Timestamp(h))
+	h := r.deaths.horizon[k.Token.Slot()].Load()
+	return h != 0 && !r.IsLeftToLog(k.DB) && Dead(o, hlc.Timestamp(h))
 }
 
 // Gone reports whether an object of another node must not be stored as a new record, because it is
 // dead at the horizon: all replicas held it, and may have removed it since.
-func (r *Replica) Gone(k Key, o *vclock.Object) bool { return r.deadHere(k.Token, o) }
+func (r *Replica) Gone(k Key, o *vclock.Object) bool { return r.deadHere(k, o) }
 
 // DropOutdated drops outdated values from o, an object of another node. It may come from a hint,
 // from an old disk or from a write that was delayed. Held is what this replica stores at present.
@@ -201,6 +201,9 @@ func (r *Replica) collectSlot(slot ring.Slot, h hlc.Timestamp, pace func(bytes i
 	for q := scanOf(slot, tagDeadline|tagRemoval); ; {
 		var batch [][]byte
 		err := r.Heads(q, func(k []byte, head *Head) bool {
+			if r.IsLeftToLog(head.Key.DB) {
+				return true
+			}
 			if head.Newest.Time > h || !head.Deleted && !vclock.Expired(head.Deadline, h.Millis()) {
 				if r.noteDeath(head.Key.Token, head); head.Removed == 0 || head.Removed > vclock.Second(h) {
 					return true

@@ -87,7 +87,7 @@ func (r *Replica) applyHorizons(s *Scratch, k Key) {
 		r.forget(s, k.Token, h)
 	}
 	s.expiry = expiryOfObject(&s.Object)
-	if r.deadHere(k.Token, &s.Object) {
+	if r.deadHere(k, &s.Object) {
 		r.vanished.note(k.Token, &s.Object)
 		s.Ignore()
 	}

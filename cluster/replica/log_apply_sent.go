@@ -166,7 +166,7 @@ func (a *applier) loadAndMerge(s *Scratch, sent *sentEffect, block bool) (write 
 	if sent.form == formFirstPart && r.takes(s, k, MergeRule{}) {
 		s.Ignore()
 	}
-	return r.MergeStrict(s, k, MergeRule{}, encoded)
+	return r.MergeStrict(s, k, MergeRule{isOfLog: true}, encoded)
 }
 
 // warm reads the records that the rest of the round has to merge, several at a time. The caller holds no key's lock.

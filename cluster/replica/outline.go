@@ -21,7 +21,7 @@ func (r *Replica) TryOutline(s *Scratch, k Key) bool {
 	if s.stored, length = store.PeekAt(s.stored[:0], s.key, 0, 0); length == 0 || !s.Object.DecodeOutline(s.stored, length) {
 		return false
 	}
-	return s.Object.Oldest() > r.flushed.of(k.DB) && !r.deadHere(k.Token, &s.Object)
+	return s.Object.Oldest() > r.flushed.of(k.DB) && !r.deadHere(k, &s.Object)
 }
 
 // ReadOmitted returns n bytes of the string of an outline, which begin so far before its end. It returns a *Wait
