@@ -49,6 +49,7 @@ type recordedData struct {
 	lostWrites *lostWrites
 	terms      *term.Table
 	replica    *replica.Replica
+	logs       *replicatedLogs
 }
 
 // save writes again what the node has in memory, too.
@@ -82,6 +83,7 @@ func (d *damage) run() {
 	for {
 		select {
 		case <-d.found:
+			d.data.logs.noteDamage()
 			d.data.keeper.Damaged()
 		case <-again:
 		case <-d.work.Done():

@@ -34,8 +34,14 @@ func (n *Node) openLogs(isEmptied bool) {
 	}
 }
 
-// hasLog reports whether a ring is one whose partition has a replicated log.
-func (n *Node) hasLog(r *ring.Ring) bool { return n.Logs != nil && r.Q == 1 && r.Profile.IsStrict() }
+// hasLog reports whether the partition of a ring has a replicated log. A cluster gets it once it has grown to N replicas,
+// and permitRing keeps those from then on.
+func (n *Node) hasLog(r *ring.Ring) bool {
+	if n.Logs == nil || r.Q != 1 || !r.Profile.IsStrict() {
+		return false
+	}
+	return len(r.Replicas(0)) == r.N && len(r.Transfers) == 0
+}
 
 // followWithLogs opens the log of a ring, before requests go by that ring.
 func (n *Node) followWithLogs(r *ring.Ring) error {
@@ -49,6 +55,7 @@ func (n *Node) followWithLogs(r *ring.Ring) error {
 		EndTurn: n.commits.EndTurn, Limits: n.o.Testing.LogLimits, Stopped: n.o.Testing.Stopped, Work: n.work, Logger: n.log,
 	})
 	if err == nil {
+		n.Replica.LeaveToLog()
 		n.Logs.Add(l)
 	}
 	return err

@@ -28,7 +28,7 @@ func openLogFleet(t *testing.T, size int, changes ...func(*Options)) *logFleet {
 	for i := range f.o {
 		o := &f.o[i]
 		o.Partitions, o.Profile.Own, o.Testing.ReplicatedLog, o.Storage.Fsync = 1, profile.Redis, true, storage.SyncAlways
-		if size == 1 {
+		if o.Replication.N = size; size == 1 {
 			o.Join = nil
 		}
 		for _, change := range changes {

@@ -29,6 +29,7 @@ func (n *Node) openMember(store engine.Store, found opened) (err error) {
 			// With a fixed number of partitions, the preference follows in a later ring.
 			Follows: o.AutoPartitions, OnePrimary: o.AutoPartitions && o.PreferPrimary, Profile: o.Profile.Own},
 		AdmitProfile: o.Profile.Admit,
+		Permit:       n.permitRing,
 		CatchUp:      n.spreadRegistries,
 		Grow:         func(ctx context.Context, q int) error { return n.Doubling.Grow(ctx, q) },
 		Gossip:       gossip.Options{Bind: o.Gossip, Transport: o.Testing.GossipTransport, Stretch: o.Testing.GossipStretch, Lookup: o.Lookup, Starved: n.isStarved},

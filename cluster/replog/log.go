@@ -148,6 +148,15 @@ func (l *Log) Progress() Progress {
 	return Progress{l.node.Commit(), l.node.Copy().Applied, l.tailBytes, l.store.OverlayBytes()}
 }
 
+// OpenHole says that damage has cost the store records. The replica stops serving, and loses its vote. A turn has to end
+// afterwards.
+func (l *Log) OpenHole() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.node.OpenHole()
+	l.noteChange()
+}
+
 // noteChange follows each call of the node that may change its role, or decide a wait. The caller holds mu.
 func (l *Log) noteChange() {
 	n, was := l.node, l.Status()

@@ -22,7 +22,7 @@ func (s *Set) All() []*Log {
 }
 
 // Of returns the log of a partition, or nil if this node has none. It takes no lock. A partition gets its log before
-// requests go by the first ring, and keeps it.
+// requests go by the ring that has it, and keeps it.
 func (s *Set) Of(p ring.Partition) *Log {
 	for _, l := range s.All() {
 		if l.o.Partition == p {

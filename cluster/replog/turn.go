@@ -177,7 +177,7 @@ func (l *Log) logHole(hasDiverged bool) {
 	case hasDiverged:
 		l.logger.Error().Msg("this replica has applied entries that the replicated log lacks, because a majority has lost data; it serves no strict keys")
 	case hasHole && !d.hadHole:
-		l.logger.Error().Msg("this replica lacks entries that the replicated log no longer retains; it still acknowledges new ones, but serves no strict keys")
+		l.logger.Error().Msg("this replica lacks effects of the replicated log, because it has fallen behind the retained entries or has lost records; it still acknowledges new ones, but serves no strict keys")
 	}
 	d.hadHole = hasHole
 }
