@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/raft"
@@ -79,6 +80,7 @@ func (l *Log) load() (_ raft.State, applied raft.Index, tail []raft.Entry, _ err
 	case was.incarnation != l.o.Incarnation && !was.flushesAlways:
 		was.Standing = raft.Abstains
 	}
+	tail = emptyEntriesUpTo(raft.Index(stream.Applied), was.Terms)
 	for _, e := range stream.Entries {
 		id, _, err := parseEntry(e.Payload)
 		if err != nil {
@@ -92,4 +94,16 @@ func (l *Log) load() (_ raft.State, applied raft.Index, tail []raft.Entry, _ err
 		return raft.State{}, 0, nil, err
 	}
 	return was.State, raft.Index(stream.Applied), tail, l.o.DB.Sync()
+}
+
+// emptyEntriesUpTo returns the last applied entries, as far as each of them begins a term. The engine keeps no applied
+// entry, but these have no data. So a replica that has missed only elections, as when all nodes stop in turn, needs no jump.
+func emptyEntriesUpTo(applied raft.Index, terms raft.Terms) (entries []raft.Entry) {
+	for _, start := range slices.Backward(terms) {
+		if start.Index == applied-raft.Index(len(entries)) {
+			entries = append(entries, raft.Entry{Position: start})
+		}
+	}
+	slices.Reverse(entries)
+	return entries
 }
