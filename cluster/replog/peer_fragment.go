@@ -123,26 +123,45 @@ type incoming struct {
 	arrived []byte
 }
 
-// takeFragment adds a fragment to its message, and gives the node that once it is whole. A message is lost if one of its
-// fragments is, or if memory is short. The caller holds mu.
-func (l *Log) takeFragment(p *peer, body []byte) error {
-	in, m := codec.NewReader(body), &p.incoming
-	serial, size, offset := in.Uvarint(), readAtMost(&in, storage.MaxBatchSize), in.Uvarint()
-	if in.Failed() || offset > size || uint64(len(in.Rest())) > size-offset {
-		return errMessage
+// fragment is the bytes from an offset on, of a message with a serial number and a size.
+type fragment struct {
+	serial, size, offset uint64
+	bytes                []byte
+}
+
+func parseFragment(body []byte) (fragment, error) {
+	in := codec.NewReader(body)
+	f := fragment{in.Uvarint(), readAtMost(&in, storage.MaxBatchSize), in.Uvarint(), in.Rest()}
+	if in.Failed() || f.offset > f.size || uint64(len(f.bytes)) > f.size-f.offset {
+		return fragment{}, errMessage
 	}
-	if offset == 0 && budget.Poll(int(size)) == nil {
-		*m = incoming{serial, make([]byte, 0, size)}
+	return f, nil
+}
+
+// add returns the message once it is whole. A message is lost if one of its fragments is, or if memory is short.
+func (m *incoming) add(f fragment) (whole []byte) {
+	if f.offset == 0 && budget.Poll(int(f.size)) == nil {
+		*m = incoming{f.serial, make([]byte, 0, f.size)}
 	}
-	if serial != m.serial || offset != uint64(len(m.arrived)) || size != uint64(cap(m.arrived)) {
+	if f.serial != m.serial || f.offset != uint64(len(m.arrived)) || f.size != uint64(cap(m.arrived)) {
 		*m = incoming{}
 		return nil
 	}
-	if m.arrived = append(m.arrived, in.Rest()...); len(m.arrived) < cap(m.arrived) {
-		p.owed = receipt{serial, uint64(len(m.arrived))}
-		return nil
+	if m.arrived = append(m.arrived, f.bytes...); len(m.arrived) == cap(m.arrived) {
+		whole, *m = m.arrived, incoming{}
 	}
-	whole := m.arrived
-	*m = incoming{}
-	return l.step(p, whole)
+	return whole
+}
+
+// takeFragment gives the node a message that is whole, and otherwise owes a receipt. The caller holds mu.
+func (l *Log) takeFragment(p *peer, body []byte) error {
+	f, err := parseFragment(body)
+	if err != nil {
+		return err
+	}
+	if whole := p.incoming.add(f); whole != nil {
+		return l.step(p, whole)
+	}
+	p.owed = receipt{p.incoming.serial, uint64(len(p.incoming.arrived))}
+	return nil
 }

@@ -1,0 +1,299 @@
+package replog_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"kvstore/cluster/raft"
+	"kvstore/cluster/replog"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/vfs"
+)
+
+func TestRestartedFollowerGetsTheTail(t *testing.T) {
+	eachPolicy(t, settings{}, func(c *cluster) {
+		c.at(0).setMany("before", 5, 1)
+		c.machines[1].kill()
+		c.at(0).setMany("meanwhile", 5, 1)
+		c.machines[1].start()
+		c.expectEqual(10)
+	})
+}
+
+func TestAcknowledgedEntriesOutlastAPowerFailure(t *testing.T) {
+	for next := range 3 {
+		runCluster(t, settings{}, func(c *cluster) {
+			c.at(0).propose("key0", "value")
+			var holds []func()
+			for i := range c.machines {
+				holds = append(holds, c.at(i).holdKey("key0"))
+			}
+			c.at(0).setMany("other", 4, 1)
+			for i, m := range c.machines {
+				m.disk.Crash(rand.New(rand.NewPCG(uint64(next), uint64(i))))
+				holds[i]()
+				m.kill()
+				m.incarnation++
+			}
+			for _, m := range c.machines {
+				m.start()
+			}
+			if c.at(next).stored("key0") != "" {
+				c.Fatal("the entries were applied before the failure")
+			}
+			c.elect(next)
+			c.expectEqual(5)
+		})
+	}
+}
+
+func TestReplicaThatMissedOnlyElectionsNeedsNoJump(t *testing.T) {
+	runCluster(t, settings{}, func(c *cluster) {
+		c.at(0).set("key", "value")
+		settle()
+		c.machines[0].kill()
+		c.elect(1)
+		c.elect(2)
+		for _, m := range c.machines {
+			m.kill()
+			m.start()
+		}
+		c.elect(0)
+		c.expectEqual(1)
+	})
+}
+
+func TestNewLeaderCutsTheSuffixOfTheOldOne(t *testing.T) {
+	eachPolicy(t, settings{}, func(c *cluster) {
+		old := c.at(0)
+		old.set("key", "first")
+		old.isCutOff.Store(true)
+		write, other := old.propose("key", "lost"), old.propose("other", "lost")
+		_, read, err := old.run(raft.Request{}, "key", "")
+		c.must(err)
+		old.expect(write, replog.Pending)
+
+		c.elect(1).set("key", "second")
+		old.isCutOff.Store(false)
+		for _, m := range []replog.Mark{write, other, read} {
+			old.expect(m, replog.Void)
+		}
+		c.expectEqual(1)
+		if s := old.Status(); s.IsServing || s.Leader != 2 || old.tenure.Load() != 0 {
+			c.Errorf("the old leader has %+v, and the tenure %d", s, old.tenure.Load())
+		}
+
+		c.machines[0].kill() // the cut is on its disk too
+		c.machines[0].start()
+		if saw, _, err := c.elect(0).run(raft.Request{}, "key", ""); saw != "second" || err != nil {
+			c.Errorf("the old leader reads %q, with %v", saw, err)
+		}
+		c.expectEqual(1)
+	})
+}
+
+func TestEntryOfAResignedLeaderMayStillCommit(t *testing.T) {
+	runCluster(t, settings{}, func(c *cluster) {
+		old := c.at(0)
+		old.isCutOff.Store(true)
+		write := old.propose("key", "value")
+		read, _ := old.BeginRead()
+		old.tenure.Store(0)
+		old.expect(read, replog.Void)
+		old.expect(write, replog.Pending)
+		if _, _, err := old.run(raft.Request{}, "key", "later"); err != raft.ErrNotLeader {
+			c.Errorf("a write gets %v", err)
+		}
+		old.isCutOff.Store(false)
+		c.machines[2].kill()
+		c.elect(1)
+		old.expect(write, replog.Done)
+		c.expectEqual(1)
+	})
+}
+
+func TestTenureThatReturnsIsEnded(t *testing.T) {
+	runCluster(t, settings{}, func(c *cluster) {
+		leader := c.at(0)
+		term := leader.tenure.Swap(0)
+		settle()
+		leader.tenure.Store(term)
+		if settle(); leader.Status().IsServing || leader.tenure.Load() != 0 {
+			c.Errorf("the leader has %+v, and the tenure %d", leader.Status(), leader.tenure.Load())
+		}
+	})
+}
+
+func TestCandidateThatLosesAVoterEndsItsTenure(t *testing.T) {
+	runCluster(t, settings{}, func(c *cluster) {
+		candidate := c.at(1)
+		candidate.isCutOff.Store(true)
+		c.appoint(1)
+		c.machines[0].kill()
+		if settle(); candidate.tenure.Load() != 0 {
+			c.Error("the candidate keeps a term in which it might wait for ever")
+		}
+	})
+}
+
+func TestReplicaThatMayHaveLostWritesDecidesNoElection(t *testing.T) {
+	for name, lose := range map[string]func(m *machine){
+		"power": func(m *machine) { m.cutPower(rand.New(rand.NewPCG(1, 1))) },
+		"disk":  func(m *machine) { m.kill(); m.disk, m.isEmptied = vfs.NewMem(), true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runCluster(t, settings{isLazy: name == "power"}, func(c *cluster) {
+				c.machines[2].isCutOff.Store(true)
+				c.at(0).set("key", "value")
+				c.machines[0].isCutOff.Store(true)
+				lose(c.machines[1])
+				for range 2 { // the next process knows of the loss too
+					c.machines[1].kill()
+					c.machines[1].start()
+				}
+				c.machines[2].isCutOff.Store(false)
+				c.appoint(2)
+				if settle(); c.at(2).Status().IsServing {
+					c.Fatal("a replica without an acknowledged write serves")
+				}
+				c.machines[0].isCutOff.Store(false)
+				settle()
+				c.elect(2)
+				c.expectEqual(1)
+			})
+		})
+	}
+}
+
+func TestMessageForAnEarlierProcessIsDropped(t *testing.T) {
+	runCluster(t, settings{size: 2}, func(c *cluster) {
+		var last wire.Message
+		c.at(0).loses.Store(new(func(_ ring.NodeID, m *wire.Message) bool {
+			if len(m.Body) > len(last.Body) {
+				last = wire.Message{Method: m.Method, Body: append([]byte(nil), m.Body...)}
+			}
+			return true
+		}))
+		c.at(0).expect(c.at(0).propose("key", "value"), replog.Pending)
+		c.machines[1].kill()
+		c.machines[1].start()
+		c.must(c.at(1).Receive(1, &last))
+		if settle(); c.at(1).Status().Leader != 0 {
+			c.Error("the new process has taken the message")
+		}
+	})
+}
+
+func TestReplicaWhoseDiskRefusesResignsAndReturns(t *testing.T) {
+	eachPolicy(t, settings{}, func(c *cluster) {
+		old := c.at(0)
+		old.disk.SetCapacity(1)
+		var marks []replog.Mark
+		for i := 0; i < 100 && old.Status().IsServing; i++ {
+			if _, m, err := old.run(raft.Request{}, "key", fmt.Sprintf("%100000d", i)); err == nil {
+				marks = append(marks, m)
+			}
+			old.endTurn()
+			time.Sleep(10 * time.Millisecond)
+		}
+		if old.Status().IsServing {
+			c.Fatal("the leader goes on without a disk")
+		}
+		c.elect(1).set("key", "value")
+		old.disk.SetCapacity(1 << 40)
+		time.Sleep(time.Minute)
+		for _, m := range marks {
+			if old.outcome(m) == replog.Pending {
+				c.Fatal("a write stays in doubt")
+			}
+		}
+		c.expectEqual(1)
+	})
+}
+
+func TestDamagedReplicaStopsServing(t *testing.T) {
+	runCluster(t, settings{}, func(c *cluster) {
+		c.at(0).set("key", "value")
+		c.at(0).OpenHole()
+		if _, _, err := c.at(0).run(raft.Request{}, "key", ""); err != raft.ErrNotLeader {
+			c.Errorf("a read gets %v", err)
+		}
+		settle()
+		c.machines[0].kill()
+		if c.machines[0].start(); !c.at(0).Status().HasHole {
+			c.Error("a restart has closed the hole")
+		}
+	})
+}
+
+// Clients write rising numbers to their own keys, while leaders change, machines restart and messages get lost. Each write
+// that is done must have seen the last one that was done, so neither is a number lost, nor does a void one stand.
+func TestRandomFaults(t *testing.T) {
+	for seed := range uint64(6) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			runCluster(t, settings{isLazy: seed%2 == 1, limits: replog.Limits{Window: 1 << 10, Backlog: 1 << 10}}, func(c *cluster) {
+				r := rand.New(rand.NewPCG(seed, 0))
+				clients := []*client{{name: "a"}, {name: "b"}, {name: "c"}}
+				for range 30 {
+					var running sync.WaitGroup
+					for _, cl := range clients {
+						running.Go(func() { cl.work(c) })
+					}
+					time.Sleep(time.Duration(r.IntN(20)) * time.Millisecond)
+					for _, m := range c.machines {
+						m.isCutOff.Store(r.IntN(6) == 0)
+						m.flushTakes.Store(r.Int64N(int64(3 * time.Millisecond)))
+					}
+					if r.IntN(2) == 0 {
+						c.appoint(r.IntN(3))
+					}
+					time.Sleep(time.Duration(r.IntN(300)) * time.Millisecond)
+					for _, m := range c.machines {
+						m.isCutOff.Store(false)
+					}
+					c.elect(r.IntN(3))
+					running.Wait()
+					if settle(); r.IntN(3) == 0 {
+						m := c.machines[r.IntN(3)]
+						m.cutPower(r)
+						m.start()
+						settle()
+						c.elect(r.IntN(3))
+					}
+				}
+				c.expectEqual(len(clients))
+			})
+		})
+	}
+}
+
+type client struct {
+	name               string
+	last, acknowledged int
+}
+
+func (cl *client) work(c *cluster) {
+	for i := range 30 {
+		time.Sleep(time.Millisecond)
+		p := c.at(i % 3)
+		cl.last++
+		saw, m, err := p.run(raft.Request{}, cl.name, strconv.Itoa(cl.last))
+		if err != nil {
+			continue
+		}
+		number, _ := strconv.Atoi(saw)
+		switch outcome := p.outcome(m); {
+		case outcome == replog.Pending:
+			c.Errorf("write %d of %s stays in doubt", cl.last, cl.name)
+		case outcome == replog.Done && number != cl.acknowledged:
+			c.Errorf("write %d of %s has seen %d, and %d was acknowledged last", cl.last, cl.name, number, cl.acknowledged)
+		case outcome == replog.Done:
+			cl.acknowledged = cl.last
+		}
+	}
+}
