@@ -19,7 +19,7 @@ type upstream struct {
 }
 
 func (n *Node) takeAppend(m *Message) {
-	if n.upstream == nil {
+	if n.upstream == nil || n.upstream.leader != m.From {
 		n.candidacy, n.leadership, n.upstream = nil, nil, &upstream{leader: m.From}
 		n.voteAt = m.Last.Index
 	}

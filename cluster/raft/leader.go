@@ -108,7 +108,7 @@ func (n *Node) probeFollowers() {
 
 func (n *Node) takeAppendReply(m *Message) {
 	f := n.progressOf(m.From)
-	if f == nil {
+	if f == nil || m.Stored > n.log.last() { // a majority has forgotten this term, and elected a second leader in it
 		return
 	}
 	f.round = max(f.round, m.Round)

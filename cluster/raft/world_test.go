@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"strconv"
 
@@ -28,6 +30,8 @@ func caught(run func()) (what string) {
 			what = string(p)
 		case string:
 			what = p
+		case runtime.Error:
+			what = fmt.Sprintf("%v\n%s", p, debug.Stack())
 		default:
 			panic(p)
 		}
