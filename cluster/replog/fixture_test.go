@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -61,6 +62,7 @@ type machine struct {
 	// loses drops a message that the machine sends, if it is set.
 	loses      atomic.Pointer[func(to ring.NodeID, m *wire.Message) bool]
 	flushTakes atomic.Int64 // a time.Duration
+	isFull     atomic.Bool  // the disk takes no byte, not even from its reserve
 
 	messages, flushes, errorsLogged atomic.Int64
 }
@@ -144,7 +146,7 @@ func (m *machine) start() {
 		policy = storage.SyncNever
 	}
 	db, err := storage.Open("data", storage.Options{
-		FS: &vfs.Faulty{FS: m.disk.View(), Inject: m.delayFlush}, Fsync: policy, Logger: zerolog.Nop(), MemtableSize: 1 << 20, CacheSize: 1 << 20,
+		FS: &vfs.Faulty{FS: m.disk.View(), Inject: m.inject}, Fsync: policy, Logger: zerolog.Nop(), MemtableSize: 1 << 20, CacheSize: 1 << 20,
 	})
 	c.must(err)
 	p := &process{machine: m, db: db, clock: hlc.New(hlc.Options{}), work: work.NewGroup(func() {}), inbox: make(chan packet, 1<<14)}
@@ -173,7 +175,10 @@ func (m *machine) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func (m *machine) delayFlush(op vfs.Op, _ string) error {
+func (m *machine) inject(op vfs.Op, _ string) error {
+	if op == vfs.OpWrite && m.isFull.Load() {
+		return syscall.ENOSPC
+	}
 	if op == vfs.OpSync {
 		m.flushes.Add(1)
 		time.Sleep(time.Duration(m.flushTakes.Load()))

@@ -189,30 +189,35 @@ func TestMessageForAnEarlierProcessIsDropped(t *testing.T) {
 	})
 }
 
-func TestReplicaWhoseDiskRefusesResignsAndReturns(t *testing.T) {
+func TestLeaderWhoseDiskRefusesResignsAndReturns(t *testing.T) {
 	eachPolicy(t, settings{}, func(c *cluster) {
 		old := c.at(0)
-		old.disk.SetCapacity(1)
-		var marks []replog.Mark
-		for i := 0; i < 100 && old.Status().IsServing; i++ {
-			if _, m, err := old.run(raft.Request{}, "key", fmt.Sprintf("%100000d", i)); err == nil {
-				marks = append(marks, m)
-			}
-			old.endTurn()
-			time.Sleep(10 * time.Millisecond)
-		}
-		if old.Status().IsServing {
+		old.isFull.Store(true)
+		write := old.propose("key", "in doubt")
+		old.endTurn()
+		if settle(); old.Status().IsServing {
 			c.Fatal("the leader goes on without a disk")
 		}
-		c.elect(1).set("key", "value")
-		old.disk.SetCapacity(1 << 40)
+		c.elect(1).setMany("later", 3, 1)
+		old.isFull.Store(false)
 		time.Sleep(time.Minute)
-		for _, m := range marks {
-			if old.outcome(m) == replog.Pending {
-				c.Fatal("a write stays in doubt")
-			}
+		old.expect(write, replog.Void) // no message has left before the log had the entry
+		c.expectEqual(3)
+	})
+}
+
+func TestFollowerWhoseDiskRefusesAcknowledgesNothing(t *testing.T) {
+	eachPolicy(t, settings{size: 2}, func(c *cluster) {
+		leader := c.at(0)
+		c.machines[1].isFull.Store(true)
+		var last replog.Mark
+		for i := range 3 {
+			last = leader.propose(fmt.Sprint("key", i), "value")
+			leader.expect(last, replog.Pending)
 		}
-		c.expectEqual(1)
+		c.machines[1].isFull.Store(false)
+		leader.expect(last, replog.Done)
+		c.expectEqual(3)
 	})
 }
 
