@@ -37,7 +37,8 @@ type damage struct {
 	log   zerolog.Logger
 	found chan struct{} // holds a token when the engine has lost records
 
-	data *recordedData // nil while the node starts
+	hasLogs bool          // Testing.ReplicatedLog
+	data    *recordedData // nil while the node starts
 }
 
 // recordedData is what the system records are about.
@@ -166,6 +167,9 @@ func (d *damage) giveUpSystem() error {
 func (d *damage) keepSystem(lost []storage.Range) error {
 	if d.data != nil {
 		return d.data.save()
+	}
+	if d.hasLogs && hasLostLogStates(d.store.DB) {
+		return d.owner.disown()
 	}
 	first, end := key.AppendSystem(nil, spaceMarks, nil), key.AppendSystem(nil, spaceTerms+1, nil)
 	if slices.ContainsFunc(lost, func(r storage.Range) bool { return bytes.Compare(r.Lo, end) < 0 && bytes.Compare(first, r.Hi) < 0 }) {

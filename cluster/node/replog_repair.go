@@ -6,8 +6,10 @@ import (
 
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage"
 	"kvstore/storage/key"
 )
 
@@ -73,15 +75,20 @@ func (s storeBesideLog) Push(k replica.Key, to replica.Peer, after hlc.Timestamp
 	return s.comparedStore.Push(k, to, after)
 }
 
-// noteDamage opens a hole in each log if damage has cost the store records of keys. Anti-entropy ends such a loss without
-// the records that belong to a log.
+// noteDamage opens a hole in each log if damage has cost the store records of keys, or the state of a log. Anti-entropy
+// ends such a loss without the records that belong to a log. The log stores its state again with the hole.
 func (s *replicatedLogs) noteDamage() {
 	n := s.n
 	for _, l := range n.Logs.All() {
-		lower, upper := key.AppendToken(nil, 0), key.AppendToken(nil, uint64(ring.TokenEnd))
-		if len(n.Storage.LostIn(lower, upper))+len(n.Replica.Broken()) > 0 {
+		ofKeys := n.Storage.LostIn(key.AppendToken(nil, 0), key.AppendToken(nil, uint64(ring.TokenEnd)))
+		if len(ofKeys)+len(n.Replica.Broken()) > 0 || hasLostLogStates(n.Storage) {
 			l.OpenHole()
 			n.commits.EndTurn()
 		}
 	}
+}
+
+// hasLostLogStates reports whether damage may have uncovered an older state of a log.
+func hasLostLogStates(db *storage.DB) bool {
+	return len(db.LostIn(key.AppendSystem(nil, replog.Space, nil), key.AppendSystem(nil, replog.Space+1, nil))) > 0
 }
