@@ -75,7 +75,7 @@ func (n *Node) keeps(r Rule) bool { return !invariant.Enabled || n.config.Testin
 
 // assert panics unless an invariant holds. The text begins with the number of that invariant.
 func (n *Node) assert(holds bool, text string) {
-	if invariant.Enabled && !n.config.Testing.Unchecked {
+	if invariant.Enabled && !holds && !n.config.Testing.Unchecked { // only a failure pays for the text
 		invariant.Check(holds, "raft: invariant "+text)
 	}
 }
