@@ -12,6 +12,7 @@ import (
 	"kvstore/config/profile"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
+	"kvstore/tests/need"
 )
 
 // openGrownLogFleet is openLogFleet for nodes that join one after the other.
@@ -71,6 +72,7 @@ func (w *planted) Apply(*replica.Scratch) ([]byte, error) { return w.record, nil
 func (w *planted) Done(err error)                         { w.done <- err }
 
 func TestRepairLeavesStrictDatabasesToTheLog(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	f := openGrownLogFleet(t)
 	plantIn := func(db uint8, term vclock.Term, kind vclock.Kind) replica.Record {
@@ -98,5 +100,22 @@ func TestRepairLeavesStrictDatabasesToTheLog(t *testing.T) {
 	}
 	if err := f.nodes[1].Replica.Repair([]replica.Record{strict}, 0); !errors.Is(err, replica.ErrOnlyByLog) {
 		t.Errorf("the merge of a strict record ends with %v", err)
+	}
+}
+
+func TestDamageOpensAHoleInTheLog(t *testing.T) {
+	t.Parallel()
+	fs := &rotting{FS: vfs.NewMem()}
+	f := openLogFleet(t, 1, func(o *Options) { o.Storage.FS = fs })
+	f.setMany("key", 100)
+	f.expectEqual(100)
+	n := f.nodes[0]
+	if err := n.Storage.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	fs.rot(t, n)
+	soon(t, "a hole", func() bool { return n.Logs.Of(0).Status().HasHole })
+	if n.Logs.Of(0).Status().IsServing {
+		t.Error("the log serves from a damaged store")
 	}
 }

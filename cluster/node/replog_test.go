@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/vclock"
 	"kvstore/config/profile"
 	"kvstore/storage"
+	"kvstore/tests/need"
 )
 
 // logFleet is a fleet with a replicated log. Its writes use that log directly.
@@ -149,6 +150,7 @@ func (f *logFleet) expectEqual(keys int64) {
 }
 
 func TestReplicatedLogOutlastsRestarts(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	for _, policy := range []storage.SyncPolicy{storage.SyncAlways, storage.SyncNever} {
 		t.Run(fmt.Sprint(policy), func(t *testing.T) {
