@@ -81,7 +81,8 @@ type process struct {
 	inbox   chan packet
 
 	mu     sync.Mutex
-	outbox []packet // guarded by mu
+	outbox []packet                 // guarded by mu
+	later  map[ring.NodeID][]packet // guarded by mu
 }
 
 type packet struct {
@@ -150,6 +151,7 @@ func (m *machine) start() {
 	})
 	c.must(err)
 	p := &process{machine: m, db: db, clock: hlc.New(hlc.Options{}), work: work.NewGroup(func() {}), inbox: make(chan packet, 1<<14)}
+	p.later = make(map[ring.NodeID][]packet)
 	p.replica = replica.New(engine.Store{DB: db}, replica.Options{Workers: 1, Corrupt: engine.IsDamage})
 	p.flusher = flush.New(flushedLog{db}, !c.isLazy)
 	var ids []ring.NodeID
@@ -238,8 +240,28 @@ func (p *process) Send(to ring.NodeID, m *wire.Message) error {
 	sent.m.Body = bytes.Clone(m.Body)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.outbox = append(p.outbox, sent)
+	if p.later[to] = append(p.later[to], sent); m.Flags&wire.Later == 0 {
+		p.hurry(to)
+	}
 	return nil
+}
+
+// laterWithin is how long a message with the flag wire.Later waits for another one.
+const laterWithin = 30 * time.Millisecond
+
+// hurry has the next turn send all messages for a machine. The caller holds mu.
+func (p *process) hurry(to ring.NodeID) {
+	p.outbox = append(p.outbox, p.later[to]...)
+	delete(p.later, to)
+}
+
+func (p *process) hurryAll() {
+	p.mu.Lock()
+	for _, m := range p.c.machines {
+		p.hurry(m.id)
+	}
+	p.mu.Unlock()
+	p.endTurn()
 }
 
 func (p *process) endTurn() {
@@ -260,8 +282,12 @@ func (p *process) endTurn() {
 }
 
 func (p *process) receive() {
+	ticker := time.NewTicker(laterWithin)
+	defer ticker.Stop()
 	for {
 		select {
+		case <-ticker.C:
+			p.hurryAll()
 		case <-p.work.Done():
 			return
 		case got := <-p.inbox:

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -63,6 +64,38 @@ func TestTurnSharesFlushAndMessages(t *testing.T) {
 		}
 		if flushes, messages := cost(100); flushes != 3 || messages != 2 {
 			c.Errorf("the writes of a turn take %d flushes and %d messages with entries", flushes, messages)
+		}
+	})
+}
+
+func TestNewsIsUrgentOnlyForAFollowerThatWaits(t *testing.T) {
+	runCluster(t, settings{}, func(c *cluster) {
+		leader, follower := c.at(0), c.at(2)
+		var urgent atomic.Int64
+		leader.loses.Store(new(func(_ ring.NodeID, m *wire.Message) bool {
+			if m.Flags&wire.Later == 0 {
+				urgent.Add(1)
+			}
+			return false
+		}))
+		if leader.setMany("key", 10, 1); urgent.Load() != 20 {
+			c.Errorf("ten writes make the leader send %d times", urgent.Load())
+		}
+
+		for _, m := range c.machines {
+			m.flushTakes.Store(int64(time.Millisecond))
+		}
+		began := time.Now()
+		_, forwarded, err := leader.run(raft.Request{ID: raft.RequestID{From: follower.id, Number: 1}}, "key", "forwarded")
+		c.must(err)
+		leader.endTurn()
+		follower.expect(forwarded, replog.Done)
+		leader.propose("key", "before the read")
+		leader.endTurn()
+		read, err := follower.Sync()
+		c.must(err)
+		if follower.expect(read, replog.Done); time.Since(began) != 2*time.Millisecond {
+			c.Errorf("a write and a read of a follower take %v", time.Since(began))
 		}
 	})
 }

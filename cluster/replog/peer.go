@@ -36,6 +36,7 @@ type peer struct {
 	// These belong to the driver. seen is the contact at the beginning of the round.
 	seen     contact
 	outgoing outgoing
+	interest interest
 }
 
 // contact is what the driver has to know of a peer.
@@ -71,10 +72,10 @@ func (l *Log) sendAll(messages []raft.Message) {
 			continue
 		}
 		if p.seen.isHelloOwed {
-			l.send(p, methodHello, l.address(p))
+			l.send(p, methodHello, 0, l.address(p))
 		}
 		if r := p.seen.owed; r != (receipt{}) {
-			l.send(p, methodReceipt, appendNumbers(l.address(p), r.serial, r.bytes))
+			l.send(p, methodReceipt, 0, appendNumbers(l.address(p), r.serial, r.bytes))
 		}
 		for i := range messages {
 			if m := &messages[i]; m.To == p.id {
@@ -91,25 +92,26 @@ func (l *Log) address(p *peer) []byte {
 }
 
 func (l *Log) sendMessage(p *peer, m *raft.Message) {
+	mayWait := p.interest.note(m)
 	if len(p.outgoing.queue) > 0 || isLong(m) {
 		p.outgoing.add(m, p.seen.ticks)
 		return
 	}
-	l.sendWhole(p, m)
+	l.sendWhole(p, m, wire.Flags(bit(mayWait, byte(wire.Later))))
 }
 
-func (l *Log) sendWhole(p *peer, m *raft.Message) {
+func (l *Log) sendWhole(p *peer, m *raft.Message, flags wire.Flags) {
 	body := appendHead(l.address(p), m)
 	for i := range m.Entries {
 		body = append(body, m.Entries[i].Data...)
 	}
-	l.send(p, methodMessage, body)
+	l.send(p, methodMessage, flags, body)
 }
 
 // send takes a body that address has begun. A message that the transport refuses is lost, and a tick makes up for it.
-func (l *Log) send(p *peer, method uint8, body []byte) (isSent bool) {
+func (l *Log) send(p *peer, method uint8, flags wire.Flags, body []byte) (isSent bool) {
 	d := &l.driver
-	d.message = wire.Message{Kind: wire.Log, ID: uint64(l.o.Partition), Method: method, Now: int64(l.o.Clock.Last()), Body: body}
+	d.message = wire.Message{Kind: wire.Log, ID: uint64(l.o.Partition), Method: method, Flags: flags, Now: int64(l.o.Clock.Last()), Body: body}
 	d.encoded = body
 	return l.o.Transport.Send(p.id, &d.message) == nil
 }

@@ -87,7 +87,7 @@ func (l *Log) sendQueued(p *peer) {
 	}
 	for ; len(o.queue) > 0; o.queue = slices.Delete(o.queue, 0, 1) {
 		if !isLong(&o.queue[0]) {
-			l.sendWhole(p, &o.queue[0])
+			l.sendWhole(p, &o.queue[0], 0)
 			continue
 		}
 		if len(o.unsent) == 0 {
@@ -95,7 +95,7 @@ func (l *Log) sendQueued(p *peer) {
 		}
 		isLost := p.seen.ticks-o.movedAt > stalledAfter
 		for len(o.unsent) > 0 && o.sent-o.arrived < inFlight && !isLost {
-			isLost = !l.send(p, methodFragment, o.appendFragment(l.address(p)))
+			isLost = !l.send(p, methodFragment, 0, o.appendFragment(l.address(p)))
 		}
 		if isLost {
 			o.abandon()

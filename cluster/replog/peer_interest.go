@@ -1,0 +1,42 @@
+package replog
+
+import (
+	"kvstore/cluster/raft"
+	"kvstore/cluster/vclock"
+)
+
+// interest is what the leader knows of the waits at a follower.
+//
+// The leader tells each follower of its own flush and of each commit. Mostly only the follower's applier needs that. Such news
+// may wait for the next entries (wire.Later), which spares half of all sends, and as many wakeups of followers.
+type interest struct {
+	term vclock.Term
+	// awaited is the last entry for which a client of the follower waits: its own write, or the index of its read.
+	awaited raft.Index
+	// commit and round are the highest that the follower was told.
+	commit raft.Index
+	round  uint64
+}
+
+// note takes each message for the follower, and reports whether that message may wait.
+func (i *interest) note(m *raft.Message) (mayWait bool) {
+	if m.Term != i.term {
+		*i = interest{term: m.Term}
+	}
+	if m.Type == raft.MsgReadIndexReply {
+		i.awaited = max(i.awaited, m.Last.Index)
+	}
+	if m.Type != raft.MsgAppend {
+		return false
+	}
+	isOnlyNews := len(m.Entries) == 0 && !m.IsJump && !m.WantsReply && m.Round <= i.round
+	mayWait = isOnlyNews && i.awaited <= i.commit
+	for j := range m.Entries {
+		// The first commit of a term decides on the entries of earlier leaders, for which their clients wait.
+		if e := &m.Entries[j]; e.Request.From == m.To || len(e.Data) == 0 {
+			i.awaited = max(i.awaited, e.Index)
+		}
+	}
+	i.commit, i.round = max(i.commit, m.Commit.Index), max(i.round, m.Round)
+	return mayWait
+}
