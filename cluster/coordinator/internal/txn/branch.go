@@ -138,7 +138,7 @@ func (b *branch) isSmall() bool {
 		keys, bytes = maxGroupedKeys, 16*bytes
 	}
 	return len(b.keys) <= keys && b.loaded+b.written <= bytes && !slices.ContainsFunc(b.keys, func(k *workingCopy) bool {
-		return k.s.Oversized() || max(cap(k.values[0]), cap(k.values[1])) > inflight.MaxKept
+		return k.s.Oversized() || k.values.Size() > inflight.MaxKept
 	})
 }
 

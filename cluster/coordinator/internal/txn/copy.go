@@ -1,11 +1,11 @@
 package txn
 
 import (
-	"bytes"
 	"errors"
 
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/internal/judge"
+	"kvstore/cluster/coordinator/internal/replicate"
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
@@ -15,7 +15,6 @@ import (
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/recycle"
-	"kvstore/storage/vary"
 )
 
 // errUnprepared says that a key needs the lead, a quorum, or the repair of its record before a step
@@ -31,8 +30,8 @@ type workingCopy struct {
 	copyUse
 	key    replica.Key
 	s      replica.Scratch
-	values [2][]byte // the last string that a step has put, and memory for the next
-	effect []byte    // what replicas merge; set by stage
+	values replicate.Values
+	effect []byte // what replicas merge; set by stage
 
 	link, signatures []byte // the parts of its link
 	wholeLink        []byte // lies in partitionWrite.links; nil if no later write can overtake it
@@ -83,7 +82,7 @@ func (k *workingCopy) begin(p *partitionWrite, key replica.Key) {
 // recycle passes the larger buffers on, because the next key is unlikely to have the same size.
 func (k *workingCopy) recycle() {
 	k.s.Recycle()
-	k.values = [2][]byte{recycle.Release(k.values[0]), recycle.Release(k.values[1])}
+	k.values.Recycle()
 	k.effect, k.signatures = recycle.Release(k.effect), recycle.Release(k.signatures)
 }
 
@@ -231,7 +230,7 @@ func (k *workingCopy) run(s *op.Step) error {
 	if err != nil {
 		return err
 	}
-	if b.runs == batchOfWrites && k.isCostly(s) {
+	if b.runs == batchOfWrites && replicate.IsCostly(&k.s, s.Op, s.Args) {
 		return errDetach // a single write runs on a worker
 	}
 	o := &k.s.Object
@@ -259,11 +258,6 @@ func (k *workingCopy) run(s *op.Step) error {
 	s.Out = recycle.Append(s.Out, k.replyOf(s))
 	b.replied += len(p.call.Out)
 	return b.checkLimits()
-}
-
-// isCostly reports whether a step makes a new version from a large record.
-func (k *workingCopy) isCostly(s *op.Step) bool {
-	return len(k.s.Stored()) > vary.CostlyRecord.Or(replica.CostlyRecord) && s.Op.Write && s.Op.DependsOnValue(s.Args)
 }
 
 // failure returns the error of a run in which the key could not be read or edited.
@@ -297,12 +291,11 @@ func (k *workingCopy) takeEffect(inherited int64) (err error) {
 	case c.Does() != op.Puts:
 		size = max(size, len(c.Value))
 	case c.Context() != nil: // earlier values may remain
-		*c.NewValue(), size = bytes.Clone(*c.NewValue()), size+len(*c.NewValue())
+		size += len(*c.NewValue())
 	default:
-		k.values[0], k.values[1] = recycle.Append(k.values[1][:0], *c.NewValue()), k.values[0]
-		*c.NewValue(), size = k.values[0], len(*c.NewValue())
+		size = len(*c.NewValue())
 	}
-	if k.strict {
+	if k.values.Keep(c); k.strict {
 		err = p.runner.MakeVersion(&k.s.Object, inherited)
 	} else if err = p.runner.MakeEvent(&k.s.Object); err == nil && p.cmd.Op.After != nil {
 		p.cmd.Op.After(&c.Call)
