@@ -194,6 +194,10 @@ func (e *pendingEntry) list(t ring.Token, r Record, delta uint64) {
 
 // propose ends a logged run, in place of storing its writes. takeBack ends its loans, if it has lent out its locks.
 func (l *Log) propose(p Proposer, writes []staged, changes []Change, takeBack func()) error {
+	if err := l.refusal(writes); err != nil {
+		takeBack()
+		return err
+	}
 	e, err := l.newEntry(writes, changes)
 	if takeBack(); err != nil {
 		return err
@@ -209,6 +213,13 @@ func (l *Log) propose(p Proposer, writes []staged, changes []Change, takeBack fu
 		return l.r.store.Apply(&e.effects[0].Change)
 	}
 	return nil
+}
+
+// refusal returns why the store would refuse the writes of a run. Once they have an index, nothing may refuse them.
+func (l *Log) refusal(writes []staged) error {
+	return l.r.WriteError(func() bool {
+		return !slices.ContainsFunc(writes, func(w staged) bool { return !Frees(w.s.Stored(), &w.s.Object) })
+	})
 }
 
 // proposeWrite is propose for a task.
