@@ -6,6 +6,7 @@
 //	txn          transactions and journals
 //	reread       runs programs that only read, without claims
 //	writes       routes, queues and runs the writes of single keys
+//	logged       runs requests on a replicated log
 //	reads        reads R replicas and repairs them; answers and merges as a replica
 //	replicate    makes a version and brings it to W replicas; it and reads do not know each other
 //	repeat       submits a request again after an attempt that has stored nothing

@@ -109,3 +109,14 @@ func (c *Coordinator) Lulls() Lulls { return c.txns }
 
 // Spans returns how far apart the keys of the transactions lie that this node has run recently.
 func (c *Coordinator) Spans() span.Counts { return c.txns.Spans() }
+
+// IsLogged reports whether the keys of a database have a replicated log.
+func (c *Coordinator) IsLogged(db uint8) bool { return c.logs.Covers(c.node.View(), db) }
+
+// RunBurst is logged.Coordinator.RunBurst.
+func (c *Coordinator) RunBurst(requests []*op.Request, done op.Completer) (n, bytes int) {
+	return c.logs.RunBurst(c.node.View(), requests, done)
+}
+
+// CatchUp is logged.Coordinator.CatchUp.
+func (c *Coordinator) CatchUp(ctx context.Context, db uint8) error { return c.logs.CatchUp(ctx, db) }

@@ -27,7 +27,7 @@ const SpaceFlushed = 0x42
 const (
 	// keysWithin is how long a flush waits for the count of the keys that it deletes.
 	keysWithin = 100 * time.Millisecond
-	// purgeAgain is the pause of a purge that a full disk has refused.
+	// purgeAgain is the pause of a purge that a full disk has refused, or that has met a key with an unapplied entry.
 	purgeAgain = time.Second
 )
 
@@ -256,7 +256,7 @@ func (k *Keyspace) startPurge() {
 			removed, err := k.purge()
 			k.o.Work.Jobs.Note("removing flushed keys", err)
 			switch {
-			case errors.Is(err, op.ErrFull):
+			case errors.Is(err, op.ErrFull), errors.Is(err, replica.ErrPending):
 				select {
 				case <-k.o.Work.Done():
 				case <-time.After(purgeAgain):

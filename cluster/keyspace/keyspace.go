@@ -90,10 +90,12 @@ type Options struct {
 	Logger  zerolog.Logger
 }
 
-// Transactions is what snapshots need of the coordinator.
+// Transactions is what listings and snapshots need of the coordinator.
 type Transactions interface {
 	// HoldsKeys reports whether this node leads a journal whose entries it has not applied.
 	HoldsKeys() bool
+	// CatchUp waits until the local store has the acknowledged writes of a database that has a replicated log.
+	CatchUp(ctx context.Context, db uint8) error
 	// KeepRest keeps the rest of a reply for Rest at any node. It returns 0 if there is no room.
 	KeepRest(op.Pages) uint64
 	Rest(op.Ticket) op.Pages

@@ -85,6 +85,9 @@ func (k *Keyspace) serveSnapshot(ctx context.Context, _ ring.NodeID, body []byte
 		return nil, k.pauseAndDrain(ctx, id, in)
 	case stepSettle:
 		k.openImage(id)
+		if err := k.o.Transactions.CatchUp(ctx, 0); err != nil { // all strict databases share a log
+			return nil, err
+		}
 		return nil, k.await(ctx, k.o.Requests.AwaitEffects)
 	case stepTake:
 		return k.takeImage(id, ring.Epoch(in.Uint64()))

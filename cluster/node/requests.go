@@ -26,6 +26,16 @@ type Requests struct {
 // Submit starts a request on one key; see op.Request.
 func (q *Requests) Submit(r *op.Request) { q.coord.Submit(r) }
 
+// IsLogged reports whether the keys of a database have a replicated log.
+func (q *Requests) IsLogged(db uint8) bool { return q.coord.IsLogged(db) }
+
+// RunBurst runs as many of the first requests of a pipeline as can run at once, at the leader of a replicated log. It
+// returns their number, and the bytes of their replies. Unless none has run, done gets the first request once all of them
+// have their outcome.
+func (q *Requests) RunBurst(requests []*op.Request, done op.Completer) (n, bytes int) {
+	return q.coord.RunBurst(requests, done)
+}
+
 // MinRoundTrip returns the time of a round trip to the most distant member without load, with the sync of the log if every
 // write waits for one.
 func (q *Requests) MinRoundTrip() (d time.Duration) {

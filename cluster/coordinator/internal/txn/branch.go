@@ -7,6 +7,7 @@ import (
 
 	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/internal/logged"
 	"kvstore/cluster/coordinator/internal/reads"
 	"kvstore/cluster/coordinator/internal/replicate"
 	"kvstore/cluster/coordinator/internal/writes"
@@ -28,6 +29,7 @@ import (
 type branch struct {
 	c      *Coordinator
 	group  *replica.Group
+	entry  logged.Run
 	pass   reads.BarrierPass // from storing the effects to sending them
 	stored replica.Scratch   // memory for workingCopy.check
 	branchUse
@@ -97,6 +99,10 @@ func (b *branch) begin(v *quorum.View, l op.Levels, client ring.NodeID, now time
 	}
 	b.branchUse = branchUse{v: v, levels: l, client: client, now: now}
 	b.keys, b.partitions = b.keys[:0], b.partitions[:0]
+	if b.c.logs.IsOn(v) {
+		b.entry.Begin(b.c.logs.LogOfProgram(v, l))
+		b.group.SetProposer(&b.entry)
+	}
 	if lease > 0 {
 		b.roundTrip = v.RoundTripAt(l.W)
 		b.claim = b.newClaim(lease)
@@ -267,6 +273,9 @@ func (b *branch) expectKeys(n int) {
 func (b *branch) copyOf(s *op.Step) (*workingCopy, error) {
 	if k := b.find(s.DB, s.Key); k != nil {
 		return k, nil
+	}
+	if b.c.logs.Covers(b.v, s.DB) != b.entry.IsLogged() {
+		return nil, logged.ErrMixed
 	}
 	token := ring.TokenOf(s.DB, s.Key)
 	p, err := b.partitionOf(token)

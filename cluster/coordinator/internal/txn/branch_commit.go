@@ -177,7 +177,7 @@ func (b *branch) store(d deadline.Deadline, force bool) error {
 // storeEffects is store without its checks. The caller holds the locks.
 func (b *branch) storeEffects(d deadline.Deadline) (err error) {
 	for _, p := range b.partitions {
-		p.to.Deadline, p.proofs, p.isProving = d, p.proofs[:0], p.rep.WantsProofs()
+		p.to.Deadline, p.proofs, p.isProving = d, p.proofs[:0], p.sendsEffects() && p.rep.WantsProofs()
 	}
 	b.group.Expect(min(len(b.keys), b.writingSteps))
 	for _, k := range b.keys {
@@ -188,7 +188,7 @@ func (b *branch) storeEffects(d deadline.Deadline) (err error) {
 	if err == nil {
 		b.noteExpired()
 		for _, k := range b.keys { // only now, because staging may wait for the disk
-			k.s.InOrder = k.wrote() && b.c.reads.EnterBarrier(&k.s, k.p.to.View, k.p.to.Partition, &b.pass)
+			k.s.InOrder = k.wrote() && !b.entry.IsLogged() && b.c.reads.EnterBarrier(&k.s, k.p.to.View, k.p.to.Partition, &b.pass)
 		}
 		err = b.group.Store()
 	}
@@ -203,7 +203,7 @@ func (b *branch) storeEffects(d deadline.Deadline) (err error) {
 	if b.holdCollections(); b.state != voted {
 		b.enter(stored)
 		for _, k := range b.keys {
-			if !k.wrote() {
+			if !k.wrote() || b.entry.IsLogged() {
 				continue
 			}
 			if k.p.rep.OfferLink(k.key.Token, k.wholeLink); k.strict {
@@ -223,7 +223,11 @@ func (b *branch) storeEffects(d deadline.Deadline) (err error) {
 // replicate sends the stored effects to the other replicas, and releases the keys. then gets the outcome.
 // shortcut is nil, or the request whose reply travels with the effects.
 func (b *branch) replicate(shortcut *writes.Job, then committer) {
-	if b.expectAll(then); b.reports() || b.company == forced {
+	if b.expectAll(then); b.entry.IsLogged() {
+		b.awaitCommit()
+		return
+	}
+	if b.reports() || b.company == forced {
 		shortcut, b.replies, b.rider = nil, nil, inflight.Rider{}
 	}
 	writes, begun := 0, 0

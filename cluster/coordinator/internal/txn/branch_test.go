@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/internal/logged"
 	"kvstore/cluster/coordinator/internal/replicate"
 	"kvstore/cluster/coordinator/internal/writes"
 	"kvstore/cluster/coordinator/nodestate"
@@ -26,7 +27,8 @@ func newLoneCoordinator(t *testing.T) *Coordinator {
 	t.Cleanup(func() { node.Timers.Close(); node.Options.Replica.Close() })
 	node.AdoptRing(r, true)
 	replicas := replicate.New(node)
-	return New(node, replicas, nil, writes.New(node, replicas, nil, nil), nil)
+	logs := logged.New(node, replicas)
+	return New(node, replicas, nil, logs, writes.New(node, replicas, nil, logs, nil), nil)
 }
 
 func TestWorkingCopiesOfANodeAreBounded(t *testing.T) {

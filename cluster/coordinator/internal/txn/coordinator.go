@@ -8,6 +8,7 @@ import (
 
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/internal/guess"
+	"kvstore/cluster/coordinator/internal/logged"
 	"kvstore/cluster/coordinator/internal/reads"
 	"kvstore/cluster/coordinator/internal/replicate"
 	"kvstore/cluster/coordinator/internal/reread"
@@ -26,6 +27,7 @@ type Coordinator struct {
 	node     *nodestate.Node
 	replicas *replicate.Coordinator
 	reads    *reads.Coordinator
+	logs     *logged.Coordinator
 	writes   *writes.Coordinator
 	rereads  *reread.Coordinator
 
@@ -54,8 +56,8 @@ type Coordinator struct {
 }
 
 // New returns the coordinator of a node's transactions.
-func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordinator, w *writes.Coordinator, rereads *reread.Coordinator) *Coordinator {
-	c := &Coordinator{node: node, replicas: replicas, reads: r, writes: w, rereads: rereads, served: make(map[branchID]*served)}
+func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordinator, logs *logged.Coordinator, w *writes.Coordinator, rereads *reread.Coordinator) *Coordinator {
+	c := &Coordinator{node: node, replicas: replicas, reads: r, logs: logs, writes: w, rereads: rereads, served: make(map[branchID]*served)}
 	c.places = make(map[branchID]keptPlace)
 	c.pool.New = func() any { return &txn{c: c, local: newBranch(c)} }
 	c.batches.New = func() any { return newWriteBatch(c) }

@@ -126,6 +126,9 @@ func (k *workingCopy) getGrant(i owner.Intent) (owner.Need, error) {
 	if otherLead || p.tenure != nil && p.to.Grant.Tenure != p.tenure {
 		return need, message.ErrConflict
 	}
+	if p.b.entry.IsLogged() {
+		return p.admitToLog(need, i), nil
+	}
 	return need, nil
 }
 
@@ -361,7 +364,7 @@ func (k *workingCopy) encode() (write []byte, err error) {
 		k.effect = k.s.Object.Append(recycle.Grow(k.effect, k.size+usualOverhead))
 		return k.effect, nil
 	}
-	needsEffect := k.changed || !k.p.to.IsAlone() || k.p.journal != nil
+	needsEffect := k.changed || k.p.sendsEffects() || k.p.journal != nil
 	if write, err = k.p.b.c.node.Options.Replica.Encode(&k.s, k.key, &k.s.Object); err == nil && needsEffect {
 		k.effect = k.s.Opened().AppendPart(k.effect)
 	}
@@ -388,8 +391,9 @@ func (k *workingCopy) stage() (err error) {
 	if b.written += len(k.key.Name) + len(k.effect) + message.EntryOverhead - k.size; b.written > op.MaxTxnBytes {
 		return op.ErrTxnTooLarge
 	}
-	p.to.Key = k.key
-	err = p.rep.AddHints(&k.s, len(k.effect))
+	if p.to.Key = k.key; !b.entry.IsLogged() {
+		err = p.rep.AddHints(&k.s, len(k.effect))
+	}
 	if k.s.Reported, k.s.ProofTo = true, nil; p.isProving {
 		k.s.ProofTo = &p.proofs
 	}

@@ -25,10 +25,11 @@ func (k *workingCopy) needsProbe(present vclock.Term) bool {
 	return !isDecided || mayNeedCarry && !k.mayKeep(o)
 }
 
-// readsInherited reports whether the steps rely on a record of an earlier term. The only replica has no rival.
+// readsInherited reports whether the steps rely on a record of an earlier term. The only replica has no rival, and
+// a log has decided on all records.
 func (k *workingCopy) readsInherited(present vclock.Term) bool {
 	isEarlier := k.s.Object.Term != 0 && k.s.Object.Term < present
-	return isEarlier && k.read && !k.p.to.IsAlone()
+	return isEarlier && k.read && k.p.sendsEffects()
 }
 
 // mayKeep guesses before the steps that they can leave a record in its term, so that all keys share a round trip.

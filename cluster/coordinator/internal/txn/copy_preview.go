@@ -45,8 +45,11 @@ func (k *workingCopy) mayHave(version uint64) bool {
 	return true
 }
 
-// isLed reports whether an earlier step has run under a tenure, and the records of its term need no probe.
-func (p *partitionWrite) isLed() bool { return p.tenure != nil && !p.b.probesFirst() }
+// isLed reports whether an earlier step has run under a tenure, and the records of its term need no probe. A preview
+// does not see the overlay of a log.
+func (p *partitionWrite) isLed() bool {
+	return p.tenure != nil && !p.b.probesFirst() && !p.b.entry.IsLogged()
+}
 
 func (c *Coordinator) checksPreviews() bool {
 	return invariant.Enabled && !c.node.Options.TrustsPreviews

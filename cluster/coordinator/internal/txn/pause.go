@@ -3,6 +3,7 @@ package txn
 import (
 	"time"
 
+	"kvstore/cluster/coordinator/internal/logged"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/hold"
@@ -22,6 +23,9 @@ type listing struct {
 
 // List implements Tx.
 func (t *txn) List(writes bool, begin func() (op.Pause, error)) error {
+	if t.err == nil && t.c.logs.IsOn(t.job.To.View) { // a list would miss the overlay
+		t.err = logged.ErrListing
+	}
 	if t.Detach() == nil {
 		t.err = t.slow.list(writes, begin)
 	}

@@ -89,7 +89,7 @@ func (s *shape) mayTear() bool {
 // shape describes a run as far as one branch knows it.
 func (b *branch) shape(place runPlace) shape {
 	return shape{
-		place: place, effect: b.effect, severalKeys: len(b.keys) > 1, mayJournal: b.c.usesJournals(),
+		place: place, effect: b.effect, severalKeys: len(b.keys) > 1, mayJournal: b.c.usesJournals() && !b.entry.IsLogged(),
 		hasKeys: len(b.keys) > 0, hasStrict: b.hasStrict(), allStrict: b.isAllStrict(), voted: b.state == voted,
 	}
 }
@@ -98,7 +98,7 @@ func (b *branch) shape(place runPlace) shape {
 func (d *detached) shape() shape {
 	s := d.local.shape(underClaims)
 	s.discarded, s.severalKeys, s.strictRun, s.remotes = d.discarded, d.several, d.isStrict, len(d.remotes)
-	s.mayJournal = d.isStrict || d.c.usesJournals() && !d.flushed
+	s.mayJournal = (d.isStrict || d.c.usesJournals() && !d.flushed) && !d.isLogged()
 	for _, r := range d.remotes {
 		s.effect, s.voters = max(s.effect, r.effect), s.voters+min(r.rounds, 1)
 	}

@@ -103,7 +103,7 @@ func (k *workingCopy) sign(s *op.Step, inherited int64) error {
 // beginLink follows the loading of the base.
 func (k *workingCopy) beginLink() error {
 	b := k.p.b
-	if k.link = k.link[:0]; !k.p.to.IsAlone() {
+	if k.link = k.link[:0]; k.p.sendsEffects() {
 		k.link = lineage.BeginLink(k.link, k.key.Token, &k.s.Object)
 	}
 	if b.txn == nil || !b.txn.job.Cmd.Attempt.Rerun.Hides() {

@@ -133,7 +133,7 @@ func (t *txn) fitsGroup() bool {
 	j := t.job
 	hasQuorum := !j.To.IsAlone() && j.To.IsQuorum() && !j.To.DependsOnOrigin()
 	isPlain := j.Size() <= inflight.MaxKept && !j.Cmd.Attempt.Rerun.Hides()
-	return hasQuorum && isPlain && t.c.usesJournals()
+	return hasQuorum && isPlain && t.c.usesJournals() && !t.isLogged()
 }
 
 // runAtOnce runs and commits the transaction under the locks of its keys. It returns false if it would have to wait.
@@ -156,7 +156,7 @@ func (t *txn) runAtOnce(from writes.Arrival) bool {
 		b.ride(t.shortcut())
 		b.commitAlone(t)
 	default:
-		mayRetry := j.HasLocalClient() && j.Cmd.Attempt.Name.IsSet()
+		mayRetry := j.HasLocalClient() && j.Cmd.Attempt.Name.IsSet() || b.entry.IsLogged()
 		if mayRetry || !b.wrote() && len(j.To.View.Peers) > 1 {
 			j.Keep() // it also runs again if what it has read is not confirmed
 		}

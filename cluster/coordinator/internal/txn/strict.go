@@ -18,7 +18,8 @@ func (k *workingCopy) checkStrict() error {
 		return err
 	}
 	isKnown := need == owner.Nothing || need == owner.ReadQuorum && k.isProbed()
-	if isKnown = isKnown && !k.needsProbe(p.to.Grant.Tenure.Term); !isKnown || !p.c.JournalAdmits(&p.to, k.key) {
+	isKnown = isKnown && !k.needsProbe(p.to.Grant.Tenure.Term)
+	if !isKnown || !p.b.entry.IsLogged() && !p.c.JournalAdmits(&p.to, k.key) {
 		p.b.metUnknownKey = p.b.metUnknownKey || !isKnown
 		k.read, k.loaded = false, false
 		return errUnprepared
@@ -34,7 +35,7 @@ func (b *branch) holdCollections() {
 		return
 	}
 	for _, k := range b.keys {
-		sendsPart := k.wrote() && k.s.Object.Paged() && !k.p.to.IsAlone()
+		sendsPart := k.wrote() && k.s.Object.Paged() && k.p.sendsEffects()
 		k.holds = k.strict && sendsPart && b.c.writes.Hold(k.key.Token)
 	}
 }
@@ -73,9 +74,11 @@ func (k *workingCopy) mayWriteStrict() bool {
 	return k.mayWrite && (k.strict || k.load(stored, false) == nil && stored.Object.Term != 0)
 }
 
-// hasStrict reports whether the branch has used a strict key that other nodes replicate.
+// hasStrict reports whether the branch has used a strict key that other nodes replicate, or that a log has.
 func (b *branch) hasStrict() bool {
-	return slices.ContainsFunc(b.partitions, func(p *partitionWrite) bool { return p.tenure != nil && !p.to.IsAlone() })
+	return slices.ContainsFunc(b.partitions, func(p *partitionWrite) bool {
+		return p.tenure != nil && (!p.to.IsAlone() || b.entry.IsLogged())
+	})
 }
 
 // isOverdue reports whether a run must not commit, because its client may have got a timeout and written

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"kvstore/cluster/coordinator/internal/logged"
 	"kvstore/cluster/coordinator/internal/reads"
 	"kvstore/cluster/coordinator/internal/repeat"
 	"kvstore/cluster/coordinator/internal/replicate"
@@ -22,6 +23,7 @@ type Coordinator struct {
 	node     *nodestate.Node
 	replicas *replicate.Coordinator
 	reads    *reads.Coordinator
+	logs     *logged.Coordinator
 	txns     Transactions
 	retries  Retries
 	repeats  *repeat.Repeater
@@ -51,8 +53,8 @@ type Transactions interface {
 }
 
 // New returns the coordinator of a node's writes.
-func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordinator, repeats *repeat.Repeater) *Coordinator {
-	c := &Coordinator{node: node, replicas: replicas, reads: r, repeats: repeats}
+func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordinator, logs *logged.Coordinator, repeats *repeat.Repeater) *Coordinator {
+	c := &Coordinator{node: node, replicas: replicas, reads: r, logs: logs, repeats: repeats}
 	c.queries.running, c.queries.replies = make(chan struct{}, runningQueries), make(map[uint64]*reply)
 	c.queries.views.last = make(map[viewKind]*viewRound)
 	c.stalls.held = make(map[ring.NodeID][]*Job)

@@ -29,7 +29,7 @@
 // At the soft primary a write is in one of these states:
 //
 //	state           it waits for                                         next
-//	applying        the key's lock, an earlier write, the disk           applying repairing awaiting-reach leading electing expiring reading confirming replicating done
+//	applying        the key's lock, an earlier write, the disk           applying repairing awaiting-reach leading electing expiring reading confirming replicating committing done
 //	repairing       other replicas, to replace a damaged local record    applying done
 //	awaiting-reach  news about which nodes are up                        applying done
 //	leading         the partition's lead, or the node that has it        applying leading done
@@ -38,6 +38,7 @@
 //	reading         a quorum, before the operation runs                  applying done
 //	confirming      a quorum that holds the value which the reply tells  applying done
 //	replicating     acknowledgements of the stored object                applying done
+//	committing      the replicated log, if the key has one               done
 //
 // A runner runs its operation, and a replication sends the object and counts the acknowledgements. Each
 // partition of a transaction has both, too.

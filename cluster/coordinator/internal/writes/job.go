@@ -73,6 +73,9 @@ func (c *Coordinator) getJob(v *quorum.View, key replica.Key, o *op.Op, args [][
 func (j *Job) set(v *quorum.View, key replica.Key, o *op.Op, args [][]byte, l op.Levels) {
 	j.To.Aim(v, key, l)
 	j.Cmd.Op, j.Cmd.Args = o, append(j.Cmd.Args[:0], args...)
+	if j.write != nil {
+		j.write.entry.Begin(j.c.logs.LogOf(v, key.DB))
+	}
 }
 
 // begin starts a job. It copies what it has borrowed once it has to wait. hasArrived says that the caller has

@@ -13,7 +13,9 @@ import (
 	"kvstore/cluster/coordinator/internal/reads"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/types/collection"
@@ -50,7 +52,7 @@ type reply struct {
 	copy   *collection.Copy
 	rest   op.Emission
 	expiry *time.Timer
-	// now is the time of a strict leader that has confirmed the view, else 0.
+	// now is the time of the read. It is that of a strict leader that has confirmed the view, if one has.
 	now int64
 }
 
@@ -155,13 +157,40 @@ func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message, ou
 	case v.Local[v.Ring.PartitionOf(q.Token)] < 0:
 		return a, op.ErrChanging
 	}
+	log := c.logs.LogOf(v, key.DB)
+	if log != nil {
+		err = c.openLoggedView(log, r, key, q)
+	} else {
+		err = c.openView(v, r, key, q)
+	}
+	if err != nil {
+		return a, err
+	}
+	call := op.Run{Call: op.Call{Args: q.Args, Key: q.Key, DB: q.DB, Proto: q.Proto, ClusterID: v.Ring.ClusterID, Out: out[:0]}}
+	if call.OpenWith(r.view, nil); q.Flags&queryPaged != 0 {
+		call.OpenWith(r.view, &r.rest)
+	}
+	call.Load(r.object, r.now, nil)
+	if call.Exists {
+		a.Flags = queryFound
+	}
+	err = r.view.Check(call.Do(operation))
+	r.copy, a.Body = call.Opened(), call.Out
+	if flusher := c.node.Options.Flusher; err == nil && log == nil {
+		err = flusher.Wait(flusher.Of(uint64(q.Token)))
+	}
+	return a, err
+}
+
+// openView gives a reply a view that may answer a query, and its time.
+func (c *Coordinator) openView(v *quorum.View, r *reply, key replica.Key, q *wire.Message) (err error) {
 	isSource := c.node.IsSourceOf(key)
 	if !isSource && q.Flags&queryPending == 0 { // else the confirmation gets the key, as a strict write does
-		return a, op.ErrNoQuorum
+		return op.ErrNoQuorum
 	}
 	r.view = c.node.Options.Replica.NewView(key)
 	if r.object, err = r.view.Load(); err != nil {
-		return a, err
+		return err
 	}
 	now := time.Now().UnixMilli()
 	if r.object.Term != 0 {
@@ -174,24 +203,34 @@ func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message, ou
 	}
 	if !isSource || !isAgreed || judge.Judge(judge.AtTime(c.node, r.object, now), promise) != judge.Answers {
 		if q.Flags&queryIfAgreed != 0 {
-			return a, reads.ErrHeadsDiffer
+			return reads.ErrHeadsDiffer
 		}
-		if err := c.confirmView(v, r, key, q); err != nil {
-			return a, err
+		err = c.confirmView(v, r, key, q)
+	}
+	r.now = cmp.Or(r.now, now)
+	return err
+}
+
+// openLoggedView is openView for a key with a replicated log. A write without an effect confirms the term first, and ends a
+// value that has expired. The view then has that version or a later one, which is committed too.
+func (c *Coordinator) openLoggedView(log *replog.Log, r *reply, key replica.Key, q *wire.Message) (err error) {
+	ctx, cancel := context.WithTimeout(c.node.Tasks.Context(), queryWithin)
+	defer cancel()
+	for ctx.Err() == nil {
+		note := &op.Op{Write: true, Run: func(call *op.Call) { r.now = call.Now }}
+		if err := c.confirm(note, key, levelsOfQuery(q), queryPending, time.Now()); err != nil {
+			return err
+		}
+		r.close()
+		if r.view, err = log.Store().NewView(ctx, key); err != nil {
+			break
+		}
+		if r.object, err = r.view.Load(); err != nil {
+			return err
+		}
+		if _, deadline := r.object.Shown(); !vclock.Expired(deadline, r.now) {
+			return nil
 		}
 	}
-	call := op.Run{Call: op.Call{Args: q.Args, Key: q.Key, DB: q.DB, Proto: q.Proto, ClusterID: v.Ring.ClusterID, Out: out[:0]}}
-	if call.OpenWith(r.view, nil); q.Flags&queryPaged != 0 {
-		call.OpenWith(r.view, &r.rest)
-	}
-	call.Load(r.object, cmp.Or(r.now, now), nil)
-	if call.Exists {
-		a.Flags = queryFound
-	}
-	err = r.view.Check(call.Do(operation))
-	r.copy, a.Body = call.Opened(), call.Out
-	if flusher := c.node.Options.Flusher; err == nil {
-		err = flusher.Wait(flusher.Of(uint64(q.Token)))
-	}
-	return a, err
+	return op.ErrTimeout
 }

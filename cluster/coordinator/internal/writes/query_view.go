@@ -70,10 +70,7 @@ func (s *viewRounds) join(kind viewKind, r *reply) (round, before *viewRound, is
 // confirmView gives a reply a view that R replicas hold, and that has all they had. The leader of a strict key
 // confirms without holding it, so such queries do not wait for each other.
 func (c *Coordinator) confirmView(v *quorum.View, r *reply, key replica.Key, q *wire.Message) error {
-	l := op.Levels{R: op.Level(q.R), W: op.Level(q.R), Mode: op.Mode(q.Mode), Timeout: q.Timeout}
-	if q.Flags&queryPatient != 0 {
-		l.Limit = liveness.Limit
-	}
+	l := levelsOfQuery(q)
 	flags, now := q.Flags&(queryPending|queryInsists), time.Now()
 	if !c.node.Filled(key.Token) { // another replica can answer without fetching the key
 		flags &^= queryInsists
@@ -83,6 +80,14 @@ func (c *Coordinator) confirmView(v *quorum.View, r *reply, key replica.Key, q *
 		return confirm([]*reply{r})
 	}
 	return c.queries.views.share(viewKind{message.KeyName{DB: key.DB, Name: string(key.Name)}, l}, r, confirm)
+}
+
+func levelsOfQuery(q *wire.Message) op.Levels {
+	l := op.Levels{R: op.Level(q.R), W: op.Level(q.R), Mode: op.Mode(q.Mode), Timeout: q.Timeout}
+	if q.Flags&queryPatient != 0 {
+		l.Limit = liveness.Limit
+	}
+	return l
 }
 
 // confirmViews runs as a write without effect, which holds the key while it reads the quorum. Without that, the heads
@@ -97,6 +102,11 @@ func (c *Coordinator) confirmViews(replies []*reply, key replica.Key, l op.Level
 			}
 		}
 	}}
+	return c.confirm(operation, key, l, flags, asked)
+}
+
+// confirm runs an operation without effect for a query, and waits for its outcome.
+func (c *Coordinator) confirm(operation *op.Op, key replica.Key, l op.Levels, flags wire.Flags, asked time.Time) error {
 	v := c.node.View()
 	if v.Local[v.Ring.PartitionOf(key.Token)] < 0 {
 		return op.ErrChanging
@@ -122,7 +132,7 @@ func (c *Coordinator) confirmViews(replies []*reply, key replica.Key, l op.Level
 	return err
 }
 
-// queryView is the purpose of the write of confirmViews. It gets the outcome.
+// queryView is the purpose of the write of confirm. It gets the outcome.
 type queryView chan<- error
 
 // isStrict needs both a strict key and a linearizable read: a query makes no key strict.

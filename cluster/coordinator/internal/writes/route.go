@@ -42,7 +42,7 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 	}
 	c.node.CountWrite(r)
 	now := time.Now()
-	mayBeAlone := len(v.Peers) == 1 && size <= inflight.MaxKept
+	mayBeAlone := len(v.Peers) == 1 && size <= inflight.MaxKept && !c.logs.Covers(v, r.DB)
 	if mayBeAlone && !vary.WriteAlone.IsSkipped() && c.writeAlone(v, partition, token, r, levels, now) {
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/internal/logged"
 	"kvstore/cluster/coordinator/internal/reads"
 	"kvstore/cluster/coordinator/internal/replicate"
 	"kvstore/cluster/coordinator/message"
@@ -29,6 +30,7 @@ const (
 	writeReading                         // reads a quorum before the operation runs
 	writeConfirming                      // reads a quorum because its reply tells of a value
 	writeReplicating                     // is stored here and counts the acknowledgements of other replicas
+	writeCommitting                      // waits until the replicated log has committed what it has written or seen
 	writeDone                            // is answered, or goes to another node
 	writeStates
 )
@@ -36,7 +38,7 @@ const (
 // writeNext has the states that can follow each state, as a set.
 var writeNext = [writeStates]uint16{
 	writeIdle:          1<<writeApplying | 1<<writeDone,
-	writeApplying:      1<<writeApplying | 1<<writeRepairing | 1<<writeAwaitingReach | 1<<writeLeading | 1<<writeElecting | 1<<writeExpiring | 1<<writeReading | 1<<writeConfirming | 1<<writeReplicating | 1<<writeDone,
+	writeApplying:      1<<writeApplying | 1<<writeRepairing | 1<<writeAwaitingReach | 1<<writeLeading | 1<<writeElecting | 1<<writeExpiring | 1<<writeReading | 1<<writeConfirming | 1<<writeReplicating | 1<<writeCommitting | 1<<writeDone,
 	writeRepairing:     1<<writeApplying | 1<<writeDone,
 	writeAwaitingReach: 1<<writeApplying | 1<<writeDone,
 	writeLeading:       1<<writeApplying | 1<<writeLeading | 1<<writeDone,
@@ -45,11 +47,12 @@ var writeNext = [writeStates]uint16{
 	writeReading:       1<<writeApplying | 1<<writeDone,
 	writeConfirming:    1<<writeApplying | 1<<writeDone,
 	writeReplicating:   1<<writeApplying | 1<<writeDone,
+	writeCommitting:    1 << writeDone,
 	writeDone:          1 << writeIdle,
 }
 
 func (s writeState) String() string {
-	return [...]string{"idle", "applying", "repairing", "awaiting-reach", "leading", "electing", "expiring", "reading", "confirming", "replicating", "done"}[s]
+	return [...]string{"idle", "applying", "repairing", "awaiting-reach", "leading", "electing", "expiring", "reading", "confirming", "replicating", "committing", "done"}[s]
 }
 
 // writeOp is a write at the key's soft primary. It gets admitted, runs its operation under the key's lock,
@@ -63,6 +66,7 @@ type writeOp struct {
 	Job
 	rep     replicate.Replication
 	runner  replicate.Runner
+	entry   logged.Run
 	purpose purpose
 	writeRules
 	writeRun
@@ -197,6 +201,8 @@ func (w *writeOp) enter(next writeState) {
 		w.readQuorum()
 	case writeReplicating:
 		w.replicate()
+	case writeCommitting:
+		w.awaitCommit()
 	case writeDone:
 		w.finish()
 	}
@@ -261,6 +267,9 @@ func (w *writeOp) applied(err error) writeState {
 		c.queues.share(w, w.seen)
 	}
 	switch {
+	case w.entry.IsLogged():
+		w.wrote = w.outcome == runStored
+		return writeCommitting
 	case w.To.IsAlone(), w.outcome == runConfirmed:
 		return w.end(nil)
 	case w.outcome == runNoEffect:

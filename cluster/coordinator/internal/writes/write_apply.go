@@ -109,6 +109,8 @@ func (w *writeOp) getGrant(held *vclock.Object) error {
 	switch {
 	case need == owner.GetLead, need == owner.GetTerm && w.c.node.HasElections():
 		return errNeedsLead
+	case need != owner.GetTerm && w.entry.IsLogged():
+		return w.admitToLog()
 	case need == owner.GetTerm, w.To.Strict && !w.c.txns.JournalAdmits(&w.To, w.To.Key):
 		return errNeedsTerm
 	case need == owner.Nothing && !w.mayKeep(held), w.read:
@@ -127,6 +129,9 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	}
 	if w.BelongsElsewhere() {
 		return nil, message.ErrMoved
+	}
+	if w.entry.IsLogged() {
+		return w.applyLogged(s)
 	}
 	mayBeAsked := w.To.Levels.Mode == op.Strict || w.c.node.HasStrictKeys()
 	mayBeStrict := mayBeAsked || s.Object.Term != 0 || w.seen != nil
@@ -289,7 +294,7 @@ func (w *writeOp) encode(s *replica.Scratch, o *vclock.Object) (record []byte, e
 		w.enc = o.Append(w.enc[:0])
 		return w.enc, nil
 	}
-	if record, err = w.c.node.Options.Replica.Encode(s, w.To.Key, o); err == nil && !w.To.IsAlone() {
+	if record, err = w.c.node.Options.Replica.Encode(s, w.To.Key, o); err == nil && !w.To.IsAlone() && !w.entry.IsLogged() {
 		w.enc = s.Opened().AppendPart(w.enc[:0])
 	}
 	return record, err

@@ -30,7 +30,7 @@ func (w *writeOp) awaitsEntry() bool {
 	return w.c.txns.IsInJournal(w.To.View, w.To.Partition, w.To.Key.Token) && !w.wrote && !w.onlyReads
 }
 
-// awaitTerm enters the state electing. With a term the write waits for its journal there.
+// awaitTerm enters the state electing. With a term the write waits for its journal or its log there.
 func (w *writeOp) awaitTerm() {
 	w.Keep()
 	c, partition, left := w.c, w.To.Partition, w.To.Deadline.RefusesIn(time.Now())
@@ -42,7 +42,7 @@ func (w *writeOp) awaitTerm() {
 		w.enter(w.end(err))
 		return
 	}
-	v, token, grant := w.To.View, w.To.Key.Token, c.node.Owner.Share(&w.To.Grant)
+	v, key, grant := w.To.View, w.To.Key, c.node.Owner.Share(&w.To.Grant)
 	id, ok := w.park()
 	if !ok {
 		c.node.Owner.Release(&grant)
@@ -50,12 +50,16 @@ func (w *writeOp) awaitTerm() {
 		return
 	}
 	c.node.Timers.Set(id, inflight.WakeDeadline, left)
-	if grant.Tenure != nil {
-		c.txns.AwaitJournal(v, partition, token, grant, id)
+	log, hasTerm := c.logs.LogOf(v, key.DB), grant.Tenure != nil
+	if hasTerm && log == nil {
+		c.txns.AwaitJournal(v, partition, key.Token, grant, id)
 		return
 	}
-	c.node.Owner.Release(&grant)
-	c.node.Options.Elections.Want(partition, id)
+	if c.node.Owner.Release(&grant); hasTerm {
+		c.logs.AwaitAdmission(log, id)
+	} else {
+		c.node.Options.Elections.Want(partition, id)
+	}
 }
 
 // applyStrict is Apply for a strict write.

@@ -1,0 +1,128 @@
+package logged
+
+import (
+	"context"
+	"errors"
+	"math/bits"
+	"sync"
+	"time"
+
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/internal/replicate"
+	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/replog"
+	"kvstore/cluster/ring"
+	"kvstore/storage/key"
+)
+
+// These errors refuse what the log cannot serve. Nothing was written.
+var (
+	ErrLevel   = errors.New("a cluster with a replicated log takes no write at a level above quorum")
+	ErrListing = errors.New("a cluster with a replicated log runs no transaction or script that lists keys")
+	ErrMixed   = errors.New("a cluster with a replicated log runs no transaction or script on both strict and sloppy databases")
+)
+
+// Coordinator runs the logged requests of a node.
+type Coordinator struct {
+	node     *nodestate.Node
+	replicas *replicate.Coordinator
+	writes   Writes
+
+	bursts, waits sync.Pool
+}
+
+// Writes is all that this package needs of package writes.
+type Writes interface {
+	// IsHeld reports whether a write or a claim holds a key. The caller holds the key's lock.
+	IsHeld(ring.Token) bool
+}
+
+// New returns the coordinator of a node's logged requests.
+func New(node *nodestate.Node, replicas *replicate.Coordinator) *Coordinator {
+	c := &Coordinator{node: node, replicas: replicas}
+	c.bursts.New = func() any { return newBurst(c) }
+	c.waits.New = func() any { return &wait{c: c} }
+	return c
+}
+
+// Connect sets the layer above. It comes before the first request.
+func (c *Coordinator) Connect(w Writes) { c.writes = w }
+
+// IsOn reports whether the cluster has a replicated log. v may be nil.
+func (c *Coordinator) IsOn(v *quorum.View) bool {
+	return c.node.Options.Logs != nil && v != nil && c.node.Options.HasLog(v.Ring)
+}
+
+// Covers reports whether the keys of a database are logged. v may be nil.
+func (c *Coordinator) Covers(v *quorum.View, db uint8) bool {
+	return c.IsOn(v) && key.IsOfClients(db) && !c.node.IsSloppy(db)
+}
+
+// CoversProgram reports whether the keys of a transaction are logged. Raise has made each such transaction strict.
+func (c *Coordinator) CoversProgram(v *quorum.View, l op.Levels) bool {
+	return c.IsOn(v) && l.Mode == op.Strict
+}
+
+// logIf returns the local log of the only partition if a condition holds, else nil.
+func (c *Coordinator) logIf(isCovered bool) *replog.Log {
+	if !isCovered {
+		return nil
+	}
+	return c.node.Options.Logs.Of(0)
+}
+
+// LogOf returns the local log of a database's keys, or nil if this node has none.
+func (c *Coordinator) LogOf(v *quorum.View, db uint8) *replog.Log { return c.logIf(c.Covers(v, db)) }
+
+// LogOfProgram is LogOf for the keys of a transaction.
+func (c *Coordinator) LogOfProgram(v *quorum.View, l op.Levels) *replog.Log {
+	return c.logIf(c.CoversProgram(v, l))
+}
+
+// Raise returns the levels at which a logged request runs: the leader serves it, and a majority confirms that.
+func (c *Coordinator) Raise(v *quorum.View, r *op.Request) (op.Levels, error) {
+	n := v.Ring.EffectiveN()
+	l := quorum.RaiseToStrict(r.Levels.Or(c.node.Defaults()), n)
+	writes := r.Op.Write && !r.OnlyReads
+	switch asked := max(l.R.Count(n, 0), l.W.Count(n, 0)); {
+	case asked > n:
+		return l, op.ErrLevel
+	case writes && (l.W == op.EachQuorum || l.W.Count(n, 0) > op.Quorum.Count(n, 0)):
+		return l, ErrLevel
+	}
+	l.R, l.W, l.Timeout = op.Quorum, op.Quorum, r.Levels.Timeout
+	return l, nil
+}
+
+// reachesMajority reports whether enough replicas can be reached to commit an entry.
+func reachesMajority(v *quorum.View, p ring.Partition) bool {
+	usable, _ := v.Reachable(p)
+	return 2*bits.OnesCount64(usable&v.Placements[p].All()) > v.Placements[p].N
+}
+
+// CatchUp waits until the local store has all writes of a database that were acknowledged before the call. It starts an
+// election if there is no leader.
+func (c *Coordinator) CatchUp(ctx context.Context, db uint8) error {
+	log := c.LogOf(c.node.View(), db)
+	if log == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeouts*c.node.WriteTimeout())
+	defer cancel()
+	for ctx.Err() == nil {
+		if mark, err := log.Sync(); err == nil && log.Wait(ctx, mark) == replog.Done {
+			return nil
+		}
+		if c.node.Followed(c.node.View(), 0) < 0 {
+			c.node.Leaders.Want(0, 0)
+		}
+		c.node.Options.EndTurn()
+		time.Sleep(inflight.Tick)
+	}
+	return op.ErrNoQuorum
+}
+
+// catchUpTimeouts is how many timeouts of a write CatchUp waits: for an election, its first entry, and the applier.
+const catchUpTimeouts = 3

@@ -1,0 +1,22 @@
+// Package logged runs requests on the replicated log of a partition; see package replog.
+//
+// The leader runs an operation on the newest state of its key, and proposes the effect as an entry. The reply waits
+// until that entry is committed. No key has a replication, a hint, a link or a journal. Only tests turn the log on.
+//
+// # Three ways to the log
+//
+//	a burst        runs commands of one client at once and in their order, with one wait for all (burst.go)
+//	a write        of package writes may wait first: for the lead, a claim or the disk
+//	a transaction  of package txn has all its keys in one entry
+//
+// Each of them has a Run (run.go), makes its versions with a replicate.Runner, and ends with Coordinator.Await (wait.go).
+// A read is a burst of one command. If that cannot run at once, or another node leads, the read becomes a query.
+//
+// # Invariants
+//
+// A run is admitted before it relies on a record, and takes its index before it unlocks its keys. Its reply waits until
+// all entries that it has written or seen are committed, and a majority has confirmed the term since the command arrived.
+// Each refusal comes before the index. Afterwards the only error is op.ErrTimeout.
+//
+// All methods of Coordinator may be called concurrently.
+package logged

@@ -1,0 +1,82 @@
+package logged
+
+import (
+	"errors"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/owner/term"
+	"kvstore/cluster/raft"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/replog"
+	"kvstore/cluster/vclock"
+	"kvstore/storage/invariant"
+)
+
+// Run is the place of a write, a transaction or a burst in a log. *Run is a replica.Proposer. The zero Run is not logged,
+// so its owner stores and replicates its effects itself. One goroutine at a time uses a Run.
+type Run struct {
+	log      *replog.Log
+	admitted replog.Run
+	term     vclock.Term // of admitted, or 0
+	written  uint64      // the index of the last entry that the run has proposed, or 0
+	seen     uint64      // the highest index of an entry in the overlay that it has read, or 0
+}
+
+// Begin starts a run on a log, which may be nil.
+func (r *Run) Begin(log *replog.Log) {
+	if r.log != nil || log != nil {
+		*r = Run{log: log}
+	}
+}
+
+// IsLogged reports whether the run has a log.
+func (r *Run) IsLogged() bool { return r.log != nil }
+
+// Admit reports whether the run may rely on the records that it loads from now on, or has loaded under locks that it still
+// holds. After false the log does not serve in the term of the tenure, or is full; see Coordinator.AwaitAdmission.
+func (r *Run) Admit(t *term.Tenure) bool {
+	if r.term == t.Term {
+		return true
+	}
+	invariant.Check(r.written == 0, "logged: a run with an entry moves to another term")
+	admitted, _, err := r.log.Admit(raft.Request{Term: t.Term})
+	if err == nil {
+		r.admitted, r.term, r.seen = admitted, t.Term, 0
+	}
+	return err == nil
+}
+
+// See notes an entry that the run has read: a replica.Scratch.Pending or replica.Group.Pending.
+func (r *Run) See(index uint64) { r.seen = max(r.seen, index) }
+
+// Log implements replica.Proposer.
+func (r *Run) Log() *replica.Log {
+	if r.log == nil {
+		return nil
+	}
+	return r.log.Store()
+}
+
+// Propose implements replica.Proposer. It returns message.ErrMoved if the run has to be repeated, here or at the next leader.
+func (r *Run) Propose(payload []byte) (index uint64, err error) {
+	invariant.Check(r.term != 0, "logged: a run proposes without admission")
+	switch index, err = r.admitted.Propose(payload); {
+	case err == nil:
+		r.written = index
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrBeforeHorizon):
+		err = message.ErrMoved
+	}
+	return index, err
+}
+
+// mark returns what the replies of the run wait for. All its commands have arrived before its first entry, so the commit
+// of an entry also confirms the term for their reads.
+func (r *Run) mark() replog.Mark {
+	switch {
+	case r.term == 0: // it has used no key
+		return replog.Mark{}
+	case r.written == 0:
+		return r.admitted.Mark(r.seen)
+	}
+	return replog.MarkOf(raft.Position{Term: r.term, Index: raft.Index(max(r.written, r.seen))})
+}

@@ -1,0 +1,52 @@
+package txn
+
+import (
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/owner"
+)
+
+// In a cluster with a replicated log, a strict transaction has one branch with keys, at the leader. That branch reads the
+// newest state, and stores its effects by proposing one entry. So it commits directly, with neither a journal nor a group,
+// and keeps its locks or its claim only until it has its index; see package logged.
+
+// isLogged reports whether the keys of the transaction have a replicated log.
+func (t *txn) isLogged() bool { return t.c.logs.CoversProgram(t.job.To.View, t.job.To.Levels) }
+
+// sendsEffects reports whether the branch itself brings its effects to other replicas.
+func (p *partitionWrite) sendsEffects() bool { return !p.to.IsAlone() && !p.b.entry.IsLogged() }
+
+// admitToLog returns what a logged step needs, after package owner has answered. A log that serves has all committed
+// effects. So only a run that has to confirm each key as it reads it needs a probe.
+func (p *partitionWrite) admitToLog(need owner.Need, i owner.Intent) owner.Need {
+	switch {
+	case need == owner.GetLead, need == owner.GetTerm:
+		return need
+	case !p.b.entry.Admit(p.to.Grant.Tenure):
+		return owner.GetTerm // a probe waits for the log
+	case !i.Wary:
+		return owner.Nothing
+	}
+	return need
+}
+
+// awaitCommit is replicate for a logged branch.
+func (b *branch) awaitCommit() {
+	if len(b.partitions) > 0 {
+		p := b.partitions[0]
+		p.sent = true
+		p.to.AllowTransfer(b.written)
+		b.entry.See(b.group.Pending())
+		b.expect()
+		b.c.logs.Await(&b.entry, &p.to, 0, p)
+	}
+	b.end()
+	b.arrive(nil)
+}
+
+// Committed implements logged.Waiter. A run without an effect is repeated if its term has ended.
+func (p *partitionWrite) Committed(err error) {
+	if p.c.node.Owner.Release(&p.to.Grant); err == message.ErrMoved {
+		err = message.ErrConflict
+	}
+	p.b.arrive(err)
+}
