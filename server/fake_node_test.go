@@ -47,6 +47,8 @@ func (*loneNode) RoundTrip() time.Duration                               { retur
 func (*loneNode) IsReplica(ring.Token) bool                              { return false }
 func (*loneNode) Pauses(time.Time) uint64                                { return 0 }
 func (*loneNode) IsFollower(uint8, []byte) bool                          { return false }
+func (*loneNode) IsLogged(uint8) bool                                    { return false }
+func (*loneNode) RunBurst([]*op.Request, op.Completer) (int, int)        { return 0, 0 }
 func (*loneNode) HasGroups() bool                                        { return false }
 func (*loneNode) Preview(*op.Request)                                    {}
 func (*loneNode) Rest(op.Ticket) op.Pages                                { return nil }

@@ -51,7 +51,7 @@ func connectionCommands() []*Command {
 			Local:   runAuth,
 		},
 		{
-			Name: "select", Traits: Selects, Databases: argumentsFrom(1), Arity: 2, Flags: Loading | Stale | Fast, Since: "1.0.0", Complexity: "O(1)",
+			Name: "select", Traits: Selects | Aloof, Databases: argumentsFrom(1), Arity: 2, Flags: Loading | Stale | Fast, Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Changes the connection's database, from 0 to one below `server.databases`.",
 			Args:    []Arg{integerArg("index")},
 			Local:   runSelect,

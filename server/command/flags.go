@@ -53,6 +53,7 @@ const (
 	AllDatabases                       // it needs the right to all databases
 	ListsKeys                          // it tells of the keys of the selected database, although none of its categories says so
 	Inert                              // it does the same before and after the commands under way, and changes nothing that they need
+	Aloof                              // it tells of no key and changes only its session, so it may run once earlier commands have their order
 	Fences                             // it sets Ctx.Fence
 )
 

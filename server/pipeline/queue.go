@@ -7,17 +7,19 @@ import (
 // Queue has a connection's entries, in a ring buffer. It is empty while no command is
 // parked. An entry is identified by a sequence number, which never wraps in practice.
 type Queue struct {
-	passes    Passes      // takes the passes back
-	ring      []entry     // its length is a power of two, or 0
-	Head      uint64      // the oldest entry
-	Tail      uint64      // the next entry to be taken
-	idleEnd   uint64      // the tail at the last noteIdle
-	Pending   int         // number of entries that are not done
-	parked    parkedCalls // the calls of those entries, by key
-	extended  int         // sum over the entries
-	HeldBytes int         // bytes of finished replies that wait for earlier ones
-	expected  int         // bytes that the reply of a pending entry is assumed to have; see awaitsMuch
-	fetching  bool        // the next page of the oldest entry is on its way
+	passes     Passes      // takes the passes back
+	ring       []entry     // its length is a power of two, or 0
+	Head       uint64      // the oldest entry
+	Tail       uint64      // the next entry to be taken
+	idleEnd    uint64      // the tail at the last noteIdle
+	Pending    int         // number of entries that are not done
+	parked     parkedCalls // the calls of those entries, by key
+	extended   int         // sum over the entries
+	HeldBytes  int         // bytes of finished replies that wait for earlier ones
+	expected   int         // bytes that the reply of a pending entry is assumed to have; see awaitsMuch
+	inBursts   int         // pending entries whose commands have run, and only wait for the replicated log
+	burstBytes int         // of their replies
+	fetching   bool        // the next page of the oldest entry is on its way
 }
 
 const (
@@ -29,9 +31,16 @@ const (
 	firstWindow = 16
 )
 
-// AwaitsMuch reports whether the pending replies may fill replyWindow. Their sizes are not known yet, so each
-// counts like the longest of the recent ones.
-func (q *Queue) AwaitsMuch() bool { return q.Pending*q.expected >= replyWindow }
+// AwaitsMuch reports whether the pending replies may fill replyWindow. Outside bursts their sizes are not known
+// yet, so each counts like the longest of the recent ones.
+func (q *Queue) AwaitsMuch() bool {
+	return (q.Pending-q.inBursts)*q.expected+q.burstBytes >= replyWindow
+}
+
+// countBurst adds the commands of a burst and the bytes of their replies, or takes them away.
+func (q *Queue) countBurst(commands, bytes int) {
+	q.inBursts, q.burstBytes = q.inBursts+commands, q.burstBytes+bytes
+}
 
 // minRing is the initial size of the ring buffer, maxIdleRing the largest size that an idle
 // connection keeps.

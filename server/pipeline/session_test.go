@@ -147,6 +147,8 @@ func (n *fakeNode) Preview(r *op.Request)                                { n.pre
 func (n *fakeNode) Ring() *ring.Ring                                     { return n.ring }
 func (n *fakeNode) IsFollower(uint8, []byte) bool                        { return n.isFollower }
 func (*fakeNode) IsReplica(ring.Token) bool                              { return true }
+func (*fakeNode) IsLogged(uint8) bool                                    { return false }
+func (*fakeNode) RunBurst([]*op.Request, op.Completer) (int, int)        { return 0, 0 }
 func (*fakeNode) HasGroups() bool                                        { return false }
 func (*fakeNode) HasUnavailableKeys() bool                               { return false }
 func (*fakeNode) MinRoundTrip() time.Duration                            { return 0 }

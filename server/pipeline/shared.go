@@ -28,6 +28,8 @@ type Requests interface {
 	IsFollower(db uint8, key []byte) bool
 	MinRoundTrip() time.Duration
 	HasGroups() bool
+	IsLogged(db uint8) bool
+	RunBurst(requests []*op.Request, done op.Completer) (n, bytes int)
 	Preview(*op.Request)
 	Rest(op.Ticket) op.Pages
 	CountKey(db uint8, key []byte, isWrite bool)
