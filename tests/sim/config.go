@@ -66,6 +66,8 @@ type Config struct {
 	TableWrite  time.Duration
 	// FlushTime bounds the time of a flush of the log. Each machine has a speed of its own.
 	FlushTime time.Duration
+	// ReplicatedLog is node.Testing.ReplicatedLog. It needs StrictOnly, one partition, and all machines from the start.
+	ReplicatedLog bool
 	// StrictPrefixes is the setting of that name.
 	StrictPrefixes []string
 }

@@ -142,6 +142,7 @@ func (m *machine) options(p *process) node.Options {
 		Stopped:         func() bool { return w.net.IsPaused(m.index) },
 		LossyTransport:  w.c.MessageFaults.Drop+w.c.MessageFaults.Late > 0,
 		Without:         w.c.Without,
+		ReplicatedLog:   w.c.ReplicatedLog,
 		GatherFor:       w.c.GatherFor,
 		TrustsPreviews:  w.c.TrustsPreviews,
 		HotReads:        0.02, // most reads of a key that repeat within a minute

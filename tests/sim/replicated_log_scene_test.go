@@ -1,0 +1,190 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"kvstore/storage"
+)
+
+// logScene is three machines with the replicated log. Its listener is at the leader.
+type logScene struct {
+	manyKeys
+	leader    *machine
+	followers []*machine
+}
+
+// inLogScene runs act on a cluster whose log serves.
+func inLogScene(t *testing.T, act func(s logScene)) {
+	configure := func(c *Config) {
+		c.ReplicatedLog, c.StrictOnly = true, true
+		c.Storage = storage.Options{MemtableSize: 8 << 20, CacheSize: 8 << 20, Fsync: storage.SyncAlways}
+	}
+	inSeriesScene(t, configure, func(s manyKeys) {
+		defer slowLogs(0, s.machines...)
+		s.expect("set first 1 -> OK")
+		s.runFor(time.Second)
+		leader := s.machines[slices.IndexFunc(s.machines, func(m *machine) bool { return m.up().Logs.Of(0).Status().IsServing })]
+		for _, m := range s.machines {
+			if m.up().Logs.Of(0).Progress().Applied == 0 {
+				t.Fatalf("%s takes no part in the log", m.name())
+			}
+		}
+		act(logScene{manyKeys{s.scene, s.listen(leader.index)}, leader, s.machinesBut(leader)})
+	})
+}
+
+// at returns a new client of a machine.
+func (s logScene) at(m *machine) manyKeys { return manyKeys{s.scene, s.listen(m.index)} }
+
+// entriesOf returns how many entries the log commits for some work.
+func (s logScene) entriesOf(work func()) int {
+	before := s.leader.up().Logs.Of(0).Progress().Commit
+	work()
+	return int(s.leader.up().Logs.Of(0).Progress().Commit - before)
+}
+
+// later sends commands in one packet, and returns the list that gets their replies.
+func (s manyKeys) later(commands ...string) *[]string {
+	replies := new([]string)
+	for range commands {
+		s.l.waiting = append(s.l.waiting, func(r redcon.RESP) { *replies = append(*replies, replyText(r)) })
+	}
+	s.l.later(func() { s.l.socket.receive([]byte(strings.Join(commands, "\r\n") + "\r\n")) })
+	return replies
+}
+
+func TestLogSharesOneFlushWithinAPipeline(t *testing.T) {
+	const flush = 100 * time.Millisecond
+	inLogScene(t, func(s logScene) {
+		slowLogs(flush, s.machines...)
+		for n, between := range []string{"select # -> OK", "time -> ", "wait 1 0 -> 1", "get first -> "} {
+			s.runFor(3 * flush)
+			began := time.Now()
+			entries := s.entriesOf(func() { s.expect(times(40, n, "set k# <N> -> OK", strings.Replace(between, "#", "3", 1))...) })
+			if took := time.Since(began); took < flush || took >= 2*flush || entries != 40 {
+				t.Errorf("40 writes with %q between them take %v and %d entries, and a flush takes %v", between, took, entries, flush)
+			}
+		}
+	})
+}
+
+func TestLogGivesAdjacentWritesOfAKeyOneEntry(t *testing.T) {
+	inLogScene(t, func(s logScene) {
+		for _, m := range s.machines {
+			m.up().Hub().SetEvents("KA")
+		}
+		var events []string
+		subscriber := s.listen(s.followers[0].index)
+		subscriber.do("psubscribe __keyspace@0__:*")
+		subscriber.pushed = func(r redcon.RESP) {
+			words := strings.Fields(replyText(r))
+			events = append(events, words[len(words)-1])
+		}
+		s.runFor(time.Second)
+		entries := s.entriesOf(func() {
+			s.expect("set s a -> OK", "append s b -> 2", "get s -> ab", "lpush s x -> WRONGTYPE", "append s c -> 3",
+				"rpush l a -> 1", "rpush l b -> 2", "lpop l -> a", "incr n -> 1", "incr n -> 2")
+		})
+		s.runFor(time.Second)
+		if want := "set append append rpush rpush lpop incrby incrby"; entries != 3 || strings.Join(events, " ") != want {
+			t.Errorf("%d entries and the events %q, want 3 and %q", entries, events, want)
+		}
+		s.at(s.followers[1]).expect("get s -> abc", "lrange l 0 -1 -> b", "get n -> 2")
+	})
+}
+
+// The disks of both followers hang, so no entry is committed. Nothing may tell of it, whichever way it takes.
+func TestLogTellsOfNoEntryBeforeItsCommit(t *testing.T) {
+	const flush = 400 * time.Millisecond
+	inLogScene(t, func(s logScene) {
+		slowLogs(flush, s.followers...)
+		waiting := map[string]*[]string{"set x 1": s.later("set x 1")}
+		s.runFor(flush / 8)
+		for _, m := range []*machine{s.leader, s.followers[0]} {
+			for _, commands := range [][]string{
+				{"get x"}, {"set x 2 nx"}, {"lpush x 1"}, {"get x", "get first"}, {"mget first x"}, {"watch x"}, {"dbsize"},
+				{`eval "return redis.call('get', 'x')" 0`}, {`eval "return redis.call('get', 'x') .. nothing" 1 x`},
+			} {
+				waiting[fmt.Sprint(commands, " at ", m.name())] = s.at(m).later(commands...)
+			}
+		}
+		other := s.at(s.leader).later("get first")
+		s.runFor(flush / 2)
+		if len(*other) == 0 {
+			t.Error("the read of another key waits for a flush")
+		}
+		for what, replies := range waiting {
+			if len(*replies) > 0 {
+				t.Errorf("%s is answered before the commit: %q", what, *replies)
+			}
+		}
+		s.runFor(4 * flush)
+		for what, replies := range waiting {
+			if len(*replies) == 0 || strings.HasPrefix((*replies)[0], "TIMEOUT") {
+				t.Errorf("%s after the commit: %q", what, *replies)
+			}
+		}
+	})
+}
+
+func TestLogAnswersWithoutAMajority(t *testing.T) {
+	inLogScene(t, func(s logScene) {
+		s.separate(s.leader.index, s.followers[0].index, s.followers[1].index)
+		single, program, read := s.at(s.leader).later("incr a"), s.at(s.leader).later("mset b 1 c 1"), s.at(s.leader).later("get first")
+		s.expect("set d 1 -> TIMEOUT", "set e 1 -> TIMEOUT")
+		s.await(time.Minute, "all replies", func() bool { return len(*single)+len(*program)+len(*read) == 3 })
+		for _, reply := range slices.Concat(*single, *program) {
+			if !strings.HasPrefix(reply, "TIMEOUT") {
+				t.Errorf("a write with an index gets %q", reply)
+			}
+		}
+		if reply := (*read)[0]; !strings.HasPrefix(reply, "TIMEOUT") && !strings.HasPrefix(reply, "NOQUORUM") {
+			t.Errorf("a leader without a majority answers a read with %q", reply)
+		}
+		s.expect("set f 1 -> NOQUORUM", "set g 1 -> NOQUORUM")
+	})
+}
+
+func TestLogServesEachKindOfCommandAtEachNode(t *testing.T) {
+	inLogScene(t, func(s logScene) {
+		for n, m := range s.machines {
+			c := s.at(m)
+			c.expect(mixedRows(n + 1)...)
+			c.expect("select 1 -> OK", "flushdb -> OK")
+			c.expect(times(100, 0, "rpush large "+strings.Repeat("x", 50)+"# -> ")...)
+			for _, row := range []string{
+				"llen large -> 100", "lindex large 99 -> " + strings.Repeat("x", 50) + "99", "blpop large 0 -> large x",
+				`eval "for i = 1, 2000 do redis.call('incr', 'long') end return redis.call('get', 'long')" 0 -> 2000`,
+				"set brief 1 px 20 -> OK", "dbsize -> 3", "keys lo* -> long",
+				"select 252 -> OK", "quorum call - one set sloppy 1 -> OK", "quorum call - all set sloppy 2 -> OK", "select 1 -> OK",
+			} {
+				c.expect(row)
+			}
+			s.runFor(time.Second)
+			c.expect("get brief -> ", "exists brief -> 0")
+		}
+	})
+}
+
+func TestLogRefusesWhatItCannotServe(t *testing.T) {
+	const refused = " -> ERR a cluster with a replicated log"
+	inLogScene(t, func(s logScene) {
+		for _, m := range s.machines {
+			entries := s.entriesOf(func() {
+				c := s.at(m)
+				c.expect("quorum call - all set x 1" + refused)
+				c.expect(`eval "redis.call('set', 'x', 1) return redis.call('dbsize')" 1 x` + refused)
+				c.expect("multi -> OK", "set x 1 -> QUEUED", "keys * -> QUEUED", "exec"+refused)
+			})
+			if entries != 0 {
+				t.Errorf("refused commands at %s have made %d entries", m.name(), entries)
+			}
+		}
+	})
+}
