@@ -35,6 +35,13 @@ var loads = []load{
 	{"`SET`, one client", 1, 1, 1, sets(1)},
 }
 
+// hotLoads write one key. Only -against measures them.
+var hotLoads = []load{
+	{"`INCR -P 16`, one key", manyClients, pipeline, 0, repeated(func() []string { return []string{"INCR", "hot:counter"} })},
+	{"`LPUSH -P 16`, one key", manyClients, pipeline, 0, repeated(func() []string { return []string{"LPUSH", "hot:list", drawValue()} })},
+	{"`HSET -P 16`, one key", manyClients, pipeline, 0, repeated(func() []string { return []string{"HSET", "hot:hash", drawKeys(1)[0], drawValue()} })},
+}
+
 // drawKeys returns random keys. They differ, because etcd refuses a Txn that puts a key twice.
 func drawKeys(count int) []string {
 	keys, share := make([]string, count), keyCount/count
@@ -65,11 +72,17 @@ func transactions() func() [][]string {
 }
 
 func application() func() [][]string {
-	draw := harness.ApplicationMix(applicationKeys)
-	return func() (packet [][]string) {
-		for range pipeline {
-			packet = append(packet, draw())
+	return repeated(harness.ApplicationMix(applicationKeys))()
+}
+
+// repeated returns the packets of a pipeline of drawn commands.
+func repeated(draw func() []string) func() func() [][]string {
+	return func() func() [][]string {
+		return func() (packet [][]string) {
+			for range pipeline {
+				packet = append(packet, draw())
+			}
+			return packet
 		}
-		return packet
 	}
 }

@@ -15,7 +15,8 @@
 // next request when it has the reply to the last. The tables (report.go) have the medians of the
 // rounds.
 //
-// With -failover the program kills the leaders of kvstore and etcd instead (failover.go).
+// With -failover the program kills the leaders of kvstore and etcd instead (failover.go). With -against it
+// compares two builds of kvstore, also on hot keys, and needs no peers (against.go).
 package main
 
 import (
@@ -27,6 +28,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -51,6 +53,8 @@ type bench struct {
 	rounds       int
 	runTime      time.Duration
 	dir, program string
+	against      string         // another build of kvstore
+	match        *regexp.Regexp // of the loads that -against measures
 	failover     bool
 	publish      bool
 	progress     io.Writer
@@ -65,7 +69,7 @@ func main() {
 }
 
 func parse(args []string, stderr io.Writer) (*bench, error) {
-	b := &bench{progress: stderr}
+	b := &bench{progress: stderr, match: regexp.MustCompile("")}
 	f := flag.NewFlagSet("durable", flag.ContinueOnError)
 	f.SetOutput(stderr)
 	delays := f.String("delays", "", "the `times` that a device takes for a request; 0 is the machine's disk, which needs no root (default "+
@@ -75,6 +79,11 @@ func parse(args []string, stderr io.Writer) (*bench, error) {
 	seconds := f.Float64("seconds", 1, "the `length` of a run")
 	f.IntVar(&b.rounds, "rounds", publish.Rounds, "the `number` of runs for each system, disk and load")
 	f.StringVar(&b.program, "program", "", "measure the executable `file` instead of building the working tree")
+	f.StringVar(&b.against, "against", "", "compare with another build of kvstore, the executable `file`, on the machine's disk")
+	f.Func("match", "with -against, measure only the loads that match `regexp`", func(text string) (err error) {
+		b.match, err = regexp.Compile(text)
+		return err
+	})
 	f.StringVar(&b.dir, "dir", "", "put the data into a temporary directory under `directory`")
 	f.BoolVar(&b.publish, "publish", false, "write the tables into "+block.Page+", or with -failover into "+failoverBlock.Page)
 	if err := f.Parse(args); err != nil {
@@ -104,6 +113,12 @@ func parse(args []string, stderr io.Writer) (*bench, error) {
 		return nil, fmt.Errorf("unexpected argument %q", f.Arg(0))
 	case b.rounds < 1 || b.runTime <= 0:
 		return nil, errors.New("-rounds and -seconds must be positive")
+	case b.against != "" && (b.publish || b.failover || *delays+*names != ""):
+		return nil, errors.New("-against does not go with -publish, -failover, -delays or -peers")
+	case b.against != "":
+		b.delays, b.peers = []time.Duration{0}, nil
+	case b.match.String() != "":
+		return nil, errors.New("-match needs -against")
 	case b.publish && (*delays != "" || *names != ""):
 		return nil, errors.New("-publish does not go with -delays or -peers")
 	case b.publish:
@@ -138,6 +153,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		harness.DescribeMachine(ctx, io.MultiWriter(out, &machine), dir, versions)
 		if b.failover {
 			return b.failovers(ctx, out, dir, machine.String())
+		}
+		if b.against != "" {
+			return b.compare(ctx, out, dir)
 		}
 		var rows []row
 		for i, delay := range b.delays {

@@ -20,6 +20,8 @@ func TestMistakesGetAClearError(t *testing.T) {
 		"-delays -1ms":             `-delays = "-1ms"`,
 		"-peers redis,consul":      "allowed are " + usualPeers,
 		"-failover -peers redis":   "allowed are etcd",
+		"-against old -delays 0":   "-against does not go with",
+		"-match SET":               "-match needs -against",
 		"-seconds 0":               "must be positive",
 		"-rounds 0":                "must be positive",
 		"-publish -peers redis":    "-publish does not go with",
@@ -74,5 +76,16 @@ func TestRatiosUseTheBestPeerOfEachRow(t *testing.T) {
 		if !strings.Contains(got, want) {
 			t.Errorf("the block lacks %q:\n%s", want, got)
 		}
+	}
+}
+
+func TestComparisonDividesByTheOtherBuild(t *testing.T) {
+	runs := map[string][]result{
+		otherName:   {{operations: 100, took: time.Second, cpu: 4 * time.Millisecond}},
+		durableName: {{operations: 300, took: time.Second, cpu: 3 * time.Millisecond}},
+	}
+	const want = "| a | 40.0 | 10.0 | 0.25 (0.25–0.25) | 100 | 300 | 3.00 (3.00–3.00) |"
+	if got := comparisonTable([]row{{load: "a", runs: runs}}).Markdown(); !strings.Contains(got, want) {
+		t.Errorf("the table lacks %q:\n%s", want, got)
 	}
 }

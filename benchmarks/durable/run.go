@@ -21,6 +21,8 @@ type result struct {
 
 func (r result) rate() float64 { return float64(r.operations) / r.took.Seconds() }
 
+func (r result) cpuPerOperation() float64 { return float64(r.cpu) / float64(r.operations) }
+
 // refusal is the kind of an error reply. A run counts it and continues. Other errors end the run.
 type refusal string
 

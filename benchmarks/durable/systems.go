@@ -118,14 +118,17 @@ func replicated(start harness.Starter, folder string, settings ...string) func(c
 }
 
 // kvstore returns three nodes with the profile redis, and with a setting for storage.fsync.
-func (b *bench) kvstore(name, fsync string) system {
+func (b *bench) kvstore(name, fsync string) system { return kvstoreOf(b.program, name, fsync) }
+
+// kvstoreOf is kvstore for any build.
+func kvstoreOf(program, name, fsync string) system {
 	return system{name: name, start: func(ctx context.Context, dir string, d *disks) (*cluster, error) {
 		for i := range copies {
 			if err := d.provide(filepath.Join(dir, fmt.Sprint("n", i+1))); err != nil {
 				return nil, err
 			}
 		}
-		k, err := harness.StartKvstore(ctx, b.program, dir, copies, "cluster.profile=redis", fsync)
+		k, err := harness.StartKvstore(ctx, program, dir, copies, "cluster.profile=redis", fsync)
 		if err != nil {
 			return nil, err
 		}
