@@ -139,13 +139,15 @@ type Progress struct {
 	Commit, Applied raft.Index
 	// TailBytes is the size of the retained entries after the last step of the applier.
 	TailBytes, OverlayBytes int64
+	// Waits counts the marks that are awaited.
+	Waits int
 }
 
 // Progress returns the present one.
 func (l *Log) Progress() Progress {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return Progress{l.node.Commit(), l.node.Copy().Applied, l.tailBytes, l.store.OverlayBytes()}
+	return Progress{l.node.Commit(), l.node.Copy().Applied, l.tailBytes, l.store.OverlayBytes(), len(l.waits.marks)}
 }
 
 // OpenHole says that damage has cost the store records. The replica stops serving, and loses its vote. A turn has to end

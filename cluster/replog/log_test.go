@@ -198,6 +198,22 @@ func TestSyncWaitsForTheStore(t *testing.T) {
 	})
 }
 
+func TestSyncOfTheLeaderWaitsForItsApplier(t *testing.T) {
+	runCluster(t, settings{}, func(c *cluster) {
+		leader := c.at(0)
+		write := leader.propose("key", "value")
+		release := leader.holdKey("key")
+		leader.expect(write, replog.Done)
+		m, err := leader.Sync()
+		c.must(err)
+		if leader.expect(m, replog.Pending); leader.Progress().Waits != 0 {
+			c.Error("a wait outlasts its context")
+		}
+		release()
+		leader.expect(m, replog.Done)
+	})
+}
+
 func TestRetryFindsItsFirstAttemptAtTheNextLeader(t *testing.T) {
 	runCluster(t, settings{}, func(c *cluster) {
 		r := raft.Request{ID: raft.RequestID{From: 3, Number: 300}, Since: c.at(2).Progress().Commit}

@@ -5,10 +5,12 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"kvstore/cluster/raft"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -117,6 +119,59 @@ func TestEntryOfAResignedLeaderMayStillCommit(t *testing.T) {
 	})
 }
 
+func TestRunWithoutAnEffectIsVoidInALaterTerm(t *testing.T) {
+	runCluster(t, settings{}, func(c *cluster) {
+		old := c.at(0)
+		run, _, err := old.Admit(raft.Request{Term: c.term})
+		c.must(err)
+		c.elect(1).set("key", "which the run has not seen")
+		c.elect(0)
+		old.expect(run.Mark(0), replog.Void)
+	})
+}
+
+// A later write needs no flush of its own, but must not end the wait of the term's first entry.
+func TestLazyReplicaFlushesTheBeginningOfATerm(t *testing.T) {
+	runCluster(t, settings{isLazy: true}, func(c *cluster) {
+		c.machines[2].isCutOff.Store(true)
+		leader := c.elect(0)
+		c.machines[1].kill()
+		c.machines[2].flushTakes.Store(int64(2 * time.Minute))
+		c.machines[2].isCutOff.Store(false)
+		settle()
+		leader.expect(leader.propose("key", "value"), replog.Pending)
+		c.machines[2].flushTakes.Store(0)
+	})
+}
+
+// unreported is a replica.Observer. It counts the writes that their leader may not have reported.
+type unreported struct{ atomic.Int64 }
+
+func (u *unreported) Expired(replica.Key, bool) {}
+
+func (u *unreported) Stored(_ replica.Key, isReported bool) {
+	if !isReported {
+		u.Add(1)
+	}
+}
+
+func TestNewLeaderReportsTheEntriesThatItInherits(t *testing.T) {
+	runCluster(t, settings{}, func(c *cluster) {
+		old, next, inherited := c.at(0), c.at(1), new(unreported)
+		next.replica.SetObserver(inherited)
+		next.replica.ObserveStores(true)
+		old.set("reported", "value")
+		settle()
+		old.flushTakes.Store(int64(time.Second))
+		old.propose("inherited", "value")
+		old.endTurn()
+		old.isCutOff.Store(true)
+		if c.elect(1); inherited.Load() != 1 {
+			c.Errorf("the new leader reports %d writes", inherited.Load())
+		}
+	})
+}
+
 func TestTenureThatReturnsIsEnded(t *testing.T) {
 	runCluster(t, settings{}, func(c *cluster) {
 		leader := c.at(0)
@@ -218,6 +273,18 @@ func TestFollowerWhoseDiskRefusesAcknowledgesNothing(t *testing.T) {
 		c.machines[1].isFull.Store(false)
 		leader.expect(last, replog.Done)
 		c.expectEqual(3)
+	})
+}
+
+func TestDirectoryThatLacksRecordsHasAHole(t *testing.T) {
+	runCluster(t, settings{}, func(c *cluster) {
+		c.at(0).setMany("key", 3, 1)
+		m := c.machines[1]
+		m.kill()
+		m.isEmptied = true
+		if m.start(); !c.at(1).Status().HasHole {
+			c.Error("the store counts as whole")
+		}
 	})
 }
 

@@ -63,7 +63,7 @@ func (l *Log) AwaitAdmission(by Waiter, id uint64) Outcome {
 
 func (l *Log) admits() bool { return l.node.IsServing() && !l.isOverlayFull() }
 
-// Wait ends the turn, and blocks until a mark is final. It returns Pending if the context ends first.
+// Wait ends the turn, and blocks until a mark is final. It returns Pending if the context ends first, and leaves no wait behind.
 func (l *Log) Wait(ctx context.Context, m Mark) Outcome {
 	decided := make(blocked, 1)
 	if outcome := l.Await(m, decided, 0); outcome != Pending {
@@ -74,8 +74,11 @@ func (l *Log) Wait(ctx context.Context, m Mark) Outcome {
 	case outcome := <-decided:
 		return outcome
 	case <-ctx.Done():
-		return Pending
 	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.waits.marks = slices.DeleteFunc(l.waits.marks, func(w markWait) bool { return w.by == Waiter(decided) })
+	return Pending
 }
 
 // blocked is the waiter of Wait.
