@@ -97,6 +97,13 @@ func (s *replicatedLogs) EndTenure(p ring.Partition, term vclock.Term) {
 	}
 }
 
+func (s *replicatedLogs) Promise(p ring.Partition, term vclock.Term) error {
+	if s.n.Coordination.View() == nil { // the log opens first, and hears of no new term until then
+		return nil
+	}
+	return s.n.strict.table.At(p).Raise(term)
+}
+
 // receive takes a message of the kind wire.Log. The timestamps of its entries must not be ahead of this node's clock.
 func (s *replicatedLogs) receive(from ring.NodeID, m *wire.Message) {
 	n := s.n

@@ -29,6 +29,9 @@ func (l *Log) write(w *raft.Write, size int) (needsFlush bool, err error) {
 	defer db.ReleaseBatch(b)
 	b.Grow(size)
 	if w.State != nil {
+		if err := l.o.Tenures.Promise(l.o.Partition, w.State.Term); err != nil {
+			return false, err
+		}
 		l.setState(b, *w.State)
 	}
 	switch {

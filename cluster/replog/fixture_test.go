@@ -71,14 +71,14 @@ type machine struct {
 type process struct {
 	*machine
 	*replog.Log
-	db      *storage.DB
-	replica *replica.Replica
-	flusher *flush.Flusher
-	clock   *hlc.Clock
-	work    *work.Group
-	opened  atomic.Pointer[replog.Log]
-	tenure  atomic.Uint32
-	inbox   chan packet
+	db               *storage.DB
+	replica          *replica.Replica
+	flusher          *flush.Flusher
+	clock            *hlc.Clock
+	work             *work.Group
+	opened           atomic.Pointer[replog.Log]
+	tenure, promised atomic.Uint32
+	inbox            chan packet
 
 	mu     sync.Mutex
 	outbox []packet                 // guarded by mu
@@ -218,6 +218,11 @@ func (p *process) Tenure(ring.Partition) vclock.Term { return vclock.Term(p.tenu
 
 func (p *process) EndTenure(_ ring.Partition, term vclock.Term) {
 	p.tenure.CompareAndSwap(uint32(term), 0)
+}
+
+func (p *process) Promise(_ ring.Partition, term vclock.Term) error {
+	p.promised.Store(uint32(term))
+	return nil
 }
 
 func (p *process) Reaches(ring.NodeID) bool { return true }

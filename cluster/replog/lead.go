@@ -12,6 +12,8 @@ type Tenures interface {
 	Tenure(p ring.Partition) vclock.Term
 	// EndTenure ends a tenure in which the log cannot lead any more, so that the next request asks for a new term.
 	EndTenure(p ring.Partition, term vclock.Term)
+	// Promise has the node promise a term of the log. It comes before the store gets a record of that term.
+	Promise(p ring.Partition, term vclock.Term) error
 }
 
 func (l *Log) tenure() vclock.Term { return l.o.Tenures.Tenure(l.o.Partition) }

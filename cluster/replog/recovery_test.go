@@ -27,6 +27,17 @@ func TestRestartedFollowerGetsTheTail(t *testing.T) {
 	})
 }
 
+func TestFollowerThatMissedAnElectionPromisesItsTerm(t *testing.T) {
+	runCluster(t, settings{}, func(c *cluster) {
+		c.machines[2].kill()
+		c.elect(1).set("key", "value")
+		c.machines[2].start()
+		if c.expectEqual(1); c.at(2).promised.Load() != uint32(c.term) {
+			c.Errorf("the follower has a record of term %d, and has promised %d", c.term, c.at(2).promised.Load())
+		}
+	})
+}
+
 func TestAcknowledgedEntriesOutlastAPowerFailure(t *testing.T) {
 	for next := range 3 {
 		runCluster(t, settings{}, func(c *cluster) {
