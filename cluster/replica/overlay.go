@@ -21,14 +21,26 @@ import (
 // it takes the index. So no reader misses an entry that another replica may have applied, or sees half of it. An
 // entry leaves only after the store has it, so a reader that misses it here finds it there.
 type overlay struct {
-	mu       sync.Mutex
-	isHeld   bool                      // guarded by the stripe's lock: the run that has the stripe holds mu
-	newest   map[uint64]*pendingRecord // by idOf
-	hasGrown bool                      // newest has exceeded maxIdleOverlay
-	leaves   []pendingLeaf             // a stripe has 256 leaves
+	mu      sync.Mutex
+	isHeld  bool // guarded by the stripe's lock: the run that has the stripe holds mu
+	records int32
+	// newest is a hash table by idOf. Its length is a power of two.
+	newest []*pendingRecord
+	leaves []pendingLeaf // a stripe has 256 leaves
+	// room is the first memory of both. Most stripes have few records, and each other piece would be a miss of the cache.
+	room struct {
+		newest [4]*pendingRecord
+		leaves [2]pendingLeaf
+	}
 }
 
-// pendingRecord is one version of a record or a page. The versions with one id form a list.
+func newOverlay() *overlay {
+	o := new(overlay)
+	o.newest, o.leaves = o.room.newest[:], o.room.leaves[:0]
+	return o
+}
+
+// pendingRecord is one version of a record or a page. Those in one place of the table form a list, the newest first.
 type pendingRecord struct {
 	Record       // a nil Value is a removed page
 	token        ring.Token
@@ -45,8 +57,8 @@ type pendingLeaf struct {
 	delta   uint64
 }
 
-// maxIdleOverlay is the number of ids beyond which an overlay gives up its map when it is empty.
-const maxIdleOverlay = 64
+// maxIdleOverlay is the size of the table beyond which an overlay gives it up when it is empty.
+const maxIdleOverlay = 256
 
 // idOf returns a hash of the engine key of an object or a page, which begins with a token.
 func idOf(t ring.Token, stored []byte) uint64 {
@@ -61,12 +73,15 @@ func leafOf(t ring.Token) uint32 { return uint32(t >> storage.SumShift) }
 
 // find returns the newest version of an engine key, or nil.
 func (o *overlay) find(t ring.Token, stored []byte) *pendingRecord {
-	v := o.newest[idOf(t, stored)]
-	for v != nil && !bytes.Equal(v.Key, stored) {
+	id := idOf(t, stored)
+	v := *o.listOf(id)
+	for v != nil && (v.id != id || !bytes.Equal(v.Key, stored)) {
 		v = v.older
 	}
 	return v
 }
+
+func (o *overlay) listOf(id uint64) **pendingRecord { return &o.newest[id&uint64(len(o.newest)-1)] }
 
 // leafAt returns the position of a token's leaf in leaves, or -1.
 func (o *overlay) leafAt(t ring.Token) int {
@@ -92,31 +107,50 @@ func (o *overlay) count(v *pendingRecord, n int32) {
 }
 
 func (o *overlay) add(v *pendingRecord) {
-	if o.newest == nil {
-		o.newest = make(map[uint64]*pendingRecord)
+	if o.records++; int(o.records) > len(o.newest) {
+		o.grow()
 	}
-	if v.older = o.newest[v.id]; v.older != nil {
+	o.link(v)
+	o.count(v, 1)
+}
+
+func (o *overlay) link(v *pendingRecord) {
+	list := o.listOf(v.id)
+	if v.older, v.newer = *list, nil; v.older != nil {
 		v.older.newer = v
 	}
-	o.newest[v.id] = v
-	o.count(v, 1)
-	o.hasGrown = o.hasGrown || len(o.newest) > maxIdleOverlay
+	*list = v
+}
+
+// grow doubles the table, and keeps the order of the versions.
+func (o *overlay) grow() {
+	old := o.newest
+	o.newest = make([]*pendingRecord, 2*len(old))
+	for _, v := range old {
+		for v != nil && v.older != nil {
+			v = v.older
+		}
+		for v != nil {
+			next := v.newer
+			o.link(v)
+			v = next
+		}
+	}
+	clear(old)
 }
 
 func (o *overlay) remove(v *pendingRecord) {
-	switch {
-	case v.newer != nil:
+	if v.newer != nil {
 		v.newer.older = v.older
-	case v.older != nil:
-		o.newest[v.id] = v.older
-	default:
-		delete(o.newest, v.id)
+	} else {
+		*o.listOf(v.id) = v.older
 	}
 	if v.older != nil {
 		v.older.newer = v.newer
 	}
-	if o.count(v, -1); o.hasGrown && len(o.newest) == 0 {
-		o.newest, o.hasGrown = nil, false
+	o.count(v, -1)
+	if o.records--; o.records == 0 && len(o.newest) > maxIdleOverlay {
+		o.newest = o.room.newest[:]
 	}
 }
 
@@ -151,7 +185,7 @@ func (e *pendingEntry) enterOverlay(p Proposer) error {
 // announce makes readers wait for a record that is about to enter the overlay. The caller holds mu.
 func (s *stripe) announce() {
 	if s.overlay == nil {
-		s.overlay = new(overlay)
+		s.overlay = newOverlay()
 	}
 	if o := s.overlay; !o.isHeld {
 		o.mu.Lock()
