@@ -16,6 +16,7 @@ type applier struct {
 	queue   [][]raft.Entry
 	backlog int64
 	first   prelude
+	rests
 }
 
 // prelude is what has to happen before the applier stores another entry. Both may wait for long tasks.
@@ -30,6 +31,7 @@ const applyAtOnce = 1024
 func (a *applier) add(committed []raft.Entry, size int) {
 	if len(committed) > 0 {
 		a.queue, a.backlog = append(a.queue, committed), a.backlog+int64(size)
+		a.commits++
 		signal(a.wake)
 	}
 }
@@ -66,6 +68,8 @@ func (a *applier) remove(count int) {
 func (l *Log) runApplier() {
 	var step applierStep
 	var failed string
+	timer := time.NewTimer(restFor)
+	defer timer.Stop()
 	for {
 		select {
 		case <-l.o.Work.Done():
@@ -75,6 +79,7 @@ func (l *Log) runApplier() {
 		err := l.apply(&step)
 		if l.o.EndTurn(); err == nil {
 			failed = ""
+			l.rest(timer)
 			continue
 		}
 		if text := err.Error(); text != failed && l.o.Work.Err() == nil {

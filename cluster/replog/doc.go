@@ -18,6 +18,8 @@
 //	leader    the turn of that message ends the waits (wait.go)
 //	all       the applier stores the committed entries, and the tail drops the oldest ones (apply.go)
 //
+// Under load the entries of several turns share these steps (pace.go, apply_rest.go).
+//
 // # The life of a read
 //
 //	mark, err := log.BeginRead()       // one serves all commands that have arrived before it

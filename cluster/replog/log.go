@@ -84,6 +84,7 @@ type Log struct {
 	waits     waits
 	applier   applier
 	driver    driver
+	pace      pace
 }
 
 // Status is what a replica knows of its log. It changes rarely.
@@ -119,6 +120,8 @@ func Open(o Options) (*Log, error) {
 		}
 	}
 	l.applier.wake, l.driver.wake, l.driver.handedOver = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
+	l.applier.endRest = make(chan struct{}, 1)
+	l.pace.init()
 	l.status.Store(new(Status))
 	l.noteChange()
 	o.Work.TryGo(l.runApplier)
@@ -176,6 +179,7 @@ func (l *Log) noteChange() {
 	}
 	l.status.Store(new(now))
 	l.waits.endsAdmissions = true
+	l.applier.hurry() // a leader serves only once it has applied its first entry
 }
 
 // signal wakes the goroutine that receives from a channel of capacity 1.

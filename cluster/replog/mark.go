@@ -86,6 +86,7 @@ func (l *Log) BeginRead() (Mark, error) {
 func (l *Log) Sync() (Mark, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.applier.hurry()
 	m, err := l.beginRead(readStore)
 	if m.seen = raft.AnyIndex; m.read.IsAtLeader {
 		m.seen = l.lastProposed()
@@ -107,6 +108,7 @@ func (l *Log) beginRead(kind readKind) (Mark, error) {
 		return Mark{}, err
 	}
 	l.markDue()
+	l.pace.isHurried = true
 	return Mark{term: l.node.Term(), reads: kind, read: read}, nil
 }
 

@@ -32,6 +32,7 @@ type peer struct {
 	// Log.mu guards these.
 	contact
 	incoming incoming
+	stored   raft.Index // by its last acknowledgement
 
 	// These belong to the driver. seen is the contact at the beginning of the round.
 	seen     contact
@@ -92,7 +93,7 @@ func (l *Log) address(p *peer) []byte {
 }
 
 func (l *Log) sendMessage(p *peer, m *raft.Message) {
-	mayWait := p.interest.note(m)
+	mayWait := p.interest.note(m, p == l.driver.spared)
 	if len(p.outgoing.queue) > 0 || isLong(m) {
 		p.outgoing.add(m, p.seen.ticks)
 		return
@@ -159,6 +160,11 @@ func (l *Log) step(from *peer, encoded []byte) error {
 	err := decode(m, encoded)
 	if err == nil {
 		m.From, m.To = from.id, l.o.Self
+		if m.Type == raft.MsgAppendReply {
+			from.stored = m.Stored
+		} else {
+			l.pace.isHurried = true
+		}
 		l.node.Step(m)
 		l.noteChange()
 	}

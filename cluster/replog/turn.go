@@ -18,7 +18,8 @@ type driver struct {
 
 	// The rest belongs to the holder.
 	ready   raft.Ready
-	size    int // of the entries in ready.Write
+	size    int   // of the entries in ready.Write
+	spared  *peer // see Log.spared
 	ended   []wait
 	spent   vclock.Term
 	message wire.Message // memory for the next one, and encoded for its body
@@ -86,7 +87,8 @@ func (l *Log) beginRound(round int) bool {
 	d.isTaken, d.isAskedAgain = true, false
 	d.spent = l.followTenure()
 	d.awaitsRetry, l.disk.isRetryDue = l.disk.refusesWrite && !l.disk.isRetryDue, false
-	if !l.disk.refusesWrite {
+	if !l.disk.refusesWrite && !l.holdsRound() {
+		d.spared = l.spared()
 		d.ready = l.node.Ready()
 		d.size = sizeOf(d.ready.Write.Entries)
 	}
@@ -148,7 +150,9 @@ func (l *Log) noteRound(r *raft.Ready, needsFlush bool) {
 	if r.Write.Restart {
 		l.applier.jumpTo(r.Write.After)
 	}
-	l.applier.add(r.Committed, size)
+	if l.applier.add(r.Committed, size); !l.mayRest() {
+		signal(l.applier.endRest)
+	}
 	if r.Write.Number != 0 {
 		l.noteWritten(r.Write.Number, needsFlush)
 	}
@@ -194,6 +198,11 @@ func (l *Log) runDriver() {
 		case <-l.driver.handedOver:
 			l.finishRound()
 			l.beginRound(maxRounds) // gives the driver back
+		case <-l.pace.late.C:
+			if !l.o.Work.AwaitRunning(l.o.Stopped) {
+				return
+			}
+			l.endIfLate()
 		case <-ticker.C:
 			if !l.o.Work.AwaitRunning(l.o.Stopped) {
 				return
@@ -212,6 +221,8 @@ func (l *Log) tick() {
 	for _, p := range l.peers {
 		p.ticks++
 	}
+	l.applier.review()
+	l.reviewPace()
 	l.noteChange()
 	l.waits.endsAdmissions, l.disk.isRetryDue = true, true
 	disk := l.disk

@@ -54,7 +54,7 @@ func (l *Log) AwaitAdmission(by Waiter, id uint64) Outcome {
 	if l.admits() {
 		return Done
 	}
-	if len(l.waits.admissions) == 0 {
+	if l.applier.hurry(); len(l.waits.admissions) == 0 {
 		l.waits.endsAdmissions = false
 	}
 	l.waits.admissions = append(l.waits.admissions, wait{by: by, id: id})

@@ -222,6 +222,7 @@ func (c *Coordinator) openLoggedView(log *replog.Log, r *reply, key replica.Key,
 			return err
 		}
 		r.close()
+		log.Hurry()
 		if r.view, err = log.Store().NewView(ctx, key); err != nil {
 			break
 		}

@@ -1,0 +1,105 @@
+package replog
+
+import (
+	"time"
+
+	"kvstore/cluster/raft"
+)
+
+// A trip is some entries on their way from the leader to their commit. It costs each replica a flush and several wakeups,
+// however few its entries are. So a busy leader whose trips are short saves trips:
+//
+//   - It has one trip under way at a time. Later entries wait for its commit, and then leave together. They would have
+//     waited for the end of that flush anyway.
+//   - Of two followers, only the one that is further ahead gets each trip at once. The other one gets many in one piece.
+//
+// A trip that is late ends both until the next tick. Reads, and all that a peer asks for, wait for no trip.
+
+const (
+	// briskTrip is the longest trip of replicas that are near and have fast disks. Others lose more by a wait than they save.
+	// Load makes trips longer too, so one such trip counts for briskTicks.
+	briskTrip  = 3 * time.Millisecond
+	briskTicks = 100
+	// busyTrips is how many trips between two ticks make a leader busy.
+	busyTrips = 5
+	// lateTrip is what a follower or a disk that hangs can cost a write. A busy processor rarely delays a trip as much.
+	lateTrip = 25 * time.Millisecond
+)
+
+// pace is what a leader knows of its trips. Log.mu guards it.
+type pace struct {
+	last    raft.Index // the last entry of the trip that is timed, or 0
+	began   time.Time
+	late    *time.Timer // fires lateTrip after began, while isSaving
+	trips   int         // that have ended since the last tick
+	nearFor int         // the ticks for which the last brisk trip still counts
+
+	isSaving  bool
+	isHurried bool  // the next round has something that must not wait
+	prompt    *peer // the follower that gets each trip at once
+}
+
+func (p *pace) init() {
+	p.late = time.NewTimer(lateTrip)
+	p.late.Stop()
+}
+
+// holdsRound reports whether a round leaves the node's output for a later one. Otherwise it notes the trip that begins. The
+// caller holds mu.
+func (l *Log) holdsRound() bool {
+	p := &l.pace
+	if !l.node.IsServing() {
+		p.last, p.isSaving = 0, false
+		return false
+	}
+	if p.last != 0 && p.last <= l.node.Commit() {
+		if p.last, p.trips = 0, p.trips+1; time.Since(p.began) <= briskTrip {
+			p.nearFor = briskTicks
+		}
+	}
+	if p.isSaving && !p.isHurried && p.last != 0 {
+		return true
+	}
+	if p.isHurried = false; p.last == 0 && l.lastProposed() > l.node.Commit() {
+		if p.last, p.began = l.lastProposed(), time.Now(); p.isSaving {
+			p.late.Reset(lateTrip)
+		}
+	}
+	return false
+}
+
+// spared returns the follower whose entries may wait in this round, or nil. The caller holds mu.
+func (l *Log) spared() *peer {
+	switch p := &l.pace; {
+	case !p.isSaving || len(l.peers) != 2:
+		return nil
+	case p.prompt == l.peers[0]:
+		return l.peers[1]
+	}
+	return l.peers[0]
+}
+
+// endIfLate follows the timer of a trip.
+func (l *Log) endIfLate() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if p := &l.pace; p.isSaving && p.last > l.node.Commit() && time.Since(p.began) >= lateTrip {
+		p.isSaving = false
+		l.node.Tick() // its probes take along what waits for a follower
+		l.markDue()
+	}
+}
+
+// reviewPace follows each tick. The caller holds mu.
+func (l *Log) reviewPace() {
+	p := &l.pace
+	if p.isSaving = p.nearFor > 0 && p.trips >= busyTrips; p.isSaving && p.last != 0 {
+		p.late.Reset(lateTrip - time.Since(p.began))
+	}
+	p.nearFor, p.trips, p.isHurried = max(p.nearFor-1, 0), 0, true
+	for _, follower := range l.peers {
+		if p.prompt == nil || follower.stored > p.prompt.stored {
+			p.prompt = follower
+		}
+	}
+}

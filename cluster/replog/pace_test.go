@@ -1,0 +1,96 @@
+package replog_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"kvstore/cluster/replog"
+)
+
+// keepWriting makes one write after another for a time. It returns their number, and the longest time of one.
+func (p *process) keepWriting(length time.Duration) (writes int64, longest time.Duration) {
+	for end := time.Now().Add(length); time.Now().Before(end); writes++ {
+		began := time.Now()
+		p.set(fmt.Sprint("key", writes%10), "value")
+		longest = max(longest, time.Since(began))
+	}
+	return writes, longest
+}
+
+// becomeBusy gives all flushes a time, and writes until the leader has noticed.
+func (c *cluster) becomeBusy(flush time.Duration) (leader *process) {
+	for _, m := range c.machines {
+		m.flushTakes.Store(int64(flush))
+	}
+	c.at(0).keepWriting(250 * time.Millisecond)
+	for _, m := range c.machines {
+		m.flushes.Store(0)
+	}
+	return c.at(0)
+}
+
+func TestBusyLeaderSparesAFollowerOnlyIfTripsAreShort(t *testing.T) {
+	for flush, spares := range map[time.Duration]bool{time.Millisecond: true, 10 * time.Millisecond: false} {
+		runCluster(t, settings{}, func(c *cluster) {
+			writes, longest := c.becomeBusy(flush).keepWriting(300 * time.Millisecond)
+			fewest := min(c.machines[1].flushes.Load(), c.machines[2].flushes.Load())
+			if fewest < writes/4 != spares || longest > flush {
+				c.Errorf("flushes of %v: a follower makes %d for %d writes, which take up to %v", flush, fewest, writes, longest)
+			}
+			settle()
+			c.expectEqual(10)
+		})
+	}
+}
+
+func TestSparedFollowerStandsInForADiskThatHangs(t *testing.T) {
+	for hung := range 3 {
+		runCluster(t, settings{}, func(c *cluster) {
+			leader := c.becomeBusy(time.Millisecond)
+			c.machines[hung].flushTakes.Store(int64(time.Second))
+			if _, longest := leader.keepWriting(300 * time.Millisecond); longest > 28*time.Millisecond {
+				c.Errorf("a write takes %v while the disk of machine %d hangs", longest, hung)
+			}
+			c.machines[hung].flushTakes.Store(0)
+		})
+	}
+}
+
+func TestBusyLeaderHoldsEntriesButNoReads(t *testing.T) {
+	runCluster(t, settings{}, func(c *cluster) {
+		leader := c.becomeBusy(time.Millisecond)
+		var last replog.Mark
+		before := leader.messages.Load()
+		for i := range 20 {
+			last = leader.propose(fmt.Sprint("key", i), "value")
+			leader.endTurn()
+		}
+		if sent := leader.messages.Load() - before; sent != 2 {
+			c.Errorf("the leader sends %d messages while its first trip is under way", sent)
+		}
+		began := time.Now()
+		read, err := leader.BeginRead()
+		c.must(err)
+		if leader.expect(read, replog.Done); time.Since(began) > 0 {
+			c.Errorf("a read waits for %v", time.Since(began))
+		}
+		leader.expect(last, replog.Done)
+	})
+}
+
+func TestSyncEndsTheRestOfTheApplier(t *testing.T) {
+	runCluster(t, settings{}, func(c *cluster) {
+		leader := c.becomeBusy(time.Millisecond)
+		leader.setMany("more", 3, 1)
+		if at := leader.Progress(); at.Applied+1 >= at.Commit {
+			c.Errorf("the applier of a busy log does not rest: %+v", at)
+		}
+		began := time.Now()
+		m, err := leader.Sync()
+		c.must(err)
+		if leader.expect(m, replog.Done); time.Since(began) > 0 {
+			c.Errorf("a sync waits for %v", time.Since(began))
+		}
+	})
+}
