@@ -63,18 +63,18 @@ func TestLogSharesOneFlushWithinAPipeline(t *testing.T) {
 	const flush = 100 * time.Millisecond
 	inLogScene(t, func(s logScene) {
 		slowLogs(flush, s.machines...)
-		for n, between := range []string{"select # -> OK", "time -> ", "wait 1 0 -> 1", "get first -> "} {
+		for n, between := range []string{"select 3 -> OK", "time -> ", "wait 1 0 -> 1", "get first -> "} {
 			s.runFor(3 * flush)
 			began := time.Now()
-			entries := s.entriesOf(func() { s.expect(times(40, n, "set k# <N> -> OK", strings.Replace(between, "#", "3", 1))...) })
-			if took := time.Since(began); took < flush || took >= 2*flush || entries != 40 {
-				t.Errorf("40 writes with %q between them take %v and %d entries, and a flush takes %v", between, took, entries, flush)
+			s.expect(times(40, n, "set k# <N> -> OK", between)...)
+			if took := time.Since(began); took < flush || took >= 2*flush {
+				t.Errorf("40 writes with %q between them take %v, and a flush takes %v", between, took, flush)
 			}
 		}
 	})
 }
 
-func TestLogGivesAdjacentWritesOfAKeyOneEntry(t *testing.T) {
+func TestLogGivesTheWritesOfAPacketOneEntry(t *testing.T) {
 	inLogScene(t, func(s logScene) {
 		for _, m := range s.machines {
 			m.up().Hub().SetEvents("KA")
@@ -89,13 +89,13 @@ func TestLogGivesAdjacentWritesOfAKeyOneEntry(t *testing.T) {
 		s.runFor(time.Second)
 		entries := s.entriesOf(func() {
 			s.expect("set s a -> OK", "append s b -> 2", "get s -> ab", "lpush s x -> WRONGTYPE", "append s c -> 3",
-				"rpush l a -> 1", "rpush l b -> 2", "lpop l -> a", "incr n -> 1", "incr n -> 2")
+				"rpush l a -> 1", "rpush l b -> 2", "lpop l -> a", "incr n -> 1", "append s d -> 4", "get first -> 1", "incr n -> 2")
 		})
 		s.runFor(time.Second)
-		if want := "set append append rpush rpush lpop incrby incrby"; entries != 3 || strings.Join(events, " ") != want {
-			t.Errorf("%d entries and the events %q, want 3 and %q", entries, events, want)
+		if want := "set append append rpush rpush lpop incrby append incrby"; entries != 1 || strings.Join(events, " ") != want {
+			t.Errorf("%d entries and the events %q, want 1 and %q", entries, events, want)
 		}
-		s.at(s.followers[1]).expect("get s -> abc", "lrange l 0 -1 -> b", "get n -> 2")
+		s.at(s.followers[1]).expect("get s -> abcd", "lrange l 0 -1 -> b", "get n -> 2")
 	})
 }
 

@@ -20,15 +20,14 @@ import (
 // maxBurstBytes bounds the records and replies of a burst, which keeps its event loop for as long as they take.
 const maxBurstBytes = 4 * op.Large
 
-// burst is commands of one client that run at once, in their order. Each takes its index before the next one runs, so they
-// need no program. They share their admission and their wait. Adjacent commands on one key also share a load and an
-// entry (burst_key.go).
+// burst is commands of one client that run at once, in their order. Their entries take their indexes in turn, so they
+// need no program. They share their admission and their wait. Up to some tens of them also share an entry (burst_entry.go).
 type burst struct {
 	c     *Coordinator
 	run   Run
 	group *replica.Group
 	to    replicate.Target
-	onKey
+	entry
 
 	requests []*op.Request // that have run
 	tokens   []ring.Token  // of all that were offered
@@ -105,15 +104,12 @@ func (b *burst) runAll(requests []*op.Request) (n int) {
 	b.group.SetProposer(&b.run)
 	b.group.Prefetch(len(requests), func(i int) ring.Token { return b.tokens[i] })
 	for n < len(requests) && b.bytes <= vary.LoopBytes.Or(maxBurstBytes) {
-		end := n + 1
-		for end < len(requests) && b.tokens[end] == b.tokens[n] && string(requests[end].Key) == string(requests[n].Key) {
-			end++
-		}
-		ran, isHeldUp := b.runOnKey(b.tokens[n], requests[n:end])
+		ran, isHeldUp := b.runEntry(requests[n:], b.tokens[n:])
 		if n += ran; isHeldUp {
 			break
 		}
 	}
+	b.dropCopies()
 	b.run.See(b.group.Pending())
 	for _, r := range requests[:n] {
 		if r.Op.Write {
@@ -152,7 +148,7 @@ func (b *burst) free() {
 	b.requests, b.tokens, b.changes, b.bytes, b.done = b.requests[:0], b.tokens[:0], b.changes[:0], 0, nil
 	b.to, b.cmd = replicate.Target{}, replicate.Command{}
 	b.runner.Reset()
-	if b.s.Recycle(); max(cap(b.record), cap(b.call.Buf), b.values.Size()) <= inflight.MaxKept {
+	if cap(b.call.Buf) <= inflight.MaxKept {
 		b.c.bursts.Put(b)
 	}
 }
