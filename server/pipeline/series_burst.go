@@ -7,7 +7,7 @@ import (
 )
 
 // At the leader of a replicated log, a series of plain commands needs no program. Its members run at once as a burst, and
-// each takes its index in turn. Their order is settled then, so the series no longer runs alone. Later commands go on while
+// their entries take their indexes. Their order is fixed then, so the series no longer runs alone. Later commands go on while
 // it waits for the commit, and share its flush.
 //
 // A member that would have to wait ends the burst. It and the members behind it become a series of their own.
