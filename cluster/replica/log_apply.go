@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/invariant"
 )
 
@@ -49,8 +50,8 @@ const (
 )
 
 // applier stores entries in rounds. A round locks the keys of some entries, stages their effects, and stores them in
-// one batch. An entry that has to read what the batch is about to store begins another batch. A long entry, or one
-// that needs the disk, has a round of its own, which lends out its locks.
+// one batch. An entry that has to read what the batch is about to store begins another round. A long entry, or one
+// that needs the disk, has a round of its own. That lends out its locks, as does a round that joins parts.
 type applier struct {
 	log   *Log
 	r     *Replica
@@ -68,10 +69,13 @@ type applier struct {
 	made    []effect        // memory for each of sent
 	keys    []byte          // their engine keys
 	merges  []*Scratch      // borrowed for their merges
+	edits   vclock.Elements // of the parts that are being joined
 
 	// batch has the effects that are staged, up to the entry with the index staged.
-	batch  []*effect
-	staged uint64
+	batch   []*effect
+	staged  uint64
+	changes []Change // see changesOfBatch
+	beside  []Record
 }
 
 // plannedEntry is an entry of a round.
@@ -88,7 +92,7 @@ func (a *applier) round(entries []Entry) (applied int, err error) {
 	before := a.log.Applied()
 	size, err := a.plan(entries)
 	if len(a.planned) > 0 { // an error of a later entry comes again in the next round
-		err = a.run(size > large)
+		err = a.run(size > large || a.joinParts())
 	}
 	if _, waits := err.(*Wait); waits {
 		a.warm()
@@ -104,7 +108,7 @@ func (a *applier) round(entries []Entry) (applied int, err error) {
 func (a *applier) plan(entries []Entry) (size int, err error) {
 	a.reset()
 	entries = entries[:min(len(entries), roundEffects)]
-	a.own, a.staged = a.log.appendFirst(a.own, len(entries)), a.log.Applied()
+	a.own = a.log.appendFirst(a.own, len(entries))
 	own := a.own
 	for i := 0; i < len(entries) && len(a.tokens) < roundEffects && size < roundBytes; i++ {
 		p := plannedEntry{Entry: &entries[i], from: len(a.sent)}
@@ -145,7 +149,7 @@ func (a *applier) add(p plannedEntry) (err error) {
 }
 
 // run stores the planned entries. Unless the round is long, it returns a *Wait at an entry that needs a long round.
-func (a *applier) run(isLong bool) (err error) {
+func (a *applier) run(isLong bool) error {
 	n, token := len(a.tokens), func(i int) ring.Token { return a.tokens[i] }
 	a.made = slices.Grow(a.made, len(a.sent))[:len(a.sent)]
 	if a.group.PrefetchWrites(n, token); isLong {
@@ -154,18 +158,27 @@ func (a *applier) run(isLong bool) (err error) {
 		a.group.Lock(n, token, true)
 	}
 	defer a.group.Unlock()
-	for i := 0; i < len(a.planned) && err == nil; i++ {
-		if err = a.stage(&a.planned[i], isLong); err == errInBatch {
-			if err := a.storeBatch(); err != nil {
-				return err
-			}
-			err = a.stage(&a.planned[i], isLong)
-		}
-	}
-	if err := a.storeBatch(); err != nil {
+	stopped := a.stageAll(isLong)
+	if err := a.storeBatch(); err != nil || stopped == errInBatch {
 		return err
 	}
-	return err
+	return stopped
+}
+
+// stageAll stages the planned entries, or at least one of them unless it returns an error.
+func (a *applier) stageAll(block bool) error {
+	hasChain := a.joinParts()
+	for i := range a.planned {
+		err := a.stage(&a.planned[i], block)
+		if err != nil && hasChain && i > 0 { // earlier entries may have left their parts to this one
+			a.unstage()
+			a.planned = a.planned[:i]
+			return a.stageAll(block)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // stage adds all effects of an entry to the batch, or none.
@@ -233,11 +246,7 @@ func (a *applier) storeBatch() error {
 	if r.frozen.Load() && len(batch) > 0 {
 		return ErrFrozen
 	}
-	var first *Change
-	for _, f := range slices.Backward(batch) {
-		f.Next, first = first, &f.Change
-	}
-	err := a.store.ApplyEntries(a.log.o.Stream, a.staged, first)
+	err := a.store.ApplyEntries(a.log.o.Stream, a.staged, a.changesOfBatch())
 	if a.group.takeBack(); err != nil {
 		return fmt.Errorf("apply the entries up to %d: %w", a.staged, err)
 	}
@@ -248,7 +257,6 @@ func (a *applier) storeBatch() error {
 		r.MarkHoldsData()
 		r.account(&f.transition, f.key, f.Value)
 	}
-	a.batch = batch[:0]
 	if a.log.applied.Store(a.staged); len(a.own) > 0 {
 		a.log.release(a.log.cutUpTo(a.staged))
 	}
@@ -257,14 +265,20 @@ func (a *applier) storeBatch() error {
 
 // reset forgets a round, and lets go of the memory that is not the applier's.
 func (a *applier) reset() {
-	for _, s := range a.merges {
-		a.r.giveBack(s)
-	}
+	a.unstage()
 	a.planned, a.tokens, a.own, a.sent = emptied(a.planned), emptied(a.tokens), emptied(a.own), emptied(a.sent)
-	a.made, a.merges, a.batch = emptied(a.made), emptied(a.merges), emptied(a.batch)
+	a.made, a.changes, a.beside = emptied(a.made), emptied(a.changes), emptied(a.beside)
 	if a.keys = a.keys[:0]; cap(a.keys) > maxKept {
 		a.keys = nil
 	}
+}
+
+// unstage empties the batch.
+func (a *applier) unstage() {
+	for _, s := range a.merges {
+		a.r.giveBack(s)
+	}
+	a.merges, a.batch, a.staged = emptied(a.merges), emptied(a.batch), a.log.Applied()
 }
 
 // emptied returns a list of a round for the next round. It gives up the memory of a large entry.

@@ -61,7 +61,9 @@ var errInBatch = errors.New("the batch has an earlier effect on the key")
 // stageSent makes f of an effect of a payload, and adds it to the batch unless the stored record stays. earlier are the
 // effects of the earlier entries in the batch.
 func (a *applier) stageSent(p *plannedEntry, sent *sentEffect, f *effect, earlier []*effect, block bool) error {
-	*f = effect{key: sent.key}
+	if *f = (effect{key: sent.key}); sent.isContinued {
+		return nil
+	}
 	if a.holdsProof(sent, f, earlier) && (!invariant.Enabled || a.checkProof(f, earlier)) {
 		f.Value, f.Delta, f.Tally = sent.record, sent.delta, sent.tally
 		f.expiry, f.isProved = a.r.countedExpiry(f.key.DB, &f.before), true
@@ -152,10 +154,17 @@ func (a *applier) loadAndMerge(s *Scratch, sent *sentEffect, block bool) (write 
 	if !ready {
 		return nil, new(Wait)
 	}
-	if s.Other.Decode(encoded) != nil || s.Other.Term == 0 || s.Other.Paged() != sent.isPart() {
-		return nil, errPayload
+	if sent.previous == nil {
+		err = sent.decode(&s.Other)
+	} else {
+		a.edits, err = sent.appendEdits(a.edits[:0], &s.Other)
+		s.Other.Collection.Elements = a.edits
 	}
-	if loadErr != nil && (sent.form == formPart || !r.corrupt(loadErr)) {
+	if err != nil {
+		return nil, err
+	}
+	isFirst := sent.buildsOnNothing()
+	if loadErr != nil && (sent.isPart() && !isFirst || !r.corrupt(loadErr)) {
 		return nil, loadErr
 	} else if loadErr != nil {
 		r.loadSalvaged(s, k)
@@ -163,7 +172,7 @@ func (a *applier) loadAndMerge(s *Scratch, sent *sentEffect, block bool) (write 
 	if s.MayBlock = block; r.Forget(k, &s.Other) {
 		encoded = nil
 	}
-	if sent.form == formFirstPart && r.takes(s, k, MergeRule{}) {
+	if isFirst && r.takes(s, k, MergeRule{}) {
 		s.Ignore()
 	}
 	return r.MergeStrict(s, k, MergeRule{isOfLog: true}, encoded)

@@ -3,6 +3,7 @@ package replica_test
 import (
 	"errors"
 	"math/rand/v2"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -67,6 +68,50 @@ func TestEqualFollowersStoreBatchesWithoutALookup(t *testing.T) {
 	}
 	leader.follow(leader)
 	wantSame(leader, follower)
+}
+
+// countingStore counts the records that the applier stores.
+type countingStore struct {
+	engine.Store
+	stored map[string]int
+}
+
+func (s countingStore) ApplyEntries(stream uint16, applied uint64, first *replica.Change) error {
+	for c := first; c != nil; c = c.Next {
+		for _, r := range append(slices.Clip(c.Beside), replica.Record{Key: c.Key, Value: c.Value}) {
+			if r.Value != nil {
+				s.stored[string(r.Key)]++
+			}
+		}
+	}
+	return s.Store.ApplyEntries(stream, applied, first)
+}
+
+func TestTheRecordsOfHotKeysAreStoredOnce(t *testing.T) {
+	leader, follower := openLogPair(t)
+	stores := map[*logNode]countingStore{leader: {leader.store, map[string]int{}}, follower: {follower.store, map[string]int{}}}
+	for n, store := range stores {
+		n.use(store)
+	}
+	leader.run(theKey, zadd(0, 200))
+	for n, store := range stores {
+		n.follow(leader)
+		clear(store.stored)
+	}
+	// The second part removes what the first has added, while those edits still wait in the queue of a bulk.
+	for _, write := range []func(*execution) (string, bool){zadd(200, 240), edit(vclock.TypeSortedSet, removes(210, 240)), zadd(238, 239)} {
+		leader.run(theKey, write)
+		leader.run(otherKey, incrBy(1))
+	}
+	for n, store := range stores {
+		n.follow(leader)
+		if counts := slices.Collect(maps.Values(store.stored)); len(counts) < 3 || slices.Max(counts) > 1 {
+			t.Errorf("the records were stored %v times", counts)
+		}
+	}
+	if wantSame(leader, follower); len(follower.members()) != 211 {
+		t.Errorf("%d members", len(follower.members()))
+	}
 }
 
 // In each case the follower has the sum that the proof names, and has to merge all the same.

@@ -96,8 +96,14 @@ func (m *logModel) tick() hlc.Timestamp {
 
 func (m *logModel) step() {
 	switch n := m.rand.IntN(100); {
-	case n < 55:
-		m.write()
+	case n < 51:
+		m.write(m.drawRun())
+	case n < 55: // a hot key
+		k := m.anyKey()
+		for range 8 {
+			c := m.draw(k)
+			m.write(func(n *logNode) outcome { return n.runTask(c) }, []replica.Key{k})
+		}
 	case n < 60:
 		k := m.anyKey()
 		m.wantOutcome(m.leader.read(k), m.direct.read(k), m.pendingOf(k))
@@ -179,8 +185,7 @@ func (m *logModel) drawRun() (run func(*logNode) outcome, keys []replica.Key) {
 	return func(n *logNode) outcome { return n.runTask(commands[0]) }, keys
 }
 
-func (m *logModel) write() {
-	run, keys := m.drawRun()
+func (m *logModel) write(run func(*logNode) outcome, keys []replica.Key) {
 	if m.rand.IntN(20) == 0 {
 		m.leader.refusal = errors.New("refused")
 		run(m.leader)

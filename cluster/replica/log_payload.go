@@ -7,6 +7,7 @@ import (
 
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/pieces"
 	"kvstore/storage/tally"
 )
@@ -56,6 +57,10 @@ type sentEffect struct {
 	// These are those of formFinished.
 	delta, age   uint64
 	tally, proof []byte
+
+	// These are set by applier.joinParts.
+	previous    *sentEffect
+	isContinued bool
 }
 
 // TokensOf yields the token of each effect of a payload. It decodes no effect, and yields nothing if the tokens are
@@ -133,6 +138,14 @@ func (e *sentEffect) read(in *codec.Reader, size int) {
 	if !isKey || !isKnown || len(e.record) == 0 || !tally.Valid(e.tally) {
 		in.Fail()
 	}
+}
+
+// decode decodes the record.
+func (e *sentEffect) decode(o *vclock.Object) error {
+	if o.Decode(e.record) != nil || o.Term == 0 || o.Paged() != e.isPart() {
+		return errPayload
+	}
+	return nil
 }
 
 func (e *sentEffect) isPart() bool { return e.form >= formPart }

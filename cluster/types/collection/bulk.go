@@ -153,6 +153,15 @@ func (q *queue) grow(n, bytes int) {
 	q.items, q.order = pieces.Grow(q.items, bytes), slices.Grow(q.order, n)
 }
 
+// mayHave reports false if the queue certainly has no change of a key.
+func (q *queue) mayHave(key []byte) bool {
+	if q.isMixed || len(q.order) == 0 {
+		return q.isMixed
+	}
+	last, _ := q.at(q.order[len(q.order)-1])
+	return bytes.Compare(key, last) <= 0
+}
+
 func (q *queue) isFull() bool {
 	return len(q.items) >= maxQueued || len(q.items) >= maxInOrder && !q.isMixed
 }

@@ -5,13 +5,13 @@ import "kvstore/cluster/vclock"
 // The elements of a strict collection do not merge. A replica takes them as its leader has them, and a
 // removal leaves no tombstone.
 
-// Replay applies the edits that a leader's part has.
+// Replay applies the edits of a leader's part, or of several parts in their order. The head is that of the last one.
 func (c *Copy) Replay(edits vclock.Elements) {
 	c.load()
 	c.eachInBulk(edits, func(key, object []byte) {
 		if lives(object) && !c.isPruned(key, object) {
 			c.store(key, object)
-		} else if c.find(&c.elements, key) != nil {
+		} else if c.bulk.elements.mayHave(key) || c.find(&c.elements, key) != nil {
 			c.store(key, nil)
 		}
 	})
