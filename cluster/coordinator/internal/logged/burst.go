@@ -3,9 +3,7 @@ package logged
 import (
 	"time"
 
-	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/internal/replicate"
-	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/flush"
 	"kvstore/cluster/op"
@@ -22,6 +20,8 @@ const maxBurstBytes = 4 * op.Large
 
 // burst is commands of one client that run at once, in their order. Their entries take their indexes in turn, so they
 // need no program. They share their admission and their wait. Up to some tens of them also share an entry (burst_entry.go).
+//
+// A burst is free again before the commit, so the next one finds its memory in the processor's cache. Only its replies wait.
 type burst struct {
 	c     *Coordinator
 	run   Run
@@ -29,11 +29,9 @@ type burst struct {
 	to    replicate.Target
 	entry
 
-	requests []*op.Request // that have run
-	tokens   []ring.Token  // of all that were offered
-	changes  []*nodestate.Change
-	bytes    int // of the records and the replies
-	done     op.Completer
+	tokens  []ring.Token        // of all requests that were offered
+	changes []*nodestate.Change // of the entries so far
+	bytes   int                 // of the records and the replies
 }
 
 func newBurst(c *Coordinator) *burst {
@@ -54,18 +52,17 @@ func (c *Coordinator) RunBurst(v *quorum.View, requests []*op.Request, done op.C
 		return 0, 0
 	}
 	b := c.bursts.Get().(*burst)
+	defer b.free()
 	if b.run.Begin(log); b.admit(v, requests) {
 		n = b.runAll(requests)
 	}
 	if n == 0 {
-		b.free()
 		return 0, 0
 	}
-	b.requests, b.done = append(b.requests, requests[:n]...), done
-	for _, r := range b.requests {
+	for _, r := range requests[:n] {
 		bytes += len(r.Out)
 	}
-	c.Await(&b.run, &b.to, bytes, b)
+	c.Await(&b.run, &b.to, bytes, b.leaveReplies(requests[:n], done))
 	return n, bytes
 }
 
@@ -112,7 +109,7 @@ func (b *burst) runAll(requests []*op.Request) (n int) {
 	b.dropCopies()
 	b.run.See(b.group.Pending())
 	for _, r := range requests[:n] {
-		if r.Op.Write {
+		if r.Err, r.Needs = nil, flush.None; r.Op.Write {
 			b.c.node.CountWrite(r)
 		} else {
 			b.c.node.CountRead(r)
@@ -121,34 +118,13 @@ func (b *burst) runAll(requests []*op.Request) (n int) {
 	return n
 }
 
-// Committed implements Waiter.
-func (b *burst) Committed(err error) {
-	node := b.c.node
-	if err == message.ErrMoved { // the arguments are gone, so nothing runs again
-		err = op.ErrNoQuorum
-	}
-	for _, change := range b.changes {
-		node.EndChange(change, true)
-	}
-	for _, r := range b.requests {
-		if r.Err, r.Needs = err, flush.None; err != nil {
-			r.Out = r.Out[:0]
-			node.Metrics.Count(err)
-		}
-	}
-	first, done := b.requests[0], b.done
-	b.free()
-	done.Complete(first)
-}
-
 func (b *burst) free() {
 	b.c.node.Owner.Release(&b.to.Grant)
-	clear(b.requests)
 	clear(b.changes)
-	b.requests, b.tokens, b.changes, b.bytes, b.done = b.requests[:0], b.tokens[:0], b.changes[:0], 0, nil
+	b.tokens, b.changes, b.bytes = b.tokens[:0], b.changes[:0], 0
 	b.to, b.cmd = replicate.Target{}, replicate.Command{}
 	b.runner.Reset()
-	if cap(b.call.Buf) <= inflight.MaxKept {
+	if max(cap(b.call.Buf), cap(b.call.Out)) <= maxBurstBytes {
 		b.c.bursts.Put(b)
 	}
 }

@@ -30,7 +30,7 @@ type Coordinator struct {
 	replicas *replicate.Coordinator
 	writes   Writes
 
-	bursts, waits sync.Pool
+	bursts, replies, waits sync.Pool
 }
 
 // Writes is all that this package needs of package writes.
@@ -43,6 +43,7 @@ type Writes interface {
 func New(node *nodestate.Node, replicas *replicate.Coordinator) *Coordinator {
 	c := &Coordinator{node: node, replicas: replicas}
 	c.bursts.New = func() any { return newBurst(c) }
+	c.replies.New = func() any { return &replies{c: c} }
 	c.waits.New = func() any { return &wait{c: c} }
 	return c
 }
