@@ -10,6 +10,7 @@ import (
 	"kvstore/storage/invariant"
 	"kvstore/storage/key"
 	"kvstore/storage/pieces"
+	"kvstore/storage/recycle"
 )
 
 // overlay has the records and pages of one stripe that wait for their entries to be applied; see Log.
@@ -228,7 +229,7 @@ func (s *stripe) getPending(dst []byte, t ring.Token, stored []byte, block bool)
 		return dst, 0, true, nil
 	}
 	if value, index = v.Value, v.entry.index; len(value) <= maxKept {
-		dst = append(dst, value...)
+		dst = recycle.Append(dst, value)
 		o.mu.Unlock()
 		return dst, index, true, nil
 	}

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"kvstore/storage/prefetch"
+	"kvstore/storage/recycle"
 )
 
 // MaxPooledBuffer is the capacity of the largest buffer that returns to a pool. Larger ones held a
@@ -45,7 +46,9 @@ func (p *pools) call() *call {
 }
 
 func (p *pools) freeCall(c *call) {
-	if cap(c.Out) > MaxPooledBuffer {
+	if c.ranInBurst {
+		c.Out, c.ranInBurst = recycle.Release(c.Out), false
+	} else if cap(c.Out) > MaxPooledBuffer {
 		c.Out = nil
 	}
 	if c.More != nil {

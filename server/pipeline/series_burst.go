@@ -41,6 +41,9 @@ func (g *series) runBurst() bool {
 	if g.requests = g.requests[:0]; n == 0 {
 		return false
 	}
+	for _, m := range rest[:n] {
+		m.call.ranInBurst = true
+	}
 	g.stage, g.span, g.burstBytes = runsBurst, n, bytes
 	p.Queue.countBurst(n, bytes)
 	if p.alone.endExclusive(); n < len(rest) {

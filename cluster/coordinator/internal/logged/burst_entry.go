@@ -20,6 +20,9 @@ var errHeldUp = op.Internal("the command cannot run at once")
 // maxEntryCommands bounds the commands of one entry, and so the time for which a burst keeps the lock of a key.
 const maxEntryCommands = 32
 
+// usualOverhead is enough for what most records have beside their value.
+const usualOverhead = 128
+
 // entry is the commands of a burst that have run since it last proposed. It has the locks of their keys. The commands on one
 // key run on one working copy, whose last version is their effect. Each keeps its reply and its events.
 type entry struct {
@@ -66,15 +69,17 @@ func (b *burst) runEntry(requests []*op.Request, tokens []ring.Token) (n int, is
 func (b *burst) runCommands(requests []*op.Request, tokens []ring.Token) (n int, isSpoilt bool, _ error) {
 	b.dropCopies()
 	for i, r := range requests {
-		k := b.copyOf(r, tokens[i])
+		k := b.copyOf(replica.Key{Token: tokens[i], DB: r.DB, Name: r.Key})
 		if k == nil {
 			return i, false, nil // the next entry begins without a lock, so it may wait for this one
 		}
 		hadEffect, isLast := k.hasEffect, !slices.Contains(tokens[i+1:len(requests)], tokens[i])
-		if err := b.runOn(k, r, isLast); err != nil {
+		b.cmd.Op, b.cmd.Args, b.cmd.Proto = r.Op, r.Args, r.Proto
+		if err := b.runOn(k, isLast); err != nil {
 			k.hasEffect = false
 			return i, hadEffect, err
 		}
+		r.Out, r.Found, r.Examined, r.More = recycle.Append(r.Out[:0], b.call.Out), b.call.Exists, len(b.call.Value), nil
 		open := k.s.Opened()
 		if b.bytes > maxBurstBytes || open != nil && open.IsFilling() || vary.Batch.IsSkipped() {
 			return i + 1, false, nil
@@ -83,54 +88,51 @@ func (b *burst) runCommands(requests []*op.Request, tokens []ring.Token) (n int,
 	return len(requests), false, nil
 }
 
-// copyOf returns the working copy of a request's key, or nil if it cannot get the lock.
-func (b *burst) copyOf(r *op.Request, t ring.Token) (k *workingCopy) {
+// copyOf returns the working copy of a key, or nil if it cannot get the lock.
+func (b *burst) copyOf(key replica.Key) (k *workingCopy) {
 	for _, k = range b.copies {
-		if k.key.Token == t && string(k.key.Name) == string(r.Key) {
+		if k.key.Token == key.Token && k.key.DB == key.DB && string(k.key.Name) == string(key.Name) {
 			return k
 		}
 	}
-	if !b.group.TryLock(t) {
+	if !b.group.TryLock(key.Token) {
 		return nil
 	}
 	if k == nil || k.hasEffect {
 		k = inflight.AppendReused(&b.copies)
 	}
-	k.key, k.hasEffect, k.hasEvents = replica.Key{Token: t, DB: r.DB, Name: r.Key}, false, false
+	k.key, k.hasEffect, k.hasEvents = key, false, false
 	return k
 }
 
-// runOn runs a request on its working copy, which it loads unless that has an effect. A command that replaces a string first
+// runOn runs b.cmd on its working copy, which it loads unless that has an effect. A command that replaces a string first
 // tries to do without its value.
-func (b *burst) runOn(k *workingCopy, r *op.Request, isLast bool) error {
+func (b *burst) runOn(k *workingCopy, isLast bool) error {
 	if k.hasEffect {
-		return b.runCommand(k, r, isLast)
+		return b.runCommand(k, isLast)
 	}
-	for whole := !r.Op.Write || !r.Op.MayReplace(r.Args); ; whole = true {
+	for whole := !b.cmd.Op.Write || !b.cmd.Op.MayReplace(b.cmd.Args); ; whole = true {
 		if ready, err := b.group.LoadFor(&k.s, k.key, false, whole); !ready || err != nil {
 			return errHeldUp
 		}
 		b.bytes += len(k.s.Stored())
-		if err := b.runCommand(k, r, isLast); err != vclock.ErrOutline || whole {
+		if err := b.runCommand(k, isLast); err != vclock.ErrOutline || whole {
 			return err
 		}
 	}
 }
 
-// runCommand gives a request its reply, and its working copy the effect. isLast says that no later command has its key.
-func (b *burst) runCommand(k *workingCopy, r *op.Request, isLast bool) error {
-	c := &b.call
-	if b.c.node.CheckProtocol(r.Op) != nil || replicate.IsCostly(&k.s, r.Op, r.Args) {
+// runCommand leaves the reply in b.call, and gives the working copy the effect. isLast says that no later command has its key.
+func (b *burst) runCommand(k *workingCopy, isLast bool) error {
+	if b.c.node.CheckProtocol(b.cmd.Op) != nil || replicate.IsCostly(&k.s, b.cmd.Op, b.cmd.Args) {
 		return errHeldUp
 	}
-	b.to.Key, b.cmd.Op, b.cmd.Args, b.cmd.Proto, c.Out = k.key, r.Op, r.Args, r.Proto, r.Out[:0]
+	b.to.Key = k.key
 	inherited, err := b.runner.RunStrict(&k.s, &k.s.Object, false)
-	r.Found, r.Examined, r.More = c.Exists, len(c.Value), nil
-	if err == nil && c.Does() != op.NoEffect {
+	if err == nil && b.call.Does() != op.NoEffect {
 		err = b.takeEffect(k, inherited, isLast)
 	}
-	r.Out, c.Out = c.Out, nil
-	b.bytes += len(r.Out)
+	b.bytes += len(b.call.Out)
 	return err
 }
 
@@ -148,12 +150,21 @@ func (b *burst) takeEffect(k *workingCopy, inherited int64, isLast bool) error {
 		return err
 	}
 	if k.hasEffect, k.record = true, k.record[:0]; encodesNow && !k.s.Object.Collection.Used {
-		k.record = k.s.Object.Append(k.record)
+		k.encode()
 	}
 	if c.Notifies != 0 {
 		b.noteEvents(k, isFirst)
 	}
 	return nil
+}
+
+// encode sets record, for an object that is no collection.
+func (k *workingCopy) encode() {
+	size := usualOverhead
+	for i := range k.s.Object.Siblings {
+		size += len(k.s.Object.Siblings[i].Value)
+	}
+	k.record = k.s.Object.Append(recycle.Grow(k.record[:0], size))
 }
 
 // noteEvents follows a command with an effect.
@@ -182,7 +193,7 @@ func (b *burst) propose(by *op.Request) (err error) {
 				return err
 			}
 		case len(write) == 0:
-			k.record = o.Append(write)
+			k.encode()
 			write = k.record
 		}
 		k.s.Reported = true
