@@ -99,6 +99,27 @@ func TestLogGivesTheWritesOfAPacketOneEntry(t *testing.T) {
 	})
 }
 
+// A program at the leader has one entry and the same effects, whether it can run as a burst or has to run again.
+func TestLogGivesAProgramOneEntry(t *testing.T) {
+	inLogScene(t, func(s logScene) {
+		script := func(body string) string { return `eval "redis.call('incr', 'runs') ` + body + ` return 1" 1 runs -> 1` }
+		for i, rows := range [][]string{
+			{"multi -> OK", "incr runs -> QUEUED", "set s a -> QUEUED", "append s b -> QUEUED", "lpush s x -> QUEUED", "exec -> 1 OK 2 WRONGTYPE"},
+			{"multi -> OK", "incr runs -> QUEUED", "rpush l a b -> QUEUED", "mget s first -> QUEUED", "lpop l -> QUEUED", "exec -> 2 2 ab 1 a"},
+			{script("for i = 1, 3 do redis.call('set', 'few' .. i, redis.call('get', 's') .. i) end")},
+			{script("for i = 1, 40 do redis.call('set', 'many' .. i, i) end")},
+			{script("for i = 1, 2000 do redis.call('incr', 'long') end")},
+			{script("redis.call('publish', 'news', 'x')")},
+		} {
+			if entries := s.entriesOf(func() { s.expect(rows...) }); entries != 1 {
+				t.Errorf("%q has %d entries", rows, entries)
+			}
+			s.expect(fmt.Sprint("get runs -> ", i+1))
+		}
+		s.at(s.followers[0]).expect("mget few1 few3 many40 long -> ab1 ab3 40 2000", "lrange l 0 -1 -> b")
+	})
+}
+
 // The disks of both followers hang, so no entry is committed. Nothing may tell of it, whichever way it takes.
 func TestLogTellsOfNoEntryBeforeItsCommit(t *testing.T) {
 	const flush = 400 * time.Millisecond
@@ -137,15 +158,18 @@ func TestLogAnswersWithoutAMajority(t *testing.T) {
 	inLogScene(t, func(s logScene) {
 		s.separate(s.leader.index, s.followers[0].index, s.followers[1].index)
 		single, program, read := s.at(s.leader).later("incr a"), s.at(s.leader).later("mset b 1 c 1"), s.at(s.leader).later("get first")
+		reads := s.at(s.leader).later("mget first second")
 		s.expect("set d 1 -> TIMEOUT", "set e 1 -> TIMEOUT")
-		s.await(time.Minute, "all replies", func() bool { return len(*single)+len(*program)+len(*read) == 3 })
+		s.await(time.Minute, "all replies", func() bool { return len(*single)+len(*program)+len(*read)+len(*reads) == 4 })
 		for _, reply := range slices.Concat(*single, *program) {
 			if !strings.HasPrefix(reply, "TIMEOUT") {
 				t.Errorf("a write with an index gets %q", reply)
 			}
 		}
-		if reply := (*read)[0]; !strings.HasPrefix(reply, "TIMEOUT") && !strings.HasPrefix(reply, "NOQUORUM") {
-			t.Errorf("a leader without a majority answers a read with %q", reply)
+		for _, reply := range slices.Concat(*read, *reads) {
+			if !strings.HasPrefix(reply, "TIMEOUT") && !strings.HasPrefix(reply, "NOQUORUM") {
+				t.Errorf("a leader without a majority answers a read with %q", reply)
+			}
 		}
 		s.expect("set f 1 -> NOQUORUM", "set g 1 -> NOQUORUM")
 	})

@@ -11,6 +11,9 @@ const MaxKept = 64 << 10
 // FewKeys is the number of keys up to which a search is faster than a map.
 const FewKeys = 32
 
+// MaxLoopSteps bounds the work of a transaction on an event loop to about a millisecond.
+const MaxLoopSteps = 1024
+
 // SizeOf is what Keep copies.
 func SizeOf(key []byte, args [][]byte) (size int) {
 	size = len(key)

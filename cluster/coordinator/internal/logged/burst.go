@@ -5,7 +5,6 @@ import (
 
 	"kvstore/cluster/coordinator/internal/replicate"
 	"kvstore/cluster/coordinator/nodestate"
-	"kvstore/cluster/flush"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/quorum"
@@ -28,6 +27,8 @@ type burst struct {
 	group *replica.Group
 	to    replicate.Target
 	entry
+	program program
+	step    *op.Step // of the program, while it runs; else nil
 
 	tokens  []ring.Token        // of all requests that were offered
 	changes []*nodestate.Change // of the entries so far
@@ -47,13 +48,19 @@ func newBurst(c *Coordinator) *burst {
 // Unless none has run, done gets the first request once all that have run have their outcome. That may be before
 // RunBurst returns. Their own Done is not called. The turn has to end afterwards.
 func (c *Coordinator) RunBurst(v *quorum.View, requests []*op.Request, done op.Completer) (n, bytes int) {
-	log := c.LogOf(v, requests[0].DB)
-	if log == nil || !log.Status().IsServing {
+	b := c.beginBurst(v, requests[0].DB)
+	if b == nil {
 		return 0, 0
 	}
-	b := c.bursts.Get().(*burst)
 	defer b.free()
-	if b.run.Begin(log); b.admit(v, requests) {
+	first := requests[0]
+	for _, r := range requests {
+		invariant.Check(r.DB == first.DB && r.Op != op.Transaction, "logged: a burst has a program, or several databases")
+		if b.tokens = append(b.tokens, ring.TokenOf(r.DB, r.Key)); r.Op.Write && !first.Op.Write {
+			first = r
+		}
+	}
+	if b.admit(v, first, b.tokens[0]) {
 		n = b.runAll(requests)
 	}
 	if n == 0 {
@@ -66,19 +73,25 @@ func (c *Coordinator) RunBurst(v *quorum.View, requests []*op.Request, done op.C
 	return n, bytes
 }
 
-// admit makes the checks that all requests have in common. After false they take the general way, which waits or names
-// the error.
-func (b *burst) admit(v *quorum.View, requests []*op.Request) bool {
-	node, now, first := b.c.node, time.Now(), requests[0]
-	for _, r := range requests {
-		invariant.Check(r.DB == requests[0].DB && r.Op != op.Transaction, "logged: a burst has a program, or several databases")
-		if b.tokens = append(b.tokens, ring.TokenOf(r.DB, r.Key)); r.Op.Write && !first.Op.Write {
-			first = r
-		}
+// beginBurst returns an empty burst on the log of a database, or nil unless that serves here.
+func (c *Coordinator) beginBurst(v *quorum.View, db uint8) *burst {
+	log := c.LogOf(v, db)
+	if log == nil || !log.Status().IsServing {
+		return nil
 	}
+	b := c.bursts.Get().(*burst)
+	b.run.Begin(log)
+	b.group.SetProposer(&b.run)
+	return b
+}
+
+// admit makes the checks that all requests have in common. first is the first write, if there is any. After false they take the
+// general way, which waits or names the error.
+func (b *burst) admit(v *quorum.View, first *op.Request, t ring.Token) bool {
+	node, now := b.c.node, time.Now()
 	levels, err := b.c.Raise(v, first)
 	levels, timeout := node.LevelsAndTimeout(levels, first.Op.Write)
-	b.to.Aim(v, replica.Key{Token: b.tokens[0]}, levels)
+	b.to.Aim(v, replica.Key{Token: t}, levels)
 	b.to.Strict, b.to.Deadline, b.cmd.Began = true, node.Deadline(now, timeout, levels.Limit), now
 	if node.NoticePause(now); err != nil || v.Leaving || !reachesMajority(v, b.to.Partition) {
 		return false
@@ -98,8 +111,7 @@ func (b *burst) takesWrites(r *op.Request, now time.Time) bool {
 
 // runAll runs requests until one would have to wait, and returns their number.
 func (b *burst) runAll(requests []*op.Request) (n int) {
-	b.group.SetProposer(&b.run)
-	b.group.Prefetch(len(requests), func(i int) ring.Token { return b.tokens[i] })
+	b.prefetch()
 	for n < len(requests) && b.bytes <= vary.LoopBytes.Or(maxBurstBytes) {
 		ran, isHeldUp := b.runEntry(requests[n:], b.tokens[n:])
 		if n += ran; isHeldUp {
@@ -107,15 +119,12 @@ func (b *burst) runAll(requests []*op.Request) (n int) {
 		}
 	}
 	b.dropCopies()
-	b.run.See(b.group.Pending())
-	for _, r := range requests[:n] {
-		if r.Err, r.Needs = nil, flush.None; r.Op.Write {
-			b.c.node.CountWrite(r)
-		} else {
-			b.c.node.CountRead(r)
-		}
-	}
 	return n
+}
+
+// prefetch announces the loads of the keys in tokens.
+func (b *burst) prefetch() {
+	b.group.Prefetch(len(b.tokens), func(i int) ring.Token { return b.tokens[i] })
 }
 
 func (b *burst) free() {

@@ -127,7 +127,9 @@ func (b *burst) runCommand(k *workingCopy, isLast bool) error {
 	if b.c.node.CheckProtocol(b.cmd.Op) != nil || replicate.IsCostly(&k.s, b.cmd.Op, b.cmd.Args) {
 		return errHeldUp
 	}
-	b.to.Key = k.key
+	if b.to.Key = k.key; b.step != nil {
+		defer b.step.EndTiming(b.step.StartTiming(&k.s.Object, len(k.s.Stored())))
+	}
 	inherited, err := b.runner.RunStrict(&k.s, &k.s.Object, false)
 	if err == nil && b.call.Does() != op.NoEffect {
 		err = b.takeEffect(k, inherited, isLast)

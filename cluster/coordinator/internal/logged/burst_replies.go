@@ -1,8 +1,10 @@
 package logged
 
 import (
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/flush"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 )
@@ -14,19 +16,54 @@ type replies struct {
 	requests []*op.Request // have their replies already
 	changes  []*nodestate.Change
 	done     op.Completer
+	program  keptProgram
 }
 
-// leaveReplies takes the grant and the reports from a burst whose requests have run.
+// keptProgram is a copy of a transaction that has only read. It runs again if the term ends before it is confirmed.
+type keptProgram struct {
+	mem, key []byte
+	args     [][]byte // empty if there is no such transaction
+}
+
+// leaveReplies follows the last command of a burst. It counts the requests that have run, and takes over the grant and the reports.
 func (b *burst) leaveReplies(requests []*op.Request, done op.Completer) *replies {
+	b.run.See(b.group.Pending())
+	for _, r := range requests {
+		if r.Err, r.Needs = nil, flush.None; r.Op.Write {
+			b.c.node.CountWrite(r)
+		} else {
+			b.c.node.CountRead(r)
+		}
+	}
 	w := b.c.replies.Get().(*replies)
 	w.requests, w.changes, w.done = append(w.requests, requests...), append(w.changes, b.changes...), done
 	w.grant, b.to.Grant = b.to.Grant, b.to.Grant.Copy()
 	return w
 }
 
+func (w *replies) keepProgram(r *op.Request) {
+	p := &w.program
+	p.mem, p.key, p.args = inflight.Keep(p.mem, r.Key, append(p.args, r.Args...))
+}
+
+// runAgain passes the kept program to the next leader.
+func (w *replies) runAgain() {
+	r := w.requests[0]
+	w.c.node.Owner.Release(&w.grant)
+	r.Key, r.Args, r.NoCopy, r.IsCounted = w.program.key, w.program.args, false, true
+	w.program = keptProgram{} // the request may refer to that memory for longer
+	r.Track.Begin()
+	w.c.writes.Submit(w.c.node.View(), r)
+	w.free()
+}
+
 // Committed implements Waiter.
 func (w *replies) Committed(err error) {
 	node := w.c.node
+	if err == message.ErrMoved && len(w.program.args) > 0 {
+		w.runAgain()
+		return
+	}
 	if err == message.ErrMoved { // the arguments are gone, so nothing runs again
 		err = op.ErrNoQuorum
 	}
@@ -49,5 +86,7 @@ func (w *replies) free() {
 	clear(w.requests)
 	clear(w.changes)
 	w.requests, w.changes, w.done, w.grant = w.requests[:0], w.changes[:0], nil, owner.Grant{}
-	w.c.replies.Put(w)
+	if w.program.args = w.program.args[:0]; cap(w.program.mem) <= inflight.MaxKept {
+		w.c.replies.Put(w)
+	}
 }

@@ -37,6 +37,10 @@ type Coordinator struct {
 type Writes interface {
 	// IsHeld reports whether a write or a claim holds a key. The caller holds the key's lock.
 	IsHeld(ring.Token) bool
+	// Programs returns the interpreter of transactions, or nil.
+	Programs() op.Programs
+	// Submit starts a write or a transaction the general way.
+	Submit(*quorum.View, *op.Request)
 }
 
 // New returns the coordinator of a node's logged requests.

@@ -6,8 +6,9 @@
 // # Three ways to the log
 //
 //	a burst        runs commands of one client at once and in their order, with one wait for all (burst.go)
+//	               or the steps of a short transaction (program.go)
 //	a write        of package writes may wait first: for the lead, a claim or the disk
-//	a transaction  of package txn has all its keys in one entry
+//	a transaction  of package txn may wait too, and has all its keys in one entry
 //
 // Each of them has a Run (run.go), makes its versions with a replicate.Runner, and ends with Coordinator.Await (wait.go).
 // A read is a burst of one command. If that cannot run at once, or another node leads, the read becomes a query.

@@ -264,7 +264,7 @@ func (b *branch) runClaimed(steps []*op.Step, tags []stepTag) error {
 
 // expectKeys makes room for the keys of some steps at once, which the index takes for its size too.
 func (b *branch) expectKeys(n int) {
-	if n > maxInlineSteps {
+	if n > inflight.MaxLoopSteps {
 		b.keys, b.ofSteps = slices.Grow(b.keys, n), slices.Grow(b.ofSteps, n)
 	}
 }

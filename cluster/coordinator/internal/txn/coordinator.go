@@ -80,8 +80,6 @@ const (
 	maxCopies = op.MaxTxnKeys + 4*inflight.MaxTasks
 	// A branch reserves copyMemory for each working copy, for reservedCopies at a time.
 	copyMemory, reservedCopies = 4 << 10, 1024
-	// maxInlineSteps bounds the work of a transaction on an event loop to about a millisecond.
-	maxInlineSteps = 1024
 )
 
 // maxTxnLoaded bounds the bytes of the records that a transaction reads at one node.

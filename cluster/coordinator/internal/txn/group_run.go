@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/internal/progress"
 	"kvstore/cluster/coordinator/internal/writes"
 	"kvstore/cluster/coordinator/message"
@@ -244,7 +245,7 @@ func (p *sharedProgram) finish(err error) {
 // Do implements Tx.
 func (m *groupedTxn) Do(steps []op.Step) error {
 	waitsOften := len(m.slow.remotes) > 0 && m.steps >= fewSteps && m.local.exceedsShare(m.began)
-	isLong := m.steps+len(steps) > vary.LoopSteps.Or(maxInlineSteps) || waitsOften
+	isLong := m.steps+len(steps) > vary.LoopSteps.Or(inflight.MaxLoopSteps) || waitsOften
 	if m.own.isOpen && m.steps > vary.SharedReads.Or(maxSharedReads) && m.local.writingSteps == m.writtenBefore {
 		m.own.readsMany = true
 	}

@@ -1,6 +1,8 @@
 package txn
 
 import (
+	"time"
+
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/internal/writes"
 	"kvstore/cluster/op"
@@ -49,30 +51,38 @@ func planStart(e entrant) startPlan {
 
 // Transact runs the program in a job's arguments.
 func (c *Coordinator) Transact(j *writes.Job, from writes.Arrival) {
-	c.node.Metrics.Transactions.Add(1)
+	c.Count(j.Cmd.Args)
 	t := c.pool.Get().(*txn)
 	t.job, t.routed, t.programs = j, from != writes.Keyless, c.writes.Programs()
 	t.warming = warming{}
-	if weight := c.spans.Weigh(); weight > 0 {
-		t.listKeys()
-		c.spans.Note(j.Cmd.Began, t.tiedKeys, weight)
-	}
 	t.start(from)
 }
 
-// listKeys sets tiedKeys to all keys that the program declares, and isOpen.
-func (t *txn) listKeys() (readOnly bool) {
+// Count counts a program in the metrics, and in the samples of package span.
+func (c *Coordinator) Count(args [][]byte) {
+	c.node.Metrics.Transactions.Add(1)
+	if weight := c.spans.Weigh(); weight > 0 {
+		t := c.pool.Get().(*txn)
+		t.programs = c.writes.Programs()
+		t.listKeys(args)
+		c.spans.Note(time.Now(), t.tiedKeys, weight)
+		c.pool.Put(t)
+	}
+}
+
+// listKeys sets tiedKeys to all keys that a program declares, and isOpen.
+func (t *txn) listKeys(args [][]byte) (readOnly bool) {
 	if t.tiedKeys = t.tiedKeys[:0]; t.addKey == nil {
 		t.addKey = func(db uint8, key []byte) { t.tiedKeys = append(t.tiedKeys, ring.TokenOf(db, key)) }
 	}
-	t.isOpen, readOnly = t.programs.Keys(t.job.Cmd.Args, t.addKey)
+	t.isOpen, readOnly = t.programs.Keys(args, t.addKey)
 	return readOnly
 }
 
 // start carries out planStart. It is called again after a wait for the disk.
 func (t *txn) start(from writes.Arrival) {
 	c, j := t.c, t.job
-	t.entrant = entrant{isLong: j.Size() > op.Large || c.node.Options.Replica.Pressed(), keyIsBusy: t.routed && c.groups.hasManyUnacked(j.To.Key.Token)}
+	t.entrant = entrant{isLong: j.IsLong() || c.node.Options.Replica.Pressed(), keyIsBusy: t.routed && c.groups.hasManyUnacked(j.To.Key.Token)}
 	plan := t.planStart()
 	if plan == atOnce {
 		if !vary.AtOnce.IsSkipped() && (t.runAtOnce(from) || t.warm(t.local.cold)) {
@@ -100,7 +110,7 @@ func (t *txn) planStart() startPlan {
 func (t *txn) surveyKeys() {
 	j, v, hasOthers, isSpread := t.job, t.job.To.View, false, false
 	t.local.v, t.token = v, j.To.Key.Token
-	readOnly := t.listKeys()
+	readOnly := t.listKeys(j.Cmd.Args)
 	if !t.routed && len(t.tiedKeys) > 0 {
 		t.token = t.tiedKeys[0]
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/internal/writes"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
@@ -224,7 +225,7 @@ func (t *txn) Do(steps []op.Step) error {
 	case t.slow != nil:
 		defer t.slow.noteWait(time.Now())
 		t.err = t.slow.do(steps)
-	case t.steps > vary.LoopSteps.Or(maxInlineSteps):
+	case t.steps > vary.LoopSteps.Or(inflight.MaxLoopSteps):
 		return t.Detach()
 	default:
 		t.severalKeys = t.severalKeys || t.routed && !isOnKey(&steps[0], t.job.To.Key)

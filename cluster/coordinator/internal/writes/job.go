@@ -116,6 +116,9 @@ func (j *Job) Writer() nodestate.Writer {
 // Size returns the bytes of the key and the arguments.
 func (j *Job) Size() int { return inflight.SizeOf(j.To.Key.Name, j.Cmd.Args) }
 
+// IsLong reports whether a transaction is large, or is known to need a goroutine.
+func (j *Job) IsLong() bool { return j.Size() > op.Large || j.req != nil && j.req.IsLong }
+
 // Keep copies the key and the arguments.
 func (j *Job) Keep() {
 	if j.Cmd.Kept {
