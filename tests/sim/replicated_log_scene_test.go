@@ -120,6 +120,21 @@ func TestLogGivesAProgramOneEntry(t *testing.T) {
 	})
 }
 
+// Earlier replies to MULTI and its commands would cost a system call. Those to other commands must not wait.
+func TestLogAnswersMultiTogetherWithExec(t *testing.T) {
+	const flush = 100 * time.Millisecond
+	inLogScene(t, func(s logScene) {
+		slowLogs(flush, s.machines...)
+		alone, behindPing := s.later("multi", "incr a", "incr b", "exec"), s.at(s.leader).later("ping", "multi", "incr c", "exec")
+		if s.runFor(flush / 2); len(*alone) != 0 || len(*behindPing) != 3 {
+			t.Errorf("before the commit: %q and %q", *alone, *behindPing)
+		}
+		if s.runFor(3 * flush); len(*alone) != 4 || len(*behindPing) != 4 {
+			t.Errorf("after the commit: %q and %q", *alone, *behindPing)
+		}
+	})
+}
+
 // The disks of both followers hang, so no entry is committed. Nothing may tell of it, whichever way it takes.
 func TestLogTellsOfNoEntryBeforeItsCommit(t *testing.T) {
 	const flush = 400 * time.Millisecond
