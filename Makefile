@@ -36,8 +36,8 @@ package: ## build a .deb, a .tar.gz, a container image and the Helm chart in dis
 	deploy/package dist $(ARCHS)
 
 # By itself each family of the simulator runs its first seed. `make test-sim` runs SOME_SEEDS, and `make test-release` MORE_SEEDS.
-SOME_SEEDS := -seeds=4 -bank=3 -blackouts=4 -order=3 -steps=3 -previews=3 -strict=6 -failovers=6 -elements=4 -streams=3 -reads=3 -evictions=2 -resets=2 -documents=2 -carts=9 -databases=6
-MORE_SEEDS := -seeds=20 -bank=9 -blackouts=40 -order=10 -steps=20 -repeaters=40 -roamers=20 -instants=12 -previews=20 -strict=18 -failovers=16 -elements=16 -streams=8 -reads=8 -evictions=6 -resets=6 $\
+SOME_SEEDS := -seeds=4 -bank=3 -blackouts=4 -order=3 -steps=3 -previews=3 -strict=6 -logs=8 -failovers=6 -elements=4 -streams=3 -reads=3 -evictions=2 -resets=2 -documents=2 -carts=9 -databases=6
+MORE_SEEDS := -seeds=20 -bank=9 -blackouts=40 -order=10 -steps=20 -repeaters=40 -roamers=20 -instants=12 -previews=20 -strict=18 -logs=36 -failovers=16 -elements=16 -streams=8 -reads=8 -evictions=6 -resets=6 $\
 	-documents=4 -carts=60 -databases=60 -centres=5 -outages=3 -removals=2 -races=3 -illnesses=4 -handovers=20
 
 # The simulator takes longest, so it begins first. Six tests of a package run at once, because those of whole nodes mostly wait.

@@ -154,6 +154,13 @@
 //
 // A node that replaces a dead member is appointed: its copy is filled from the other replicas.
 //
+// # Beside a replicated log
+//
+// A Log brings each copy the records of the strict databases, and keeps it at one state of their history. So each message
+// with records names the index that they reflect, and a copy whose log is not as far leaves the logged ones out
+// (logged.go). A copy with a hole takes all. Fills and the repair of damage open one first, and the log closes it by
+// Compare. A horizon rises only after all replicas have applied it as an entry.
+//
 // # Data centres
 //
 // A record crosses to another data centre once. Fills and entering nodes begin with the nearest source. A round

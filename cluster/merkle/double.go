@@ -50,7 +50,7 @@ func (k *Keeper) send(ctx context.Context, to ring.NodeID, body []byte) ([]byte,
 	if err := k.checkSize(r); err != nil {
 		return nil, err
 	}
-	if hasRecords := body[0] == opPush || body[0] == opElements; hasRecords {
+	if hasRecords := body[0] == opPush || body[0] == opElements || body[0] == opLogged; hasRecords {
 		if err := k.o.Store.Commit(false); err != nil { // they may have been read before the log refused them
 			return nil, err
 		}

@@ -93,6 +93,7 @@ func (k *Keeper) fillWith(ctx context.Context, n ring.Partition, moved func(keys
 	case !k.partitionState(n).filling:
 		return nil // another call has filled it
 	}
+	k.openHole(n)
 	o := k.findSources(ctx, r, n)
 	if o.whole() == 0 && !o.all() {
 		return fmt.Errorf("no whole replica to fill from: %w", o.failure)

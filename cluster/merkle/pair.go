@@ -413,13 +413,13 @@ func (c *pair) fetchPages(ctx context.Context, wanted []entry, fn func([]replica
 		for _, e := range wanted[:n] {
 			body = appendEntry(body, e)
 		}
-		m, err := c.ask(ctx, body)
+		m, isAhead, err := c.askRecords(ctx, body, false)
 		if err != nil {
 			return err
 		}
 		done := int(m.Uint32())
 		c.reportMoved(done, len(m.Rest()))
-		records := m.records()
+		records := m.takenRecords(isAhead)
 		if m.Failed() || done < 1 || done > n {
 			return errMalformed
 		}

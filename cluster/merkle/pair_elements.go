@@ -16,19 +16,30 @@ import (
 // elements returns the other copy as the peer of an exchange of elements.
 func (c *pair) elements(ctx context.Context) replica.Peer {
 	return func(request []byte) ([]byte, error) {
-		_, use, _ := replica.ParseRequest(request)
+		of, use, _ := replica.ParseRequest(request)
 		if use == replica.AsTarget {
 			if err := c.k.checkEdition(c.p, c.own); err != nil {
 				return nil, err
 			}
 		}
-		m, err := c.ask(ctx, append(c.records(opElements), request...))
+		m, err := c.askElements(ctx, append(c.records(opElements), request...), of, use == replica.AsTarget)
 		c.reportMoved(0, len(m.Rest()))
 		if err == nil && use == replica.AsSource && c.k.o.PassOn != nil {
 			c.k.o.PassOn(ctx, c.peer, request, m.Rest())
 		}
 		return m.Rest(), err
 	}
+}
+
+func (c *pair) askElements(ctx context.Context, body []byte, of replica.Key, pushes bool) (*reader, error) {
+	if !replica.IsLogged(of.DB) {
+		return c.ask(ctx, body)
+	}
+	m, isAhead, err := c.askRecords(ctx, body, pushes)
+	if err == nil && isAhead {
+		err = errAheadOfLog
+	}
+	return m, err
 }
 
 // pullElements fetches the elements of the large collections among records of the other copy.
@@ -41,7 +52,7 @@ func (c *pair) pullElements(ctx context.Context, records []replica.Record) error
 		if err == nil {
 			err = c.k.o.Store.Pull(k, c.elements(ctx), replica.MergeRule{Whole: true, ReplaceUpTo: c.replaceUpTo})
 		}
-		if err != nil {
+		if err != nil && !errors.Is(err, errAheadOfLog) {
 			return fmt.Errorf("fetch the elements of a collection: %w", err)
 		}
 	}
@@ -54,7 +65,10 @@ func (c *pair) pushElements(ctx context.Context, name []byte) error {
 	if err != nil {
 		return err
 	}
-	return c.k.o.Store.Push(k, c.elements(ctx), c.sendAfter)
+	if err = c.k.o.Store.Push(k, c.elements(ctx), c.sendAfter); errors.Is(err, errAheadOfLog) {
+		return nil
+	}
+	return err
 }
 
 // serveElements answers opElements. The edition must be the same before a write and after a read.

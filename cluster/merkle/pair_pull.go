@@ -82,13 +82,16 @@ func (c *pair) pullAs(ctx context.Context, s span, tables bool) error {
 func (c *pair) page(ctx context.Context, s span, from []byte) (p pulledPage) {
 	body := binary.BigEndian.AppendUint64(c.records(opPull), uint64(c.deathHorizon))
 	body = binary.BigEndian.AppendUint64(appendBytes(body, from), uint64(s.hi))
-	m, err := c.ask(ctx, body)
+	m, isAhead, err := c.askRecords(ctx, body, false)
+	if err == nil && c.isCopy && c.k.logOf(c.p) != nil {
+		err = c.k.o.Store.Commit(true) // a table of these records must not outlast what the log has noted of them
+	}
 	if err != nil {
 		return pulledPage{err: err}
 	}
 	p.from, p.next = from, m.Bytes()
 	p.size = len(m.Rest())
-	if p.records = m.records(); m.Failed() {
+	if p.records = m.takenRecords(isAhead); m.Failed() {
 		p.err = errMalformed
 	}
 	return p

@@ -63,7 +63,7 @@ func (c *pair) push(ctx context.Context, body []byte) error {
 	if err := c.k.checkEdition(c.p, c.own); err != nil {
 		return err
 	}
-	_, err := c.ask(ctx, body)
+	_, _, err := c.askRecords(ctx, body, true)
 	return err
 }
 

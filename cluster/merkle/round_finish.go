@@ -18,7 +18,7 @@ func (k *Keeper) finishRound(ctx context.Context, r *ring.Ring, tries []*attempt
 	for _, t := range tries {
 		l, horizon := leavesOf(r, t.p), t.onSide(r, min(before(k.notAhead(t.begun), age), t.most))
 		if t.steady && horizon >= t.least && k.o.Store.Sum(l.lo, l.hi) != 0 { // otherwise there is nothing to remove
-			if !k.defersHorizon(r, t, horizon) {
+			if !k.defersHorizon(r, t, horizon) && (t.failed() || k.logsAgree(ctx, r, t, horizon)) {
 				horizons[t] = horizon
 			}
 		}

@@ -52,7 +52,11 @@ func (k *Keeper) serve(ctx context.Context, r *ring.Ring, from ring.NodeID, body
 		}
 		return answer, nil
 	case opPush:
-		return nil, k.servePush(ctx, r, m)
+		return nil, k.servePush(ctx, r, m, false)
+	case opLogged:
+		return k.serveLogged(ctx, r, from, m)
+	case opHorizon:
+		return nil, k.serveHorizon(ctx, m)
 	case opElements:
 		return k.serveElements(ctx, r, from, m)
 	case opAgree, opAgreeWithout, opAgreeApart:
@@ -281,8 +285,9 @@ var pageRooms = sync.Pool{New: func() any { return new([pageBytes + maxHead]byte
 // maxHead is the greatest size of the lengths before a record's key and value.
 const maxHead = 2 * binary.MaxVarintLen64
 
-// servePush merges records that were sent to an edition of this copy.
-func (k *Keeper) servePush(ctx context.Context, r *ring.Ring, m *reader) error {
+// servePush merges records that were sent to an edition of this copy. If they are ahead of its log, it leaves out the
+// logged ones.
+func (k *Keeper) servePush(ctx context.Context, r *ring.Ring, m *reader, isAhead bool) error {
 	edition, records := m.Uint32(), m.records()
 	if m.Failed() || len(records) == 0 || len(records[0].Key) < 8 {
 		return errMalformed
@@ -290,6 +295,9 @@ func (k *Keeper) servePush(ctx context.Context, r *ring.Ring, m *reader) error {
 	token := ring.Token(binary.BigEndian.Uint64(records[0].Key))
 	if token >= ring.TokenEnd {
 		return errMalformed
+	}
+	if isAhead {
+		records = withoutLogged(records)
 	}
 	for slice := range pace.Slices(ctx, k.o.Pacer, records) {
 		if err := k.checkEdition(r.PartitionOf(token), edition); err != nil {
@@ -329,7 +337,7 @@ func (k *Keeper) agree(ps []ring.Partition, editions, disturbances []uint32, hor
 		if horizons[i] != 0 && k.o.Requests.Moving(p) {
 			return errMoving
 		}
-		if k.isAhead(horizons[i]) {
+		if log := k.logOf(p); k.isAhead(horizons[i]) || log != nil && !log.HasAgreed(horizons[i]) {
 			return errEarly
 		}
 		if err := k.checkEdition(p, editions[i]); err != nil {

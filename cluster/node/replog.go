@@ -51,7 +51,7 @@ func (n *Node) followWithLogs(r *ring.Ring) error {
 	}
 	l, err := replog.Open(replog.Options{
 		Partition: p, Self: n.id.Node, Replicas: r.Replicas(p), DB: n.Storage, Replica: n.Replica, Flusher: n.commits.logFlusher,
-		Incarnation: n.id.Incarnation, IsOriginal: n.logs.isOriginal, Transport: &n.logs, Tenures: &n.logs, Clock: n.clock,
+		Incarnation: n.id.Incarnation, IsOriginal: n.logs.isOriginal, Transport: &n.logs, Stores: &n.logs, Tenures: &n.logs, Clock: n.clock,
 		EndTurn: n.commits.EndTurn, Limits: n.o.Testing.LogLimits, Stopped: n.o.Testing.Stopped, Work: n.work, Logger: n.log,
 	})
 	if err == nil {
@@ -94,6 +94,12 @@ func (s *replicatedLogs) EndTenure(p ring.Partition, term vclock.Term) {
 	state := s.n.strict.table.At(p)
 	if t := state.Tenure(lead); t != nil && t.Term == term {
 		state.Resign(t)
+	}
+}
+
+func (s *replicatedLogs) WantLeader(p ring.Partition) {
+	if s.n.Coordination.View() != nil && s.n.wired.isOpen.Load() {
+		s.n.Coordination.Leaders.Want(p, 0)
 	}
 }
 

@@ -1,19 +1,21 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"slices"
 
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/vclock/hlc"
+	"kvstore/cluster/rpc/call"
 	"kvstore/storage"
 	"kvstore/storage/key"
 )
 
-// This file keeps the other ways of changing a copy away from a partition with a replicated log.
+// This file connects a replicated log with the other ways of changing a copy. replicatedLogs implements replog.Stores.
 
 // ErrHasLog refuses a change of the ring.
 var ErrHasLog = errors.New("the partition has a replicated log, so it can neither move nor be doubled")
@@ -30,60 +32,31 @@ func (n *Node) permitRing(before, next *ring.Ring) error {
 	return nil
 }
 
-// besideLog returns the store that anti-entropy gets.
-func (n *Node) besideLog(s comparedStore) merkle.Store {
-	if n.Logs == nil {
-		return s
+// comparedLog implements merkle.Options.LogOf.
+func (n *Node) comparedLog(p ring.Partition) merkle.Log {
+	if l := n.Logs.Of(p); l != nil {
+		return l
 	}
-	return storeBesideLog{s}
+	return nil
 }
 
-// storeBesideLog leaves out the records that belong to the log, so that a round goes on for the sloppy database.
-type storeBesideLog struct{ comparedStore }
-
-func (s storeBesideLog) isLogged(stored []byte) bool {
-	db, isObject := key.Database(stored)
-	return isObject && s.IsLeftToLog(db)
+func (s *replicatedLogs) Ask(ctx context.Context, id ring.NodeID, question []byte) ([]byte, error) {
+	return s.n.calls.Ask(ctx, id, call.Log, question)
 }
 
-func (s storeBesideLog) Repair(records []replica.Record, replaceUpTo hlc.Timestamp) error {
-	others := slices.DeleteFunc(slices.Clone(records), func(r replica.Record) bool { return s.isLogged(r.Key) })
-	return s.comparedStore.Repair(others, replaceUpTo)
+func (s *replicatedLogs) Compare(ctx context.Context, p ring.Partition, with ring.NodeID) error {
+	return s.n.Repair.Compare(pace.Urgent(ctx), p, with)
 }
 
-func (s storeBesideLog) DropOld(stored []byte, upTo hlc.Timestamp) (yielded bool, err error) {
-	if s.isLogged(stored) {
-		return false, nil
-	}
-	return s.comparedStore.DropOld(stored, upTo)
+func (s *replicatedLogs) Pull(ctx context.Context, p ring.Partition, k replica.Key, from ring.NodeID) error {
+	return s.n.Repair.Pull(ctx, p, k, from)
 }
 
-// NewArrival has all records go through Repair.
-func (storeBesideLog) NewArrival(ring.Token, int) *replica.Arrival { return nil }
-
-func (s storeBesideLog) Pull(k replica.Key, from replica.Peer, rule replica.MergeRule) error {
-	if s.IsLeftToLog(k.DB) {
-		return nil
-	}
-	return s.comparedStore.Pull(k, from, rule)
-}
-
-func (s storeBesideLog) Push(k replica.Key, to replica.Peer, after hlc.Timestamp) error {
-	if s.IsLeftToLog(k.DB) {
-		return nil
-	}
-	return s.comparedStore.Push(k, to, after)
-}
-
-// noteDamage opens a hole in each log if damage has cost the store records of keys, or the state of a log. Anti-entropy
-// ends such a loss without the records that belong to a log. The log stores its state again with the hole.
+// noteDamage opens a hole in each log if damage has cost the store the state of one. A log stores its state again then.
 func (s *replicatedLogs) noteDamage() {
-	n := s.n
-	for _, l := range n.Logs.All() {
-		ofKeys := n.Storage.LostIn(key.AppendToken(nil, 0), key.AppendToken(nil, uint64(ring.TokenEnd)))
-		if len(ofKeys)+len(n.Replica.Broken()) > 0 || hasLostLogStates(n.Storage) {
+	for _, l := range s.n.Logs.All() {
+		if hasLostLogStates(s.n.Storage) {
 			l.OpenHole()
-			n.commits.EndTurn()
 		}
 	}
 }

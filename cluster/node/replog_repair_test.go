@@ -71,10 +71,11 @@ func (w *planted) Keep()                                  {}
 func (w *planted) Apply(*replica.Scratch) ([]byte, error) { return w.record, nil }
 func (w *planted) Done(err error)                         { w.done <- err }
 
-func TestRepairLeavesStrictDatabasesToTheLog(t *testing.T) {
+func TestRepairServesAllDatabasesBesideALog(t *testing.T) {
 	need.Long(t)
 	t.Parallel()
 	f := openGrownLogFleet(t)
+	f.setMany("key", 1)
 	plantIn := func(db uint8, term vclock.Term, kind vclock.Kind) replica.Record {
 		name := fmt.Append(nil, "key", kind)
 		return plant(t, f.nodes[0], replica.Key{Token: ring.TokenOf(db, name), DB: db, Name: name}, term, kind)
@@ -85,37 +86,33 @@ func TestRepairLeavesStrictDatabasesToTheLog(t *testing.T) {
 	}
 	strict, strictTombstone := plantIn(0, 1, vclock.String), plantIn(0, 1, vclock.Tombstone)
 	sloppy, sloppyTombstone := plantIn(key.Sloppy, 0, vclock.String), plantIn(key.Sloppy, 0, vclock.Tombstone)
-	soon(t, "the repair and the collection in the sloppy database", func() bool {
+	soon(t, "the repair and the collection", func() bool {
 		for _, n := range f.nodes {
 			n.Repair.Round(t.Context(), []ring.Partition{0})
 			n.Repair.CollectNow(t.Context())
 		}
-		return has(1, sloppy) && has(2, sloppy) && !has(0, sloppyTombstone)
+		isRepaired := has(1, sloppy) && has(2, sloppy) && has(1, strict) && has(2, strict)
+		return isRepaired && !has(0, sloppyTombstone) && !has(0, strictTombstone)
 	})
-	if has(1, strict) || has(2, strict) {
-		t.Error("anti-entropy has stored a strict record past the log")
-	}
-	if !has(0, strictTombstone) {
-		t.Error("a strict tombstone was collected")
-	}
-	if err := f.nodes[1].Replica.Repair([]replica.Record{strict}, 0); !errors.Is(err, replica.ErrOnlyByLog) {
-		t.Errorf("the merge of a strict record ends with %v", err)
-	}
 }
 
-func TestDamageOpensAHoleInTheLog(t *testing.T) {
+func TestDamagedLeaderIsRepaired(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
-	fs := &rotting{FS: vfs.NewMem()}
-	f := openLogFleet(t, 1, func(o *Options) { o.Storage.FS = fs })
+	var disks []*rotting
+	f := openLogFleet(t, 3, func(o *Options) {
+		disks = append(disks, &rotting{FS: vfs.NewMem()})
+		o.Storage.FS = disks[len(disks)-1]
+	})
 	f.setMany("key", 100)
 	f.expectEqual(100)
-	n := f.nodes[0]
+	damaged := f.leader()
+	n := f.nodes[damaged]
 	if err := n.Storage.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	fs.rot(t, n)
-	soon(t, "a hole", func() bool { return n.Logs.Of(0).Status().HasHole })
-	if n.Logs.Of(0).Status().IsServing {
-		t.Error("the log serves from a damaged store")
-	}
+	disks[damaged].rot(t, n)
+	soon(t, "the repair", func() bool { return len(n.Storage.Lost()) == 0 && !n.Logs.Of(0).Status().HasHole })
+	f.setMany("later", 10)
+	f.expectEqual(110)
 }

@@ -181,7 +181,7 @@ func (c *conversation) act(m *machine, verb string, args []string) {
 	case "list":
 		m.list()
 	case "horizon":
-		if _, err := m.ProposeHorizon(c.tick()); err != nil {
+		if _, err := m.ProposeHorizon(c.tick(), nil); err != nil {
 			panic(err)
 		}
 	case "repair":

@@ -14,6 +14,7 @@ type candidacy struct {
 	source ring.NodeID
 	// isElected says that the votes suffice. Later ones do not count.
 	isElected bool
+	isRefused bool // by some replica
 }
 
 // Campaign begins an election in the next term. A replica that abstains cannot.
@@ -57,7 +58,14 @@ func (n *Node) vote(candidate ring.NodeID, isNewTerm bool) {
 	}
 	if n.votedFor == candidate {
 		n.sendPromise(Message{Type: MsgVoteReply, To: candidate, Last: n.log.position(n.log.last()), Standing: n.state.Standing})
+	} else {
+		n.send(Message{Type: MsgVoteRefusal, To: candidate})
 	}
+}
+
+// IsRefused reports whether this candidate still lacks votes, and has been refused one. It may wait for ever in this term.
+func (n *Node) IsRefused() bool {
+	return n.candidacy != nil && n.candidacy.isRefused && !n.candidacy.isElected
 }
 
 // sendPromise sends a message that tells of the promised term, once no crash can take that back.

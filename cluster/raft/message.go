@@ -24,6 +24,8 @@ const (
 	MsgVote
 	// MsgVoteReply grants it, with the voter's Last and Standing.
 	MsgVoteReply
+	// MsgVoteRefusal says that the replica knew the term before, and so will never grant it.
+	MsgVoteRefusal
 	// MsgFetch asks a voter for the next entries of its log that ends at Prev. It describes the candidate's log as
 	// MsgReject does.
 	MsgFetch

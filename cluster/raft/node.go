@@ -141,6 +141,10 @@ func (n *Node) stepInTerm(m *Message, isNewTerm bool) {
 		n.vote(m.From, isNewTerm)
 	case MsgVoteReply:
 		n.takeVote(m)
+	case MsgVoteRefusal:
+		if n.candidacy != nil {
+			n.candidacy.isRefused = true
+		}
 	case MsgFetch:
 		n.serveFetch(m)
 	case MsgFetchReply:

@@ -73,12 +73,12 @@ func (n *Node) Propose(r Run, at hlc.Timestamp, effects []byte) (Position, error
 }
 
 // ProposeHorizon appends an entry behind which no effect has a timestamp up to a horizon; see Agreed. Timestamps are not
-// in the order of indexes, so no other entry could tell that.
-func (n *Node) ProposeHorizon(horizon hlc.Timestamp) (Position, error) {
+// in the order of indexes, so no other entry could tell that. data is the host's form of it.
+func (n *Node) ProposeHorizon(horizon hlc.Timestamp, data []byte) (Position, error) {
 	if !n.IsServing() {
 		return Position{}, ErrNotLeader
 	}
-	return n.propose(Entry{Horizon: horizon}), nil
+	return n.propose(Entry{Horizon: horizon, Data: data}), nil
 }
 
 func (n *Node) propose(e Entry) Position {

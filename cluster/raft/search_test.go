@@ -348,7 +348,7 @@ func (s *search) take(m *machine, what step) {
 	case what == trims:
 		m.Trim(int64(s.IntN(2) * s.IntN(4) * entryOverhead))
 	case what == proposesHorizon && s.IntN(4) == 0:
-		_, _ = m.ProposeHorizon(s.tick()) // most machines do not lead
+		_, _ = m.ProposeHorizon(s.tick(), nil) // most machines do not lead
 	case what == collects:
 		s.collect()
 	}

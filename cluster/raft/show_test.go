@@ -68,7 +68,7 @@ func showMessage(m *Message) string {
 	p := phrases{fmt.Sprintf("%s in term %d", [...]string{
 		MsgAppend: "Append", MsgAppendReply: "AppendReply", MsgReject: "Reject", MsgVote: "Vote", MsgVoteReply: "VoteReply",
 		MsgFetch: "Fetch", MsgFetchReply: "FetchReply", MsgReadIndex: "ReadIndex", MsgReadIndexReply: "ReadIndexReply",
-		MsgRecall: "Recall", MsgRecallReply: "RecallReply",
+		MsgVoteRefusal: "VoteRefusal", MsgRecall: "Recall", MsgRecallReply: "RecallReply",
 	}[m.Type], m.Term)}
 	p.addIf(m.IsJump, "jump to %s", show(m.Prev))
 	p.addIf(len(m.Entries) > 0, "%s", showEntries(m.Entries))

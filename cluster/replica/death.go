@@ -92,7 +92,7 @@ func (r *Replica) deadHere(k Key, o *vclock.Object) bool {
 		}
 	}
 	h := r.deaths.horizon[k.Token.Slot()].Load()
-	return h != 0 && !r.IsLeftToLog(k.DB) && Dead(o, hlc.Timestamp(h))
+	return h != 0 && Dead(o, hlc.Timestamp(h))
 }
 
 // Gone reports whether an object of another node must not be stored as a new record, because it is
@@ -201,9 +201,6 @@ func (r *Replica) collectSlot(slot ring.Slot, h hlc.Timestamp, pace func(bytes i
 	for q := scanOf(slot, tagDeadline|tagRemoval); ; {
 		var batch [][]byte
 		err := r.Heads(q, func(k []byte, head *Head) bool {
-			if r.IsLeftToLog(head.Key.DB) {
-				return true
-			}
 			if head.Newest.Time > h || !head.Deleted && !vclock.Expired(head.Deadline, h.Millis()) {
 				if r.noteDeath(head.Key.Token, head); head.Removed == 0 || head.Removed > vclock.Second(h) {
 					return true

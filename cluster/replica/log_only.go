@@ -3,27 +3,20 @@ package replica
 import (
 	"errors"
 
-	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/key"
 )
 
-// ErrOnlyByLog refuses a record of another node that has not come through the replicated log.
+// ErrOnlyByLog refuses a record of another node that has come neither through the replicated log nor by anti-entropy.
 var ErrOnlyByLog = errors.New("the keys of this database change only through the replicated log")
 
-// LeaveToLog makes a Log the only source of other nodes' records in the strict databases. So their store is exactly the
-// state at the applied index. The horizons of anti-entropy no longer count there either, because an entry that this copy
-// has not applied yet may be older. Their dead records therefore stay.
+// IsLogged reports whether the keys of a database go through the log of their partition, if that has one.
+func IsLogged(db uint8) bool { return key.IsOfClients(db) && db != key.Sloppy }
+
+// LeaveToLog refuses hints, read repair and replication for the logged databases, which could bring the store ahead of its
+// log. Anti-entropy asks the log itself, and is known by MergeRule.Whole.
 func (r *Replica) LeaveToLog() { r.isLeftToLog.Store(true) }
 
-// IsLeftToLog reports whether LeaveToLog covers a database.
-func (r *Replica) IsLeftToLog(db uint8) bool {
-	return r.isLeftToLog.Load() && key.IsOfClients(db) && db != key.Sloppy
-}
-
-// outdatedFor is outdated for one key.
-func (r *Replica) outdatedFor(k Key) hlc.Timestamp {
-	if r.IsLeftToLog(k.DB) {
-		return 0
-	}
-	return r.outdated(k.Token)
+// leavesToLog reports whether LeaveToLog refuses a merge.
+func (r *Replica) leavesToLog(k Key, rule MergeRule) bool {
+	return r.isLeftToLog.Load() && IsLogged(k.DB) && !rule.isOfLog && !rule.Whole
 }

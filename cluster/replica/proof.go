@@ -169,7 +169,7 @@ func (r *Replica) takesWhole(k Key, sent *vclock.Object) bool {
 // takesTimes is takesWhole for an object of one record. written is the time of its first sibling that has to follow
 // the horizon, and oldest its vclock.Object.Oldest.
 func (r *Replica) takesTimes(k Key, written, oldest hlc.Timestamp) bool {
-	return written > r.outdatedFor(k) && oldest > r.flushed.of(k.DB)
+	return written > r.outdated(k.Token) && oldest > r.flushed.of(k.DB)
 }
 
 // checkProof compares the base of a proof with the local record. It returns false if it cannot read that at once. The

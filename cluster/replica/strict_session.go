@@ -167,7 +167,7 @@ func (r *Replica) install(x *session, k Key, head []byte, rule MergeRule) error 
 		if err := s.Other.Decode(head); err != nil {
 			return nil, err
 		}
-		if r.Forget(k, &s.Other); !s.Other.Paged() || !r.takes(s, k, rule) || r.IsLeftToLog(k.DB) {
+		if r.Forget(k, &s.Other); !s.Other.Paged() || !r.takes(s, k, rule) || r.leavesToLog(k, rule) {
 			return r.MergeStrict(s, k, rule, nil)
 		}
 		if x.built == nil {

@@ -1,6 +1,7 @@
 package replog
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -77,14 +78,18 @@ func (l *Log) runApplier() {
 		case <-l.applier.wake:
 		}
 		err := l.apply(&step)
-		if l.o.EndTurn(); err == nil {
+		l.o.EndTurn()
+		if missing, ok := errors.AsType[*replica.MissingBase](err); ok {
+			err = l.pullBase(l.o.Work.Context(), missing)
+		}
+		if err == nil {
 			failed = ""
 			l.rest(timer)
 			continue
 		}
 		if text := err.Error(); text != failed && l.o.Work.Err() == nil {
 			failed = text
-			l.logger.Error().Err(err).Msg("this replica cannot apply a committed entry of the replicated log; it serves no strict keys until it can")
+			l.logger.Warn().Err(err).Msg("this replica cannot apply a committed entry of the replicated log; it serves no strict keys until it can")
 		}
 		select {
 		case <-l.o.Work.Done():
@@ -117,7 +122,7 @@ func (l *Log) apply(s *applierStep) error {
 	for _, part := range s.parts {
 		for i := range min(len(part), applyAtOnce-len(s.entries)) {
 			e := &part[i]
-			_, offset, _ := parseEntry(e.Data) // it was checked when it came
+			offset, _ := parseEntry(new(raft.Entry), e.Data) // it was checked when it came
 			s.entries = append(s.entries, replica.Entry{Index: uint64(e.Index), Payload: e.Data[offset:], Offset: offset, IsInherited: e.Term < campaign})
 		}
 	}

@@ -13,6 +13,8 @@ type disk struct {
 	// written is the last write that the engine has taken, and flushing the last one of those that waits or has waited
 	// for a flush. All up to finished have ended, and the node knows that of those up to reported.
 	written, flushing, finished, reported uint64
+	// repaired is raft.State.Repaired of the last write.
+	repaired raft.Index
 	// refusesWrite says that the driver keeps a write which the engine has refused. refusesFlush says that the last
 	// flush has failed. Both are tried again with each tick.
 	refusesWrite, refusesFlush bool

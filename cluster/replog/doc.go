@@ -31,14 +31,21 @@
 // # Who leads
 //
 // Packages election and term choose the leader. The log campaigns in the term of this node's tenure, and resigns when
-// that ends (lead.go). So entries and records have the same terms. The log starts no election: a request first gets the
-// lead and the tenure from package owner, and then waits with AwaitAdmission until the log serves.
+// that ends (lead.go). So entries and records have the same terms. A request first gets the lead and the tenure from
+// package owner, and then waits with AwaitAdmission until the log serves. The log itself wants a leader only for a hole,
+// a lost vote or a horizon.
+//
+// # Holes
+//
+// A replica that has jumped, or whose store has lost records, compares that store with others (hole.go). Meanwhile it
+// acknowledges and applies new entries, and pulls each large collection whose base it lacks. If it gets the lead, it passes
+// that on to a replica without a hole. repair.go has the rules for all other repair, and for tombstones.
 //
 // # Concurrency
 //
-// All methods may be called concurrently, and only Wait blocks. None of them writes or sends: EndTurn does, so a
-// turn has to end after Propose, BeginRead, Run.Mark and Sync.
+// All methods may be called concurrently, and only those with a context block. Those for requests neither write nor send:
+// EndTurn does, so a turn has to end after Propose, BeginRead, Run.Mark and Sync.
 //
 // Log.mu is the partition's mutex. It comes after the locks of the keys, and is never held during I/O, a wait, or a call
-// of a Waiter. Each Log has two goroutines: the applier, and one for ticks and for writes that may block.
+// of a Waiter. Each Log has three goroutines: the applier, one for holes, and one for ticks and writes that may block.
 package replog

@@ -7,6 +7,7 @@ import (
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/raft"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/pieces"
 )
 
@@ -15,11 +16,13 @@ import (
 //	the entry that begins a term    nothing
 //	a run                           01 ‖ payload
 //	a run with a raft.RequestID     02 ‖ node (8, big endian) ‖ number (uvarint) ‖ payload
+//	a horizon                       03 ‖ timestamp (8, big endian)
 //
 // The payload is that of package replica.
 const (
 	formRun      = 1
 	formNamedRun = 2
+	formHorizon  = 3
 
 	maxEntryHead = 1 + 8 + binary.MaxVarintLen64
 )
@@ -34,20 +37,31 @@ func appendEntry(dst []byte, id raft.RequestID, payload []byte) []byte {
 	return pieces.Append(binary.AppendUvarint(dst, id.Number), payload)
 }
 
-// parseEntry reverses appendEntry. The payload begins at an offset in the data.
-func parseEntry(data []byte) (id raft.RequestID, offset int, _ error) {
-	switch {
-	case len(data) == 0:
-		return id, 0, nil
-	case data[0] == formRun:
-		return id, 1, nil
+func appendHorizon(dst []byte, horizon hlc.Timestamp) []byte {
+	return binary.BigEndian.AppendUint64(append(dst, formHorizon), uint64(horizon))
+}
+
+// parseEntry sets the request and the horizon of an entry from its data. The payload begins at an offset there.
+func parseEntry(e *raft.Entry, data []byte) (offset int, _ error) {
+	if len(data) == 0 {
+		return 0, nil
 	}
 	in := codec.NewReader(data[1:])
-	id = raft.RequestID{From: ring.NodeID(in.Uint64()), Number: in.Uvarint()}
-	if data[0] != formNamedRun || in.Failed() {
-		return id, 0, errEntry
+	switch data[0] {
+	case formRun:
+	case formNamedRun:
+		e.Request = raft.RequestID{From: ring.NodeID(in.Uint64()), Number: in.Uvarint()}
+	case formHorizon:
+		if e.Horizon = hlc.Timestamp(in.Uint64()); in.More() {
+			in.Fail()
+		}
+	default:
+		in.Fail()
 	}
-	return id, len(data) - len(in.Rest()), nil
+	if in.Failed() {
+		return 0, errEntry
+	}
+	return len(data) - len(in.Rest()), nil
 }
 
 // arena lets small entries share an allocation. The collector frees a block once the tail has dropped all its entries.

@@ -41,6 +41,8 @@ type cluster struct {
 	settings
 	machines []*machine
 	term     vclock.Term
+
+	comparesNot atomic.Bool
 }
 
 type settings struct {
@@ -64,7 +66,7 @@ type machine struct {
 	flushTakes atomic.Int64 // a time.Duration
 	isFull     atomic.Bool  // the disk takes no byte, not even from its reserve
 
-	messages, flushes, errorsLogged atomic.Int64
+	messages, flushes, wants, errorsLogged atomic.Int64
 }
 
 // process is a node, as far as a log needs one.
@@ -160,7 +162,7 @@ func (m *machine) start() {
 	}
 	p.Log, err = replog.Open(replog.Options{
 		Partition: partition, Self: m.id, Replicas: ids, DB: db, Replica: p.replica, Flusher: p.flusher,
-		Incarnation: m.incarnation, IsOriginal: !m.isEmptied, Transport: p, Tenures: p, Clock: p.clock, EndTurn: p.endTurn,
+		Incarnation: m.incarnation, IsOriginal: !m.isEmptied, Transport: p, Stores: p, Tenures: p, Clock: p.clock, EndTurn: p.endTurn,
 		Limits: c.limits, Work: p.work, Logger: zerolog.New(m).Level(zerolog.ErrorLevel),
 	})
 	c.must(err)
@@ -446,7 +448,7 @@ func (c *cluster) expectEqual(records int) {
 		if first = cmp.Or(first, text); text != first || count != records {
 			c.Errorf("machine %d has %d records, want %d; equal to the first: %t", i, count, records, text == first)
 		}
-		if at := p.Progress(); p.Status().HasHole || at != (replog.Progress{Commit: at.Applied, Applied: at.Applied, TailBytes: at.TailBytes}) {
+		if at := p.Progress(); p.Status().HasHole || at != (replog.Progress{Commit: at.Applied, Applied: at.Applied, Votes: true, TailBytes: at.TailBytes}) {
 			c.Errorf("machine %d is at %+v, with %+v", i, at, p.Status())
 		}
 	}

@@ -12,6 +12,8 @@ type Tenures interface {
 	Tenure(p ring.Partition) vclock.Term
 	// EndTenure ends a tenure in which the log cannot lead any more, so that the next request asks for a new term.
 	EndTenure(p ring.Partition, term vclock.Term)
+	// WantLeader starts an election if the leader is lost. A leader with a hole looks for a successor. It must not block.
+	WantLeader(p ring.Partition)
 	// Promise has the node promise a term of the log. It comes before the store gets a record of that term.
 	Promise(p ring.Partition, term vclock.Term) error
 }

@@ -37,6 +37,7 @@ type Options struct {
 	IsOriginal  bool
 
 	Transport Transport
+	Stores    Stores
 	Tenures   Tenures
 	Clock     *hlc.Clock
 	// EndTurn ends a turn of the node. It calls Log.EndTurn, sends the messages, and begins the flush.
@@ -85,6 +86,9 @@ type Log struct {
 	applier   applier
 	driver    driver
 	pace      pace
+	changed   chan struct{} // see await; nil unless somebody waits
+
+	wakeMender chan struct{}
 }
 
 // Status is what a replica knows of its log. It changes rarely.
@@ -120,12 +124,14 @@ func Open(o Options) (*Log, error) {
 		}
 	}
 	l.applier.wake, l.driver.wake, l.driver.handedOver = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
-	l.applier.endRest = make(chan struct{}, 1)
+	l.applier.endRest, l.wakeMender, l.disk.repaired = make(chan struct{}, 1), make(chan struct{}, 1), state.Repaired
+	_ = o.Clock.Observe(state.Horizon) // a clock that is too far behind makes runs fail until it has passed the horizon
 	l.pace.init()
 	l.status.Store(new(Status))
 	l.noteChange()
 	o.Work.TryGo(l.runApplier)
 	o.Work.TryGo(l.runDriver)
+	o.Work.TryGo(l.runMender)
 	return l, nil
 }
 
@@ -140,6 +146,8 @@ func (l *Log) Status() Status { return *l.status.Load() }
 // Progress says how far a replica is, and what memory its log holds.
 type Progress struct {
 	Commit, Applied raft.Index
+	// Votes says that the replica's log counts in elections.
+	Votes bool
 	// TailBytes is the size of the retained entries after the last step of the applier.
 	TailBytes, OverlayBytes int64
 	// Waits counts the marks that are awaited.
@@ -150,16 +158,8 @@ type Progress struct {
 func (l *Log) Progress() Progress {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return Progress{l.node.Commit(), l.node.Copy().Applied, l.tailBytes, l.store.OverlayBytes(), len(l.waits.marks)}
-}
-
-// OpenHole says that damage has cost the store records. The replica stops serving, and loses its vote. A turn has to end
-// afterwards.
-func (l *Log) OpenHole() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.node.OpenHole()
-	l.noteChange()
+	own := l.node.Copy()
+	return Progress{l.node.Commit(), own.Applied, own.Standing == raft.Votes, l.tailBytes, l.store.OverlayBytes(), len(l.waits.marks)}
 }
 
 // noteChange follows each call of the node that may change its role, or decide a wait. The caller holds mu.
@@ -168,6 +168,7 @@ func (l *Log) noteChange() {
 	now := Status{Term: n.Term(), Leader: n.Leader(), IsServing: n.IsServing(), HasHole: n.Copy().Hole != 0}
 	l.waits.hasNews = true
 	l.isDue.Store(true)
+	l.endAwaits()
 	if was.IsServing && (!now.IsServing || now.Term != was.Term) {
 		l.applier.dropAbove(l.ownCommit)
 	}
@@ -178,6 +179,7 @@ func (l *Log) noteChange() {
 		return
 	}
 	l.status.Store(new(now))
+	signal(l.wakeMender)
 	l.waits.endsAdmissions = true
 	l.applier.hurry() // a leader serves only once it has applied its first entry
 }

@@ -259,29 +259,12 @@ func TestFullOverlayMakesAdmissionWait(t *testing.T) {
 	})
 }
 
-func TestStoppedFollowerHoldsNoMemoryAndNeverServes(t *testing.T) {
-	limits := replog.Limits{Tail: 64 << 10, Window: 16 << 10}
-	runCluster(t, settings{limits: limits}, func(c *cluster) {
-		leader, stopped := c.at(0), c.at(2)
-		stopped.isCutOff.Store(true)
-		leader.setMany("key", 300, 1000)
-		if at := leader.Progress(); at.TailBytes > limits.Tail || at.TailBytes == 0 || at.OverlayBytes != 0 {
+func TestStoppedFollowerHoldsNoMemory(t *testing.T) {
+	runCluster(t, shortTail, func(c *cluster) {
+		c.at(2).isCutOff.Store(true)
+		c.at(0).setMany("key", 300, 1000)
+		if at := c.at(0).Progress(); at.TailBytes > c.limits.Tail || at.TailBytes == 0 || at.OverlayBytes != 0 {
 			c.Errorf("the leader is at %+v", at)
-		}
-
-		stopped.isCutOff.Store(false)
-		settle()
-		if _, err := stopped.Sync(); !stopped.Status().HasHole || err != raft.ErrHole || stopped.errorsLogged.Load() != 1 {
-			c.Errorf("after its jump the follower has %+v, and a sync gets %v", stopped.Status(), err)
-		}
-		c.machines[1].kill()
-		leader.set("acknowledged by the follower with the hole", "value")
-
-		c.machines[2].kill()
-		c.machines[2].start()
-		c.appoint(2)
-		if settle(); c.at(2).Status().IsServing {
-			c.Error("a replica with a hole serves")
 		}
 	})
 }

@@ -207,6 +207,31 @@ func TestCandidateThatLosesAVoterEndsItsTenure(t *testing.T) {
 	})
 }
 
+// After a power failure the election needs all replicas. One of them recalls the candidate's term instead of voting in it.
+func TestRefusedCandidateEndsItsTenure(t *testing.T) {
+	runCluster(t, settings{isLazy: true}, func(c *cluster) {
+		isLost := func(ring.NodeID, *wire.Message) bool { return true }
+		for _, m := range c.machines {
+			m.cutPower(rand.New(rand.NewPCG(1, 1)))
+		}
+		for _, m := range c.machines {
+			m.start()
+		}
+		settle()
+		c.machines[1].kill()
+		c.machines[1].incarnation++
+		c.machines[1].loses.Store(&isLost)
+		c.machines[1].start()
+		candidate := c.appoint(0)
+		settle()
+		c.machines[1].loses.Store(nil)
+		if settle(); candidate.tenure.Load() != 0 {
+			c.Errorf("the candidate keeps its term, with %+v", candidate.Status())
+		}
+		c.elect(0)
+	})
+}
+
 func TestReplicaThatMayHaveLostWritesDecidesNoElection(t *testing.T) {
 	for name, lose := range map[string]func(m *machine){
 		"power": func(m *machine) { m.cutPower(rand.New(rand.NewPCG(1, 1))) },
@@ -293,6 +318,7 @@ func TestDirectoryThatLacksRecordsHasAHole(t *testing.T) {
 		m := c.machines[1]
 		m.kill()
 		m.isEmptied = true
+		c.comparesNot.Store(true)
 		if m.start(); !c.at(1).Status().HasHole {
 			c.Error("the store counts as whole")
 		}
@@ -302,6 +328,7 @@ func TestDirectoryThatLacksRecordsHasAHole(t *testing.T) {
 func TestDamagedReplicaStopsServing(t *testing.T) {
 	runCluster(t, settings{}, func(c *cluster) {
 		c.at(0).set("key", "value")
+		c.comparesNot.Store(true)
 		c.at(0).OpenHole()
 		if _, _, err := c.at(0).run(raft.Request{}, "key", ""); err != raft.ErrNotLeader {
 			c.Errorf("a read gets %v", err)
@@ -319,7 +346,7 @@ func TestDamagedReplicaStopsServing(t *testing.T) {
 func TestRandomFaults(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			runCluster(t, settings{isLazy: seed%2 == 1, limits: replog.Limits{Window: 1 << 10, Backlog: 1 << 10}}, func(c *cluster) {
+			runCluster(t, settings{isLazy: seed%2 == 1, limits: replog.Limits{Window: 1 << 10, Backlog: 1 << 10, Tail: int64(seed / 2 % 2)}}, func(c *cluster) {
 				r := rand.New(rand.NewPCG(seed, 0))
 				clients := []*client{{name: "a"}, {name: "b"}, {name: "c"}}
 				for range 30 {

@@ -82,12 +82,11 @@ func (l *Log) load() (_ raft.State, applied raft.Index, tail []raft.Entry, _ err
 	}
 	tail = emptyEntriesUpTo(raft.Index(stream.Applied), was.Terms)
 	for _, e := range stream.Entries {
-		id, _, err := parseEntry(e.Payload)
-		if err != nil {
+		entry := raft.Entry{Position: raft.Position{Term: vclock.Term(e.Term), Index: raft.Index(e.Index)}, Data: e.Payload}
+		if _, err := parseEntry(&entry, e.Payload); err != nil {
 			return raft.State{}, 0, nil, fmt.Errorf("entry %d: %w", e.Index, err)
 		}
-		at := raft.Position{Term: vclock.Term(e.Term), Index: raft.Index(e.Index)}
-		tail = append(tail, raft.Entry{Position: at, Request: id, Data: e.Payload})
+		tail = append(tail, entry)
 	}
 	l.setState(&b, was.State)
 	if _, err := l.o.DB.Apply(&b); err != nil {

@@ -138,7 +138,7 @@ func (l *Log) finishRound() {
 	if needsFlush {
 		l.awaitFlush(r.Write.Number)
 	}
-	l.logHole(r.Diverged)
+	l.followHole(r.Diverged)
 	*r = raft.Ready{}
 }
 
@@ -152,6 +152,10 @@ func (l *Log) noteRound(r *raft.Ready, needsFlush bool) {
 	}
 	if l.applier.add(r.Committed, size); !l.mayRest() {
 		signal(l.applier.endRest)
+	}
+	if s := r.Write.State; s != nil {
+		l.disk.repaired = s.Repaired
+		l.endAwaits()
 	}
 	if r.Write.Number != 0 {
 		l.noteWritten(r.Write.Number, needsFlush)
@@ -172,18 +176,6 @@ func (l *Log) keepRefused(err error) {
 	if l.mu.Unlock(); isNew {
 		l.logger.Error().Err(err).Msg("the disk refuses entries of the replicated log; this replica neither leads nor acknowledges until it takes them")
 	}
-}
-
-// logHole tells the operator why this replica has stopped serving.
-func (l *Log) logHole(hasDiverged bool) {
-	d, hasHole := &l.driver, l.Status().HasHole
-	switch {
-	case hasDiverged:
-		l.logger.Error().Msg("this replica has applied entries that the replicated log lacks, because a majority has lost data; it serves no strict keys")
-	case hasHole && !d.hadHole:
-		l.logger.Error().Msg("this replica lacks effects of the replicated log, because it has fallen behind the retained entries or has lost records; it still acknowledges new ones, but serves no strict keys")
-	}
-	d.hadHole = hasHole
 }
 
 // runDriver makes the ticks, and the rounds that no event loop should make.
@@ -215,6 +207,9 @@ func (l *Log) runDriver() {
 
 func (l *Log) tick() {
 	l.mu.Lock()
+	if l.node.IsRefused() { // so its tenure ends, and the next one has a new term
+		l.resign()
+	}
 	if !l.disk.refusesWrite { // or its messages would pile up
 		l.node.Tick()
 	}
@@ -225,8 +220,11 @@ func (l *Log) tick() {
 	l.reviewPace()
 	l.noteChange()
 	l.waits.endsAdmissions, l.disk.isRetryDue = true, true
-	disk := l.disk
+	disk, own := l.disk, l.node.Copy()
 	if l.mu.Unlock(); disk.refusesFlush {
 		l.awaitFlush(disk.written)
+	}
+	if own.Hole != 0 || own.Standing == raft.Accepts { // only a leader tells how far it has to get
+		l.o.Tenures.WantLeader(l.o.Partition)
 	}
 }

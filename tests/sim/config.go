@@ -68,6 +68,7 @@ type Config struct {
 	FlushTime time.Duration
 	// ReplicatedLog is node.Testing.ReplicatedLog. It needs StrictOnly, one partition, and all machines from the start.
 	ReplicatedLog bool
+	LogTail       int64 // replog.Limits.Tail
 	// StrictPrefixes is the setting of that name.
 	StrictPrefixes []string
 }

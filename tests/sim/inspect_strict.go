@@ -78,3 +78,14 @@ func (w *World) checkPromises() {
 		}
 	}
 }
+
+// noteLogs tells the story how far each replicated log is.
+func (w *World) noteLogs() {
+	for _, m := range w.machines {
+		if node := m.up(); node != nil {
+			for _, l := range node.Logs.All() {
+				w.note("the log of %s has %+v and %+v", m.name(), l.Status(), l.Progress())
+			}
+		}
+	}
+}

@@ -333,6 +333,7 @@ func (b *bank) read(commands [][]string) (words []string) {
 			break
 		}
 		if time.Now().After(end) {
+			b.noteLogs()
 			b.fail("available", "after the faults: %.200s", sent[i])
 		}
 	}

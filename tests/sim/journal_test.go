@@ -30,11 +30,7 @@ func TestBank(t *testing.T) {
 		c.Without = term.Rule(*bankWithout)
 		ok := t.Run(fmt.Sprint(seed, " ", c.Profile), func(t *testing.T) {
 			repeatWith(t, fmt.Sprint("-bank=1 -seed=", seed))
-			var b *bank
-			inBubble(t, c, func(_ *testing.T, c Config) {
-				b = newBank(c)
-				b.run()
-			})
+			b := runBank(t, c)
 			b.report(t)
 			for _, paid := range b.payments {
 				outcomes[outcome(b.commands[paid.last])]++
@@ -48,6 +44,14 @@ func TestBank(t *testing.T) {
 	if p.seeds >= len(strictProfiles()) && 2*outcomes[Acknowledged] < outcomes[Unknown]+outcomes[Refused] {
 		t.Error("less than a third of the payments were acknowledged, so the runs prove little")
 	}
+}
+
+func runBank(t *testing.T, c Config) (b *bank) {
+	inBubble(t, c, func(_ *testing.T, c Config) {
+		b = newBank(c)
+		b.run()
+	})
+	return b
 }
 
 // A group probes the keys of transactions that it then puts back. In this seed one of them is in a partition without

@@ -17,6 +17,7 @@ import (
 	"kvstore/cluster/member"
 	"kvstore/cluster/node"
 	"kvstore/cluster/op"
+	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	stored "kvstore/config/profile"
@@ -143,6 +144,7 @@ func (m *machine) options(p *process) node.Options {
 		LossyTransport:  w.c.MessageFaults.Drop+w.c.MessageFaults.Late > 0,
 		Without:         w.c.Without,
 		ReplicatedLog:   w.c.ReplicatedLog,
+		LogLimits:       replog.Limits{Tail: w.c.LogTail},
 		GatherFor:       w.c.GatherFor,
 		TrustsPreviews:  w.c.TrustsPreviews,
 		HotReads:        0.02, // most reads of a key that repeat within a minute

@@ -58,12 +58,5 @@ func TestLogKeepsTheOrderOfPipelines(t *testing.T) {
 }
 
 func TestLogKeepsTransactionsWhole(t *testing.T) {
-	eachLogSeed(t, bankConfig, func(t *testing.T, c Config) *strictRun {
-		var b *bank
-		inBubble(t, c, func(_ *testing.T, c Config) {
-			b = newBank(c)
-			b.run()
-		})
-		return b.strictRun
-	})
+	eachLogSeed(t, bankConfig, func(t *testing.T, c Config) *strictRun { return runBank(t, c).strictRun })
 }

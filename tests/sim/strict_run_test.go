@@ -180,6 +180,7 @@ func (s *strictRun) readAll() bool {
 			break
 		}
 		if time.Now().After(end) {
+			s.noteLogs()
 			s.fail("available", "after the faults: %.200s", s.commands[first+i])
 		}
 	}

@@ -11,7 +11,7 @@ import (
 // Kind is the kind of a message. Nodes send these numbers.
 type Kind uint8
 
-// The kinds of messages. Those from Inquiry on go from a follower to its leader, which answers with a Status.
+// The kinds of messages. Those from Inquiry to Appointed go from a follower to its leader, which answers with a Status.
 const (
 	Status         Kind = iota // only tells the term and the leader; it also refuses a PreVote
 	PreVote                    // would the receiver vote for the sender in the next term?
@@ -21,6 +21,7 @@ const (
 	Redirects                  // the sender has had a request of Subject, and could lead
 	Preferred                  // the sender is the first replica, and has lost Subject
 	Appointed                  // likewise, and a new ring has made it the first
+	Vacancy                    // the leader is Lacking: could the receiver lead?
 )
 
 // Message is what nodes tell each other about a partition. The body of a call is a list of them, with all fields big

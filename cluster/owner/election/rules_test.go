@@ -33,7 +33,7 @@ func newScript(t *testing.T, self, leader ring.NodeID) *script {
 
 var (
 	roleNames = []string{"follows", "pre-candidate", "candidate", "leads", "transfers"}
-	kindNames = []string{"Status", "PreVote", "PreVoteGranted", "TimeoutNow", "Inquiry", "Redirects", "Preferred", "Appointed"}
+	kindNames = []string{"Status", "PreVote", "PreVoteGranted", "TimeoutNow", "Inquiry", "Redirects", "Preferred", "Appointed", "Vacancy"}
 )
 
 // on makes a step, and compares the role and the actions. Each message must name the term and the leader.
@@ -234,6 +234,19 @@ func TestRefusingLeaderTransfersToAReplicaThatRedirects(t *testing.T) {
 	s.on(from(4, Redirects, 5, 1).about(4), "leads, Status to 4")
 	s.on(from(3, Redirects, 5, 1).about(3), "transfers, Status to 3")
 	s.on(drained, "follows 3, Status to 2, TimeoutNow to 3")
+}
+
+func TestLackingLeaderAsksForASuccessor(t *testing.T) {
+	s := newScript(t, 1, 1)
+	s.Health = Lacking
+	s.after(0, "leads, Vacancy to 2, Vacancy to 3")
+	s.after(1, "leads")
+	s.on(from(3, Redirects, 5, 1).about(3), "transfers, Status to 3")
+
+	s = newScript(t, 2, 1)
+	s.on(from(1, Vacancy, 5, 1), "follows 1, Redirects to 1")
+	s.Health = Lacking
+	s.on(from(1, Vacancy, 5, 1), "follows 1")
 }
 
 func TestLeaderTransfersAroundALinkThatStaysCut(t *testing.T) {

@@ -35,6 +35,7 @@ type transfers struct {
 	first       ring.NodeID // the first replica; 0 before the first step
 	isAppointed bool        // a ring has made this node the first, and it has not led since
 	claimAt     time.Time   // see claimEvery
+	vacancyAt   time.Time   // the next Vacancy leaves no earlier
 }
 
 // noteChanges compares the facts with those of the last step.
@@ -61,7 +62,7 @@ func (t *step) hasBeen(h Health, least time.Duration) bool {
 // kindOfRedirect offers this follower as the leader if it would serve the sender of a request.
 func (t *step) kindOfRedirect(sender ring.NodeID) Kind {
 	isReached := sender == t.Self || t.Contact(sender) >= liveness.Heard
-	if isReached && t.Health > Refusing && t.hasQuorum() {
+	if isReached && t.Health > Lacking && t.hasQuorum() {
 		return Redirects
 	}
 	return Inquiry
@@ -86,7 +87,7 @@ func (t *step) answerFollower(from ring.NodeID, m Message) {
 		return
 	}
 	switch {
-	case m.Kind == Redirects && (t.Health == Refusing || t.keepsMissing(m.Subject)):
+	case m.Kind == Redirects && (t.Health == Refusing || t.Health == Lacking || t.keepsMissing(m.Subject)):
 		t.transferTo(from)
 	case m.Kind == Appointed && t.servesAsWell(from, m.Subject):
 		t.transferTo(from)
@@ -120,6 +121,9 @@ func (t *step) transfersUnasked() bool {
 	switch {
 	case !t.mayLead():
 		t.transferTo(cmp.Or(t.firstOther(liveness.Fit), t.firstOther(liveness.Heard)))
+	case t.Health == Lacking && !t.Now.Before(t.vacancyAt):
+		t.vacancyAt = t.Now.Add(again + t.RoundTrip)
+		t.broadcast(Vacancy)
 	case t.hasBeen(Ill, illAfter):
 		t.transferIfCalm(cmp.Or(t.firstOther(liveness.Fit), t.firstOther(liveness.Heard)))
 	}

@@ -86,6 +86,8 @@ const (
 	Election Method = 62
 	// Late asks for term.State.LateFrom (8) of a partition (2), both big endian.
 	Late Method = 63
+	// Log asks a replica of a replicated log to describe its store; see package replog.
+	Log Method = 64
 	// Yield makes the callee finish its transactions in partitions that it is about to lose; see package lead.
 	Yield Method = 71
 	// Owed lists the nodes that the caller owes hints. It does not wait for the answer. See package reach.
@@ -162,7 +164,7 @@ const (
 // each of these, and none does harm if it runs later.
 func (m Method) endsWithVerdict() bool {
 	switch m {
-	case Scan, Count, Query, Links, Terms, Scripts, Clients, ClientPause, Reaches, Hot, HintsOf, Report, Spans, Vitals,
+	case Scan, Count, Query, Links, Terms, Log, Scripts, Clients, ClientPause, Reaches, Hot, HintsOf, Report, Spans, Vitals,
 		Hold, Unhold, Snapshot, ReadSnapshot, Users, Functions, Prefixes, Settings:
 		return true
 	}
@@ -188,7 +190,7 @@ func (m Method) requestNeeds() flush.Position {
 func (m Method) answerNeeds() flush.Position {
 	switch m {
 	case Query, Links, Waive, Hold, Unhold, Snapshot, Scripts,
-		Election, Opinions, Watch, Owed, Stranded, Pressure, Parting, Reaches, Greet, Ring,
+		Election, Log, Opinions, Watch, Owed, Stranded, Pressure, Parting, Reaches, Greet, Ring,
 		Hot, Vitals, Clients, ClientPause, Report, Spans, Configured, Configuration, Erase:
 		return flush.None
 	}

@@ -1,0 +1,73 @@
+package replog
+
+import (
+	"context"
+	"encoding/binary"
+	"slices"
+	"sync"
+	"time"
+
+	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/raft"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
+)
+
+// A replica asks the others to describe their stores when it waits for something that only a leader brings about. So the
+// question also makes them want one.
+//
+//	question  partition (2) ‖ a horizon for the leader to append, or 0 (8); big endian
+//	answer    standing (1) ‖ edition ‖ applied ‖ hole; uvarints
+
+// surveyWithin bounds the wait for replicas that hang.
+const surveyWithin = time.Second
+
+// Serve answers the question of another replica's Stores.Ask.
+func (s *Set) Serve(_ context.Context, _ ring.NodeID, question []byte) (answer []byte, err error) {
+	in := codec.NewReader(question)
+	l, horizon := s.Of(ring.Partition(in.Uint16())), hlc.Timestamp(in.Uint64())
+	if in.Failed() || in.More() || l == nil {
+		return nil, errMessage
+	}
+	if horizon != 0 {
+		l.proposeHorizon(horizon)
+	} else if l.Status().Leader == 0 {
+		l.o.Tenures.WantLeader(l.o.Partition)
+	}
+	c := l.describe()
+	return appendNumbers([]byte{byte(c.Standing)}, c.Edition, uint64(c.Applied), uint64(c.Hole)), nil
+}
+
+func (l *Log) describe() raft.Copy {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.node.Copy()
+}
+
+// survey describes the stores of the other replicas that answer.
+func (l *Log) survey(ctx context.Context, horizon hlc.Timestamp) []raft.Copy {
+	copies := make([]raft.Copy, len(l.peers))
+	var asking sync.WaitGroup
+	for i, p := range l.peers {
+		asking.Go(func() { copies[i] = l.ask(ctx, p.id, horizon) })
+	}
+	asking.Wait()
+	return slices.DeleteFunc(copies, func(c raft.Copy) bool { return c.ID == 0 })
+}
+
+// ask describes the store of another replica. It returns the zero Copy if that does not answer.
+func (l *Log) ask(ctx context.Context, id ring.NodeID, horizon hlc.Timestamp) raft.Copy {
+	if !l.o.Transport.Reaches(id) {
+		return raft.Copy{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, surveyWithin)
+	defer cancel()
+	question := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(nil, uint16(l.o.Partition)), uint64(horizon))
+	answer, err := l.o.Stores.Ask(ctx, id, question)
+	in := codec.NewReader(answer)
+	c := raft.Copy{ID: id, Standing: readStanding(&in), Edition: in.Uvarint(), Applied: raft.Index(in.Uvarint()), Hole: raft.Index(in.Uvarint())}
+	if err != nil || in.Failed() {
+		return raft.Copy{}
+	}
+	return c
+}

@@ -1,0 +1,115 @@
+package sim
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"kvstore/cluster/op"
+	"kvstore/storage"
+	"kvstore/tests/need"
+)
+
+var faultyLogSeeds = flag.Int("logs", 4, "how many seeds TestLogUnderFaults runs")
+
+// withLog gives a configuration the replicated log, and takes out the changes of the ring. In half of the seeds the tail has
+// only a few entries, so most faults leave a hole.
+func withLog(c Config) Config {
+	c.ReplicatedLog, c.StrictOnly, c.Mode = true, true, op.Strict
+	c.Members, c.MinReplicas, c.Partitions = 0, 0, 1
+	changesRing := func(f Fault) bool {
+		return f == ReplaceDisk || f == ChangeReplication || slices.Contains(ringFaults, f)
+	}
+	c.Plan.Strikes = slices.DeleteFunc(c.Plan.Strikes, func(s Strike) bool { return changesRing(s.Fault) })
+	c.Faults, c.Once = slices.DeleteFunc(slices.Clone(c.Faults), changesRing), slices.DeleteFunc(slices.Clone(c.Once), changesRing)
+	if r := rand.New(rand.NewPCG(c.Seed, 50)); r.IntN(2) == 0 {
+		c.LogTail = 1 + r.Int64N(1<<10)
+	}
+	return c
+}
+
+// logCheckers are those of TestStrict, TestOrder, TestBank and TestBlackout. They take turns.
+var logCheckers = []struct {
+	name string
+	run  func(t *testing.T, seed uint64) *strictRun
+}{
+	{"strict", func(t *testing.T, seed uint64) *strictRun {
+		return simulateStrict(t, withLog(strictConfig(seed)), (*strictRun).run)
+	}},
+	{"order", func(t *testing.T, seed uint64) *strictRun {
+		return runOrder(t, withLog(orderConfig(seed)), (*orderRun).draw).strictRun
+	}},
+	{"bank", func(t *testing.T, seed uint64) *strictRun { return runBank(t, withLog(bankConfig(seed))).strictRun }},
+	{"blackout", func(t *testing.T, seed uint64) *strictRun {
+		c := withLog(blackoutConfig(seed))
+		if c.Machines = 3 + int(seed/4%2); seed/8%2 == 0 {
+			c.Storage.Fsync, c.FlushTime = storage.SyncAlways, 4*time.Millisecond<<(seed/16%3)
+		}
+		return playBlackout(t, c).strictRun
+	}},
+}
+
+func TestLogUnderFaults(t *testing.T) {
+	need.Long(t)
+	need.MoreSeeds(t)
+	limitGC(t)
+	p := progress{began: time.Now(), seeds: *faultyLogSeeds}
+	var outcomes [3]int
+	for seed := *fromSeed; p.done < p.seeds; seed += *stride {
+		checker := logCheckers[seed%uint64(len(logCheckers))]
+		ok := t.Run(fmt.Sprint(seed, " ", checker.name), func(t *testing.T) {
+			repeatWith(t, fmt.Sprint("-logs=1 -seed=", seed))
+			s := checker.run(t, seed)
+			s.report(t)
+			for _, sent := range s.commands {
+				outcomes[sent.Outcome]++
+			}
+		})
+		if line := p.seedDone(seed, ok, time.Now()); line != "" {
+			fmt.Fprintln(os.Stderr, line)
+		}
+	}
+	fmt.Fprintf(os.Stderr, "%s; commands: %d acknowledged, %d unknown, %d refused\n", p.end(time.Now()), outcomes[Acknowledged], outcomes[Unknown], outcomes[Refused])
+	if 2*outcomes[Acknowledged] < outcomes[Unknown]+outcomes[Refused] {
+		t.Error("less than a third of the commands were acknowledged, so the runs prove little")
+	}
+}
+
+// stored returns how many records of keys a machine has.
+func (s logScene) stored(m *machine) int {
+	disk, err := m.contents()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return len(disk.objects)
+}
+
+// The follower hears no message of the log, but anti-entropy reaches it.
+func TestLogKeepsRepairBehindIt(t *testing.T) {
+	inLogScene(t, func(s logScene) {
+		late := s.followers[0]
+		s.separate(s.leader.index, late.index)
+		s.expect(times(100, 0, "rpush large "+strings.Repeat("x", 50)+"# -> ")...)
+		s.expect("set strict 1 -> OK", "select 252 -> OK", "quorum call - one set sloppy 1 -> OK")
+		s.runFor(time.Second)
+		before, ended := s.stored(late), 0
+		for _, pair := range [][2]*machine{{late, s.followers[1]}, {s.followers[1], late}} {
+			go func() {
+				if err := pair[0].up().Repair.Compare(context.Background(), 0, pair[1].id()); err != nil {
+					t.Error(err)
+				}
+				s.loop.after(0, func() { ended++ })
+			}()
+		}
+		s.await(time.Minute, "the comparisons", func() bool { return ended == 2 })
+		if status := late.up().Logs.Of(0).Status(); status.HasHole || before > 2 || s.stored(late) != 2 {
+			t.Errorf("the follower has had %d records, and has %d with %+v; want the first and the sloppy one", before, s.stored(late), status)
+		}
+	})
+}
