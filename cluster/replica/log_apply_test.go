@@ -2,8 +2,8 @@ package replica_test
 
 import (
 	"errors"
-	"math/rand/v2"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"

@@ -2,9 +2,11 @@ package sim
 
 import (
 	"bytes"
+	"slices"
 	"time"
 
 	"kvstore/cluster/owner/term"
+	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
@@ -88,4 +90,15 @@ func (w *World) noteLogs() {
 			}
 		}
 	}
+}
+
+// awaitLogs waits until each replicated log votes, and has no hole. That must need no request.
+func (w *World) awaitLogs() bool {
+	isBehind := func(l *replog.Log) bool { return l.Status().HasHole || !l.Progress().Votes }
+	hasLogBehind := func(m *machine) bool { return m.up() != nil && slices.ContainsFunc(m.up().Logs.All(), isBehind) }
+	if !w.c.ReplicatedLog || w.await(time.Minute, "the logs to recover", func() bool { return !slices.ContainsFunc(w.machines, hasLogBehind) }) {
+		return true
+	}
+	w.noteLogs()
+	return false
 }

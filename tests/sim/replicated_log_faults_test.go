@@ -19,7 +19,7 @@ import (
 var faultyLogSeeds = flag.Int("logs", 4, "how many seeds TestLogUnderFaults runs")
 
 // withLog gives a configuration the replicated log, and takes out the changes of the ring. In half of the seeds the tail has
-// only a few entries, so most faults leave a hole.
+// only a few entries, so most faults leave a hole. A third have damage.
 func withLog(c Config) Config {
 	c.ReplicatedLog, c.StrictOnly, c.Mode = true, true, op.Strict
 	c.Members, c.MinReplicas, c.Partitions = 0, 0, 1
@@ -28,8 +28,14 @@ func withLog(c Config) Config {
 	}
 	c.Plan.Strikes = slices.DeleteFunc(c.Plan.Strikes, func(s Strike) bool { return changesRing(s.Fault) })
 	c.Faults, c.Once = slices.DeleteFunc(slices.Clone(c.Faults), changesRing), slices.DeleteFunc(slices.Clone(c.Once), changesRing)
-	if r := rand.New(rand.NewPCG(c.Seed, 50)); r.IntN(2) == 0 {
+	r := rand.New(rand.NewPCG(c.Seed, 50))
+	if r.IntN(2) == 0 {
 		c.LogTail = 1 + r.Int64N(1<<10)
+	}
+	if damage := []Fault{Rot, Rot, RotValues, BadSector, RotLog, RotManifest}; len(c.Plan.Strikes) > 0 && r.IntN(3) == 0 {
+		c.Plan.add(&c, r, c.Plan.Length/time.Duration(2+r.IntN(3)), 100*time.Millisecond).Fault = damage[r.IntN(len(damage))]
+		c.Plan.number()
+		c.Storage.MemtableSize = 4 << 10 // so there are tables
 	}
 	return c
 }
@@ -110,6 +116,25 @@ func TestLogKeepsRepairBehindIt(t *testing.T) {
 		s.await(time.Minute, "the comparisons", func() bool { return ended == 2 })
 		if status := late.up().Logs.Of(0).Status(); status.HasHole || before > 2 || s.stored(late) != 2 {
 			t.Errorf("the follower has had %d records, and has %d with %+v; want the first and the sloppy one", before, s.stored(late), status)
+		}
+	})
+}
+
+// No client sends anything after the restart, so the log needs a leader only for the horizon.
+func TestIdleLogCollectsItsTombstones(t *testing.T) {
+	inLogScene(t, func(s logScene) {
+		s.expect(times(20, 0, "set gone# 1 -> OK", "del gone# -> 1")...)
+		for _, m := range s.machines {
+			m.kill()
+		}
+		for _, m := range s.machines {
+			m.start()
+		}
+		s.runFor(2*s.c.Period + s.c.Delay + handoffWithin)
+		for _, m := range s.machines {
+			if records := s.stored(m); records != 1 {
+				t.Errorf("%s has %d records, want the one key", m.name(), records)
+			}
 		}
 	})
 }
