@@ -114,8 +114,8 @@ func (c *Coordinator) Spans() span.Counts { return c.txns.Spans() }
 func (c *Coordinator) IsLogged(db uint8) bool { return c.logs.Covers(c.node.View(), db) }
 
 // RunBurst is logged.Coordinator.RunBurst.
-func (c *Coordinator) RunBurst(requests []*op.Request, done op.Completer) (n, bytes int) {
-	return c.logs.RunBurst(c.node.View(), requests, done)
+func (c *Coordinator) RunBurst(requests []*op.Request, out *[]byte, done op.Completer) (n int) {
+	return c.logs.RunBurst(c.node.View(), requests, out, done)
 }
 
 // CatchUp is logged.Coordinator.CatchUp.

@@ -30,10 +30,10 @@ func (q *Requests) Submit(r *op.Request) { q.coord.Submit(r) }
 func (q *Requests) IsLogged(db uint8) bool { return q.coord.IsLogged(db) }
 
 // RunBurst runs as many of the first requests of a pipeline as can run at once, at the leader of a replicated log. It
-// returns their number, and the bytes of their replies. Unless none has run, done gets the first request once all of them
-// have their outcome.
-func (q *Requests) RunBurst(requests []*op.Request, done op.Completer) (n, bytes int) {
-	return q.coord.RunBurst(requests, done)
+// returns their number. Their replies lie in out, which may grow. Unless none has run, done gets the first request once all of
+// them have their outcome.
+func (q *Requests) RunBurst(requests []*op.Request, out *[]byte, done op.Completer) (n int) {
+	return q.coord.RunBurst(requests, out, done)
 }
 
 // MinRoundTrip returns the time of a round trip to the most distant member without load, with the sync of the log if every

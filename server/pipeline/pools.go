@@ -4,7 +4,6 @@ import (
 	"sync"
 
 	"kvstore/storage/prefetch"
-	"kvstore/storage/recycle"
 )
 
 // MaxPooledBuffer is the capacity of the largest buffer that returns to a pool. Larger ones held a
@@ -46,10 +45,12 @@ func (p *pools) call() *call {
 }
 
 func (p *pools) freeCall(c *call) {
-	if c.ranInBurst {
-		c.Out, c.ranInBurst = recycle.Release(c.Out), false
-	} else if cap(c.Out) > MaxPooledBuffer {
-		c.Out = nil
+	if c.isOutShared || cap(c.Out) > MaxPooledBuffer {
+		c.Out, c.isOutShared = c.room[:0], false
+	}
+	if c.sharedOut != nil {
+		p.freeBuffer(c.sharedOut)
+		c.sharedOut = nil
 	}
 	if c.More != nil {
 		c.More.Close()

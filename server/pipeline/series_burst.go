@@ -36,14 +36,18 @@ func (g *series) runBurst() bool {
 		c.Args = slices.Clip(g.args[from:])
 		c.Key, g.requests = c.Args[c.cmd.KeyIndex(c.Args)], append(g.requests, &c.Request)
 	}
-	n, bytes := p.shared.Requests.RunBurst(g.requests, g)
+	replies := p.shared.pools.buffer()
+	n := p.shared.Requests.RunBurst(g.requests, &replies.b, g)
 	clear(g.requests)
 	if g.requests = g.requests[:0]; n == 0 {
+		p.shared.pools.freeBuffer(replies)
 		return false
 	}
 	for _, m := range rest[:n] {
-		m.call.ranInBurst = true
+		m.call.isOutShared = true
 	}
+	bytes := len(replies.b)
+	rest[n-1].call.sharedOut = replies
 	g.stage, g.span, g.burstBytes = runsBurst, n, bytes
 	p.Queue.countBurst(n, bytes)
 	if p.alone.endExclusive(); n < len(rest) {

@@ -29,7 +29,7 @@ type Requests interface {
 	MinRoundTrip() time.Duration
 	HasGroups() bool
 	IsLogged(db uint8) bool
-	RunBurst(requests []*op.Request, done op.Completer) (n, bytes int)
+	RunBurst(requests []*op.Request, out *[]byte, done op.Completer) (n int)
 	Preview(*op.Request)
 	Rest(op.Ticket) op.Pages
 	CountKey(db uint8, key []byte, isWrite bool)

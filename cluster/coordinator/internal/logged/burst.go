@@ -32,6 +32,8 @@ type burst struct {
 
 	tokens  []ring.Token        // of all requests that were offered
 	changes []*nodestate.Change // of the entries so far
+	out     []byte              // has the replies so far
+	ends    []int               // of each in out
 	bytes   int                 // of the records and the replies
 }
 
@@ -41,16 +43,17 @@ func newBurst(c *Coordinator) *burst {
 	return b
 }
 
-// RunBurst runs as many of the first requests as can run at once at this node, and returns their number and the bytes
-// of their replies. It has done nothing with the others. All are operations on one key each, of one client, in one database
-// and at the same levels.
+// RunBurst runs as many of the first requests as can run at once at this node, and returns their number. It has done nothing
+// with the others. All are operations on one key each, of one client, in one database and at the same levels.
+//
+// The replies lie behind each other in the memory of out, which may grow. Each Out is a part of it.
 //
 // Unless none has run, done gets the first request once all that have run have their outcome. That may be before
 // RunBurst returns. Their own Done is not called. The turn has to end afterwards.
-func (c *Coordinator) RunBurst(v *quorum.View, requests []*op.Request, done op.Completer) (n, bytes int) {
+func (c *Coordinator) RunBurst(v *quorum.View, requests []*op.Request, out *[]byte, done op.Completer) (n int) {
 	b := c.beginBurst(v, requests[0].DB)
 	if b == nil {
-		return 0, 0
+		return 0
 	}
 	defer b.free()
 	first := requests[0]
@@ -61,16 +64,19 @@ func (c *Coordinator) RunBurst(v *quorum.View, requests []*op.Request, done op.C
 		}
 	}
 	if b.admit(v, first, b.tokens[0]) {
+		b.out = (*out)[:0]
 		n = b.runAll(requests)
+		*out, b.out = b.out, nil
 	}
 	if n == 0 {
-		return 0, 0
+		return 0
 	}
-	for _, r := range requests[:n] {
-		bytes += len(r.Out)
+	all, from := *out, 0
+	for i, r := range requests[:n] {
+		r.Out, from = all[from:b.ends[i]], b.ends[i]
 	}
-	c.Await(&b.run, &b.to, bytes, b.leaveReplies(requests[:n], done))
-	return n, bytes
+	c.Await(&b.run, &b.to, from, b.leaveReplies(requests[:n], done))
+	return n
 }
 
 // beginBurst returns an empty burst on the log of a database, or nil unless that serves here.
@@ -130,7 +136,7 @@ func (b *burst) prefetch() {
 func (b *burst) free() {
 	b.c.node.Owner.Release(&b.to.Grant)
 	clear(b.changes)
-	b.tokens, b.changes, b.bytes = b.tokens[:0], b.changes[:0], 0
+	b.tokens, b.ends, b.changes, b.bytes = b.tokens[:0], b.ends[:0], b.changes[:0], 0
 	b.to, b.cmd = replicate.Target{}, replicate.Command{}
 	b.runner.Reset()
 	if max(cap(b.call.Buf), cap(b.call.Out)) <= maxBurstBytes {

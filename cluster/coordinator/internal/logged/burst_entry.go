@@ -54,11 +54,14 @@ type events struct {
 // that the next one would have to wait.
 func (b *burst) runEntry(requests []*op.Request, tokens []ring.Token) (n int, isHeldUp bool) {
 	defer b.group.Unlock()
+	bytes, replies := len(b.out), len(b.ends)
 	n, isSpoilt, err := b.runCommands(requests[:min(len(requests), maxEntryCommands)], tokens)
 	for isHeldUp = err != nil; isSpoilt; {
+		b.out, b.ends = b.out[:bytes], b.ends[:replies]
 		n, isSpoilt, _ = b.runCommands(requests[:n], tokens)
 	}
 	if n == 0 || b.propose(requests[0]) != nil {
+		b.out = b.out[:bytes]
 		return 0, true
 	}
 	return n, isHeldUp
@@ -79,7 +82,9 @@ func (b *burst) runCommands(requests []*op.Request, tokens []ring.Token) (n int,
 			k.hasEffect = false
 			return i, hadEffect, err
 		}
-		r.Out, r.Found, r.Examined, r.More = recycle.Append(r.Out[:0], b.call.Out), b.call.Exists, len(b.call.Value), nil
+		r.Found, r.Examined, r.More = b.call.Exists, len(b.call.Value), nil
+		b.out = append(b.out, b.call.Out...)
+		b.ends = append(b.ends, len(b.out))
 		open := k.s.Opened()
 		if b.bytes > maxBurstBytes || open != nil && open.IsFilling() || vary.Batch.IsSkipped() {
 			return i + 1, false, nil
