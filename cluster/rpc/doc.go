@@ -33,7 +33,7 @@
 //	Send ─┘                  └─ if the socket is full: the connection's goroutine
 //
 // A message with the flag wire.Later does not cause a write. It is sent with the next message that
-// does, after laterWithin, or when maxLater such messages are pending.
+// does, after laterWithin, or when maxLater such messages or maxLaterBytes are pending.
 //
 // No message is sent before a BeforeFlush that began after its Send. So if the caller applies a
 // write before it sends a message about it, no peer hears of a write that is not in the log. When
