@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"kvstore/storage/prefetch"
 )
 
 const (
@@ -123,6 +125,9 @@ func (g *Gate) Count(slot int) *atomic.Int32 {
 	count.Add(1)
 	return count
 }
+
+// PrefetchCount announces a call of Count.
+func (g *Gate) PrefetchCount(slot int) { prefetch.Value(&g.lane.underWay[slot]) }
 
 // review follows each period of a gate.
 func (l *Lane) review(g *Gate, isJammed, isCalm bool) {

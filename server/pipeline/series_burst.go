@@ -2,8 +2,10 @@ package pipeline
 
 import (
 	"slices"
+	"unsafe"
 
 	"kvstore/server/command"
+	"kvstore/storage/prefetch"
 )
 
 // At the leader of a replicated log, a series of plain commands needs no program. Its members run at once as a burst, and
@@ -70,8 +72,21 @@ func (g *series) startRest() {
 	rest.start()
 }
 
+// prefetchAnswered announces the answers to the members of a burst. Their memory has left the cache during the commit.
+func (g *series) prefetchAnswered() {
+	members := g.attempted()
+	for _, m := range members {
+		prefetch.Value(m.call)
+		prefetch.Value(g.pipeline.Queue.at(m.entry))
+	}
+	for _, m := range members {
+		prefetch.Line(unsafe.Pointer(g.pipeline.Queue.at(m.entry).pass.Count))
+	}
+}
+
 // takeBurst answers the members of a burst.
 func (g *series) takeBurst() {
+	g.prefetchAnswered()
 	g.pipeline.Queue.countBurst(-g.span, -g.burstBytes)
 	g.pipeline.noteOutcome(g.members[g.next].call.Err)
 	g.continueAfter(g.span)
