@@ -233,7 +233,9 @@ func (b *burst) beginChanges(by *op.Request) {
 // dropCopies empties the entry, and lets go of large buffers.
 func (e *entry) dropCopies() {
 	for _, k := range e.copies {
-		k.s.Recycle()
+		if k.s.Oversized() { // there are few bursts, so each may keep the buffers for usual records
+			k.s.Recycle()
+		}
 		k.values.Recycle()
 		k.key.Name, k.record = nil, recycle.Release(k.record)
 	}
