@@ -65,3 +65,9 @@ func (s *replicatedLogs) noteDamage() {
 func hasLostLogStates(db *storage.DB) bool {
 	return len(db.LostIn(key.AppendSystem(nil, replog.Space, nil), key.AppendSystem(nil, replog.Space+1, nil))) > 0
 }
+
+// hasSoundLog reports whether the log of a partition, if there is one, could elect a leader and serve as it.
+func (n *Node) hasSoundLog(p ring.Partition) bool {
+	l := n.Logs.Of(p)
+	return l == nil || !l.Status().HasHole && l.Progress().Votes
+}

@@ -27,7 +27,7 @@ func (n *Node) reliableCopies(r *ring.Ring) (reliable []ring.Partition) {
 	}
 	abstaining := n.strict.table.Abstaining()
 	for p := range ring.Partition(r.Q) {
-		if _, abstains := slices.BinarySearch(abstaining, p); !abstains && n.Repair.Whole(r, p) {
+		if _, abstains := slices.BinarySearch(abstaining, p); !abstains && n.Repair.Whole(r, p) && n.hasSoundLog(p) {
 			reliable = append(reliable, p)
 		}
 	}

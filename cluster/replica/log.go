@@ -48,6 +48,8 @@ type LogOptions struct {
 	// Stream is the stream of the store that has the entries, and Applied the index that the store has for it.
 	Stream  uint16
 	Applied uint64
+	// GrowthError returns why the other replicas have no room for a run that frees no space, or nil. It may be nil.
+	GrowthError func() error
 	// Without is a rule that a test leaves out. It needs the build tag invariants.
 	Without LogRule
 }

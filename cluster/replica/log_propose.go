@@ -215,11 +215,17 @@ func (l *Log) propose(p Proposer, writes []staged, changes []Change, takeBack fu
 	return nil
 }
 
-// refusal returns why the store would refuse the writes of a run. Once they have an index, nothing may refuse them.
+// refusal returns why a store would refuse the writes of a run. Once they have an index, nothing may refuse them.
 func (l *Log) refusal(writes []staged) error {
-	return l.r.WriteError(func() bool {
+	frees := func() bool {
 		return !slices.ContainsFunc(writes, func(w staged) bool { return !Frees(w.s.Stored(), &w.s.Object) })
-	})
+	}
+	if l.o.GrowthError != nil {
+		if err := l.o.GrowthError(); err != nil && !frees() {
+			return err
+		}
+	}
+	return l.r.WriteError(frees)
 }
 
 // proposeWrite is propose for a task.

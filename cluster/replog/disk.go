@@ -23,8 +23,7 @@ type disk struct {
 
 func (d *disk) refuses() bool { return d.refusesWrite || d.refusesFlush }
 
-// write gives the engine one batch, and reports whether that has to be flushed. A full disk takes it from its reserve,
-// because one refused entry would block all later deletions.
+// write gives the engine one batch, and reports whether that has to be flushed. A full disk takes it from its reserve.
 func (l *Log) write(w *raft.Write, size int) (needsFlush bool, err error) {
 	db := l.o.DB
 	b := db.NewBatch()
@@ -47,6 +46,7 @@ func (l *Log) write(w *raft.Write, size int) (needsFlush bool, err error) {
 		b.AppendEntry(l.stream(), uint64(e.Index), uint64(e.Term), e.Data)
 	}
 	if _, err = db.Apply(b); errors.Is(err, storage.ErrFull) {
+		l.noteFull(size)
 		b.Urgent = true
 		_, err = db.Apply(b)
 	}

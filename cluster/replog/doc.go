@@ -35,6 +35,10 @@
 // package owner, and then waits with AwaitAdmission until the log serves. The log itself wants a leader only for a hole,
 // a lost vote or a horizon.
 //
+// # Full disks
+//
+// The leader refuses writes that free no space unless a majority has some (space.go).
+//
 // # Holes
 //
 // A replica that has jumped, or whose store has lost records, compares that store with others (hole.go). Meanwhile it

@@ -73,6 +73,9 @@ type Log struct {
 	campaign atomic.Uint32 // the term in which this replica leads or tries to, or 0
 	isDue    atomic.Bool   // the next EndTurn has something to do
 
+	space         space
+	refusesGrowth atomic.Bool // while this replica leads; see space.go
+
 	mu       sync.Mutex
 	node     *raft.Node    // guarded by mu, like the next group
 	arena    arena         // has the entries that this replica proposes
@@ -117,7 +120,7 @@ func Open(o Options) (*Log, error) {
 		Self: o.Self, Replicas: o.Replicas, Edition: l.edition, FlushesLazily: !o.Flusher.IsAlways(),
 		MessageSize: messageSize, Window: o.Limits.Window,
 	}, state, applied, tail)
-	l.store = replica.NewLog(o.Replica, replica.LogOptions{Stream: l.stream(), Applied: uint64(applied)})
+	l.store = replica.NewLog(o.Replica, replica.LogOptions{Stream: l.stream(), Applied: uint64(applied), GrowthError: l.growthError})
 	for _, id := range o.Replicas {
 		if id != o.Self {
 			l.peers = append(l.peers, &peer{id: id})

@@ -27,7 +27,8 @@ const (
 
 // peer is another replica.
 type peer struct {
-	id ring.NodeID
+	id    ring.NodeID
+	space space
 
 	// Log.mu guards these.
 	contact
@@ -112,7 +113,7 @@ func (l *Log) sendWhole(p *peer, m *raft.Message, flags wire.Flags) {
 // send takes a body that address has begun. A message that the transport refuses is lost, and a tick makes up for it.
 func (l *Log) send(p *peer, method uint8, flags wire.Flags, body []byte) (isSent bool) {
 	d := &l.driver
-	d.message = wire.Message{Kind: wire.Log, ID: uint64(l.o.Partition), Method: method, Flags: flags, Now: int64(l.o.Clock.Last()), Body: body}
+	d.message = wire.Message{Kind: wire.Log, ID: uint64(l.o.Partition), Method: method, Flags: flags | l.spaceFlags(), Now: int64(l.o.Clock.Last()), Body: body}
 	d.encoded = body
 	return l.o.Transport.Send(p.id, &d.message) == nil
 }
@@ -127,6 +128,7 @@ func (l *Log) Receive(from ring.NodeID, m *wire.Message) error {
 	case p == nil, !l.o.Transport.Reaches(from):
 		return nil
 	}
+	l.noteSpaceOf(p, m.Flags)
 	rest := in.Rest()
 	if m.Method == methodMessage && receiver == l.edition && mayHaveEntries(rest) {
 		rest = bytes.Clone(rest) // the tail keeps them
@@ -158,7 +160,7 @@ func (l *Log) Receive(from ring.NodeID, m *wire.Message) error {
 func (l *Log) step(from *peer, encoded []byte) error {
 	m := &l.received
 	err := decode(m, encoded)
-	if err == nil {
+	if err == nil && !l.ignores(m, from) {
 		m.From, m.To = from.id, l.o.Self
 		if m.Type == raft.MsgAppendReply {
 			from.stored = m.Stored

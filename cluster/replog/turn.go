@@ -206,6 +206,7 @@ func (l *Log) runDriver() {
 }
 
 func (l *Log) tick() {
+	tellsSpace := l.reviewSpace()
 	l.mu.Lock()
 	if l.node.IsRefused() { // so its tenure ends, and the next one has a new term
 		l.resign()
@@ -214,7 +215,7 @@ func (l *Log) tick() {
 		l.node.Tick()
 	}
 	for _, p := range l.peers {
-		p.ticks++
+		p.ticks, p.isHelloOwed = p.ticks+1, p.isHelloOwed || tellsSpace
 	}
 	l.applier.review()
 	l.reviewPace()

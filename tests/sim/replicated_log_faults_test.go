@@ -138,3 +138,55 @@ func TestIdleLogCollectsItsTombstones(t *testing.T) {
 		}
 	})
 }
+
+// fill makes the disks of some machines full.
+func (s logScene) fill(machines ...*machine) {
+	for _, m := range machines {
+		m.disk.SetCapacity(m.disk.Used())
+	}
+}
+
+// grow writes until it is refused, or has sent 2 MB. It returns the last reply.
+func (s logScene) grow() (reply string) {
+	for i := 0; i < 200 && (i == 0 || reply == "OK"); i++ {
+		reply = s.l.do(fmt.Sprint("set grown", i, " ", strings.Repeat("x", 10<<10))).String()
+	}
+	return reply
+}
+
+func TestLogTakesDeletionsOnFullDisks(t *testing.T) {
+	for name, fill := range map[string]func(s logScene){
+		"both followers": func(s logScene) { s.fill(s.followers...) },
+		"all":            func(s logScene) { s.fill(s.machines...) },
+		"one follower for long, and then the other is killed": func(s logScene) {
+			s.fill(s.followers[0])
+			for range 3 {
+				if reply := s.grow(); reply != "OK" {
+					s.t.Errorf("beside one full disk a write gets %q", reply)
+				}
+			}
+			s.followers[1].kill()
+			s.runFor(time.Second)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inLogScene(t, func(s logScene) {
+				s.expect(times(50, 0, "set old# 1 -> OK")...)
+				fill(s)
+				if reply := s.grow(); !strings.HasPrefix(reply, "MISCONF") {
+					t.Errorf("a write gets %q", reply)
+				}
+				for i := range 50 {
+					s.expect(fmt.Sprint("del old", i, " -> 1"), "get first -> 1")
+				}
+				for _, m := range s.machines {
+					m.clearFaults()
+					m.start()
+				}
+				s.runFor(15 * time.Second)
+				s.expect("set later 1 -> OK", "exists old0 old49 -> 0")
+				s.awaitLogs()
+			}, func(c *Config) { c.Storage.Reserve, c.Storage.MemtableSize = 4<<20, 256<<10 })
+		})
+	}
+}

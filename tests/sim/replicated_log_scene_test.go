@@ -20,10 +20,13 @@ type logScene struct {
 }
 
 // inLogScene runs act on a cluster whose log serves.
-func inLogScene(t *testing.T, act func(s logScene)) {
+func inLogScene(t *testing.T, act func(s logScene), changes ...func(*Config)) {
 	configure := func(c *Config) {
 		c.ReplicatedLog, c.StrictOnly = true, true
 		c.Storage = storage.Options{MemtableSize: 8 << 20, CacheSize: 8 << 20, Fsync: storage.SyncAlways}
+		for _, change := range changes {
+			change(c)
+		}
 	}
 	inSeriesScene(t, configure, func(s manyKeys) {
 		defer slowLogs(0, s.machines...)
