@@ -25,6 +25,8 @@
 // copies, and the writes go on (snapshot.go, snapshot_serve.go). A read merges the images of a majority
 // (snapshot_read.go). A transaction that lists keys keeps the pause until it has committed.
 //
+// A partition with a replicated log needs neither pause nor merge: one copy answers lists, counts and snapshots (logged.go).
+//
 // All methods may be called concurrently. LoadHorizons and StartCount come first.
 //
 // # Scans and counts
@@ -90,12 +92,10 @@ type Options struct {
 	Logger  zerolog.Logger
 }
 
-// Transactions is what listings and snapshots need of the coordinator.
+// Transactions is what snapshots need of the coordinator.
 type Transactions interface {
 	// HoldsKeys reports whether this node leads a journal whose entries it has not applied.
 	HoldsKeys() bool
-	// CatchUp waits until the local store has the acknowledged writes of a database that has a replicated log.
-	CatchUp(ctx context.Context, db uint8) error
 	// KeepRest keeps the rest of a reply for Rest at any node. It returns 0 if there is no room.
 	KeepRest(op.Pages) uint64
 	Rest(op.Ticket) op.Pages
@@ -116,6 +116,8 @@ func refusal(err error) error {
 		return message.ErrClockSkew
 	case err != nil && strings.Contains(err.Error(), errUnfilled.Error()):
 		return errTooFewFilled
+	case err != nil && strings.Contains(err.Error(), errNoLeader.Error()):
+		return fmt.Errorf("%w: %w", op.ErrNoQuorum, errNoLeader)
 	case errors.Is(err, call.ErrLost), errors.Is(err, rpc.ErrUnreachable):
 		return fmt.Errorf("%w: %w", op.ErrNoQuorum, err)
 	}

@@ -67,8 +67,11 @@ type copies struct {
 	need    int
 }
 
-// Snapshot takes a snapshot. Strict writes wait for a few round trips. It needs a majority of each partition.
+// Snapshot takes a snapshot. Strict writes wait for a few round trips, unless they have a log. It needs a majority of each partition.
 func (k *Keyspace) Snapshot(ctx context.Context) (*Snapshot, error) {
+	if r := k.o.Ring(); r != nil && k.isLogged(r, 0) {
+		return k.snapshotLogged(ctx, r)
+	}
 	return k.takeSnapshot(ctx, (*Snapshot).resume)
 }
 

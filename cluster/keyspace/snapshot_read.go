@@ -79,8 +79,8 @@ func (s *Snapshot) list(ctx context.Context, q scanRequest) ([]foundList, error)
 	}
 	request := s.request(stepList, q.append(binary.BigEndian.AppendUint64(nil, uint64(s.now))))
 	lists, err := ask(ctx, c.holders, c.holders, c.need, call.ReadSnapshot, request)
-	if err != nil {
-		return nil, err
+	if err != nil || len(lists) == 1 {
+		return lists, err
 	}
 	return lists, s.resolve(ctx, q.db, lists)
 }

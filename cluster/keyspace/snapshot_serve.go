@@ -15,7 +15,6 @@ import (
 	"kvstore/cluster/replica/hold"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
-	"kvstore/cluster/vclock/hlc"
 )
 
 // step is the first byte of a request about a snapshot; see snapshot.go.
@@ -32,6 +31,7 @@ const (
 	stepResume
 	stepRenew
 	stepClose
+	stepCatchUp // takes the image of a copy with a log; the answer is its Unix millisecond (8)
 )
 
 // The states of a partition's copy in an image.
@@ -85,12 +85,14 @@ func (k *Keyspace) serveSnapshot(ctx context.Context, _ ring.NodeID, body []byte
 		return nil, k.pauseAndDrain(ctx, id, in)
 	case stepSettle:
 		k.openImage(id)
-		if err := k.o.Transactions.CatchUp(ctx, 0); err != nil { // all strict databases share a log
+		if err := k.awaitLog(ctx, 0); err != nil { // all strict databases share a log
 			return nil, err
 		}
 		return nil, k.await(ctx, k.o.Requests.AwaitEffects)
 	case stepTake:
 		return k.takeImage(id, ring.Epoch(in.Uint64()))
+	case stepCatchUp:
+		return k.catchUpImage(ctx, id)
 	case stepCheck:
 		return nil, k.checkPause(id)
 	case stepResume:
@@ -186,20 +188,23 @@ func (k *Keyspace) takeImage(id hold.ID, epoch ring.Epoch) ([]byte, error) {
 		return nil, errDisturbed
 	}
 	before, image := k.describeCopies(v), k.o.Replica.NewImage()
-	defer image.Close()
-	var flushes hlc.Timestamp
-	for db := range uint8(replica.Databases) {
-		flushes += image.Horizon(db)
-	}
 	if k.o.Requests.View().Epoch != epoch || !bytes.Equal(before, k.describeCopies(v)) {
+		image.Close()
 		return nil, errDisturbed
 	}
-	k.withImage(id, func(i *keptImage) { // otherwise the next step fails
+	flushes := sumOfHorizons(image.Horizon)
+	k.keepImage(id, image)
+	return append(binary.BigEndian.AppendUint64(nil, uint64(flushes)), before...), nil
+}
+
+// keepImage takes over an image. If the snapshot is closed by now, its next step fails.
+func (k *Keyspace) keepImage(id hold.ID, image *replica.Image) {
+	defer image.Close()
+	k.withImage(id, func(i *keptImage) {
 		if i.image == nil {
 			i.image = image.Share()
 		}
 	})
-	return append(binary.BigEndian.AppendUint64(nil, uint64(flushes)), before...), nil
 }
 
 // describeCopies returns what this node has of each partition.

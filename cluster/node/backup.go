@@ -12,7 +12,7 @@ import (
 func (n *Node) openBackups() (err error) {
 	n.Backups, err = job.Open(job.Options{
 		Dir: n.dir, Identity: &n.id, Name: n.o.Name, ClusterName: n.o.ClusterName, Ring: n.ring.Load, DB: n.Storage, Calls: n.calls,
-		Lulls: n.coord.Lulls(), Filling: n.Repair.Metrics.Filling.Load, Illnesses: n.Health.Findings,
+		Lulls: n.coord.Lulls(), Filling: n.Repair.Metrics.Filling.Load, Illnesses: n.Health.Findings, CatchUp: n.logs.catchUp, HasHole: n.logs.hasHole,
 		OpenBucket: n.o.OpenBucket, Pacer: n.pacer, Rate: n.o.Transfer.Rate, Nice: n.o.Storage.Nice,
 		KeepFlushed: n.o.KeepFlushed, IsShort: n.needsSpace, Now: n.o.Now, Work: n.work, Logger: n.log,
 	})

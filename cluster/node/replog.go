@@ -51,7 +51,7 @@ func (n *Node) followWithLogs(r *ring.Ring) error {
 	}
 	l, err := replog.Open(replog.Options{
 		Partition: p, Self: n.id.Node, Replicas: r.Replicas(p), DB: n.Storage, Replica: n.Replica, Flusher: n.commits.logFlusher,
-		Incarnation: n.id.Incarnation, IsOriginal: n.logs.isOriginal, Transport: &n.logs, Stores: &n.logs, Tenures: &n.logs, Clock: n.clock,
+		Cluster: uint64(r.ClusterID), Incarnation: n.id.Incarnation, IsOriginal: n.logs.isOriginal, Transport: &n.logs, Stores: &n.logs, Tenures: &n.logs, Clock: n.clock,
 		EndTurn: n.commits.EndTurn, Limits: n.o.Testing.LogLimits, Stopped: n.o.Testing.Stopped, Work: n.work, Logger: n.log,
 	})
 	if err == nil {

@@ -3,9 +3,11 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"kvstore/cluster/internal/pace"
+	"kvstore/cluster/liveness"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replog"
@@ -70,4 +72,20 @@ func hasLostLogStates(db *storage.DB) bool {
 func (n *Node) hasSoundLog(p ring.Partition) bool {
 	l := n.Logs.Of(p)
 	return l == nil || !l.Status().HasHole && l.Progress().Votes
+}
+
+// catchUp implements job.Options.CatchUp.
+func (s *replicatedLogs) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, liveness.Limit)
+	defer cancel()
+	for _, l := range s.n.Logs.All() {
+		if err := l.CatchUp(ctx); err != nil {
+			return fmt.Errorf("apply the replicated log: %w", err)
+		}
+	}
+	return nil
+}
+
+func (s *replicatedLogs) hasHole() bool {
+	return slices.ContainsFunc(s.n.Logs.All(), func(l *replog.Log) bool { return l.Status().HasHole })
 }

@@ -113,6 +113,13 @@ func (l *Log) Applied() uint64 { return l.applied.Load() }
 // OverlayBytes returns the memory that the entries in the overlay hold. The caller bounds it by admitting no more runs.
 func (l *Log) OverlayBytes() int64 { return l.bytes.Load() }
 
+// BetweenEntries calls fn while no entry is being applied. So the counts of keys are those of one index.
+func (l *Log) BetweenEntries(fn func()) {
+	l.applier.mu.Lock()
+	defer l.applier.mu.Unlock()
+	fn()
+}
+
 // TryRead is Replica.TryRead of the newest state.
 func (l *Log) TryRead(k Key) (s *Scratch, ready bool, err error) { return l.r.tryRead(k, l) }
 

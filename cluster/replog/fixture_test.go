@@ -40,6 +40,7 @@ type cluster struct {
 	*testing.T
 	settings
 	machines []*machine
+	id       uint64
 	term     vclock.Term
 
 	comparesNot atomic.Bool
@@ -162,7 +163,7 @@ func (m *machine) start() {
 	}
 	p.Log, err = replog.Open(replog.Options{
 		Partition: partition, Self: m.id, Replicas: ids, DB: db, Replica: p.replica, Flusher: p.flusher,
-		Incarnation: m.incarnation, IsOriginal: !m.isEmptied, Transport: p, Stores: p, Tenures: p, Clock: p.clock, EndTurn: p.endTurn,
+		Cluster: c.id, Incarnation: m.incarnation, IsOriginal: !m.isEmptied, Transport: p, Stores: p, Tenures: p, Clock: p.clock, EndTurn: p.endTurn,
 		Limits: c.limits, Work: p.work, Logger: zerolog.New(m).Level(zerolog.ErrorLevel),
 	})
 	c.must(err)

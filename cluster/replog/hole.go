@@ -26,13 +26,15 @@ const longestPause = 2 * time.Second
 
 var errNoSources = errors.New("too few replicas have applied what this one lacks")
 
-// runMender closes the holes of the store.
+// runMender closes the holes of the store, and makes the surveys of callForLeader.
 func (l *Log) runMender() {
 	ctx := l.o.Work.Context()
 	for pause := tickEvery; ; {
 		var again <-chan time.Time
-		if !l.Status().HasHole {
-			pause = tickEvery
+		if isSurveyDue := l.isSurveyDue.Swap(false); !l.Status().HasHole {
+			if pause = tickEvery; isSurveyDue {
+				l.survey(ctx, 0)
+			}
 		} else {
 			if err := l.compare(ctx); err != nil {
 				l.logger.Debug().Err(err).Msg("the hole of this replica stays open for now")

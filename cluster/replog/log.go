@@ -31,6 +31,8 @@ type Options struct {
 	Replica *replica.Replica
 	// Flusher is not nil. Unless it flushes always, entries count before their flush.
 	Flusher *flush.Flusher
+	// Cluster changes when a whole cluster is restored from a backup, which has no entries.
+	Cluster uint64
 	// Incarnation changes whenever the directory may have lost writes. IsOriginal says that it has lost at most those
 	// that were not flushed.
 	Incarnation uint64
@@ -91,7 +93,8 @@ type Log struct {
 	pace      pace
 	changed   chan struct{} // see await; nil unless somebody waits
 
-	wakeMender chan struct{}
+	wakeMender  chan struct{}
+	isSurveyDue atomic.Bool // see callForLeader
 }
 
 // Status is what a replica knows of its log. It changes rarely.

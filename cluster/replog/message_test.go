@@ -93,7 +93,7 @@ func FuzzFragments(f *testing.F) {
 }
 
 func FuzzRecord(f *testing.F) {
-	f.Add((&record{raft.State{Term: 3, Standing: raft.Votes, Terms: complete.Terms, Hole: 4, Repaired: 5, Horizon: 6}, 7, true}).append(nil))
+	f.Add((&record{raft.State{Term: 3, Standing: raft.Votes, Terms: complete.Terms, Hole: 4, Repaired: 5, Horizon: 6}, 9, 7, true}).append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := parseRecord(b)
 		if err != nil {
@@ -106,9 +106,9 @@ func FuzzRecord(f *testing.F) {
 }
 
 func TestLayoutOfTheState(t *testing.T) {
-	want := record{raft.State{Term: 3, Standing: raft.Votes, Terms: complete.Terms, Hole: 4, Repaired: 5, Horizon: 6}, 7, true}
+	want := record{raft.State{Term: 3, Standing: raft.Votes, Terms: complete.Terms, Hole: 4, Repaired: 5, Horizon: 6}, 9, 7, true}
 	b := want.append(nil)
-	if got, err := parseRecord(b); err != nil || !reflect.DeepEqual(got, want) || hex.EncodeToString(b) != "0000000000000007"+"0102"+"03040506"+"0201010205" {
+	if got, err := parseRecord(b); err != nil || !reflect.DeepEqual(got, want) || hex.EncodeToString(b) != "0000000000000009"+"0000000000000007"+"0102"+"03040506"+"0201010205" {
 		t.Errorf("%x comes back as %+v, with %v", b, got, err)
 	}
 }

@@ -312,6 +312,25 @@ func TestFollowerWhoseDiskRefusesAcknowledgesNothing(t *testing.T) {
 	})
 }
 
+// A backup has no entries, so the copy that is late may be the only one with the last of them.
+func TestRestoredClusterWaitsForAllCopies(t *testing.T) {
+	runCluster(t, settings{}, func(c *cluster) {
+		for _, m := range c.machines {
+			m.kill()
+		}
+		c.id++
+		c.machines[0].start()
+		c.machines[1].start()
+		c.appoint(0)
+		if settle(); c.at(0).Status().IsServing {
+			c.Error("two restored copies have decided")
+		}
+		c.machines[2].start()
+		settle()
+		c.elect(0)
+	})
+}
+
 func TestDirectoryThatLacksRecordsHasAHole(t *testing.T) {
 	runCluster(t, settings{}, func(c *cluster) {
 		c.at(0).setMany("key", 3, 1)

@@ -16,7 +16,7 @@ import (
 
 // Space is the space of the system keys that hold, for each partition (2 bytes, big endian), the state of its log:
 //
-//	incarnation (8, big endian) ‖ flushes always (1) ‖ standing (1) ‖ term ‖ hole ‖ repaired ‖ horizon ‖ terms
+//	cluster ‖ incarnation (8 each, big endian) ‖ flushes always (1) ‖ standing (1) ‖ term ‖ hole ‖ repaired ‖ horizon ‖ terms
 //
 // The other numbers are uvarints, and terms has the form that it has in a message.
 const Space = 0x4c
@@ -24,21 +24,21 @@ const Space = 0x4c
 // record is a raft.State, with what the next process needs to know whether it has lost writes.
 type record struct {
 	raft.State
-	incarnation   uint64
-	flushesAlways bool
+	cluster, incarnation uint64
+	flushesAlways        bool
 }
 
 var errRecord = errors.New("the record of its state is malformed")
 
 func (r *record) append(dst []byte) []byte {
-	dst = binary.BigEndian.AppendUint64(dst, r.incarnation)
+	dst = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, r.cluster), r.incarnation)
 	dst = append(dst, bit(r.flushesAlways, 1), byte(r.Standing))
 	return appendTerms(appendNumbers(dst, uint64(r.Term), uint64(r.Hole), uint64(r.Repaired), uint64(r.Horizon)), r.Terms)
 }
 
 func parseRecord(b []byte) (r record, _ error) {
 	in := codec.NewReader(b)
-	r.incarnation, r.flushesAlways, r.Standing = in.Uint64(), in.Byte() != 0, readStanding(&in)
+	r.cluster, r.incarnation, r.flushesAlways, r.Standing = in.Uint64(), in.Uint64(), in.Byte() != 0, readStanding(&in)
 	r.Term, r.Hole, r.Repaired = readTerm(&in), raft.Index(in.Uvarint()), raft.Index(in.Uvarint())
 	r.Horizon, r.Terms = hlc.Timestamp(in.Uvarint()), readTerms(&in)
 	if in.Failed() || in.More() {
@@ -53,7 +53,7 @@ func (l *Log) stateKey() []byte {
 
 // setState adds the state of this process to a batch.
 func (l *Log) setState(b *storage.Batch, s raft.State) {
-	r := record{s, l.o.Incarnation, l.o.Flusher.IsAlways()}
+	r := record{s, l.o.Cluster, l.o.Incarnation, l.o.Flusher.IsAlways()}
 	b.Set(l.stateKey(), r.append(nil))
 }
 
@@ -77,7 +77,7 @@ func (l *Log) load() (_ raft.State, applied raft.Index, tail []raft.Entry, _ err
 		b.RestartStream(l.stream(), 0)
 	case !l.o.IsOriginal: // any record may be missing
 		was.Standing, was.Hole = raft.Abstains, max(was.Hole, raft.Index(stream.Applied))
-	case was.incarnation != l.o.Incarnation && !was.flushesAlways:
+	case was.cluster != l.o.Cluster, was.incarnation != l.o.Incarnation && !was.flushesAlways:
 		was.Standing = raft.Abstains
 	}
 	tail = emptyEntriesUpTo(raft.Index(stream.Applied), was.Terms)

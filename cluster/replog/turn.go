@@ -225,7 +225,9 @@ func (l *Log) tick() {
 	if l.mu.Unlock(); disk.refusesFlush {
 		l.awaitFlush(disk.written)
 	}
-	if own.Hole != 0 || own.Standing == raft.Accepts { // only a leader tells how far it has to get
+	if own.Hole != 0 { // only a leader tells how far it has to get
 		l.o.Tenures.WantLeader(l.o.Partition)
+	} else if own.Standing == raft.Accepts {
+		l.callForLeader()
 	}
 }

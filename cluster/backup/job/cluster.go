@@ -17,9 +17,7 @@ import (
 func (b *Runner) serveLull(q stagedRequest) (known bool, err error) {
 	switch q.Step {
 	case "flush": // what is flushed now does not lengthen the lull
-		if err = b.checkWhole(); err == nil {
-			err = b.o.DB.Flush()
-		}
+		err = b.prepare()
 	case "lull":
 		err = b.o.Lulls.BeginLull(q.ID)
 	case "journals":
@@ -32,6 +30,17 @@ func (b *Runner) serveLull(q stagedRequest) (known bool, err error) {
 		return false, nil
 	}
 	return true, err
+}
+
+// prepare serves the step "flush". Afterwards the tables have all that was acknowledged before.
+func (b *Runner) prepare() error {
+	if err := b.checkWhole(); err != nil {
+		return err
+	}
+	if err := b.o.CatchUp(b.o.Work.Context()); err != nil {
+		return err
+	}
+	return b.o.DB.Flush()
 }
 
 // backupMembers are the nodes of a backup of the cluster.
@@ -125,7 +134,7 @@ func chooseMembers(r *ring.Ring, dc string, isReached func(ring.NodeID) bool, in
 		case here == 0:
 			return c, fmt.Errorf("data centre %q has no replica of partition %d; kvstore status has the data centres, and replication.per_dc gives each all keys", dc, p)
 		case 2*parts <= here && down != nil:
-			return c, fmt.Errorf("%s cannot be reached or lacks data, and a backup of the cluster needs a majority of the replicas of each partition: start or remove the nodes that are down, wait for those that are being filled, or back up single nodes with --node with --node", strings.Join(down, ", "))
+			return c, fmt.Errorf("%s cannot be reached or lacks data, and a backup of the cluster needs a majority of the replicas of each partition: start or remove the nodes that are down, wait for those that are being filled, or back up single nodes with --node", strings.Join(down, ", "))
 		case 2*up <= all && dc != "":
 			c.resting = nil // open transactions cannot end, and the check of a lull would prove nothing
 		}

@@ -61,6 +61,10 @@ type Options struct {
 	Lulls       coordinator.Lulls
 	Filling     func() int64            // the partitions that other replicas are filling
 	Illnesses   func() []health.Finding // of all members
+	// CatchUp waits until the engine has applied what its replicated logs have acknowledged; a checkpoint has no entries.
+	// HasHole reports whether it never will without a comparison.
+	CatchUp func(context.Context) error
+	HasHole func() bool
 
 	// OpenBucket returns the store of a repository that is no directory. It may be nil.
 	OpenBucket func(location string) (repository.Store, error)
@@ -249,6 +253,8 @@ func (b *Runner) checkNode() error {
 	case filling > 0:
 		return fmt.Errorf("%w, %s to go: back it up when kvstore status says nothing of that any more",
 			errBeingFilled, plural.Either(filling, "partition is", "partitions are"))
+	case b.o.HasHole():
+		return fmt.Errorf("%w: it has missed writes; back it up when kvstore status --in-sync succeeds", errBeingFilled)
 	}
 	return nil
 }
@@ -279,6 +285,9 @@ func explainBackup(dir string, err error) error {
 // write writes the engine as it is now, and then the files that say which node it belongs to.
 func (b *Runner) write(ctx context.Context, job backupJob) (*backup.Manifest, error) {
 	m, r := &backup.Manifest{Began: b.o.Now().UTC()}, b.o.Ring()
+	if !job.isStaged {
+		_ = b.o.CatchUp(ctx) // the last node that is left can be backed up too
+	}
 	if err := b.o.DB.CheckpointThen(ctx, job.dir, job.fixed); err != nil {
 		return nil, err
 	}

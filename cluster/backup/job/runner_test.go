@@ -1,6 +1,7 @@
 package job
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -50,6 +51,7 @@ func withoutNode(t *testing.T, bucket repository.Store) *Runner {
 		Dir: dir, Identity: &id, Name: self.Name, ClusterName: r.ClusterName, Ring: theRing, DB: db,
 		Calls:   call.New(call.Options{Self: id.Node, Ring: theRing, Name: func(ring.NodeID) string { return self.Name }, EndTurn: func() {}, Work: group}),
 		Filling: func() int64 { return 0 }, Illnesses: func() []health.Finding { return nil },
+		CatchUp: func(context.Context) error { return nil }, HasHole: func() bool { return false },
 		OpenBucket: func(string) (repository.Store, error) { return bucket, nil },
 		Pacer:      pace.New(func() pace.Load { return pace.Load{} }, 1), Nice: func() {}, Now: time.Now, Work: group, Logger: zerolog.Nop(),
 	})

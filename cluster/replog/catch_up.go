@@ -1,0 +1,51 @@
+package replog
+
+import (
+	"context"
+
+	"kvstore/cluster/raft"
+)
+
+// CatchUp waits until the store has all writes that were acknowledged before the call. It starts an election if the leader
+// is lost. The error is raft.ErrHole, or that of the context.
+//
+// A store without a hole is the state at its applied index, so a snapshot of the engine then shows one moment.
+func (l *Log) CatchUp(ctx context.Context) (err error) {
+	var mark Mark
+	for outcome := Void; outcome != Done; {
+		if !l.Status().IsServing {
+			l.o.Tenures.WantLeader(l.o.Partition)
+		}
+		if outcome == Void {
+			mark, err = l.Sync()
+		}
+		if err == raft.ErrHole {
+			return err
+		}
+		attempt, cancel := context.WithTimeout(ctx, tickEvery)
+		if err == nil {
+			outcome = l.Wait(attempt, mark)
+		} else {
+			_ = l.await(attempt, l.knowsLeader) // the loop asks again
+		}
+		isLate := attempt.Err() != nil && outcome != Done
+		if cancel(); isLate && ctx.Err() != nil {
+			return ctx.Err()
+		} else if isLate {
+			l.callForLeader()
+		}
+	}
+	return nil
+}
+
+// knowsLeader reports whether Sync can begin. The caller holds mu.
+func (l *Log) knowsLeader() bool {
+	return l.node.IsServing() || l.node.Leader() != 0 && l.node.Leader() != l.o.Self
+}
+
+// callForLeader has all replicas want a leader. The one that is elected may have ended its tenure, which only it knows.
+func (l *Log) callForLeader() {
+	l.o.Tenures.WantLeader(l.o.Partition)
+	l.isSurveyDue.Store(true)
+	signal(l.wakeMender)
+}
