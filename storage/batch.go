@@ -79,7 +79,10 @@ func (b *Batch) Len() int { return b.count }
 func (b *Batch) Size() int { return len(b.ops) }
 
 // Reset empties the batch but keeps its memory.
-func (b *Batch) Reset() { *b = Batch{ops: b.ops[:0], patched: b.patched[:0]} }
+func (b *Batch) Reset() {
+	clear(b.entries.payloads)
+	*b = Batch{ops: b.ops[:0], patched: b.patched[:0], entries: batchEntries{payloads: b.entries.payloads[:0]}}
+}
 
 // add appends an operation. If the operation exceeds a limit, it is dropped and Apply returns the
 // error.

@@ -23,7 +23,7 @@ import (
 // ErrStream. On a full disk they need Batch.Urgent. A batch with any of them is never staged (write_large.go), so
 // other writers wait while it is copied.
 //
-// The engine keeps a copy of each unapplied entry in memory, and the caller bounds their size. The manifest has the
+// The engine keeps each unapplied entry in memory, and the caller bounds their size. The manifest has the
 // applied indexes of the tables. So a checkpoint has the applied indexes of its content, and no entries.
 // entries_carry.go brings the unapplied entries from one log to the next.
 //
@@ -46,10 +46,11 @@ var ErrStream = wal.ErrStream
 // Apply refuses more with ErrTooLarge.
 const MaxUnapplied = 3 << 29
 
-// AppendEntry adds an operation that appends an entry to a stream. index must follow the stream's last one. The
-// payload is copied.
+// AppendEntry adds an operation that appends an entry to a stream. index must follow the stream's last one. The engine keeps
+// the payload itself, so nobody may change it afterwards.
 func (b *Batch) AppendEntry(stream uint16, index, term uint64, payload []byte) {
 	b.addOnStream(wal.OpEntry, wal.Position{Stream: stream, Index: index, Term: term}, payload)
+	b.entries.payloads = append(b.entries.payloads, payload)
 	b.entries.appended += int64(len(payload)) + wal.EntryOverhead
 }
 
@@ -102,6 +103,7 @@ type batchEntries struct {
 	referenced int
 	// appended is the size of the new entries, as wal.Streams counts it.
 	appended int64
+	payloads [][]byte // of the new entries
 }
 
 // Streams returns each stream that an operation has named. After Open these are the entries that have survived,
@@ -122,6 +124,7 @@ func (d *DB) admitEntries(b *Batch) error {
 		return err
 	}
 	d.carry()
+	d.admitted = b.entries.payloads
 	return nil
 }
 
@@ -132,5 +135,9 @@ func (d *DB) applyWithStreams(m *memoryTable, op wal.Op) (wal.Op, error) {
 		return d.streams.Resolve(op)
 	}
 	m.entryBytes += int64(len(op.Value)) + wal.EntryOverhead
-	return op, d.streams.Apply(op)
+	if op.Kind != wal.OpEntry || len(d.admitted) == 0 {
+		return op, d.streams.Apply(op)
+	}
+	op.Value, d.admitted = d.admitted[0], d.admitted[1:]
+	return op, d.streams.Adopt(op)
 }

@@ -142,7 +142,7 @@ func (l *Log) finishRound() {
 	*r = raft.Ready{}
 }
 
-// noteRound follows the write of a round. Only then may the applier have the entries, because it refers to the engine's copies.
+// noteRound follows the write of a round. Only then may the applier have the entries, because it refers to them in the engine.
 func (l *Log) noteRound(r *raft.Ready, needsFlush bool) {
 	size := sizeOf(r.Committed)
 	l.mu.Lock()

@@ -119,6 +119,12 @@ func (b bounds) misfit(stream uint16, index uint64) error {
 
 // Apply does an operation for which IsOnStream is true. It copies the payload. After an error nothing has changed.
 func (s *Streams) Apply(op Op) error {
+	op.Value = pieces.Clone(op.Value)
+	return s.Adopt(op)
+}
+
+// Adopt is Apply that keeps the payload itself.
+func (s *Streams) Adopt(op Op) error {
 	if op.Kind == OpCutAll {
 		for _, stream := range s.all {
 			s.drop(stream, 0, len(stream.Entries))
@@ -140,7 +146,7 @@ func (s *Streams) Apply(op Op) error {
 	}
 	switch op.Kind {
 	case OpEntry:
-		stream.Entries = append(stream.Entries, Entry{at.Index, at.Term, pieces.Clone(op.Value)})
+		stream.Entries = append(stream.Entries, Entry{at.Index, at.Term, op.Value})
 		s.bytes += int64(len(op.Value)) + EntryOverhead
 	case OpCut:
 		s.drop(stream, int(at.Index-stream.Applied), len(stream.Entries))
