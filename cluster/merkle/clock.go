@@ -10,7 +10,7 @@ import (
 // A horizon also says which deadlines have passed. Timestamps lead the time of day after clocks were set back, so
 // each replica limits horizons by the clock of its machine.
 
-var errEarly = errors.New("the horizon is ahead of this machine's clock, or of its replicated log")
+var errEarly = errors.New("the horizon is ahead of this machine's clock")
 
 // notAhead limits a timestamp to the clock of this machine.
 func (k *Keeper) notAhead(t hlc.Timestamp) hlc.Timestamp {

@@ -31,6 +31,8 @@ type Log interface {
 // errAheadOfLog ends the exchange of a collection that the target gets from its log.
 var errAheadOfLog = errors.New("the collection is ahead of the copy's replicated log")
 
+var errUnapplied = errors.New("the copy's replicated log has not applied the horizon")
+
 // logOf returns the log of a partition, or nil.
 func (k *Keeper) logOf(p ring.Partition) Log {
 	if k.o.LogOf == nil {
@@ -154,8 +156,10 @@ func (k *Keeper) serveHorizon(ctx context.Context, m *reader) error {
 		return errMalformed
 	case log == nil:
 		return errNotReplica
-	case k.isAhead(horizon), !log.Agree(ctx, horizon):
+	case k.isAhead(horizon):
 		return errEarly
+	case !log.Agree(ctx, horizon):
+		return errUnapplied
 	}
 	return nil
 }

@@ -337,8 +337,11 @@ func (k *Keeper) agree(ps []ring.Partition, editions, disturbances []uint32, hor
 		if horizons[i] != 0 && k.o.Requests.Moving(p) {
 			return errMoving
 		}
-		if log := k.logOf(p); k.isAhead(horizons[i]) || log != nil && !log.HasAgreed(horizons[i]) {
+		if k.isAhead(horizons[i]) {
 			return errEarly
+		}
+		if log := k.logOf(p); log != nil && !log.HasAgreed(horizons[i]) {
+			return errUnapplied
 		}
 		if err := k.checkEdition(p, editions[i]); err != nil {
 			return err

@@ -43,10 +43,12 @@ func (l *Log) Apply(entries []Entry) (applied int, err error) {
 }
 
 const (
-	// A round takes no further entry once it has roundEffects effects or roundBytes. It holds the locks of their
-	// keys, for which event loops may wait. So many effects take some tens of microseconds.
-	roundEffects = 32
-	roundBytes   = 64 << 10
+	// A round takes no further entry once it has roundEffects effects. It holds the locks of their keys, for which event
+	// loops may wait. So many small effects take some hundred microseconds.
+	roundEffects = 128
+	// roundPayloads and roundMemory do the same for its payloads, and for its part of the overlay. They let the edits of a hot
+	// collection share the inner pages of its tree, within a few milliseconds.
+	roundPayloads, roundMemory = large, 2 << 20
 )
 
 // applier stores entries in rounds. A round locks the keys of some entries, stages their effects, and stores them in
@@ -72,10 +74,14 @@ type applier struct {
 	edits   vclock.Elements // of the parts that are being joined
 
 	// batch has the effects that are staged, up to the entry with the index staged.
-	batch   []*effect
-	staged  uint64
-	changes []Change // see changesOfBatch
+	batch  []*effect
+	staged uint64
+	leaves leafFilter // of the batch
+
+	// These are memory for changesOfBatch.
+	changes []Change
 	beside  []Record
+	written map[string]struct{}
 }
 
 // plannedEntry is an entry of a round.
@@ -90,9 +96,9 @@ func (a *applier) round(entries []Entry) (applied int, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	before := a.log.Applied()
-	size, err := a.plan(entries)
+	isLong, err := a.plan(entries)
 	if len(a.planned) > 0 { // an error of a later entry comes again in the next round
-		err = a.run(size > large || a.joinParts())
+		err = a.run(isLong || a.joinParts())
 	}
 	if _, waits := err.(*Wait); waits {
 		a.warm()
@@ -104,30 +110,31 @@ func (a *applier) round(entries []Entry) (applied int, err error) {
 	return int(a.log.Applied() - before), err
 }
 
-// plan chooses the entries of a round, and returns their size. After an error it has chosen those before it.
-func (a *applier) plan(entries []Entry) (size int, err error) {
+// plan chooses the entries of a round, and reports whether that is one long entry. After an error it has chosen those
+// before it.
+func (a *applier) plan(entries []Entry) (isLong bool, err error) {
 	a.reset()
 	entries = entries[:min(len(entries), roundEffects)]
 	a.own = a.log.appendFirst(a.own, len(entries))
-	own := a.own
-	for i := 0; i < len(entries) && len(a.tokens) < roundEffects && size < roundBytes; i++ {
+	own, payloads, memory := a.own, 0, 0
+	for i := 0; i < len(entries) && len(a.tokens) < roundEffects && payloads < roundPayloads && memory < roundMemory && !isLong; i++ {
 		p := plannedEntry{Entry: &entries[i], from: len(a.sent)}
 		if want := a.staged + uint64(i) + 1; p.Index != want {
-			return size, fmt.Errorf("apply entry %d: entry %d is next", p.Index, want)
+			return false, fmt.Errorf("apply entry %d: entry %d is next", p.Index, want)
 		}
-		more := len(p.Payload)
-		if len(own) > 0 && (more > 0 || own[0].index <= p.Index) {
-			p.own, own, more = own[0], own[1:], len(own[0].buf)
+		size := len(p.Payload)
+		if len(own) > 0 && (size > 0 || own[0].index <= p.Index) {
+			p.own, own, size = own[0], own[1:], len(own[0].buf)
 		}
-		if i > 0 && more > roundBytes {
-			break
+		if isLong = size > large; isLong && i > 0 {
+			return false, nil
 		}
 		if err := a.add(p); err != nil {
-			return size, fmt.Errorf("apply entry %d: %w", p.Index, err)
+			return false, fmt.Errorf("apply entry %d: %w", p.Index, err)
 		}
-		size += more
+		payloads, memory = payloads+len(p.Payload), memory+size
 	}
-	return size, nil
+	return isLong, nil
 }
 
 // add adds an entry to the plan.
@@ -186,7 +193,7 @@ func (a *applier) stage(p *plannedEntry, block bool) error {
 	earlier := a.batch
 	if p.own != nil {
 		for i := range p.own.effects {
-			a.stageOwn(p, &p.own.effects[i])
+			a.stageOwn(p, &p.own.effects[i], earlier)
 		}
 	}
 	for i := p.from; i < p.to; i++ {
@@ -200,26 +207,27 @@ func (a *applier) stage(p *plannedEntry, block bool) error {
 }
 
 // stageOwn adds an effect of the overlay, whose pages are finished.
-func (a *applier) stageOwn(p *plannedEntry, f *effect) {
+func (a *applier) stageOwn(p *plannedEntry, f *effect, earlier []*effect) {
 	if invariant.Enabled {
-		a.checkBase(f)
+		a.checkBase(f, earlier)
 	}
 	f.expiry = a.r.countedExpiry(f.key.DB, &f.before) // a flush may have come since the run
-	a.addToBatch(p, f)
+	a.addToBatch(p, f, a.leaves.near(f.key.Token, earlier))
 }
 
-func (a *applier) addToBatch(p *plannedEntry, f *effect) {
+func (a *applier) addToBatch(p *plannedEntry, f *effect, earlier []*effect) {
 	if f.recordAt != 0 {
 		f.Entry, f.Offset = p.Index, p.Offset+f.recordAt
 	}
-	a.batch = append(a.batch, f)
+	a.batch, f.replaces = append(a.batch, f), indexOfLast(earlier, f.key)
+	a.leaves.add(f.key.Token)
 }
 
 // checkBase checks that an effect of the overlay replaces the record on which its run has built.
-func (a *applier) checkBase(f *effect) {
+func (a *applier) checkBase(f *effect, earlier []*effect) {
 	const text = "replica: the store has changed under a pending effect"
-	if last := lastOf(a.batch[max(0, len(a.batch)-2*roundEffects):], f.key); last != nil {
-		invariant.Check(last.after.Sum == f.before.Sum, text)
+	if last := indexOfLast(earlier, f.key); last >= 0 {
+		invariant.Check(earlier[last].after.Sum == f.before.Sum, text)
 		return
 	}
 	s := a.r.borrow()
@@ -227,14 +235,14 @@ func (a *applier) checkBase(f *effect) {
 	invariant.Check(f.isRepair || !a.r.loadHead(s, f.key) || s.before.Sum == f.before.Sum, text)
 }
 
-// lastOf returns the last effect on a key, or nil.
-func lastOf(effects []*effect, k Key) *effect {
-	for _, f := range slices.Backward(effects) {
+// indexOfLast returns the index of the last effect on a key, or -1.
+func indexOfLast(effects []*effect, k Key) int {
+	for i, f := range slices.Backward(effects) {
 		if f.key.equals(k) {
-			return f
+			return i
 		}
 	}
-	return nil
+	return -1
 }
 
 // storeBatch stores the staged entries, and takes them out of the overlay.
@@ -278,7 +286,7 @@ func (a *applier) unstage() {
 	for _, s := range a.merges {
 		a.r.giveBack(s)
 	}
-	a.merges, a.batch, a.staged = emptied(a.merges), emptied(a.batch), a.log.Applied()
+	a.merges, a.batch, a.staged, a.leaves = emptied(a.merges), emptied(a.batch), a.log.Applied(), leafFilter{}
 }
 
 // emptied returns a list of a round for the next round. It gives up the memory of a large entry.

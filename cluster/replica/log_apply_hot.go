@@ -1,9 +1,10 @@
 package replica
 
 import (
-	"bytes"
 	"slices"
+	"unsafe"
 
+	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 )
 
@@ -60,28 +61,57 @@ func (e *sentEffect) appendEdits(edits vclock.Elements, o *vclock.Object) (_ vcl
 func (a *applier) changesOfBatch() (first *Change) {
 	a.changes, a.beside = a.changes[:0], a.beside[:0]
 	for _, f := range a.batch {
-		a.changes = append(a.changes, f.Change)
-	}
-	for i, f := range a.batch[:min(len(a.batch), roundEffects)] { // the others are of the last entry
-		distance := slices.IndexFunc(a.batch[i+1:], func(later *effect) bool { return later.key.equals(f.key) })
-		if distance >= 0 {
-			a.replace(&a.changes[i], &a.changes[i+1+distance])
+		c := f.Change
+		if f.replaces >= 0 {
+			earlier := &a.changes[f.replaces]
+			c.Delta ^= earlier.Delta
+			*earlier = Change{Tally: earlier.Tally, Beside: earlier.Beside}
 		}
+		a.changes = append(a.changes, c)
 	}
-	for i := len(a.changes) - 1; i >= 0; i-- {
-		a.changes[i].Next, first = first, &a.changes[i]
+	for i, f := range slices.Backward(a.batch) {
+		c := &a.changes[i]
+		if isReplaced := c.Value == nil; isReplaced || f.replaces >= 0 {
+			c.Beside = a.notWrittenLater(c.Beside)
+		}
+		c.Next, first = first, c
 	}
+	clear(a.written)
 	return first
 }
 
-// replace takes out of a change what a later one on its key writes again.
-func (a *applier) replace(c, later *Change) {
+// notWrittenLater leaves out the records that earlier calls have had. It gets those of the last effect first.
+func (a *applier) notWrittenLater(records []Record) []Record {
+	if a.written == nil {
+		a.written = make(map[string]struct{})
+	}
 	start := len(a.beside)
-	for _, r := range c.Beside {
-		if r.Value == nil || !slices.ContainsFunc(later.Beside, func(o Record) bool { return bytes.Equal(o.Key, r.Key) }) {
+	for _, r := range slices.Backward(records) {
+		before := len(a.written)
+		if a.written[unsafe.String(unsafe.SliceData(r.Key), len(r.Key))] = struct{}{}; len(a.written) > before {
 			a.beside = append(a.beside, r)
 		}
 	}
-	later.Delta ^= c.Delta
-	*c = Change{Tally: c.Tally, Beside: a.beside[start:]}
+	return a.beside[start:]
+}
+
+// leafFilter is a set of leaves with false positives. It spares most effects a search of the batch.
+type leafFilter [32]uint64
+
+func (s *leafFilter) place(t ring.Token) (word *uint64, bit uint64) {
+	leaf := leafOf(t)
+	return &s[int(leaf/64)%len(s)], 1 << (leaf % 64)
+}
+
+func (s *leafFilter) add(t ring.Token) {
+	word, bit := s.place(t)
+	*word |= bit
+}
+
+// near returns effects of the batch, or nil if none of them is in the leaf of a token.
+func (s *leafFilter) near(t ring.Token, effects []*effect) []*effect {
+	if word, bit := s.place(t); *word&bit == 0 {
+		return nil
+	}
+	return effects
 }

@@ -64,10 +64,11 @@ func (a *applier) stageSent(p *plannedEntry, sent *sentEffect, f *effect, earlie
 	if *f = (effect{key: sent.key}); sent.isContinued {
 		return nil
 	}
+	earlier = a.leaves.near(sent.key.Token, earlier)
 	if a.holdsProof(sent, f, earlier) && (!invariant.Enabled || a.checkProof(f, earlier)) {
 		f.Value, f.Delta, f.Tally = sent.record, sent.delta, sent.tally
 		f.expiry, f.isProved = a.r.countedExpiry(f.key.DB, &f.before), true
-	} else if lastOf(earlier, sent.key) != nil {
+	} else if indexOfLast(earlier, sent.key) >= 0 {
 		return errInBatch
 	} else if err := a.merge(p.Index, sent, f, block); err != nil || f.Value == nil {
 		return err
@@ -75,7 +76,7 @@ func (a *applier) stageSent(p *plannedEntry, sent *sentEffect, f *effect, earlie
 	if f.Reported = !p.IsInherited; &f.Value[0] == &sent.record[0] {
 		f.recordAt = sent.recordAt
 	}
-	a.addToBatch(p, f)
+	a.addToBatch(p, f, earlier)
 	return nil
 }
 
@@ -107,11 +108,11 @@ func (a *applier) holdsProof(sent *sentEffect, f *effect, earlier []*effect) boo
 
 // checkProof is Replica.checkProof for a key that the batch may have.
 func (a *applier) checkProof(f *effect, earlier []*effect) bool {
-	last := lastOf(earlier, f.key)
-	if last == nil {
+	last := indexOfLast(earlier, f.key)
+	if last < 0 {
 		return a.r.checkProof(f.key, &f.before)
 	}
-	invariant.Check(last.after.Sum == f.before.Sum, "replica: a proof holds for another record")
+	invariant.Check(earlier[last].after.Sum == f.before.Sum, "replica: a proof holds for another record")
 	return true
 }
 

@@ -24,6 +24,7 @@ var errNotLoggable = errors.New("a logged run may write only strict records and 
 type effect struct {
 	key      Key
 	recordAt int // where the payload has Value; 0 if it has not
+	replaces int // the index of the effect before it on its key, in the applier's batch; -1 for none
 	Change
 	transition
 }

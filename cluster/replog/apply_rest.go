@@ -6,7 +6,7 @@ import "time"
 // rests after each step, and the entries of many trips share its next wakeup.
 
 const (
-	restFor = 20 * time.Millisecond
+	restFor = 50 * time.Millisecond
 	// awaitedTicks is for how many ticks the applier does without rests once it was awaited. A Sync needs a round trip first.
 	awaitedTicks = 2
 )
