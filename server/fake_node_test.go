@@ -48,7 +48,8 @@ func (*loneNode) IsReplica(ring.Token) bool                              { retur
 func (*loneNode) Pauses(time.Time) uint64                                { return 0 }
 func (*loneNode) IsFollower(uint8, []byte) bool                          { return false }
 func (*loneNode) IsLogged(uint8) bool                                    { return false }
-func (*loneNode) RunBurst([]*op.Request, *[]byte, op.Completer) int      { return 0 }
+func (*loneNode) LeadsLog(uint8) bool                                    { return false }
+func (*loneNode) RunBurst(*op.Request, []op.Plain) int                   { return 0 }
 func (*loneNode) HasGroups() bool                                        { return false }
 func (*loneNode) Preview(*op.Request)                                    {}
 func (*loneNode) Rest(op.Ticket) op.Pages                                { return nil }

@@ -113,10 +113,10 @@ func (c *Coordinator) Spans() span.Counts { return c.txns.Spans() }
 // IsLogged reports whether the keys of a database have a replicated log.
 func (c *Coordinator) IsLogged(db uint8) bool { return c.logs.Covers(c.node.View(), db) }
 
-// RunBurst is logged.Coordinator.RunBurst.
-func (c *Coordinator) RunBurst(requests []*op.Request, out *[]byte, done op.Completer) (n int) {
-	return c.logs.RunBurst(c.node.View(), requests, out, done)
-}
+// LeadsLog reports whether this node leads the replicated log of a database, and may run commands.
+func (c *Coordinator) LeadsLog(db uint8) bool { return c.logs.Serving(c.node.View(), db) != nil }
 
-// CatchUp is logged.Coordinator.CatchUp.
-func (c *Coordinator) CatchUp(ctx context.Context, db uint8) error { return c.logs.CatchUp(ctx, db) }
+// RunBurst is logged.Coordinator.RunBurst.
+func (c *Coordinator) RunBurst(r *op.Request, commands []op.Plain) (n int) {
+	return c.logs.RunBurst(c.node.View(), r, commands)
+}

@@ -29,11 +29,13 @@ func (q *Requests) Submit(r *op.Request) { q.coord.Submit(r) }
 // IsLogged reports whether the keys of a database have a replicated log.
 func (q *Requests) IsLogged(db uint8) bool { return q.coord.IsLogged(db) }
 
-// RunBurst runs as many of the first requests of a pipeline as can run at once, at the leader of a replicated log. It
-// returns their number. Their replies lie in out, which may grow. Unless none has run, done gets the first request once all of
-// them have their outcome.
-func (q *Requests) RunBurst(requests []*op.Request, out *[]byte, done op.Completer) (n int) {
-	return q.coord.RunBurst(requests, out, done)
+// LeadsLog reports whether this node leads the replicated log of a database, so that a burst is likely to run.
+func (q *Requests) LeadsLog(db uint8) bool { return q.coord.LeadsLog(db) }
+
+// RunBurst runs as many of the first commands of a pipeline as can run at once, at the leader of a replicated log. It
+// returns their number. Unless none has run, the request completes with all their replies, or with the error of each.
+func (q *Requests) RunBurst(r *op.Request, commands []op.Plain) (n int) {
+	return q.coord.RunBurst(r, commands)
 }
 
 // MinRoundTrip returns the time of a round trip to the most distant member without load, with the sync of the log if every

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/server/command"
 )
@@ -80,22 +81,40 @@ func moveCount(own *int64, all *atomic.Int64) {
 	}
 }
 
-// lookup counts a key as a hit or a miss. Like Redis it counts each key that a command looks
+// lookup is what decides whether a command counts as a hit or a miss.
+type lookup struct {
+	isWrite      bool
+	returnsValue bool // the command returns the key's value, even if it writes
+	found        bool
+}
+
+func lookupOf(cmd *command.Command, o *op.Op, args [][]byte) lookup {
+	return lookup{isWrite: o.Write, returnsValue: cmd.ReturnsValue != nil && cmd.ReturnsValue(args)}
+}
+
+// countLookup counts a key as a hit or a miss. Like Redis it counts each key that a command looks
 // up to return its value. A write reports its hit only in the reply.
-func (n *counters) lookup(c *call, reply []byte) {
-	found := c.Found
+func (n *counters) countLookup(l lookup, reply []byte) (isMiss bool) {
 	switch {
-	case c.Err != nil || len(reply) == 0 || reply[0] == '-':
-		return
-	case !c.Op.Write:
-	case c.returnsValue:
-		found = reply[0] == '$' && reply[1] != '-'
+	case len(reply) == 0 || reply[0] == '-':
+		return false
+	case !l.isWrite:
+	case l.returnsValue:
+		l.found = reply[0] == '$' && reply[1] != '-'
 	default:
-		return
+		return false
 	}
-	if found {
+	if l.found {
 		n.hits++
-	} else if n.misses++; c.lookedUp != nil {
+	} else {
+		n.misses++
+	}
+	return !l.found
+}
+
+// lookup is countLookup for a call. It also publishes a miss.
+func (n *counters) lookup(c *call, reply []byte) {
+	if c.lookup.found = c.Found; c.Err == nil && n.countLookup(c.lookup, reply) && c.lookedUp != nil {
 		n.hub.Missed(c.DB, c.lookedUp)
 	}
 }

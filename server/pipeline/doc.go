@@ -69,6 +69,9 @@
 // (series_steps.go). Its reads may have previews (optimistic reads of the local copy; series_preview.go). The master of a
 // shard keeps the order only within each hash slot, and starts the slots of a series together (series_slots.go).
 //
+// At the leader of a replicated log, plain commands form a burst instead (burst.go). They run at once from the input, and
+// share one entry and one buffer of replies.
+//
 // # Concurrency
 //
 // A Pipeline belongs to the event loop of its connection, and has no locks. A request may complete on any goroutine, which

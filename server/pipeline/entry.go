@@ -9,6 +9,7 @@ import (
 )
 
 // running is a command that has begun at the cluster or on a worker: a call, a gather, a transaction or a job.
+// A burst stands for several commands.
 type running interface {
 	// mayWrite reports whether the command may still have an effect on keys.
 	mayWrite() bool
@@ -92,6 +93,12 @@ func (s *entry) isPaged() bool {
 func (s *entry) worker() working {
 	w, _ := s.command.(working)
 	return w
+}
+
+// burst returns the burst that has the entry, or nil.
+func (s *entry) burst() *burst {
+	b, _ := s.command.(*burst)
+	return b
 }
 
 // Pass is what a command under way holds of a gate. The zero pass holds nothing.

@@ -21,11 +21,15 @@ type pools struct {
 
 	transactions sync.Pool // *transaction
 	series       sync.Pool // *series
+	bursts       sync.Pool // *burst
+	burstInputs  sync.Pool // *burstInput
 }
 
 func (p *pools) init() {
 	p.buffers.New = func() any { return &buffer{b: make([]byte, 0, 1024)} }
 	p.gathers.New = func() any { return new(gather) }
+	p.bursts.New = func() any { return new(burst) }
+	p.burstInputs.New = func() any { return new(burstInput) }
 	p.calls.New = func() any { return newCall() }
 }
 
@@ -45,12 +49,8 @@ func (p *pools) call() *call {
 }
 
 func (p *pools) freeCall(c *call) {
-	if c.isOutShared || cap(c.Out) > MaxPooledBuffer {
-		c.Out, c.isOutShared = c.room[:0], false
-	}
-	if c.sharedOut != nil {
-		p.freeBuffer(c.sharedOut)
-		c.sharedOut = nil
+	if cap(c.Out) > MaxPooledBuffer {
+		c.Out = c.room[:0]
 	}
 	if c.More != nil {
 		c.More.Close()

@@ -17,7 +17,8 @@ type Queue struct {
 	extended   int         // sum over the entries
 	HeldBytes  int         // bytes of finished replies that wait for earlier ones
 	expected   int         // bytes that the reply of a pending entry is assumed to have; see awaitsMuch
-	inBursts   int         // pending entries whose commands have run, and only wait for the replicated log
+	sharing    int         // pending commands that have no entry of their own, because they follow the first of a burst
+	inBursts   int         // pending commands that have run, and only wait for the replicated log
 	burstBytes int         // of their replies
 	fetching   bool        // the next page of the oldest entry is on its way
 }
@@ -34,8 +35,17 @@ const (
 // AwaitsMuch reports whether the pending replies may fill replyWindow. Outside bursts their sizes are not known
 // yet, so each counts like the longest of the recent ones.
 func (q *Queue) AwaitsMuch() bool {
-	return (q.Pending-q.inBursts)*q.expected+q.burstBytes >= replyWindow
+	return (q.Commands()-q.inBursts)*q.expected+q.burstBytes >= replyWindow
 }
+
+// Commands returns the number of pending commands.
+func (q *Queue) Commands() int { return q.Pending + q.sharing }
+
+// hasOnlyBursts reports whether all pending commands have their order. There may be none.
+func (q *Queue) hasOnlyBursts() bool { return q.Commands() == q.inBursts }
+
+// expect notes the bytes that a command has replied or examined.
+func (q *Queue) expect(bytes int) { q.expected = max(bytes, q.expected-q.expected/8) }
 
 // countBurst adds the commands of a burst and the bytes of their replies, or takes them away.
 func (q *Queue) countBurst(commands, bytes int) {
@@ -68,6 +78,12 @@ func (q *Queue) push(s entry) (at uint64) {
 		}
 	}
 	return at
+}
+
+// dropNewest reverses the push of a pending entry without calls.
+func (q *Queue) dropNewest() {
+	q.Tail, q.Pending = q.Tail-1, q.Pending-1
+	*q.at(q.Tail) = entry{}
 }
 
 // extendLast appends a reply to the newest entry, if that holds only finished text of the same packet.
@@ -122,6 +138,16 @@ func (q *Queue) replaceReply(at uint64, text []byte) {
 // Hold gives a pending entry the pass of its command.
 func (q *Queue) Hold(at uint64, held Pass) { q.at(at).pass = held }
 
+// endPasses gives back the passes of the commands in an entry.
+func (q *Queue) endPasses(s *entry) {
+	q.passes.End(&s.pass)
+	if b := s.burst(); b != nil {
+		for i := range b.members {
+			q.passes.End(&b.members[i].pass)
+		}
+	}
+}
+
 // postpone tells the gates that the commands behind an entry have only waited for it.
 func (q *Queue) postpone(behind uint64) {
 	for i := behind + 1; i != q.Tail; i++ {
@@ -134,7 +160,7 @@ func (q *Queue) postpone(behind uint64) {
 // NoteIdle gives all passes back. One command only waits for time to pass, and the others may wait behind it.
 func (q *Queue) NoteIdle() {
 	for i := max(q.Head, q.idleEnd); i != q.Tail; i++ {
-		q.passes.End(&q.at(i).pass)
+		q.endPasses(q.at(i))
 	}
 	q.idleEnd = q.Tail
 }
@@ -147,10 +173,12 @@ func (q *Queue) markDone(at uint64) {
 	invariant.Check(q.IsPending(at), "server: an entry gets a second reply")
 	s := q.at(at)
 	s.done = true
-	q.passes.End(&s.pass)
+	q.endPasses(s)
 	size, examined := s.size()
 	q.HeldBytes += size
-	q.expected = max(size, examined, q.expected-q.expected/8)
+	if s.burst() == nil { // that has noted each of its commands
+		q.expect(max(size, examined))
+	}
 	q.Pending--
 	for _, c := range s.parkedCalls() {
 		q.parked.remove(c)
@@ -189,7 +217,7 @@ func (q *Queue) MayWaitForEver() bool {
 // cancel cancels the commands that run on workers, and the rest of long replies. It gives all passes back.
 func (q *Queue) cancel() {
 	for i := q.Head; i != q.Tail; i++ {
-		q.passes.End(&q.at(i).pass)
+		q.endPasses(q.at(i))
 		if w := q.at(i).worker(); w != nil {
 			w.interrupt()
 		}

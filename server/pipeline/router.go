@@ -15,6 +15,15 @@ type router struct {
 
 func (r *router) redirects() bool { return r.locate != nil }
 
+// serves reports whether a command on a key runs here, even without ASKING.
+func (r *router) serves(key []byte) bool {
+	if !r.redirects() {
+		return true
+	}
+	_, addr := r.locate(key)
+	return addr == ""
+}
+
 // crossSlot is Redis's error for a command whose keys no single node serves.
 const crossSlot = "-CROSSSLOT Keys in request don't hash to the same slot\r\n"
 

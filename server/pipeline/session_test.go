@@ -148,7 +148,8 @@ func (n *fakeNode) Ring() *ring.Ring                                     { retur
 func (n *fakeNode) IsFollower(uint8, []byte) bool                        { return n.isFollower }
 func (*fakeNode) IsReplica(ring.Token) bool                              { return true }
 func (*fakeNode) IsLogged(uint8) bool                                    { return false }
-func (*fakeNode) RunBurst([]*op.Request, *[]byte, op.Completer) int      { return 0 }
+func (*fakeNode) LeadsLog(uint8) bool                                    { return false }
+func (*fakeNode) RunBurst(*op.Request, []op.Plain) int                   { return 0 }
 func (*fakeNode) HasGroups() bool                                        { return false }
 func (*fakeNode) HasUnavailableKeys() bool                               { return false }
 func (*fakeNode) MinRoundTrip() time.Duration                            { return 0 }

@@ -29,7 +29,8 @@ type Requests interface {
 	MinRoundTrip() time.Duration
 	HasGroups() bool
 	IsLogged(db uint8) bool
-	RunBurst(requests []*op.Request, out *[]byte, done op.Completer) (n int)
+	LeadsLog(db uint8) bool
+	RunBurst(r *op.Request, commands []op.Plain) (n int)
 	Preview(*op.Request)
 	Rest(op.Ticket) op.Pages
 	CountKey(db uint8, key []byte, isWrite bool)

@@ -107,7 +107,7 @@ const (
 	WriteAlone                  // the short way of a SET at the only node
 	ReadBySync                  // one message confirms the reads of a turn
 	Reread                      // a program that only reads takes no claims
-	AtOnce                      // a transaction runs under the locks of its keys
+	AtOnce                      // a transaction or a burst runs under the locks of its keys
 	Group                       // transactions share a run
 	Guess                       // a script guesses the replies of other nodes
 	ReadHere                    // a read for which the local copy suffices keeps no state

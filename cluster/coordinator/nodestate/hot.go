@@ -22,6 +22,21 @@ func (n *Node) CountWrite(r *op.Request) {
 	}
 }
 
+// CountPlain counts the reads and writes that share a client's request.
+func (n *Node) CountPlain(r *op.Request, commands []op.Plain) {
+	for i := range commands {
+		c := &commands[i]
+		if c.Op.Write {
+			n.Metrics.Writes.Add(1)
+		} else {
+			n.Metrics.Reads.Add(1)
+		}
+		if !r.IsCounted {
+			n.CountKey(r.DB, c.Key, c.Op.Write)
+		}
+	}
+}
+
 // CountKey counts a client's use of a key towards the hot keys.
 func (n *Node) CountKey(db uint8, key []byte, isWrite bool) {
 	stream, uses := &n.hot.Reads, &n.Metrics.KeyReads

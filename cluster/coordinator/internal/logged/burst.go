@@ -30,10 +30,9 @@ type burst struct {
 	program program
 	step    *op.Step // of the program, while it runs; else nil
 
-	tokens  []ring.Token        // of all requests that were offered
+	tokens  []ring.Token        // of all commands that were offered
 	changes []*nodestate.Change // of the entries so far
 	out     []byte              // has the replies so far
-	ends    []int               // of each in out
 	bytes   int                 // of the records and the replies
 }
 
@@ -43,46 +42,44 @@ func newBurst(c *Coordinator) *burst {
 	return b
 }
 
-// RunBurst runs as many of the first requests as can run at once at this node, and returns their number. It has done nothing
-// with the others. All are operations on one key each, of one client, in one database and at the same levels.
+// RunBurst runs as many of the first commands as can run at once at this node, and returns their number. It has done nothing
+// with the others. The request has what they have in common, and its Op becomes one of theirs.
 //
-// The replies lie behind each other in the memory of out, which may grow. Each Out is a part of it.
-//
-// Unless none has run, done gets the first request once all that have run have their outcome. That may be before
-// RunBurst returns. Their own Done is not called. The turn has to end afterwards.
-func (c *Coordinator) RunBurst(v *quorum.View, requests []*op.Request, out *[]byte, done op.Completer) (n int) {
-	b := c.beginBurst(v, requests[0].DB)
+// Unless none has run, the request completes once all that have run have their outcome. That may be before RunBurst
+// returns, and the commands need not outlive the call. Out has their replies behind each other, or Err is the error of each.
+// Found and Examined are those of the first. The turn has to end afterwards.
+func (c *Coordinator) RunBurst(v *quorum.View, r *op.Request, commands []op.Plain) (n int) {
+	b := c.beginBurst(v, r.DB)
 	if b == nil {
 		return 0
 	}
 	defer b.free()
-	first := requests[0]
-	for _, r := range requests {
-		invariant.Check(r.DB == first.DB && r.Op != op.Transaction, "logged: a burst has a program, or several databases")
-		if b.tokens = append(b.tokens, ring.TokenOf(r.DB, r.Key)); r.Op.Write && !first.Op.Write {
-			first = r
+	r.Op = commands[0].Op
+	for i := range commands {
+		next := &commands[i]
+		invariant.Check(next.Op != op.Transaction, "logged: a burst has a program")
+		if b.tokens = append(b.tokens, ring.TokenOf(r.DB, next.Key)); next.Op.Write {
+			r.Op = next.Op
 		}
 	}
-	if b.admit(v, first, b.tokens[0]) {
-		b.out = (*out)[:0]
-		n = b.runAll(requests)
-		*out, b.out = b.out, nil
+	if b.admit(v, r, b.tokens[0]) {
+		b.out = r.Out[:0]
+		n = b.runAll(r, commands)
+		r.Out, b.out = b.out, nil
 	}
 	if n == 0 {
 		return 0
 	}
-	all, from := *out, 0
-	for i, r := range requests[:n] {
-		r.Out, from = all[from:b.ends[i]], b.ends[i]
-	}
-	c.Await(&b.run, &b.to, from, b.leaveReplies(requests[:n], done))
+	r.Found, r.Examined, r.More = commands[0].Found, commands[0].Examined, nil
+	c.node.CountPlain(r, commands[:n])
+	c.Await(&b.run, &b.to, len(r.Out), b.leaveReplies(r, n))
 	return n
 }
 
 // beginBurst returns an empty burst on the log of a database, or nil unless that serves here.
 func (c *Coordinator) beginBurst(v *quorum.View, db uint8) *burst {
-	log := c.LogOf(v, db)
-	if log == nil || !log.Status().IsServing {
+	log := c.Serving(v, db)
+	if log == nil {
 		return nil
 	}
 	b := c.bursts.Get().(*burst)
@@ -91,18 +88,18 @@ func (c *Coordinator) beginBurst(v *quorum.View, db uint8) *burst {
 	return b
 }
 
-// admit makes the checks that all requests have in common. first is the first write, if there is any. After false they take the
-// general way, which waits or names the error.
-func (b *burst) admit(v *quorum.View, first *op.Request, t ring.Token) bool {
+// admit makes the checks that all commands have in common. The request is a write if any of them is. After false they take
+// the general way, which waits or names the error.
+func (b *burst) admit(v *quorum.View, r *op.Request, t ring.Token) bool {
 	node, now := b.c.node, time.Now()
-	levels, err := b.c.Raise(v, first)
-	levels, timeout := node.LevelsAndTimeout(levels, first.Op.Write)
+	levels, err := b.c.Raise(v, r)
+	levels, timeout := node.LevelsAndTimeout(levels, r.Op.Write)
 	b.to.Aim(v, replica.Key{Token: t}, levels)
 	b.to.Strict, b.to.Deadline, b.cmd.Began = true, node.Deadline(now, timeout, levels.Limit), now
 	if node.NoticePause(now); err != nil || v.Leaving || !reachesMajority(v, b.to.Partition) {
 		return false
 	}
-	if first.Op.Write && !b.takesWrites(first, now) {
+	if r.Op.Write && !b.takesWrites(r, now) {
 		return false
 	}
 	need := node.Owner.Admit(&b.to.Grant, b.to.Lead(), owner.Intent{Strict: true})
@@ -115,11 +112,11 @@ func (b *burst) takesWrites(r *op.Request, now time.Time) bool {
 	return !node.IsCrowded() && !node.Options.Replica.Pressed() && !node.HasLeft(nodestate.SendingOfClient(r), now)
 }
 
-// runAll runs requests until one would have to wait, and returns their number.
-func (b *burst) runAll(requests []*op.Request) (n int) {
+// runAll runs commands until one would have to wait, and returns their number.
+func (b *burst) runAll(r *op.Request, commands []op.Plain) (n int) {
 	b.prefetch()
-	for n < len(requests) && b.bytes <= vary.LoopBytes.Or(maxBurstBytes) {
-		ran, isHeldUp := b.runEntry(requests[n:], b.tokens[n:])
+	for n < len(commands) && b.bytes <= vary.LoopBytes.Or(maxBurstBytes) {
+		ran, isHeldUp := b.runEntry(r, commands[n:], b.tokens[n:])
 		if n += ran; isHeldUp {
 			break
 		}
@@ -136,7 +133,7 @@ func (b *burst) prefetch() {
 func (b *burst) free() {
 	b.c.node.Owner.Release(&b.to.Grant)
 	clear(b.changes)
-	b.tokens, b.ends, b.changes, b.bytes = b.tokens[:0], b.ends[:0], b.changes[:0], 0
+	b.tokens, b.changes, b.bytes = b.tokens[:0], b.changes[:0], 0
 	b.to, b.cmd = replicate.Target{}, replicate.Command{}
 	b.runner.Reset()
 	if max(cap(b.call.Buf), cap(b.call.Out)) <= maxBurstBytes {

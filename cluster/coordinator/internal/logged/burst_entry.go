@@ -50,47 +50,47 @@ type events struct {
 	expired bool // see nodestate.Change
 }
 
-// runEntry runs the first of some requests, and proposes their effects as one entry. It returns their number. isHeldUp says
+// runEntry runs the first of some commands, and proposes their effects as one entry. It returns their number. isHeldUp says
 // that the next one would have to wait.
-func (b *burst) runEntry(requests []*op.Request, tokens []ring.Token) (n int, isHeldUp bool) {
+func (b *burst) runEntry(r *op.Request, commands []op.Plain, tokens []ring.Token) (n int, isHeldUp bool) {
 	defer b.group.Unlock()
-	bytes, replies := len(b.out), len(b.ends)
-	n, isSpoilt, err := b.runCommands(requests[:min(len(requests), maxEntryCommands)], tokens)
+	bytes := len(b.out)
+	n, isSpoilt, err := b.runCommands(r, commands[:min(len(commands), maxEntryCommands)], tokens)
 	for isHeldUp = err != nil; isSpoilt; {
-		b.out, b.ends = b.out[:bytes], b.ends[:replies]
-		n, isSpoilt, _ = b.runCommands(requests[:n], tokens)
+		b.out = b.out[:bytes]
+		n, isSpoilt, _ = b.runCommands(r, commands[:n], tokens)
 	}
-	if n == 0 || b.propose(requests[0]) != nil {
+	if n == 0 || b.propose(r) != nil {
 		b.out = b.out[:bytes]
 		return 0, true
 	}
 	return n, isHeldUp
 }
 
-// runCommands begins an entry, runs requests until it is full, and returns how many have succeeded. isSpoilt says that the
+// runCommands begins an entry, runs commands until it is full, and returns how many have succeeded. isSpoilt says that the
 // one which has failed may have changed the working copy of earlier ones.
-func (b *burst) runCommands(requests []*op.Request, tokens []ring.Token) (n int, isSpoilt bool, _ error) {
+func (b *burst) runCommands(r *op.Request, commands []op.Plain, tokens []ring.Token) (n int, isSpoilt bool, _ error) {
 	b.dropCopies()
-	for i, r := range requests {
-		k := b.copyOf(replica.Key{Token: tokens[i], DB: r.DB, Name: r.Key})
+	for i := range commands {
+		c := &commands[i]
+		k := b.copyOf(replica.Key{Token: tokens[i], DB: r.DB, Name: c.Key})
 		if k == nil {
 			return i, false, nil // the next entry begins without a lock, so it may wait for this one
 		}
-		hadEffect, isLast := k.hasEffect, !slices.Contains(tokens[i+1:len(requests)], tokens[i])
-		b.cmd.Op, b.cmd.Args, b.cmd.Proto = r.Op, r.Args, r.Proto
+		hadEffect, isLast := k.hasEffect, !slices.Contains(tokens[i+1:len(commands)], tokens[i])
+		b.cmd.Op, b.cmd.Args, b.cmd.Proto = c.Op, c.Args, r.Proto
 		if err := b.runOn(k, isLast); err != nil {
 			k.hasEffect = false
 			return i, hadEffect, err
 		}
-		r.Found, r.Examined, r.More = b.call.Exists, len(b.call.Value), nil
 		b.out = append(b.out, b.call.Out...)
-		b.ends = append(b.ends, len(b.out))
+		c.End, c.Found, c.Examined = len(b.out), b.call.Exists, len(b.call.Value)
 		open := k.s.Opened()
 		if b.bytes > maxBurstBytes || open != nil && open.IsFilling() || vary.Batch.IsSkipped() {
 			return i + 1, false, nil
 		}
 	}
-	return len(requests), false, nil
+	return len(commands), false, nil
 }
 
 // copyOf returns the working copy of a key, or nil if it cannot get the lock.

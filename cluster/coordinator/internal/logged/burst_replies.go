@@ -13,9 +13,9 @@ import (
 type replies struct {
 	c        *Coordinator
 	grant    owner.Grant
-	requests []*op.Request // have their replies already
+	request  *op.Request // has the replies already
+	commands int
 	changes  []*nodestate.Change
-	done     op.Completer
 	program  keptProgram
 }
 
@@ -25,18 +25,12 @@ type keptProgram struct {
 	args     [][]byte // empty if there is no such transaction
 }
 
-// leaveReplies follows the last command of a burst. It counts the requests that have run, and takes over the grant and the reports.
-func (b *burst) leaveReplies(requests []*op.Request, done op.Completer) *replies {
+// leaveReplies follows the last of some commands of a burst. It takes over the grant and the reports.
+func (b *burst) leaveReplies(r *op.Request, commands int) *replies {
 	b.run.See(b.group.Pending())
-	for _, r := range requests {
-		if r.Err, r.Needs = nil, flush.None; r.Op.Write {
-			b.c.node.CountWrite(r)
-		} else {
-			b.c.node.CountRead(r)
-		}
-	}
+	r.Err, r.Needs = nil, flush.None
 	w := b.c.replies.Get().(*replies)
-	w.requests, w.changes, w.done = append(w.requests, requests...), append(w.changes, b.changes...), done
+	w.request, w.commands, w.changes = r, commands, append(w.changes, b.changes...)
 	w.grant, b.to.Grant = b.to.Grant, b.to.Grant.Copy()
 	return w
 }
@@ -48,7 +42,7 @@ func (w *replies) keepProgram(r *op.Request) {
 
 // runAgain passes the kept program to the next leader.
 func (w *replies) runAgain() {
-	r := w.requests[0]
+	r := w.request
 	w.c.node.Owner.Release(&w.grant)
 	r.Key, r.Args, r.NoCopy, r.IsCounted = w.program.key, w.program.args, false, true
 	w.program = keptProgram{} // the request may refer to that memory for longer
@@ -70,22 +64,21 @@ func (w *replies) Committed(err error) {
 	for _, change := range w.changes {
 		node.EndChange(change, true)
 	}
+	r := w.request
 	if err != nil {
-		for _, r := range w.requests {
-			r.Out, r.Err = r.Out[:0], err
+		r.Out, r.Err = r.Out[:0], err
+		for range w.commands {
 			node.Metrics.Count(err)
 		}
 	}
-	first, done := w.requests[0], w.done
 	w.free()
-	done.Complete(first)
+	r.Done.Complete(r)
 }
 
 func (w *replies) free() {
 	w.c.node.Owner.Release(&w.grant)
-	clear(w.requests)
 	clear(w.changes)
-	w.requests, w.changes, w.done, w.grant = w.requests[:0], w.changes[:0], nil, owner.Grant{}
+	w.request, w.changes, w.grant = nil, w.changes[:0], owner.Grant{}
 	if w.program.args = w.program.args[:0]; cap(w.program.mem) <= inflight.MaxKept {
 		w.c.replies.Put(w)
 	}

@@ -1,13 +1,10 @@
 package logged
 
 import (
-	"context"
 	"errors"
 	"math/bits"
 	"sync"
-	"time"
 
-	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/internal/replicate"
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/op"
@@ -81,6 +78,14 @@ func (c *Coordinator) logIf(isCovered bool) *replog.Log {
 // LogOf returns the local log of a database's keys, or nil if this node has none.
 func (c *Coordinator) LogOf(v *quorum.View, db uint8) *replog.Log { return c.logIf(c.Covers(v, db)) }
 
+// Serving returns the log of a database's keys if this node leads it and may run commands, else nil.
+func (c *Coordinator) Serving(v *quorum.View, db uint8) *replog.Log {
+	if log := c.LogOf(v, db); log != nil && log.Status().IsServing {
+		return log
+	}
+	return nil
+}
+
 // LogOfProgram is LogOf for the keys of a transaction.
 func (c *Coordinator) LogOfProgram(v *quorum.View, l op.Levels) *replog.Log {
 	return c.logIf(c.CoversProgram(v, l))
@@ -106,28 +111,3 @@ func reachesMajority(v *quorum.View, p ring.Partition) bool {
 	usable, _ := v.Reachable(p)
 	return 2*bits.OnesCount64(usable&v.Placements[p].All()) > v.Placements[p].N
 }
-
-// CatchUp waits until the local store has all writes of a database that were acknowledged before the call. It starts an
-// election if there is no leader.
-func (c *Coordinator) CatchUp(ctx context.Context, db uint8) error {
-	log := c.LogOf(c.node.View(), db)
-	if log == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, catchUpTimeouts*c.node.WriteTimeout())
-	defer cancel()
-	for ctx.Err() == nil {
-		if mark, err := log.Sync(); err == nil && log.Wait(ctx, mark) == replog.Done {
-			return nil
-		}
-		if c.node.Followed(c.node.View(), 0) < 0 {
-			c.node.Leaders.Want(0, 0)
-		}
-		c.node.Options.EndTurn()
-		time.Sleep(inflight.Tick)
-	}
-	return op.ErrNoQuorum
-}
-
-// catchUpTimeouts is how many timeouts of a write CatchUp waits: for an election, its first entry, and the applier.
-const catchUpTimeouts = 3

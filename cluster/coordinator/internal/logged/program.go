@@ -39,7 +39,8 @@ func (c *Coordinator) RunProgram(v *quorum.View, r *op.Request) (hasRun bool) {
 	if !b.admit(v, r, ring.TokenOf(r.DB, r.Key)) || !b.runProgram(programs, r) {
 		return false
 	}
-	w := b.leaveReplies([]*op.Request{r}, r.Done)
+	c.node.CountWrite(r)
+	w := b.leaveReplies(r, 1)
 	if b.run.written == 0 {
 		w.keepProgram(r)
 	}
