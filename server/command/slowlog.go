@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -78,6 +79,7 @@ func (l *SlowLog) Add(c *Command, s *Session, args [][]byte, more int, took, ran
 		more += len(args) - min(len(args), maxSlowArgs-1)
 		args = args[:min(len(args), maxSlowArgs-1)]
 	}
+	e.args = make([]string, 0, len(args)+min(more, 1))
 	for _, a := range args {
 		e.args = append(e.args, cutArgument(a, len(a)))
 	}
@@ -166,7 +168,7 @@ func cutArgument(b []byte, size int) string {
 		return string(b)
 	}
 	b = b[:min(len(b), maxSlowArgBytes)]
-	return fmt.Sprintf("%s... (%d more bytes)", b, size-len(b))
+	return string(b) + "... (" + strconv.Itoa(size-len(b)) + " more bytes)"
 }
 
 // slowlogCommand returns SLOWLOG.
