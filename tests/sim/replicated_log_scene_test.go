@@ -102,6 +102,24 @@ func TestLogGivesTheWritesOfAPacketOneEntry(t *testing.T) {
 	})
 }
 
+// A buffer of replies grows with use. Then a reply lies in place, unless it is longer than the room that is left.
+func TestLogKeepsRepliesOfAllLengthsApart(t *testing.T) {
+	inLogScene(t, func(s logScene) {
+		var commands, want []string
+		for i, length := range []int{1, 40_000, 0, 20_000, 300, 60_000, 5} {
+			key, value := fmt.Sprint("k", i), strings.Repeat(fmt.Sprint(i), length)
+			s.expect("set " + key + ` "` + value + `" -> OK`)
+			commands, want = append(commands, "get "+key, "strlen "+key), append(want, value, fmt.Sprint(length))
+		}
+		for round := range 4 * len(commands) {
+			n := 2 + round/2%(len(commands)-1)
+			if got, _ := s.together(commands[:n]...); !slices.Equal(got, want[:n]) {
+				t.Fatalf("round %d: %.20q", round, got)
+			}
+		}
+	})
+}
+
 // A program at the leader has one entry and the same effects, whether it can run as a burst or has to run again.
 func TestLogGivesAProgramOneEntry(t *testing.T) {
 	inLogScene(t, func(s logScene) {

@@ -23,6 +23,9 @@ const maxEntryCommands = 32
 // usualOverhead is enough for what most records have beside their value.
 const usualOverhead = 128
 
+// usualReply is enough for most replies. A longer one that does not fit its buffer costs an allocation.
+const usualReply = 16 << 10
+
 // entry is the commands of a burst that have run since it last proposed. It has the locks of their keys. The commands on one
 // key run on one working copy, whose last version is their effect. Each keeps its reply and its events.
 type entry struct {
@@ -79,11 +82,10 @@ func (b *burst) runCommands(r *op.Request, commands []op.Plain, tokens []ring.To
 		}
 		hadEffect, isLast := k.hasEffect, !slices.Contains(tokens[i+1:len(commands)], tokens[i])
 		b.cmd.Op, b.cmd.Args, b.cmd.Proto = c.Op, c.Args, r.Proto
-		if err := b.runOn(k, isLast); err != nil {
+		if err := b.runAndReply(k, isLast); err != nil {
 			k.hasEffect = false
 			return i, hadEffect, err
 		}
-		b.out = append(b.out, b.call.Out...)
 		c.End, c.Found, c.Examined = len(b.out), b.call.Exists, len(b.call.Value)
 		open := k.s.Opened()
 		if b.bytes > maxBurstBytes || open != nil && open.IsFilling() || vary.Batch.IsSkipped() {
@@ -91,6 +93,24 @@ func (b *burst) runCommands(r *op.Request, commands []op.Plain, tokens []ring.To
 		}
 	}
 	return len(commands), false, nil
+}
+
+// runAndReply is runOn that appends the reply to out. The command writes it in place if out is likely to have the room.
+func (b *burst) runAndReply(k *workingCopy, isLast bool) error {
+	own, room := b.call.Out, b.out[len(b.out):]
+	if cap(room) >= usualReply {
+		b.call.Out = room
+		defer func() { b.call.Out = own }()
+	}
+	if err := b.runOn(k, isLast); err != nil {
+		return err
+	}
+	if reply := b.call.Out; len(reply) > 0 && cap(room) > 0 && &reply[0] == &room[:1][0] {
+		b.out = b.out[:len(b.out)+len(reply)]
+	} else {
+		b.out = append(b.out, reply...)
+	}
+	return nil
 }
 
 // copyOf returns the working copy of a key, or nil if it cannot get the lock.
