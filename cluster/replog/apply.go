@@ -80,7 +80,9 @@ func (l *Log) runApplier() {
 		err := l.apply(&step)
 		l.o.EndTurn()
 		if missing, ok := errors.AsType[*replica.MissingBase](err); ok {
-			err = l.pullBase(l.o.Work.Context(), missing)
+			if err = l.pullBase(l.o.Work.Context(), missing); err == nil {
+				continue // without a rest
+			}
 		}
 		if err == nil {
 			failed = ""
