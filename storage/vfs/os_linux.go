@@ -11,12 +11,12 @@ import (
 // Sync implements File with fdatasync, which needs no journal commit if only timestamps changed.
 func (f *osFile) Sync() error {
 	for {
-		err := unix.Fdatasync(int(f.Fd()))
-		if err == nil {
+		errno := fdatasync(f.Fd())
+		if errno == 0 {
 			return nil
 		}
-		if !errors.Is(err, unix.EINTR) {
-			return &SyncError{&os.PathError{Op: "fdatasync", Path: f.Name(), Err: err}}
+		if errno != unix.EINTR {
+			return &SyncError{&os.PathError{Op: "fdatasync", Path: f.Name(), Err: errno}}
 		}
 	}
 }
