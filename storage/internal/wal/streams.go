@@ -40,13 +40,13 @@ const EntryOverhead = 64
 type Streams struct {
 	all   map[uint16]*Stream
 	bytes int64
-	// trial is memory for Check.
-	trial map[uint16]trial
+	// trials is memory for Check: one for each stream that the operations name. Most batches name one.
+	trials []trial
 }
 
 // NewStreams returns streams without entries, which are applied up to the given indexes.
 func NewStreams(applied map[uint16]uint64) *Streams {
-	s := &Streams{all: map[uint16]*Stream{}, trial: map[uint16]trial{}}
+	s := &Streams{all: map[uint16]*Stream{}}
 	for id, index := range applied {
 		s.all[id] = &Stream{Applied: index}
 	}
@@ -201,6 +201,8 @@ func (s Span) Of(payload []byte) ([]byte, error) {
 
 // trial is a stream after the operations that Check has passed.
 type trial struct {
+	id     uint16
+	before Stream
 	bounds
 	// kept is the last of the entries that the stream has had from the beginning.
 	kept uint64
@@ -209,7 +211,7 @@ type trial struct {
 // Check returns an error unless all of some operations would succeed, so that a batch is done whole or not at all.
 // It changes nothing. It also refuses a span in an entry that these operations append themselves.
 func (s *Streams) Check(ops []byte) error {
-	clear(s.trial)
+	defer func() { s.trials = slices.Delete(s.trials, 0, len(s.trials)) }()
 	for len(ops) > 0 {
 		op, rest, ok := NextOp(ops)
 		if !ok {
@@ -231,7 +233,7 @@ func (s *Streams) try(op Op) (err error) {
 			return errNumbers
 		}
 		t := s.trialOf(span.Stream)
-		_, err = s.get(span.Stream).valueAt(span, bounds{t.applied, t.kept})
+		_, err = t.before.valueAt(span, bounds{t.applied, t.kept})
 	case op.Kind == OpCutAll:
 		return fmt.Errorf("%w: only a repair cuts all streams", ErrStream)
 	case op.IsOnStream():
@@ -245,17 +247,19 @@ func (s *Streams) try(op Op) (err error) {
 		if op.Kind == OpRestart {
 			t.kept = 0
 		}
-		s.trial[at.Stream] = t
 	}
 	return err
 }
 
-func (s *Streams) trialOf(id uint16) trial {
-	if t, ok := s.trial[id]; ok {
-		return t
+func (s *Streams) trialOf(id uint16) *trial {
+	for i := range s.trials {
+		if s.trials[i].id == id {
+			return &s.trials[i]
+		}
 	}
-	b := s.get(id).bounds()
-	return trial{b, b.last}
+	stream := s.get(id)
+	s.trials = append(s.trials, trial{id, stream, stream.bounds(), stream.Last()})
+	return &s.trials[len(s.trials)-1]
 }
 
 // AppendCarry appends operations that state all entries again, and returns their number. They change nothing in s,
