@@ -5,10 +5,12 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 )
 
@@ -46,16 +48,37 @@ func (c *Coordinator) RepairRecord(v *quorum.View, key replica.Key, timeout time
 		c.recordRepairs.Add(-1)
 		then(err)
 	}}
-	need := c.repairLevel(place)
-	t, _ := quorum.NewReadTally(need, place)
 	levels, usual := c.node.LevelsAndTimeout(op.Levels{}, true)
 	if timeout <= 0 {
 		timeout = usual
 	}
+	if c.hasLog(partition, key.DB) {
+		if !c.node.Tasks.Go(len(key.Name), func() { h.then(c.awaitRepair(key, timeout)) }) {
+			h.then(op.ErrOverloaded)
+		}
+		return
+	}
+	need := c.repairLevel(place)
+	t, _ := quorum.NewReadTally(need, place)
 	read := c.readOps.Get().(*readOp)
 	read.req, read.next, read.others = nil, h, true
 	read.args = read.args[:0]
 	read.start(v, partition, key, t, op.Levels{R: need, W: levels.W, Limit: levels.Limit}, timeout)
+}
+
+func (c *Coordinator) hasLog(p ring.Partition, db uint8) bool {
+	return c.node.Options.Logs.Of(p) != nil && replica.IsLogged(db)
+}
+
+// awaitRepair waits until anti-entropy has restored a logged key. The stores of a majority may all be behind this one, or
+// ahead of its log.
+func (c *Coordinator) awaitRepair(key replica.Key, timeout time.Duration) error {
+	for end := time.Now().Add(timeout); ; time.Sleep(inflight.Tick) {
+		_, err := c.node.Options.Replica.Load(key)
+		if !message.IsDamage(err) || time.Now().After(end) || c.node.Tasks.Context().Err() != nil {
+			return message.StoreError(err)
+		}
+	}
 }
 
 // RepairsUnderWay returns the number of damaged records that are being replaced.
@@ -93,6 +116,9 @@ func (h *recordRepair) ReadDone(o *vclock.Object, err error) {
 // repairLocal replaces the local record, which the read has found damaged: by the answers of the read if
 // those are enough, else by reading more replicas. No lock is held.
 func (o *readOp) repairLocal() {
+	if o.c.hasLog(o.partition, o.key.DB) {
+		return
+	}
 	others := o.tally.OK &^ (1 << uint(o.v.Local[o.partition]))
 	if bits.OnesCount64(others) < int(o.c.repairLevel(&o.v.Placements[o.partition])) {
 		o.c.RepairRecord(o.v, o.key, 0, nil)
