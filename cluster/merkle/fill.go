@@ -48,6 +48,7 @@ func (k *Keeper) runFill() {
 			})
 		}
 		wg.Wait()
+		k.noteDamage(k.o.Ring())
 		k.o.Jobs.Note("filling", cmp.Or(k.needsOperator(), cmp.Or(failures...)))
 	}
 }

@@ -15,6 +15,7 @@ import (
 // answers for its other keys meanwhile.
 func (k *Keeper) findLost() (damaged bool) {
 	r := k.o.Ring()
+	k.noteDamage(r)
 	if r == nil || len(k.o.Store.Lost(leafRange{0, Leaves}.tokens().bounds())) == 0 {
 		return false
 	}
@@ -31,7 +32,6 @@ func (k *Keeper) findLost() (damaged bool) {
 
 // repairLost repairs the losses of a copy in place. It starts a fill for those that cannot be repaired so.
 func (k *Keeper) repairLost(ctx context.Context, r *ring.Ring, n ring.Partition) error {
-	k.openHole(n)
 	o := k.repairValues(ctx, r, n)
 	for lost := k.lost(r, n); len(lost) > 0; {
 		if err := k.repairSpans(ctx, r, n, o); err != nil {

@@ -22,6 +22,9 @@ type sources struct {
 	// needToAnswer is need for a copy that has not given up its vote. Strict writes have only a majority.
 	needToAnswer int
 
+	// restores has the restorers, for the repair of damage in place.
+	restores map[ring.NodeID]bool
+
 	horizon hlc.Timestamp // highest horizon that any replica has collected
 	failure error         // why some replicas cannot be used
 }

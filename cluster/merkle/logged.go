@@ -17,12 +17,18 @@ import (
 
 // Log is the replicated log of a partition at this node; see package replog.
 type Log interface {
+	// Applied returns the index up to which this copy has applied entries. Unless it has a hole, it has all their effects.
+	// AwaitApplied waits a moment until that holds for an index.
+	Applied() (index uint64, hasHole bool)
+	AwaitApplied(ctx context.Context, index uint64) bool
 	// Reflects follows the reading of records for another copy. It returns the highest index that they may reflect.
 	Reflects() (index uint64, err error)
 	// TakesRepair reports whether this copy may store logged records that reflect an index.
 	TakesRepair(ctx context.Context, reflects uint64) (bool, error)
 	// OpenHole makes TakesRepair true, until the log has had this copy compared. That needs a whole copy.
 	OpenHole()
+	// SetDamaged says whether damage has cost this copy records that are not repaired yet.
+	SetDamaged(bool)
 	// HasAgreed reports whether this copy has all effects up to a horizon. Agree tries to bring that about.
 	HasAgreed(horizon hlc.Timestamp) bool
 	Agree(ctx context.Context, horizon hlc.Timestamp) bool
@@ -31,7 +37,7 @@ type Log interface {
 // errAheadOfLog ends the exchange of a collection that the target gets from its log.
 var errAheadOfLog = errors.New("the collection is ahead of the copy's replicated log")
 
-var errUnapplied = errors.New("the copy's replicated log has not applied the horizon")
+var errUnapplied = errors.New("the copy's replicated log has not come far enough")
 
 // logOf returns the log of a partition, or nil.
 func (k *Keeper) logOf(p ring.Partition) Log {
@@ -41,7 +47,7 @@ func (k *Keeper) logOf(p ring.Partition) Log {
 	return k.o.LogOf(p)
 }
 
-// openHole comes before a fill or the repair of damage, which need all records of their sources.
+// openHole comes before a fill, which needs all records of its sources.
 func (k *Keeper) openHole(p ring.Partition) {
 	if log := k.logOf(p); log != nil {
 		log.OpenHole()
@@ -56,40 +62,116 @@ func withoutLogged(records []replica.Record) []replica.Record {
 	})
 }
 
-// askRecords is ask for a request that brings records to the other copy if it pushes, and otherwise to this one. isAhead
+// stamp says of which time some logged records are. Their copy had all effects up to the index has before it read them, and
+// none after reflects when it was done.
+type stamp struct{ has, reflects uint64 }
+
+func (s stamp) append(dst []byte) []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, s.has), s.reflects)
+}
+
+func (m *reader) stamp() stamp { return stamp{m.Uint64(), m.Uint64()} }
+
+// hasUpTo returns stamp.has for a partition.
+func (k *Keeper) hasUpTo(p ring.Partition) uint64 {
+	if log := k.logOf(p); log != nil {
+		if index, hasHole := log.Applied(); !hasHole {
+			return index
+		}
+	}
+	return 0
+}
+
+// takesStamped reports whether a copy takes logged records. They must not be ahead of its log. Nor may they be from before the
+// index least, because a record replaces one that cannot be read, however old it is.
+func takesStamped(ctx context.Context, log Log, s stamp, least uint64) (bool, error) {
+	if s.has < least {
+		return false, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	defer cancel()
+	return log.TakesRepair(ctx, s.reflects)
+}
+
+// askRecords is ask for a request that brings records to the other copy if it pushes, and otherwise to this one. isLeftOut
 // says that the copy which gets them must leave the logged ones to its log.
-func (c *pair) askRecords(ctx context.Context, body []byte, pushes bool) (m *reader, isAhead bool, err error) {
+func (c *pair) askRecords(ctx context.Context, body []byte, pushes bool) (m *reader, isLeftOut bool, err error) {
 	log := c.k.logOf(c.p)
 	if log == nil {
 		m, err = c.ask(ctx, body)
 		return m, false, err
 	}
-	var reflects uint64
+	own, least := stamp{has: c.has}, c.k.hasUpTo(c.p)
 	if pushes {
-		if reflects, err = log.Reflects(); err != nil {
+		if own.reflects, err = log.Reflects(); err != nil {
 			return new(reader), false, err
 		}
 	}
 	head := binary.BigEndian.AppendUint16([]byte{opLogged, flag(pushes, 1)}, uint16(c.p))
-	if m, err = c.ask(ctx, append(binary.BigEndian.AppendUint64(head, reflects), body...)); err != nil {
+	if m, err = c.ask(ctx, append(own.append(head), body...)); err != nil {
 		return m, false, err
 	}
-	if isAhead, reflects = m.Byte() != 0, m.Uint64(); m.Failed() || pushes {
-		return m, isAhead, m.err()
+	isLeftOut, theirs := m.Byte() != 0, m.stamp()
+	if m.Failed() || pushes {
+		return m, isLeftOut, m.err()
 	}
-	takes, err := takesRepair(ctx, log, reflects)
+	if c.restoresLogged {
+		log.AwaitApplied(ctx, theirs.reflects)
+		least = 0
+	}
+	takes, err := takesStamped(ctx, log, theirs, least)
+	if err == nil && !takes && c.restoresLogged {
+		err = errUnapplied
+	}
 	return m, !takes, err
 }
 
-func takesRepair(ctx context.Context, log Log, reflects uint64) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, askWithin)
-	defer cancel()
-	return log.TakesRepair(ctx, reflects)
+// restorers returns the sources from which a damaged copy may take logged records: those that have all that it has applied.
+// A copy with a hole is compared afterwards, so any source will do.
+func (k *Keeper) restorers(ctx context.Context, n ring.Partition, o *sources) map[ring.NodeID]bool {
+	log, restores := k.logOf(n), make(map[ring.NodeID]bool)
+	index, needsNone := uint64(0), log == nil
+	if log != nil {
+		if index, needsNone = log.Applied(); needsNone {
+			log.OpenHole() // it may have lost effects beyond the present one
+		}
+	}
+	body := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16([]byte{opApplied}, uint16(n)), index)
+	for id := range o.states {
+		if restores[id] = needsNone; !needsNone {
+			_, err := k.ask(ctx, id, body, new(Tally))
+			restores[id] = err == nil
+		}
+	}
+	return restores
+}
+
+// serveApplied answers opApplied.
+func (k *Keeper) serveApplied(ctx context.Context, m *reader) error {
+	log, index := k.logOf(ring.Partition(m.Uint16())), m.Uint64()
+	switch {
+	case m.Failed():
+		return errMalformed
+	case log == nil:
+		return errNotReplica
+	case !log.AwaitApplied(ctx, index):
+		return errUnapplied
+	}
+	return nil
+}
+
+// noteDamage tells each log whether its copy is damaged.
+func (k *Keeper) noteDamage(r *ring.Ring) {
+	for n := ring.Partition(0); r != nil && k.o.LogOf != nil && int(n) < r.Q; n++ {
+		if log := k.logOf(n); log != nil {
+			log.SetDamaged(k.lostRecoverable(r, n))
+		}
+	}
 }
 
 // takenRecords reads the records of an answer of askRecords.
-func (m *reader) takenRecords(isAhead bool) []replica.Record {
-	if isAhead {
+func (m *reader) takenRecords(isLeftOut bool) []replica.Record {
+	if isLeftOut {
 		return withoutLogged(m.records())
 	}
 	return m.records()
@@ -97,13 +179,16 @@ func (m *reader) takenRecords(isAhead bool) []replica.Record {
 
 // serveLogged answers opLogged.
 func (k *Keeper) serveLogged(ctx context.Context, r *ring.Ring, from ring.NodeID, m *reader) (answer []byte, err error) {
-	pushes, log, reflects, request := m.Byte() != 0, k.logOf(ring.Partition(m.Uint16())), m.Uint64(), m.Rest()
-	if m.Failed() || len(request) == 0 {
+	pushes, p, theirs, request := m.Byte() != 0, ring.Partition(m.Uint16()), m.stamp(), m.Rest()
+	log, own, takes := k.logOf(p), stamp{has: k.hasUpTo(p)}, true
+	switch {
+	case m.Failed() || len(request) == 0:
 		return nil, errMalformed
-	} else if log == nil {
+	case log == nil:
 		return nil, errNotReplica
+	case pushes:
+		takes, err = takesStamped(ctx, log, theirs, own.has)
 	}
-	takes, err := takesRepair(ctx, log, reflects)
 	switch {
 	case err != nil:
 	case takes:
@@ -112,9 +197,9 @@ func (k *Keeper) serveLogged(ctx context.Context, r *ring.Ring, from ring.NodeID
 		err = k.servePush(ctx, r, &reader{codec.NewReader(request[1:])}, true)
 	}
 	if err == nil && !pushes {
-		reflects, err = log.Reflects()
+		own.reflects, err = log.Reflects()
 	}
-	return append(binary.BigEndian.AppendUint64([]byte{flag(!takes, 1)}, reflects), answer...), err
+	return append(own.append([]byte{flag(!takes, 1)}), answer...), err
 }
 
 // Pull gives this copy of a partition what another one has of a key. This one need not be whole.

@@ -92,11 +92,13 @@ const (
 	// opUrgent precedes a request that brings a missing replica back, and follows opDoubled; see pace.Urgent.
 	opUrgent byte = 31
 	// opLogged precedes a request for records of a partition with a Log, and follows opUrgent: whether the request brings
-	// records (1), the partition (2), and the index that they reflect (8). The answer begins with whether the logged
-	// records were left to the log (1), and the index that its own records reflect (8).
+	// records (1), the partition (2), and their stamp (8, 8). The answer begins with whether the logged records were left
+	// to the log (1), and the stamp of its own records.
 	opLogged byte = 32
 	// opHorizon asks for Log.Agree: partition (2) and horizon (8). The answer is empty.
 	opHorizon byte = 33
+	// opApplied asks for Log.AwaitApplied: partition (2) and index (8). The answer is empty.
+	opApplied byte = 34
 )
 
 // Flags of a state.

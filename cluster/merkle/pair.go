@@ -43,6 +43,10 @@ type pair struct {
 	skipRecheck bool
 	// isCopy says that the records go to a new or emptied copy. It lacks them by design, so Metrics.Differing omits them.
 	isCopy bool
+	// has is stamp.has of this copy's records. restoresLogged says that the other copy is one of the restorers, so this one
+	// waits for its log in place of leaving records out.
+	has            uint64
+	restoresLogged bool
 	// skipPaged makes fetch leave out large collections.
 	skipPaged bool
 	// oneWay makes the exchange one-way: it only sends records, and of these only data from later
@@ -73,7 +77,7 @@ const (
 
 // newPair returns a pair of this node's present copy and that of a node with the given state.
 func (k *Keeper) newPair(n ring.Partition, id ring.NodeID, s state) pair {
-	return pair{k: k, p: n, own: k.partitionState(n).edition, peer: id, edition: s.edition, tally: new(Tally)}
+	return pair{k: k, p: n, own: k.partitionState(n).edition, peer: id, edition: s.edition, has: k.hasUpTo(n), tally: new(Tally)}
 }
 
 // newCopyPair is newPair for a move or a fill.
@@ -413,13 +417,13 @@ func (c *pair) fetchPages(ctx context.Context, wanted []entry, fn func([]replica
 		for _, e := range wanted[:n] {
 			body = appendEntry(body, e)
 		}
-		m, isAhead, err := c.askRecords(ctx, body, false)
+		m, isLeftOut, err := c.askRecords(ctx, body, false)
 		if err != nil {
 			return err
 		}
 		done := int(m.Uint32())
 		c.reportMoved(done, len(m.Rest()))
-		records := m.takenRecords(isAhead)
+		records := m.takenRecords(isLeftOut)
 		if m.Failed() || done < 1 || done > n {
 			return errMalformed
 		}

@@ -35,8 +35,8 @@ func (c *pair) askElements(ctx context.Context, body []byte, of replica.Key, pus
 	if !replica.IsLogged(of.DB) {
 		return c.ask(ctx, body)
 	}
-	m, isAhead, err := c.askRecords(ctx, body, pushes)
-	if err == nil && isAhead {
+	m, isLeftOut, err := c.askRecords(ctx, body, pushes)
+	if err == nil && isLeftOut {
 		err = errAheadOfLog
 	}
 	return m, err

@@ -82,7 +82,7 @@ func (c *pair) pullAs(ctx context.Context, s span, tables bool) error {
 func (c *pair) page(ctx context.Context, s span, from []byte) (p pulledPage) {
 	body := binary.BigEndian.AppendUint64(c.records(opPull), uint64(c.deathHorizon))
 	body = binary.BigEndian.AppendUint64(appendBytes(body, from), uint64(s.hi))
-	m, isAhead, err := c.askRecords(ctx, body, false)
+	m, isLeftOut, err := c.askRecords(ctx, body, false)
 	if err == nil && c.isCopy && c.k.logOf(c.p) != nil {
 		err = c.k.o.Store.Commit(true) // a table of these records must not outlast what the log has noted of them
 	}
@@ -91,7 +91,7 @@ func (c *pair) page(ctx context.Context, s span, from []byte) (p pulledPage) {
 	}
 	p.from, p.next = from, m.Bytes()
 	p.size = len(m.Rest())
-	if p.records = m.takenRecords(isAhead); m.Failed() {
+	if p.records = m.takenRecords(isLeftOut); m.Failed() {
 		p.err = errMalformed
 	}
 	return p

@@ -83,8 +83,8 @@ func (p *spanRepair) addSources(ctx context.Context, n ring.Partition, o *source
 			return fmt.Errorf("node %s: %w", p.k.o.Peers.Name(id), err)
 		}
 		c := p.k.newPair(n, id, s)
-		c.deathHorizon, c.replaceUpTo, c.limit = o.horizon, o.horizon, p.k.moveLimit
-		p.sources = append(p.sources, &spanSource{c, s, lost, s.whole() && s.clean >= o.horizon})
+		c.deathHorizon, c.replaceUpTo, c.limit, c.restoresLogged = o.horizon, o.horizon, p.k.moveLimit, o.restores[id]
+		p.sources = append(p.sources, &spanSource{c, s, lost, s.whole() && s.clean >= o.horizon && o.restores[id]})
 	}
 	return nil
 }

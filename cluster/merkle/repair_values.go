@@ -16,6 +16,7 @@ func (k *Keeper) repairValues(ctx context.Context, r *ring.Ring, n ring.Partitio
 	// Each other replica may end an attempt with a new edition, because it has repaired its own values.
 	for range max(len(r.Replicas(n)), 1) {
 		o = k.findSources(ctx, r, n)
+		o.restores = k.restorers(byRing(ctx, r), n, o)
 		err := k.repairValuesFrom(ctx, r, n, o)
 		if err == nil {
 			break
@@ -88,7 +89,7 @@ func (v *valueRepair) pairs(yield func(*pair) bool) {
 			continue
 		}
 		c := v.k.newPair(v.n, id, s)
-		if c.limit = v.k.moveLimit; !yield(&c) {
+		if c.limit, c.restoresLogged = v.k.moveLimit, v.restores[id]; !yield(&c) {
 			return
 		}
 	}

@@ -55,6 +55,8 @@ func (k *Keeper) serve(ctx context.Context, r *ring.Ring, from ring.NodeID, body
 		return nil, k.servePush(ctx, r, m, false)
 	case opLogged:
 		return k.serveLogged(ctx, r, from, m)
+	case opApplied:
+		return nil, k.serveApplied(ctx, m)
 	case opHorizon:
 		return nil, k.serveHorizon(ctx, m)
 	case opElements:
@@ -285,9 +287,9 @@ var pageRooms = sync.Pool{New: func() any { return new([pageBytes + maxHead]byte
 // maxHead is the greatest size of the lengths before a record's key and value.
 const maxHead = 2 * binary.MaxVarintLen64
 
-// servePush merges records that were sent to an edition of this copy. If they are ahead of its log, it leaves out the
-// logged ones.
-func (k *Keeper) servePush(ctx context.Context, r *ring.Ring, m *reader, isAhead bool) error {
+// servePush merges records that were sent to an edition of this copy. It may have to leave the logged ones to its
+// log.
+func (k *Keeper) servePush(ctx context.Context, r *ring.Ring, m *reader, isLeftOut bool) error {
 	edition, records := m.Uint32(), m.records()
 	if m.Failed() || len(records) == 0 || len(records[0].Key) < 8 {
 		return errMalformed
@@ -296,7 +298,7 @@ func (k *Keeper) servePush(ctx context.Context, r *ring.Ring, m *reader, isAhead
 	if token >= ring.TokenEnd {
 		return errMalformed
 	}
-	if isAhead {
+	if isLeftOut {
 		records = withoutLogged(records)
 	}
 	for slice := range pace.Slices(ctx, k.o.Pacer, records) {

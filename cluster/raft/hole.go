@@ -69,7 +69,7 @@ func (n *Node) TakesRepair(from Copy) bool {
 	return true
 }
 
-// OpenHole says that damage has cost the store records. A leader stops serving. The replica also loses its vote: it may
+// OpenHole says that the store has lost records which it cannot tell. A leader stops serving. The replica also loses its vote: it may
 // have been the one voter of a majority that had those records.
 func (n *Node) OpenHole() {
 	n.state.Hole, n.compared = max(n.state.Hole, n.out.handed, 1), 0

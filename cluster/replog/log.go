@@ -86,6 +86,7 @@ type Log struct {
 	// ownCommit is the commit index when this replica last led. Its overlay has no replaced entry up to there.
 	ownCommit raft.Index
 	tailBytes int64
+	isDamaged bool
 	disk      disk
 	waits     waits
 	applier   applier
@@ -106,6 +107,8 @@ type Status struct {
 	IsServing bool
 	// HasHole says that the store may lack committed entries. It must answer no read of a strict key, and cannot serve.
 	HasHole bool
+	// IsDamaged says that some keys cannot be read until they are repaired. A leader serves the others, and looks for a successor.
+	IsDamaged bool
 }
 
 // tickEvery is the time after which a question without an answer is repeated.
@@ -171,7 +174,7 @@ func (l *Log) Progress() Progress {
 // noteChange follows each call of the node that may change its role, or decide a wait. The caller holds mu.
 func (l *Log) noteChange() {
 	n, was := l.node, l.Status()
-	now := Status{Term: n.Term(), Leader: n.Leader(), IsServing: n.IsServing(), HasHole: n.Copy().Hole != 0}
+	now := Status{Term: n.Term(), Leader: n.Leader(), IsServing: n.IsServing(), HasHole: n.Copy().Hole != 0, IsDamaged: l.isDamaged}
 	l.waits.hasNews = true
 	l.isDue.Store(true)
 	l.endAwaits()

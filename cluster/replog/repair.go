@@ -11,8 +11,42 @@ import (
 // This file has what anti-entropy needs of a log: it must bring no store ahead of its log, and collect no tombstone
 // that an unapplied entry could follow. *Log implements merkle.Log.
 
-// agreeWithin bounds the wait for a horizon. It covers an election.
-const agreeWithin = 3 * time.Second
+// applyWithin bounds the wait for a horizon or an index. It covers an election.
+const applyWithin = 3 * time.Second
+
+// Applied returns the index up to which the store has applied entries.
+func (l *Log) Applied() (index uint64, hasHole bool) {
+	own := l.describe()
+	return uint64(own.Applied), own.Hole != 0
+}
+
+// AwaitApplied waits a moment until the store has the effects of all entries up to an index that is committed.
+func (l *Log) AwaitApplied(ctx context.Context, index uint64) (hasAll bool) {
+	isDecided := func() bool {
+		hasAll = l.node.HasAll(raft.Index(index))
+		return hasAll || l.node.Copy().Hole != 0
+	}
+	for range applyWithin / tickEvery {
+		attempt, cancel := context.WithTimeout(ctx, tickEvery)
+		err := l.await(attempt, isDecided)
+		if cancel(); err == nil || ctx.Err() != nil {
+			break
+		}
+		l.callForLeader()
+	}
+	return hasAll
+}
+
+// SetDamaged sets Status.IsDamaged.
+func (l *Log) SetDamaged(isDamaged bool) {
+	l.mu.Lock()
+	isNew := isDamaged && !l.isDamaged
+	l.isDamaged = isDamaged
+	l.noteChange()
+	if l.mu.Unlock(); isNew {
+		l.o.Tenures.WantLeader(l.o.Partition)
+	}
+}
 
 // Reflects follows the reading of records for another replica. It returns the highest index that they may reflect.
 func (l *Log) Reflects() (index uint64, err error) {
@@ -34,7 +68,7 @@ func (l *Log) TakesRepair(ctx context.Context, reflects uint64) (takes bool, err
 	return takes && err == nil, err
 }
 
-// OpenHole says that the store has lost records, or is about to replace some. The replica neither serves nor votes until a
+// OpenHole says that the store may lack any record, or is about to replace some. The replica neither serves nor votes until a
 // comparison has closed the hole.
 func (l *Log) OpenHole() {
 	l.mu.Lock()
@@ -53,7 +87,7 @@ func (l *Log) HasAgreed(horizon hlc.Timestamp) bool {
 
 // Agree has the leader append a horizon, and waits a moment for HasAgreed.
 func (l *Log) Agree(ctx context.Context, horizon hlc.Timestamp) bool {
-	ctx, cancel := context.WithTimeout(ctx, agreeWithin)
+	ctx, cancel := context.WithTimeout(ctx, applyWithin)
 	defer cancel()
 	for !l.HasAgreed(horizon) && !l.Status().HasHole && ctx.Err() == nil {
 		l.proposeHorizon(horizon)

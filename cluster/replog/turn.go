@@ -225,7 +225,7 @@ func (l *Log) tick() {
 	if l.mu.Unlock(); disk.refusesFlush {
 		l.awaitFlush(disk.written)
 	}
-	if own.Hole != 0 { // only a leader tells how far it has to get
+	if s := l.Status(); s.HasHole || s.IsDamaged && s.IsServing { // it needs a leader, or a successor
 		l.o.Tenures.WantLeader(l.o.Partition)
 	} else if own.Standing == raft.Accepts {
 		l.callForLeader()

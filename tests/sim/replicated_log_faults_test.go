@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
 	"kvstore/storage"
 	"kvstore/tests/need"
 )
@@ -188,5 +190,84 @@ func TestLogTakesDeletionsOnFullDisks(t *testing.T) {
 				s.awaitLogs()
 			}, func(c *Config) { c.Storage.Reserve, c.Storage.MemtableSize = 4<<20, 256<<10 })
 		})
+	}
+}
+
+// rot moves the records of a machine to a table, and flips a bit there.
+func (s logScene) rot(m *machine, draw uint64) {
+	s.runBeside("a flush", m.up().Storage.Flush)
+	if m.lostData = m.flipBit(Rot, draw<<8|1<<62); !m.lostData {
+		s.t.Fatal("there is no table")
+	}
+}
+
+// Both followers have acknowledged the lost values, but cannot apply them for a while. A majority of stores proves nothing.
+func TestLogRepairsDamageOnlyFromACopyThatHasAppliedAsMuch(t *testing.T) {
+	inLogScene(t, func(s logScene) {
+		s.expect(times(300, 0, "incr n# -> 1")...)
+		s.runFor(time.Second)
+		var held []*replica.Group
+		for _, m := range s.followers {
+			held = append(held, m.up().Replica.NewGroup())
+			held[len(held)-1].LockLong(1, func(int) ring.Token { return tokenOf("n0") })
+		}
+		s.expect(times(300, 0, "incr n# -> 2")...)
+		s.runFor(time.Second)
+		s.rot(s.leader, 100)
+		s.loop.after(500*time.Millisecond, func() {
+			for _, g := range held {
+				g.Unlock()
+			}
+		})
+		var replies []*[]string
+		for i := range 300 {
+			replies = append(replies, s.at(s.leader).later(fmt.Sprint("incr n", i)))
+		}
+		s.runFor(5 * time.Second)
+		for i, got := range replies {
+			if !slices.Equal(*got, []string{"3"}) {
+				t.Errorf("incr n%d: %q", i, *got)
+			}
+		}
+	}, withSmallBlocks)
+}
+
+// withSmallBlocks lets a flipped bit cost a few keys, at their next read.
+func withSmallBlocks(c *Config) {
+	c.Storage.CacheSize, c.Storage.BlockSize, c.Storage.Compression = 1, 512, "none"
+}
+
+func TestLogHidesDamageThatOneCopyHas(t *testing.T) {
+	for name, damaged := range map[string]func(s logScene) []*machine{
+		"the leader": func(s logScene) []*machine { return []*machine{s.leader} },
+		"a follower": func(s logScene) []*machine { return s.followers[:1] },
+		"all":        func(s logScene) []*machine { return s.machines },
+	} {
+		for _, command := range []string{"get n# -> 1", "incr n# -> 2", `eval "return redis.call('incr', KEYS[1])" 1 n# -> 2`} {
+			t.Run(name+" "+command[:4], func(t *testing.T) {
+				inLogScene(t, func(s logScene) {
+					s.expect(times(300, 0, "incr n# -> 1")...)
+					s.runFor(time.Second)
+					for i, m := range damaged(s) {
+						s.rot(m, 100+3000*uint64(i))
+					}
+					for _, row := range times(300, 0, command) {
+						s.expect(row)
+					}
+					for _, m := range s.machines {
+						s.runBeside("a scrub", func() error { return m.up().Storage.Scrub(context.Background()) })
+					}
+					s.runFor(20 * time.Second)
+					for _, m := range s.machines {
+						if status := m.up().Logs.Of(0).Status(); status.HasHole || status.IsDamaged || s.stored(m) != 301 {
+							t.Errorf("%s has %+v", m.name(), status)
+						}
+					}
+					if !s.inspect() || !s.replicasEqual() {
+						t.Error(s.difference)
+					}
+				}, withSmallBlocks)
+			})
+		}
 	}
 }

@@ -31,7 +31,7 @@
 //	reason                                     successor            when
 //	the leader stops, or is no replica         the first fit one    at once
 //	its disk refuses writes                    one that Redirects   at once
-//	its store has a hole                       one that Redirects   at once; it asks by Vacancy
+//	its store has a hole, or damage            one that Redirects   at once; it asks by Vacancy
 //	it has lost a node that a follower hears   one that Redirects   after bridgeAfter
 //	a ring has another first replica           the Appointed one    once that is fit
 //	the leader is ill                          the first fit one    after illAfter, once in calmFor
