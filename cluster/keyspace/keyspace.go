@@ -26,6 +26,7 @@
 // (snapshot_read.go). A transaction that lists keys keeps the pause until it has committed.
 //
 // A partition with a replicated log needs neither pause nor merge: one copy answers lists, counts and snapshots (logged.go).
+// A transaction lists from an image of its node's copy, and pauses only the leader if it writes (moment.go).
 //
 // All methods may be called concurrently. LoadHorizons and StartCount come first.
 //
@@ -44,6 +45,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -144,6 +146,7 @@ type Keyspace struct {
 	isDamaged    [ring.Slots]atomic.Bool // the slot waits for Recount
 	recountWaits atomic.Bool             // a goroutine is about to take those slots
 	expired      atomic.Int64            // see Expired
+	expiring     sync.Mutex              // is held while expired keys leave the counts
 }
 
 // New returns a Keyspace and registers its handlers.

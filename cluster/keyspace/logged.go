@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math/rand/v2"
+	"time"
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/raft"
@@ -29,6 +30,23 @@ var errNoLeader = errors.New("the replicated log has no leader")
 func (k *Keyspace) isLogged(r *ring.Ring, db uint8) bool {
 	o := &k.o.Requests.Options
 	return o.Logs != nil && o.HasLog(r) && replica.IsLogged(db)
+}
+
+// IsLogged reports whether a replicated log has the keys of a database.
+func (k *Keyspace) IsLogged(db uint8) bool {
+	r := k.o.Ring()
+	return r != nil && k.isLogged(r, db)
+}
+
+// needsLog reports whether a list or count at a level has to ask the leader of a log. Below a majority it merges stores.
+func (k *Keyspace) needsLog(r *ring.Ring, db uint8, l op.Level) bool {
+	return k.isLogged(r, db) && l.IsMajority(r.EffectiveN())
+}
+
+// hasHole reports whether the local copy of a database may lack committed entries.
+func (k *Keyspace) hasHole(db uint8) bool {
+	log := k.logOf(db)
+	return log != nil && log.Status().HasHole
 }
 
 // logOf returns the local log of a database, or nil.
@@ -63,6 +81,19 @@ func (k *Keyspace) awaitLogBriefly(ctx context.Context, db uint8) {
 	_ = k.awaitLog(ctx, db)
 }
 
+// awaitApplier waits briefly for the entries of a database that this node knows to be committed. It asks no other node.
+func (k *Keyspace) awaitApplier(db uint8) {
+	log := k.logOf(db)
+	if log == nil {
+		return
+	}
+	commit := uint64(log.Progress().Commit)
+	for wait := 50 * time.Microsecond; log.Store().Applied() < commit && wait < countWithin; wait *= 2 {
+		log.Hurry()
+		time.Sleep(wait)
+	}
+}
+
 // loggedHolders returns the copies of a log in the order in which they are asked.
 func (k *Keyspace) loggedHolders(ctx context.Context, r *ring.Ring) ([]ring.NodeID, error) {
 	majority := len(r.Replicas(0))/2 + 1
@@ -90,6 +121,7 @@ func (k *Keyspace) countLogged(ctx context.Context, r *ring.Ring, db uint8, piec
 	for i, piece := range pieces {
 		sheet.add(i, piece)
 	}
+	sheet.slots = append(sheet.slots, catchesUp)
 	err = k.askAnyCopy(ctx, r, func(ctx context.Context, id ring.NodeID) (err error) {
 		counts, err = k.countAt(ctx, id, db, &sheet)
 		return err
@@ -103,6 +135,7 @@ func (k *Keyspace) listLogged(ctx context.Context, r *ring.Ring, q scanRequest) 
 	if err != nil {
 		return nil, err
 	}
+	q.catchesUp = true
 	return k.scanAt(ctx, holders, holders, 1, call.Scan, q.append(nil))
 }
 
@@ -129,19 +162,28 @@ func (k *Keyspace) snapshotLogged(ctx context.Context, r *ring.Ring) (s *Snapsho
 	return s, nil
 }
 
-// catchUpImage serves stepCatchUp. A flush has no place in the log, so it begins again if one has come meanwhile.
+// catchUpImage serves stepCatchUp.
 func (k *Keyspace) catchUpImage(ctx context.Context, id hold.ID) ([]byte, error) {
-	log := k.logOf(0)
-	for log != nil {
+	image, err := k.imageOfLog(ctx, k.o.Replica.NewImage)
+	if err != nil {
+		return nil, err
+	}
+	k.openImage(id)
+	k.keepImage(id, image)
+	return binary.BigEndian.AppendUint64(nil, uint64(k.o.Now().UnixMilli())), nil
+}
+
+// imageOfLog takes an image with all acknowledged writes. A flush has no place in the log, so it begins again if one has
+// come meanwhile.
+func (k *Keyspace) imageOfLog(ctx context.Context, take func() *replica.Image) (*replica.Image, error) {
+	for k.logOf(0) != nil {
 		flushes := sumOfHorizons(k.o.Replica.Horizon)
 		if err := k.awaitLog(ctx, 0); err != nil {
 			return nil, err
 		}
-		image := k.o.Replica.NewImage()
-		if sumOfHorizons(image.Horizon) == flushes && !log.Status().HasHole {
-			k.openImage(id)
-			k.keepImage(id, image)
-			return binary.BigEndian.AppendUint64(nil, uint64(k.o.Now().UnixMilli())), nil
+		image := take()
+		if sumOfHorizons(k.o.Replica.Horizon) == flushes && !k.hasHole(0) {
+			return image, nil
 		}
 		image.Close()
 	}

@@ -64,6 +64,31 @@ func (k *Keyspace) RandomKey(ctx context.Context, q Query) ([]byte, error) {
 	return nil, nil
 }
 
+// RandomKey is Keyspace.RandomKey at the moment of the snapshot: the first key behind a random place.
+func (s *Snapshot) RandomKey(ctx context.Context, q Query) ([]byte, error) {
+	if len(q.Slots) == 0 {
+		return nil, nil
+	}
+	first := rand.IntN(len(q.Slots))
+	lo, hi := q.Slots[first].Tokens()
+	q.Count = firstLook
+	for _, q.Cursor = range []uint64{cursorAt(lo + rand.N(hi-lo)), 0} {
+		for {
+			page, err := s.Scan(ctx, q)
+			if err != nil {
+				return nil, err
+			}
+			if len(page.Keys) > 0 {
+				return page.Keys[rand.IntN(len(page.Keys))], nil
+			}
+			if q.Cursor, q.Count = page.Cursor, lookPage; q.Cursor == 0 {
+				break
+			}
+		}
+	}
+	return nil, nil
+}
+
 // slotsOf returns each slot of a range by itself.
 func slotsOf(r ring.SlotRange) (slots []ring.SlotRange) {
 	for s := int(r.First); s <= int(r.Last); s++ {

@@ -12,10 +12,10 @@ import (
 
 // readRange is one attempt of scanRange.
 func (k *Keyspace) readRange(ctx context.Context, r *ring.Ring, q Query, lo, hi ring.Token, limit int) (scanned, error) {
-	if k.isLogged(r, q.DB) {
+	levels, p := q.Levels.Or(k.o.Requests.Defaults()), r.PartitionOf(lo)
+	if k.needsLog(r, q.DB, levels.R) {
 		return readAgreed(newScanRequest(q, lo, hi, limit), func(request scanRequest) ([]foundList, error) { return k.listLogged(ctx, r, request) })
 	}
-	levels, p := q.Levels.Or(k.o.Requests.Defaults()), r.PartitionOf(lo)
 	replicas := k.replicas(r, p, levels.R)
 	need := min(max(levels.R.Count(len(replicas), len(replicas)), 1), len(replicas))
 	holders := k.holders(ctx, r, p, levels.R, levels.Mode, need)

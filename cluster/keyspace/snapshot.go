@@ -59,6 +59,7 @@ type Snapshot struct {
 
 	now    int64    // the Unix millisecond by which keys have expired
 	copies []copies // by partition
+	own    *moment  // nil unless the snapshot is from Moment; it then has no members
 }
 
 // copies are the members whose images have a partition, this node first. Any need of them have all its keys.
@@ -69,15 +70,19 @@ type copies struct {
 
 // Snapshot takes a snapshot. Strict writes wait for a few round trips, unless they have a log. It needs a majority of each partition.
 func (k *Keyspace) Snapshot(ctx context.Context) (*Snapshot, error) {
-	if r := k.o.Ring(); r != nil && k.isLogged(r, 0) {
-		return k.snapshotLogged(ctx, r)
+	if k.IsLogged(0) {
+		return k.snapshotLogged(ctx, k.o.Ring())
 	}
 	return k.takeSnapshot(ctx, (*Snapshot).resume)
 }
 
 // Pause is Snapshot, but strict writes wait until Close. Nothing that it shows counts before Check has
-// succeeded, not even the error of a read.
+// succeeded, not even the error of a read. With a replicated log it is a Moment, and fails with message.ErrMoved unless
+// this node leads.
 func (k *Keyspace) Pause(ctx context.Context) (*Snapshot, error) {
+	if k.IsLogged(0) {
+		return k.takeMoment(ctx, true)
+	}
 	return k.takeSnapshot(ctx, func(*Snapshot, context.Context) error { return nil })
 }
 
@@ -232,6 +237,9 @@ func (s *Snapshot) Check(ctx context.Context) error {
 	if s.open.Err() != nil {
 		return errDisturbed
 	}
+	if s.own != nil {
+		return s.checkGate()
+	}
 	_, err := s.askAll(ctx, s.members, stepCheck, nil)
 	return err
 }
@@ -262,7 +270,9 @@ func (s *Snapshot) Close() {
 		s.close()
 		s.tell(stepClose)
 	}
-	s.k.closeImage(s.id)
+	if s.k.closeImage(s.id); s.own != nil {
+		s.own.close()
+	}
 }
 
 // tell sends a step to each member, and waits for none. A member that misses it has the leases.

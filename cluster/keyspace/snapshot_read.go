@@ -47,6 +47,9 @@ func (s *Snapshot) endPauseAfter(err error) error {
 
 // Databases returns the strict databases in which any member has a key. It reads the heads of all records.
 func (s *Snapshot) Databases(ctx context.Context) ([]uint8, error) {
+	if s.own != nil {
+		return databasesIn(s.own.image)
+	}
 	var dbs []uint8
 	for _, a := range s.ask(ctx, s.members, call.ReadSnapshot, s.request(stepDatabases, nil)) {
 		if dbs = append(dbs, a.body...); a.err != nil {
@@ -72,6 +75,9 @@ func (s *Snapshot) sameHolders(t ring.Token) ring.Token {
 
 // list returns what enough images have of a range. Where they differ, each list gets the newest version.
 func (s *Snapshot) list(ctx context.Context, q scanRequest) ([]foundList, error) {
+	if s.own != nil {
+		return s.listOwn(ctx, q)
+	}
 	c := s.copies[s.ring.PartitionOf(q.lo)]
 	ask := s.k.scanAt
 	if s.isPaused.Load() { // all holders, for the writes that are not acknowledged yet, and no wait for a lost one

@@ -85,9 +85,6 @@ func (k *Keyspace) serveSnapshot(ctx context.Context, _ ring.NodeID, body []byte
 		return nil, k.pauseAndDrain(ctx, id, in)
 	case stepSettle:
 		k.openImage(id)
-		if err := k.awaitLog(ctx, 0); err != nil { // all strict databases share a log
-			return nil, err
-		}
 		return nil, k.await(ctx, k.o.Requests.AwaitEffects)
 	case stepTake:
 		return k.takeImage(id, ring.Epoch(in.Uint64()))
@@ -139,6 +136,11 @@ func (k *Keyspace) pauseAndDrain(ctx context.Context, id hold.ID, in *codec.Read
 	if err := k.beginPause(ctx, id, in); err != nil {
 		return err
 	}
+	return k.drain(ctx)
+}
+
+// drain waits for the writes and commits that have begun before a pause.
+func (k *Keyspace) drain(ctx context.Context) error {
 	if err := k.await(ctx, k.awaitWrites); err != nil {
 		return err
 	}

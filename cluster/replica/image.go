@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"sync/atomic"
 
 	"kvstore/cluster/vclock/hlc"
@@ -13,6 +14,13 @@ type Image struct {
 	store   Snapshot
 	flushed horizons
 	users   atomic.Int32
+	counts  *imageCounts // nil unless the image is counted
+}
+
+// imageCounts is the counts of a replica at one moment.
+type imageCounts struct {
+	living  [Databases]int64
+	expired uint32 // the last second whose keys are taken out
 }
 
 // NewImage returns the keys as they are stored now.
@@ -23,6 +31,48 @@ func (r *Replica) NewImage() *Image {
 	}
 	i.users.Store(1)
 	return i
+}
+
+// NewCountedImage is NewImage with the numbers of the keys, unless the replica still counts them. They fit the databases that
+// nothing changes meanwhile: no write, no flush, and no Expire.
+func (r *Replica) NewCountedImage() *Image {
+	i, done := r.NewImage(), r.counts.complete.Load()
+	if done != nil {
+		select {
+		case <-*done:
+		default:
+			return i
+		}
+	}
+	counts := &imageCounts{expired: cmp.Or(r.counts.expired.Load(), r.counts.began)}
+	for db := range r.counts.used() {
+		if t := r.counts.dbs[db].Load(); t != nil {
+			for slot := range t.living {
+				counts.living[db] += t.living[slot].Load()
+			}
+		}
+	}
+	if r.counts.complete.Load() == done { // or a new count may have cleared some of the slots
+		i.counts = counts
+	}
+	return i
+}
+
+// Living is Keys.Living for a whole database. ok is false unless the image is counted.
+func (i *Image) Living(db uint8) (keys int64, ok bool) {
+	if i.counts == nil {
+		return 0, false
+	}
+	return i.counts.living[db%Databases], true
+}
+
+// IsCounted reports whether Living includes a key, which may have expired. The image must be counted.
+func (i *Image) IsCounted(k Key) (bool, error) {
+	view := i.NewView(k)
+	defer view.Close()
+	_, err := view.Load()
+	end := view.s.expiry
+	return end == forever || end != notKey && second(int64(end)) > i.counts.expired, view.Check(err)
 }
 
 // Share returns the image for a further user, who has to close it too.

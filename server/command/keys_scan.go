@@ -97,12 +97,12 @@ func (c *Ctx) replyPage(page keyspace.Page) {
 
 // scan reads a page of the selected database, as the command's transaction sees it.
 func (c *Ctx) scan(ctx context.Context, q keyspace.Query) (keyspace.Page, error) {
-	paused, err := c.beginListing(false)
+	at, err := c.beginListing(false)
 	if err != nil {
 		return keyspace.Page{}, err
 	}
 	q.Slots = c.slots()
-	return c.scanAt(ctx, paused, q)
+	return c.scanAt(ctx, at, q)
 }
 
 // scanAt is scan at a snapshot, or at present for nil.
@@ -164,7 +164,7 @@ func runRandomKey(ctx context.Context, c *Ctx) {
 		c.Null()
 		return
 	}
-	key, err := c.Env.Keys.RandomKey(ctx, keyspace.Query{DB: c.Session.DB, Slots: c.slots(), Levels: c.levels()})
+	key, err := c.randomKey(ctx)
 	if err == nil {
 		key, err = c.correctKey(ctx, key)
 	}
@@ -176,4 +176,19 @@ func runRandomKey(ctx context.Context, c *Ctx) {
 	default:
 		c.Bulk(key)
 	}
+}
+
+// randomKey draws a stored key. Only with a replicated log is it one of the transaction's moment, which costs no pause there.
+func (c *Ctx) randomKey(ctx context.Context) ([]byte, error) {
+	q := keyspace.Query{DB: c.Session.DB, Slots: c.slots(), Levels: c.levels()}
+	if c.Tx == nil || !c.Env.isStrict(q.DB) || !c.Env.Keys.IsLogged(q.DB) {
+		return c.Env.Keys.RandomKey(ctx, q)
+	}
+	switch at, err := c.beginListing(false); {
+	case err != nil:
+		return nil, err
+	case at != nil:
+		return at.RandomKey(ctx, q)
+	}
+	return c.Env.Keys.RandomKey(ctx, q)
 }

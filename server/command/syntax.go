@@ -142,16 +142,16 @@ func (noKeys) Do(steps []op.Step) error {
 	return nil
 }
 
-func (noKeys) Detached() bool                            { return true }
-func (noKeys) Detach() error                             { return nil }
-func (noKeys) Flush(int, bool, func() error) error       { return nil }
-func (noKeys) List(bool, func() (op.Pause, error)) error { return nil }
-func (noKeys) Discard()                                  {}
-func (noKeys) Abort()                                    {}
-func (noKeys) CommitLast(uint8, []byte)                  {}
-func (noKeys) MayRedo() bool                             { return false }
-func (noKeys) Redo(op.Step)                              {}
-func (noKeys) Publish(func()) bool                       { return false }
-func (noKeys) AfterCommit(func())                        {}
-func (noKeys) Continue(op.Pages) (op.Ticket, error)      { return op.Ticket{}, errors.ErrUnsupported }
-func (noKeys) Context() context.Context                  { return context.Background() }
+func (noKeys) Detached() bool                                  { return true }
+func (noKeys) Detach() error                                   { return nil }
+func (noKeys) Flush(int, bool, func() error) error             { return nil }
+func (noKeys) List(bool, op.TakeSnapshot) (op.Snapshot, error) { return nil, nil }
+func (noKeys) Discard()                                        {}
+func (noKeys) Abort()                                          {}
+func (noKeys) CommitLast(uint8, []byte)                        {}
+func (noKeys) MayRedo() bool                                   { return false }
+func (noKeys) Redo(op.Step)                                    {}
+func (noKeys) Publish(func()) bool                             { return false }
+func (noKeys) AfterCommit(func())                              {}
+func (noKeys) Continue(op.Pages) (op.Ticket, error)            { return op.Ticket{}, errors.ErrUnsupported }
+func (noKeys) Context() context.Context                        { return context.Background() }

@@ -31,6 +31,11 @@ func (c *Ctx) flushInTx(ctx context.Context, db int) error {
 		return t.flushAtOnce(ctx, db)
 	}
 	if t.writesOnce() {
+		if t.mayReadAnyKey() && c.Env.Keys.IsLogged(c.Session.DB) { // no later run could repeat the flush behind a gate
+			if _, err := c.beginListing(true); err != nil {
+				return err
+			}
+		}
 		t.listing.flushed = append(t.listing.flushed, db)
 		return t.flushAtOnce(ctx, db)
 	}
@@ -56,6 +61,17 @@ func (t *Tx) writesOnce() bool {
 		}
 	}
 	return writers <= 1
+}
+
+// mayReadAnyKey reports whether a command of the transaction lists keys, or runs a script.
+func (t *Tx) mayReadAnyKey() bool {
+	for list := t.commands; len(list) > 0; {
+		_, args := list.take(nil)
+		if cmd := t.env.Table.resolveSent(args); cmd != nil && !cmd.Has(Flushes) && (cmd.OpenKeys || cmd.Wait != nil && !cmd.UsesKeys()) {
+			return true
+		}
+	}
+	return false
 }
 
 // flushAtOnce flushes before the run commits.

@@ -21,41 +21,97 @@ func (e *Env) snapshot(ctx context.Context, db uint8, levels op.Levels) (*keyspa
 
 // listing is what a run knows of the keys that it lists.
 type listing struct {
-	paused  *keyspace.Snapshot // nil while other clients write
-	counts  map[uint8]int64    // of the keys in paused, by database
+	at      *keyspace.Snapshot // nil while it lists the present
+	counts  map[uint8]int64    // of the keys that countListed has found, by database
 	flushed []int              // the databases that a plain flush has emptied; negative for all
+	// hasTracked says that the client now waits for the changes of a key. It would miss one since an earlier moment.
+	hasTracked bool
 }
 
 // beginListing comes before a command lists the keys of the selected database. It returns nil unless the command is part
-// of a transaction that keeps all other writes waiting. writes says that the command needs that in any case.
+// of a transaction that sees one moment. writes says that the command needs all other writes to wait.
 func (c *Ctx) beginListing(writes bool) (*keyspace.Snapshot, error) {
 	t := c.Tx
 	if t == nil || !c.Env.isStrict(c.Session.DB) {
 		return nil, nil
 	}
-	err := t.run.List(writes, func() (_ op.Pause, err error) {
-		if t.listing.paused, err = c.Env.Keys.Pause(t.Context()); err != nil {
-			return nil, err
-		}
-		return t.listing.paused, nil
+	err := t.list(writes || t.listing.hasTracked && c.Env.Keys.IsLogged(c.Session.DB))
+	return t.listing.at, err
+}
+
+func (t *Tx) list(writes bool) error {
+	at, err := t.run.List(writes, t.env.takeSnapshot)
+	t.listing.at, _ = at.(*keyspace.Snapshot)
+	return err
+}
+
+// takeSnapshot is an op.TakeSnapshot.
+func (e *Env) takeSnapshot(ctx context.Context, pauses bool) (op.Snapshot, error) {
+	take := e.Keys.Moment
+	if pauses {
+		take = e.Keys.Pause
+	}
+	s, err := take(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// track has the client told of the next change of each key that a command reads.
+func (t *Tx) track(cmd *Command, args [][]byte) error {
+	cmd.EachCachedKey(args, func(key []byte) {
+		t.env.Broker.Hub.Read(t.trackedAt, t.session.ID, key)
+		t.listing.hasTracked = true
 	})
-	return t.listing.paused, err
+	if t.listing.hasTracked && t.listing.at != nil {
+		return t.list(true)
+	}
+	return nil
 }
 
 // isPausedAt reports whether a snapshot is the one for which the command's transaction keeps other writes waiting.
 func (c *Ctx) isPausedAt(s *keyspace.Snapshot) bool {
-	return s != nil && c.Tx != nil && s == c.Tx.listing.paused
+	return s != nil && c.Tx != nil && s == c.Tx.listing.at && s.Pauses()
 }
 
-// countPaused counts the stored keys of the selected database. Only a list is exact enough for a transaction that writes.
-func (c *Ctx) countPaused(ctx context.Context) (n int64, err error) {
+// countAt counts the keys of the selected database at the snapshot of the command's transaction, with its writes.
+func (c *Ctx) countAt(ctx context.Context, at *keyspace.Snapshot) (int64, error) {
+	n, isCounted := at.Count(keyspace.Query{DB: c.Session.DB, Slots: c.slots()})
+	if !isCounted {
+		n, err := c.countListed(ctx)
+		if err != nil {
+			return 0, err
+		}
+		return c.correctCount(n)
+	}
+	written, err := c.Tx.written()
+	for key, w := range written {
+		if key.db != c.Session.DB {
+			continue
+		}
+		wasCounted, err := at.IsCounted(key.db, key.name) // a key counts for a while after its deadline
+		switch is := w.is(op.None); {
+		case err != nil:
+			return 0, err
+		case is && !wasCounted:
+			n++
+		case wasCounted && !is:
+			n--
+		}
+	}
+	return max(n, 0), err
+}
+
+// countListed counts the stored keys of the selected database at a snapshot that has no counts.
+func (c *Ctx) countListed(ctx context.Context) (n int64, err error) {
 	l := &c.Tx.listing
 	if n, isKnown := l.counts[c.Session.DB]; isKnown {
 		return n, nil
 	}
 	for q := (keyspace.Query{DB: c.Session.DB, Count: keysPage, Slots: c.slots()}); ; {
-		page, err := l.paused.Scan(ctx, q)
-		if n += int64(len(page.Keys)); err == nil && n > op.MaxTxnKeys {
+		page, err := l.at.Scan(ctx, q)
+		if n += int64(len(page.Keys)); err == nil && n > op.MaxTxnKeys && l.at.Pauses() {
 			err = op.ErrStrictTooLarge
 		}
 		if err != nil {

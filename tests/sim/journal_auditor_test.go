@@ -20,12 +20,21 @@ type auditor struct {
 	*bank
 	random  *rand.Rand
 	exports []*bytes.Buffer
+	lists   []*bytes.Buffer // the replies to auditScript
 }
 
 const (
 	seats, reloaded = 2, 3
 	seatScript      = `if #redis.call('keys', 'seat*') < tonumber(ARGV[1]) then redis.call('set', KEYS[1], 1) end`
 )
+
+// auditScript only reads. With a replicated log its lists, counts and values are those of one reload.
+const auditScript = `local keys = redis.call('keys', '*')
+if #keys ~= redis.call('dbsize') or #keys ~= 0 and #keys ~= tonumber(ARGV[1]) then return 'torn count ' .. #keys end
+for _, key in ipairs(keys) do
+	if redis.call('get', key) ~= string.match(redis.call('randomkey'), '^%d+') then return 'torn reload at ' .. key end
+end
+return 'whole'`
 
 // audit makes a request now and then for some time. Only the profile redis has snapshots.
 func (b *bank) audit(length time.Duration) {
@@ -53,6 +62,9 @@ func (a *auditor) request() {
 			a.send([]string{"select", "2"}, []string{"eval", seatScript, "1", fmt.Sprint("seat", name, i), strconv.Itoa(seats)})
 		}
 	}
+	if a.c.ReplicatedLog {
+		a.lists = append(a.lists, a.send([]string{"select", "1"}, []string{"eval", auditScript, "0", strconv.Itoa(reloaded)}))
+	}
 	a.exports = append(a.exports, a.send([]string{"replconf", "rdb-only", "1"}, []string{"sync"}))
 }
 
@@ -76,6 +88,11 @@ func (a *auditor) send(commands ...[]string) *bytes.Buffer {
 
 // verify checks the exports that have succeeded. a may be nil.
 func (a *auditor) verify() {
+	for i := 0; a != nil && i < len(a.lists); i++ {
+		if reply := a.lists[i].String(); strings.Contains(reply, "torn") {
+			a.fail("atomic", "list %d: %q", i, reply)
+		}
+	}
 	for i := 0; a != nil && i < len(a.exports); i++ {
 		_, reply, _ := bytes.Cut(a.exports[i].Bytes(), []byte("+OK\r\n$"))
 		size, file, _ := bytes.Cut(reply, []byte("\r\n"))

@@ -32,9 +32,9 @@ func inLogScene(t *testing.T, act func(s logScene), changes ...func(*Config)) {
 		defer slowLogs(0, s.machines...)
 		s.expect("set first 1 -> OK")
 		s.runFor(time.Second)
-		leader := s.machines[slices.IndexFunc(s.machines, func(m *machine) bool { return m.up().Logs.Of(0).Status().IsServing })]
+		leader := s.machines[slices.IndexFunc(s.machines, func(m *machine) bool { return m.up().Requests.LeadsLog(0) })]
 		for _, m := range s.machines {
-			if m.up().Logs.Of(0).Progress().Applied == 0 {
+			if log := m.up().Logs.Of(0); log != nil && log.Progress().Applied == 0 {
 				t.Fatalf("%s takes no part in the log", m.name())
 			}
 		}
@@ -239,8 +239,6 @@ func TestLogRefusesWhatItCannotServe(t *testing.T) {
 			entries := s.entriesOf(func() {
 				c := s.at(m)
 				c.expect("quorum call - all set x 1" + refused)
-				c.expect(`eval "redis.call('set', 'x', 1) return redis.call('dbsize')" 1 x` + refused)
-				c.expect("multi -> OK", "set x 1 -> QUEUED", "keys * -> QUEUED", "exec"+refused)
 			})
 			if entries != 0 {
 				t.Errorf("refused commands at %s have made %d entries", m.name(), entries)

@@ -16,9 +16,8 @@ import (
 
 // These errors refuse what the log cannot serve. Nothing was written.
 var (
-	ErrLevel   = errors.New("a cluster with a replicated log takes no write at a level above quorum")
-	ErrListing = errors.New("a cluster with a replicated log runs no transaction or script that lists keys")
-	ErrMixed   = errors.New("a cluster with a replicated log runs no transaction or script on both strict and sloppy databases")
+	ErrLevel = errors.New("a cluster with a replicated log takes no write at a level above quorum")
+	ErrMixed = errors.New("a cluster with a replicated log runs no transaction or script on both strict and sloppy databases")
 )
 
 // Coordinator runs the logged requests of a node.

@@ -125,13 +125,13 @@ func (p *program) Detach() error {
 
 // These methods of op.Tx void the run.
 
-func (p *program) Flush(int, bool, func() error) error       { return p.giveUp() }
-func (p *program) List(bool, func() (op.Pause, error)) error { return p.giveUp() }
-func (p *program) Continue(op.Pages) (op.Ticket, error)      { return op.Ticket{}, p.giveUp() }
-func (p *program) Discard()                                  { _ = p.giveUp() }
-func (p *program) Abort()                                    { _ = p.giveUp() }
-func (p *program) AfterCommit(func())                        { _ = p.giveUp() }
-func (p *program) Publish(func()) bool                       { return p.giveUp() != nil }
+func (p *program) Flush(int, bool, func() error) error             { return p.giveUp() }
+func (p *program) List(bool, op.TakeSnapshot) (op.Snapshot, error) { return nil, p.giveUp() }
+func (p *program) Continue(op.Pages) (op.Ticket, error)            { return op.Ticket{}, p.giveUp() }
+func (p *program) Discard()                                        { _ = p.giveUp() }
+func (p *program) Abort()                                          { _ = p.giveUp() }
+func (p *program) AfterCommit(func())                              { _ = p.giveUp() }
+func (p *program) Publish(func()) bool                             { return p.giveUp() != nil }
 
 // These have nothing to do, because one entry commits all keys or none.
 

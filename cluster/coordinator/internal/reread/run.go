@@ -243,11 +243,11 @@ func (r *run) Abort() { r.aborted = true }
 func (r *run) Flush(int, bool, func() error) error { return r.giveUp() }
 
 // List implements op.Tx.
-func (r *run) List(writes bool, _ func() (op.Pause, error)) error {
+func (r *run) List(writes bool, _ op.TakeSnapshot) (op.Snapshot, error) {
 	if writes {
-		return r.giveUp()
+		return nil, r.giveUp()
 	}
-	return r.err
+	return nil, r.err
 }
 
 // CommitLast implements op.Tx.

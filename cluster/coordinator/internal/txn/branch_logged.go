@@ -31,7 +31,7 @@ func (p *partitionWrite) admitToLog(need owner.Need, i owner.Intent) owner.Need 
 
 // awaitCommit is replicate for a logged branch.
 func (b *branch) awaitCommit() {
-	if len(b.partitions) > 0 {
+	if b.openGate(); len(b.partitions) > 0 {
 		p := b.partitions[0]
 		p.sent = true
 		p.to.AllowTransfer(b.written)

@@ -247,7 +247,13 @@ func (s *served) commitAsTold(r *branchRequest) error {
 			s.reportsTo = s.id.from
 		}
 		return s.awaitWork(s.apply)
-	case r.trust == trustLeader:
+	case s.entry.IsLogged() && s.wrote():
+		if !s.passGate() {
+			return message.ErrConflict
+		}
+		defer s.c.node.Options.Replica.Holds().Pause.EndCommit()
+	}
+	if r.trust == trustLeader {
 		return s.commit(nil, alone)
 	}
 	return s.commit(nil, together)

@@ -33,13 +33,13 @@ type detached struct {
 	probesFirst bool          // see probeAll
 	hasProbed   bool          // a run has waited for a probe at this node
 	gaveWay     bool          // a run has ended with message.ErrGaveWay
-	needsPause  bool          // a run has listed keys, and written
 	hasMetPause bool          // of another transaction, or of a snapshot
 	flushed     bool          // a run has flushed a database
 	lastRun     bool          // another run would reply differently: one has read and flushed a database, or has replied
 	ran         time.Duration // of all runs, without the wait for probes
 	excused     time.Duration // that has not counted towards the timeout
 	expiry      expiryWait
+	listingNeeds
 
 	// These hold for all runs.
 	mayGuess bool          // further steps may follow each one: the program is a script, a group or a strict pop
@@ -101,7 +101,7 @@ func (d *detached) runUntilDecided() error {
 		}
 	}()
 	for number := 1; ; number++ {
-		if d.belongsElsewhere() {
+		if d.belongsElsewhere() || d.needsLeader {
 			return message.ErrMoved
 		}
 		// Such a run could not commit, or would come after what the client has written since.
@@ -222,6 +222,9 @@ func (d *detached) refusedBy(node ring.NodeID, err error) {
 
 // attempt claims the keys, runs the program once and commits it.
 func (d *detached) attempt(v *quorum.View) error {
+	if d.takeImage != nil && !d.needsPause {
+		return d.attemptOnImage(v)
+	}
 	began := time.Now()
 	lease := d.leases.lease(began.Sub(d.job.Cmd.Began))
 	if d.reset(v, began, lease); d.leases.mayBeEndless {
@@ -363,6 +366,9 @@ func (d *detached) remoteAt(node ring.NodeID) *remote {
 
 // do runs steps at the soft primaries of their keys, at all of them at the same time.
 func (d *detached) do(steps []op.Step) error {
+	if d.image != nil {
+		return d.readImage(steps)
+	}
 	if d.local.timedAt == 0 {
 		d.beginTime()
 	}

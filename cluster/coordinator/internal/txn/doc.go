@@ -46,7 +46,8 @@
 //     (a quorum read that may write back) gets them (copy_probe.go).
 //   - A read loads nothing if the client's node has a preview (an optimistic read) of that version (copy_preview.go).
 //   - A script that is likely to only read first runs without claims (detached_reread.go).
-//   - A run that lists keys and writes keeps all other strict writes waiting (pause.go).
+//   - A run that lists keys and writes keeps all other strict writes waiting (pause.go). With a replicated log, one
+//     that lists and only reads runs on an image of the local copy (pause_logged.go).
 //   - All branches see one instant (read timestamp), so they agree on which deadlines (expiry times) have passed
 //     (instant.go). A run may have to wait out the clock skew to an earlier leader (expiry.go).
 //

@@ -43,6 +43,9 @@ func (d *detached) flush(db int, repeatable bool, flush func() error) error {
 		return err
 	}
 	d.flushed, d.lastRun = true, d.lastRun || !repeatable
+	if err := d.confirmGate(); err != nil {
+		return err
+	}
 	for _, r := range d.remotes {
 		r.send(branchForget, message.AppendNumber(nil, db+1))
 	}

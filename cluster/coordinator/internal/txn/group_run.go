@@ -268,7 +268,7 @@ func (m *groupedTxn) Detach() error {
 func (m *groupedTxn) Flush(int, bool, func() error) error { return m.Detach() }
 
 // List implements Tx.
-func (m *groupedTxn) List(bool, func() (op.Pause, error)) error { return m.Detach() }
+func (m *groupedTxn) List(bool, op.TakeSnapshot) (op.Snapshot, error) { return nil, m.Detach() }
 
 // Discard implements Tx.
 func (m *groupedTxn) Discard() { m.discarded = true }

@@ -45,6 +45,8 @@ func planNextRun(r endedRun) (nextRun, error) {
 	switch {
 	case r.isLast:
 		return noRun, r.err
+	case r.err == errListsOtherwise:
+		return runAtOnce, nil
 	case r.err == errLull:
 		return runAfterLull, nil
 	case r.err == errPaused:

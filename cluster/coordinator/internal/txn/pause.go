@@ -3,7 +3,6 @@ package txn
 import (
 	"time"
 
-	"kvstore/cluster/coordinator/internal/logged"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/hold"
@@ -12,28 +11,42 @@ import (
 // Claims protect the keys that a run has used, but not its knowledge that no other key exists. So a run that lists keys
 // and writes pauses all other strict writes, from its first listing to the end of its commit; see hold.Pause. Most
 // programs that list keys only read. So the first run goes without a pause, unless its program asks for one.
+// pause_logged.go has what differs with a replicated log.
 
 var errPaused = op.Internal("the transaction has met the pause of another one")
 
 // listing is what a run has done with lists of keys.
 type listing struct {
-	hasListed bool
-	pause     op.Pause // nil unless the run has one
+	hasListed bool        // without a pause
+	pause     op.Snapshot // nil unless the run has one
+	image     moment      // nil unless the run reads all its keys there
+}
+
+// listingNeeds is what the runs so far have shown about the lists of a program.
+type listingNeeds struct {
+	needsPause  bool            // a run has listed keys, and written
+	needsLeader bool            // the program has no key, and this node cannot list for it
+	takeImage   op.TakeSnapshot // nil unless a run has listed the keys of a log
 }
 
 // List implements Tx.
-func (t *txn) List(writes bool, begin func() (op.Pause, error)) error {
-	if t.err == nil && t.c.logs.IsOn(t.job.To.View) { // a list would miss the overlay
-		t.err = logged.ErrListing
+func (t *txn) List(writes bool, take op.TakeSnapshot) (op.Snapshot, error) {
+	if t.Detach() != nil {
+		return nil, t.err
 	}
-	if t.Detach() == nil {
-		t.err = t.slow.list(writes, begin)
+	d := t.slow
+	if d.flushWatch.dbs = hold.All; t.c.logs.IsOn(t.job.To.View) {
+		t.err = d.listLogged(writes, take)
+	} else {
+		t.err = d.list(writes, take)
 	}
-	return t.err
+	if d.image != nil {
+		return d.image, t.err
+	}
+	return d.pause, t.err
 }
 
-func (d *detached) list(writes bool, begin func() (op.Pause, error)) (err error) {
-	d.flushWatch.dbs = hold.All
+func (d *detached) list(writes bool, take op.TakeSnapshot) (err error) {
 	switch {
 	case d.pause != nil:
 		return nil
@@ -43,12 +56,18 @@ func (d *detached) list(writes bool, begin func() (op.Pause, error)) (err error)
 	case d.hasListed:
 		return d.learnOfPause()
 	}
+	d.pause, err = d.awaitSnapshot(take, true)
+	return err
+}
+
+// awaitSnapshot takes a snapshot. Its time counts neither for the timeout nor as that of the program.
+func (d *detached) awaitSnapshot(take op.TakeSnapshot, pauses bool) (op.Snapshot, error) {
 	began := time.Now()
 	d.c.node.Options.EndTurn()
-	d.pause, err = begin()
+	s, err := take(d.Context(), pauses)
 	d.excuse(time.Since(began))
 	d.noteWait(began)
-	return err
+	return s, err
 }
 
 // learnOfPause voids a run that has listed keys without the pause that it needs.
