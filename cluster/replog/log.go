@@ -138,6 +138,7 @@ func Open(o Options) (*Log, error) {
 	l.pace.init()
 	l.status.Store(new(Status))
 	l.noteChange()
+	l.logger.Info().Uint64("applied", uint64(applied)).Bool("votes", state.Standing == raft.Votes).Msg("the replicated log is open")
 	o.Work.TryGo(l.runApplier)
 	o.Work.TryGo(l.runDriver)
 	o.Work.TryGo(l.runMender)
