@@ -156,6 +156,9 @@ func (n *Node) Trim(most int64) (size int64) {
 	return end - n.log.offset(n.log.base)
 }
 
+// TrimUpTo drops the applied entries up to an index.
+func (n *Node) TrimUpTo(index Index) { n.log.trim(max(min(index, n.applied), n.log.base)) }
+
 // appendEntry adds the next entry to the log.
 func (n *Node) appendEntry(e Entry) {
 	if beginsTerm := n.log.append(e); beginsTerm {

@@ -49,3 +49,11 @@ func (l *Log) callForLeader() {
 	l.isSurveyDue.Store(true)
 	signal(l.wakeMender)
 }
+
+// Forget drops the applied entries up to an index from the tail, so that no disk gets their values again.
+func (l *Log) Forget(upTo raft.Index) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.node.TrimUpTo(upTo)
+	l.tailBytes = l.node.Trim(l.o.Limits.Tail)
+}
