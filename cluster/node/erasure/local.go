@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/merkle"
+	"kvstore/cluster/raft"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
@@ -43,7 +44,7 @@ type Local struct {
 // attempt tries to complete a step. With an error, left says how much of the step remains, so a lower number is progress.
 type attempt func(context.Context) (left int, err error)
 
-// step is a part of a run. begin is called when its turn has come.
+// step is a part of a run. begin is called when its turn has come. The zero step is left out.
 type step struct {
 	name  string
 	begin func() attempt
@@ -55,6 +56,7 @@ type run struct {
 	began time.Time
 	// withNames has the slots that may have the names of removed members.
 	withNames [ring.Slots]bool
+	applied   raft.Index // of the replicated log, after the last step for its entries
 }
 
 // Run removes the values that are dead by now from the node's files. It goes on after a step has failed, so that as
@@ -63,8 +65,10 @@ func (l *Local) Run(ctx context.Context, report func(Progress)) error {
 	r := &run{Local: l, began: l.Now()}
 	checkpoints := step{"dropping the checkpoints of flushes", r.dropCheckpoints}
 	flushed, replicas := step{"removing flushed keys", r.awaitPurge}, step{"comparing replicas", r.compare}
+	entries := r.entriesStep()
 	failure := take(ctx, report,
 		checkpoints, // their links would make each rewrite need new space
+		entries,     // brings the deletions, and the values that they delete
 		flushed,     // no comparison is complete during a purge
 		replicas,    // brings the journals
 		step{"waiting for transactions", r.awaitJournals},
@@ -72,12 +76,14 @@ func (l *Local) Run(ctx context.Context, report func(Progress)) error {
 		flushed,  // a member that has returned may have told of a flush
 		step{"removing expired values", r.dropExpired},
 		step{"removing the names of removed members", r.collectNames},
+		entries, // no log file takes an earlier entry along any more
 		step{"removing the pages of deleted collections", r.sweep},
 	)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	failure = cmp.Or(failure, l.Engine.Erase(ctx, report))
+	r.forgetEntries()
 	// A flush or a backup may have linked the old tables meanwhile.
 	return cmp.Or(failure, take(ctx, report, checkpoints, step{"waiting for a backup", r.awaitBackup}))
 }
@@ -88,6 +94,9 @@ func take(ctx context.Context, report func(Progress), steps ...step) (failure er
 	for _, s := range steps {
 		if ctx.Err() != nil {
 			return ctx.Err()
+		}
+		if s.begin == nil {
+			continue
 		}
 		report(Progress{Step: s.name})
 		try, least := s.begin(), math.MaxInt
