@@ -39,7 +39,8 @@
 // A pass over the slots that have expired values replaces them by tombstones (expired.go). It needs all
 // members, because a tombstone would hide a write that only an absent node has. The same pass removes the
 // expired fields of hashes. A cache that is about to evict does without absent members, and a pass comes before
-// its evictions. Protected keys still wait for all members, unless writes are strict.
+// its evictions. Protected keys still wait for all members, unless writes are strict. The keys of a replicated log need
+// only a majority.
 //
 // All methods may be called concurrently.
 package evict

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"kvstore/cluster/internal/work"
@@ -129,6 +130,13 @@ func (e *Evictor) DropExpired(ctx context.Context, r *ring.Ring, p ring.Partitio
 // drop leaves out a partition of which a fallback has writes, because a tombstone would hide them. A node
 // that is near its limit may drop the keys at the level of evictions instead, and so needs no further replicas.
 func (e *Evictor) drop(r *ring.Ring, p ring.Partition, keys []replica.Key) error {
+	if o := &e.o.State.Options; o.Logs != nil && o.HasLog(r) { // its leader has every renewal of a TTL
+		logged := slices.DeleteFunc(slices.Clone(keys), func(k replica.Key) bool { return !replica.IsLogged(k.DB) })
+		keys = slices.DeleteFunc(slices.Clone(keys), func(k replica.Key) bool { return replica.IsLogged(k.DB) })
+		if err := e.submitDrops(logged, quorumLevel); err != nil || len(keys) == 0 {
+			return err
+		}
+	}
 	if e.wouldEvict() || e.isCrowded() && e.mayDropEarly(r) {
 		var early []replica.Key
 		early, keys = e.splitProtected(r, keys)
