@@ -29,6 +29,10 @@
 //  6. A commits the backup to the repository, and tells the nodes its time (age.go). They remove
 //     their staged checkpoints.
 //
+// With a replicated log, a node first applies all acknowledged entries. Its checkpoint is the state at one index, so no
+// transaction on that log waits for the lull. A restored cluster adopts the latest checkpoint, and serves once all its
+// replicas have started. That includes an empty one for a member that the backup lacks.
+//
 // # Invariants
 //
 //   - A node writes one backup at a time. A second one fails with ErrBackup.

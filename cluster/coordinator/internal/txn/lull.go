@@ -60,7 +60,7 @@ func (l *lulls) isOn() bool {
 // commitUnlessLull commits a run, unless a backup could tear it.
 func (d *detached) commitUnlessLull(s shape) error {
 	l, plan := &d.c.lulls, planCommit(s)
-	if s.effect != strictEffect || !s.severalKeys {
+	if s.effect != strictEffect || !s.severalKeys || d.isLogged() { // a checkpoint has each entry whole, or not at all
 		return d.commit(plan)
 	}
 	l.committing.Add(1)
