@@ -1,0 +1,193 @@
+package operating
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"kvstore/tests/need"
+	"kvstore/tests/process"
+)
+
+// logVariable is set for the tests that TestWithAReplicatedLog runs.
+const logVariable = "KVTEST_LOG"
+
+// withLog matches those tests. The others change the ring, or have one node.
+const withLog = `^(TestLog[A-Z].*|TestArchiveWithoutOneNode|TestUndoAFlush|TestErase(RightAfterTheDeletion|FlushedData|BesideWriters))$` +
+	`|^TestEraseEachKindOfDeadValue$/redis`
+
+// TestWithAReplicatedLog runs some tests of this package with a program that has the log.
+func TestWithAReplicatedLog(t *testing.T) {
+	need.Long(t)
+	t.Parallel()
+	program := filepath.Join(t.TempDir(), "kvstore")
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-tags=replicatedlog", "-ldflags=-w", "-o", program, "kvstore").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	tests := exec.CommandContext(t.Context(), os.Args[0], "-test.run="+withLog)
+	tests.Env = append(os.Environ(), "KVTEST_BINARY="+program, logVariable+"=1")
+	if out, err := tests.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+// logCluster starts three nodes with a replicated log.
+func logCluster(t *testing.T, settings ...string) []*process.Node {
+	if os.Getenv(logVariable) == "" {
+		t.Skip("TestWithAReplicatedLog runs it")
+	}
+	t.Parallel()
+	nodes := process.Cluster(t, 3, settings...)
+	awaitLevel(t, nodes)
+	return nodes
+}
+
+// startLedger starts a client whose nth transaction sets the nth key, and the two halves of a mark.
+func startLedger(t *testing.T, nodes []*process.Node) *writer {
+	return startRounds(t, nodes, func(i int) []exchange {
+		return []exchange{{fmt.Sprintf("MSET left %d %s %s right %[1]d", i, keyOf(i), keyOf(i)), "OK"}}
+	})
+}
+
+// expectLedger checks that each node has the transactions of startLedger up to one, and at least some of them.
+func expectLedger(t *testing.T, least int, nodes ...*process.Node) {
+	t.Helper()
+	for _, n := range nodes {
+		c := process.Dial(t, n.Client)
+		awaitReply(t, c, "EXISTS left", "1")
+		last, _ := strconv.Atoi(c.Do("GET", "left"))
+		if last+1 < least {
+			t.Errorf("%s has %d of %d acknowledged transactions", n.Name, last+1, least)
+		}
+		c.Expect("GET right", fmt.Sprint(last))
+		c.Expect("DBSIZE", fmt.Sprint(last+3))
+		checkKeys(t, n, "QUORUM", last+1)
+	}
+}
+
+func TestLogIsRestoredAsAWhole(t *testing.T) {
+	for _, parts := range []int{3, 2} {
+		t.Run(fmt.Sprint(parts, " parts"), func(t *testing.T) {
+			nodes := logCluster(t)
+			w := startLedger(t, nodes[:2])
+			if w.awaitWrites(100); parts == 2 {
+				nodes[2].Kill()
+			}
+			w.awaitWrites(100)
+			before := w.count()
+			archive, said, err := piped(t, nil, "backup", "-", "--admin.listen="+nodes[1].Admin)
+			if w.stop(); err != nil {
+				t.Fatal(err, said)
+			}
+			for _, n := range nodes {
+				destroy(t, n)
+			}
+			for _, n := range nodes[:parts] {
+				if _, said, err := piped(t, archive, "restore", "-", "--all=monday", "--node.name="+n.Name, "--storage.dir="+n.Data()); err != nil {
+					t.Fatal(err, said)
+				}
+			}
+			for _, n := range nodes {
+				n.Launch()
+			}
+			process.AwaitAll(t, nodes)
+			expectLedger(t, before, nodes...)
+			awaitLevel(t, nodes)
+			nodes[0].Kill() // the others have their votes again
+			expectLedger(t, before, nodes[1:]...)
+		})
+	}
+}
+
+func TestLogTakesARestoredNodeBack(t *testing.T) {
+	nodes := logCluster(t)
+	w := startLedger(t, nodes[1:])
+	c := process.Dial(t, nodes[1].Client)
+	c.Send("SELECT 1", "SET deleted 1", "SET replaced 1")
+	c.ExpectNext("OK", "OK", "OK")
+	w.awaitWrites(100)
+	dir := backUp(t, nodes[0])
+	c.Send("DEL deleted", "SET replaced 2")
+	c.ExpectNext("1", "OK")
+	destroy(t, nodes[0])
+	w.awaitWrites(100)
+	mustRun(t, "restore", dir, "--storage.dir="+nodes[0].Data())
+	nodes[0].Start()
+	process.AwaitAll(t, nodes)
+	w.stop()
+	awaitLevel(t, nodes)
+	nodes[2].Kill()
+	expectLedger(t, w.count(), nodes[:2]...)
+	own := process.Dial(t, nodes[0].Client)
+	own.Send("SELECT 1", "KEYS *", "GET replaced")
+	own.ExpectNext("OK", "[replaced]", "2")
+}
+
+// A leader would send its tail to a replica that has lost its disk.
+func TestLogErasesItsTail(t *testing.T) {
+	nodes := logCluster(t, searchable...)
+	send(t, process.Dial(t, nodes[0].Client), "deleted", "SET K S; DEL K; SET kept 1")
+	erase(t, nodes[0])
+	destroy(t, nodes[2])
+	nodes[2].Start()
+	process.AwaitAll(t, nodes)
+	awaitLevel(t, nodes)
+	expectNoSecrets(t, nodes...)
+}
+
+func TestLogSavesOneMoment(t *testing.T) {
+	nodes := logCluster(t, "storage.compression=none")
+	w := startLedger(t, nodes)
+	for _, n := range nodes {
+		w.awaitWrites(50)
+		before := w.count()
+		process.Dial(t, n.Client).Expect("SAVE", "OK")
+		file, err := os.ReadFile(filepath.Join(n.Data(), "dump.rdb"))
+		if err != nil || !strings.Contains(string(file), keyOf(before-1)) {
+			t.Errorf("the file of %s lacks the key %s: %v", n.Name, keyOf(before-1), err)
+		}
+	}
+	w.stopWithoutErrors()
+}
+
+// Ten times the limit is written without an error, and expired values go, also while a node is down.
+func TestLogEvictsAndExpires(t *testing.T) {
+	const limit, size = 2 << 20, 20_000
+	nodes := logCluster(t, "server.notify_keyspace_events=Exe")
+	c, listener, value := process.Dial(t, nodes[1].Client), process.Dial(t, nodes[2].Client), strings.Repeat("v", size)
+	listener.Do("PSUBSCRIBE", "__keyevent@0__:*")
+	c.Expect("SET brief 1 PX 50", "OK")
+	if event := listener.Next(); !strings.Contains(event, "expired brief") {
+		t.Errorf("the event is %s", event)
+	}
+	c.Expect("CONFIG SET maxmemory 2mb maxmemory-policy volatile-lru", "OK")
+	c.Expect("SET lasting 1", "OK")
+	fill := func(prefix, ttl string, nodes []*process.Node) {
+		t.Helper()
+		for i := range 10 * limit / size {
+			if reply := c.Do("SET", fmt.Sprint(prefix, i), value, "PX", ttl); reply != "OK" {
+				t.Fatalf("write %d: %s", i, reply)
+			}
+		}
+		for _, n := range nodes {
+			c := process.Dial(t, n.Client)
+			process.Await(t, func() bool { return infoNumber(t, c, "cache_size") < limit }, func() string { return n.Name + " is above the limit" })
+		}
+	}
+	fill("first", "1000000", nodes)
+	if event := listener.Next(); !strings.Contains(event, "evicted") {
+		t.Errorf("the event is %s", event)
+	}
+	nodes[0].Kill()
+	awaitReply(t, c, "SET lasting 2", "OK")
+	fill("second", "1000000", nodes[1:])
+	fill("third", "300", nodes[1:])
+	time.Sleep(300 * time.Millisecond)
+	c.Expect("KEYS third*", "[]")
+	c.Expect("GET lasting", "2")
+}
