@@ -38,6 +38,10 @@ func choicesOf(seed uint64) choices {
 	return choices(half & random.Uint64())
 }
 
+// ChoosesLog reports whether a seed gives the replicated log to a cluster that could have one. Half of the seeds do. All nodes
+// have to agree on that, so no process asks here: the test that creates the cluster does.
+func ChoosesLog(seed uint64) bool { return seed != 0 && rand.NewPCG(seed, ^seed).Uint64()%2 == 0 }
+
 // Describe names the choices of a seed.
 func Describe(seed uint64) string {
 	words, c := []string{fmt.Sprintf("%s=%d:", Env, seed)}, choicesOf(seed)

@@ -20,14 +20,15 @@ import (
 
 var faultyLogSeeds = flag.Int("logs", 4, "how many seeds TestLogUnderFaults runs")
 
+func changesRing(f Fault) bool {
+	return f == ReplaceDisk || f == ChangeReplication || slices.Contains(ringFaults, f)
+}
+
 // withLog gives a configuration the replicated log, and takes out the changes of the ring. In half of the seeds the tail has
 // only a few entries, so most faults leave a hole. A third have damage.
 func withLog(c Config) Config {
 	c.ReplicatedLog, c.StrictOnly, c.Mode = true, true, op.Strict
 	c.Members, c.MinReplicas, c.Partitions = 0, 0, 1
-	changesRing := func(f Fault) bool {
-		return f == ReplaceDisk || f == ChangeReplication || slices.Contains(ringFaults, f)
-	}
 	c.Plan.Strikes = slices.DeleteFunc(c.Plan.Strikes, func(s Strike) bool { return changesRing(s.Fault) })
 	c.Faults, c.Once = slices.DeleteFunc(slices.Clone(c.Faults), changesRing), slices.DeleteFunc(slices.Clone(c.Once), changesRing)
 	r := rand.New(rand.NewPCG(c.Seed, 50))

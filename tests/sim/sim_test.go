@@ -104,6 +104,7 @@ func inBubble(t *testing.T, c Config, run func(*testing.T, Config)) {
 	}
 	explainFailure(t)
 	defer varyThresholds(t, c.Seed)()
+	varyLog(t, &c)
 	collectGarbage()
 	defer replay(c.Seed)()
 	synctest.Test(t, func(t *testing.T) { run(t, c) })

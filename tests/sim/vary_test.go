@@ -4,6 +4,7 @@ import (
 	"flag"
 	"math/bits"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -30,4 +31,22 @@ func varyThresholds(t *testing.T, seed uint64) (end func()) {
 	}
 	t.Log(vary.Describe(seed))
 	return func() { vary.Set(0) }
+}
+
+// strictCheckers matches the tests that check strict databases under random faults.
+var strictCheckers = regexp.MustCompile(`^Test(Bank|BlackoutLosesNothing|Order|Strict)/`)
+
+// varyLog lets the seed of a run choose the replicated log, if its cluster can have one.
+func varyLog(t *testing.T, c *Config) {
+	if strictCheckers.MatchString(t.Name()) && c.fitsLog() && vary.ChoosesLog(c.Seed) {
+		c.ReplicatedLog = true
+		t.Log("with the replicated log")
+	}
+}
+
+// fitsLog reports whether a cluster has the profile redis and one partition, and keeps its N machines from the start.
+func (c *Config) fitsLog() bool {
+	hasShape := c.StrictOnly && c.Partitions == 1 && c.Machines == c.N && (c.Members == 0 || c.Members == c.N)
+	keepsRing := c.MinReplicas == 0 && len(c.Doublings)+len(c.Joins) == 0 && !slices.ContainsFunc(c.Plan.Strikes, func(s Strike) bool { return changesRing(s.Fault) })
+	return hasShape && keepsRing && c.Without == 0 && len(c.Earlier) == 0
 }
