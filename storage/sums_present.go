@@ -96,6 +96,7 @@ func (d *DB) PrefetchWrites(tokens []uint64) {
 	}
 	for _, token := range tokens {
 		d.sums.prefetchLeaf(token)
+		d.lastWrites.prefetch(token)
 	}
 	for len(tokens) > 0 {
 		n := min(len(tokens), memtable.MaxPrefetch)

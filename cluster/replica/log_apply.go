@@ -221,6 +221,7 @@ func (a *applier) addToBatch(p *plannedEntry, f *effect, earlier []*effect) {
 	}
 	a.batch, f.replaces = append(a.batch, f), indexOfLast(earlier, f.key)
 	a.leaves.add(f.key.Token)
+	a.r.prefetchAccount(f.key)
 }
 
 // checkBase checks that an effect of the overlay replaces the record on which its run has built.

@@ -55,6 +55,13 @@ func (r *Replica) PrefetchWrites(tokens []uint64) {
 	}
 }
 
+// prefetchAccount announces account for a key.
+func (r *Replica) prefetchAccount(k Key) {
+	prefetch.Line(unsafe.Pointer(r.changes.of(k.Token)))
+	prefetch.Line(unsafe.Pointer(&r.space.bytes.slots[k.Token.Slot()]))
+	r.counts.prefetch(k)
+}
+
 // prefetch announces a write, which changes the count if it creates or removes the key.
 func (c *counts) prefetch(k Key) {
 	if t := c.dbs[k.DB%Databases].Load(); t != nil {
