@@ -78,7 +78,7 @@ func TestBurstKeepsTheOrderOfReplies(t *testing.T) {
 		{"set a 1;set cold 2;get a;get cold", "+OK +OK 1 2", []int{1}},
 		{"set cold 1;get cold", "+OK 1", nil},
 		{"set a 1;get;get a", "+OK -ERR wrong number of arguments for 'get' command 1", []int{1, 1}},
-		{"set a 1;get away;get a", "+OK -MOVED 1 other:1 1", []int{1, 1}},
+		{"set a 1;get away;get a", "+OK -MOVED 1 other:1 1", []int{1}},
 		{"set a 1;get a;mget a b;get a", "+OK 1 *2 1 $-1 1", nil},
 		{"set a 1;multi;get a;exec", "+OK +OK +QUEUED *1 1", nil},
 		{"set a 1;get a;get \"a", "+OK 1 -ERR Protocol error: unbalanced quotes in request", nil},

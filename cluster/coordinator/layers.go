@@ -7,6 +7,7 @@ import (
 	"kvstore/cluster/coordinator/span"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 )
 
@@ -120,3 +121,6 @@ func (c *Coordinator) LeadsLog(db uint8) bool { return c.logs.Serving(c.node.Vie
 func (c *Coordinator) RunBurst(r *op.Request, commands []op.Plain) (n int) {
 	return c.logs.RunBurst(c.node.View(), r, commands)
 }
+
+// TakeSignedReply is writes.Coordinator.TakeSignedReply.
+func (c *Coordinator) TakeSignedReply(s replog.Signature) { c.writes.TakeSignedReply(s) }

@@ -52,7 +52,7 @@ func (n *Node) followWithLogs(r *ring.Ring) error {
 	l, err := replog.Open(replog.Options{
 		Partition: p, Self: n.id.Node, Replicas: r.Replicas(p), DB: n.Storage, Replica: n.Replica, Flusher: n.commits.logFlusher,
 		Cluster: uint64(r.ClusterID), Incarnation: n.id.Incarnation, IsOriginal: n.logs.isOriginal, Transport: &n.logs, Stores: &n.logs, Tenures: &n.logs, Clock: n.clock,
-		EndTurn: n.commits.EndTurn, Limits: n.o.Testing.LogLimits, Stopped: n.o.Testing.Stopped, Work: n.work, Logger: n.log,
+		EndTurn: n.commits.EndTurn, Replied: n.logs.replied, Limits: n.o.Testing.LogLimits, Stopped: n.o.Testing.Stopped, Work: n.work, Logger: n.log,
 	})
 	if err == nil {
 		n.Replica.LeaveToLog()
@@ -109,6 +109,8 @@ func (s *replicatedLogs) Promise(p ring.Partition, term vclock.Term) error {
 	}
 	return s.n.strict.table.At(p).Raise(term)
 }
+
+func (s *replicatedLogs) replied(sign replog.Signature) { s.n.coord.TakeSignedReply(sign) }
 
 // receive takes a message of the kind wire.Log. The timestamps of its entries must not be ahead of this node's clock.
 func (s *replicatedLogs) receive(from ring.NodeID, m *wire.Message) {

@@ -45,17 +45,23 @@ func (n *Node) Admit(r Request) (run Run, earlier Position, err error) {
 	n.assert(n.applied >= n.leadership.first && n.state.Hole == 0, "5: a leader serves although its store lacks entries")
 	n.assert(r.Term == n.state.Term, "11: a write runs in a term that it does not name")
 	if r.IsRetry {
-		for _, e := range n.log.entries(min(max(r.Since, n.log.base), n.log.last()), n.log.last()) {
+		entries, areAll := n.Since(r.Since)
+		for _, e := range entries {
 			if e.Request == r.ID {
 				return Run{}, e.Position, nil
 			}
 		}
-		if r.Since < n.log.base && n.keeps(RetryNeedsTail) {
+		if !areAll && n.keeps(RetryNeedsTail) {
 			return Run{}, Position{}, ErrForgotten
 		}
 		n.assert(r.Since >= n.log.base, "11: a retry runs although its first attempt may have run")
 	}
 	return Run{r.ID, n.state.Term}, Position{}, nil
+}
+
+// Since returns the entries of the tail after an index, and whether it reaches back that far. They never change.
+func (n *Node) Since(i Index) (entries []Entry, areAll bool) {
+	return n.log.entries(min(max(i, n.log.base), n.log.last()), n.log.last()), i >= n.log.base
 }
 
 // Propose appends the effects of a run, whose earliest timestamp is at. The host has made all its other checks, and still

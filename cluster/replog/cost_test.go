@@ -3,7 +3,6 @@ package replog_test
 import (
 	"testing"
 
-	"kvstore/cluster/raft"
 	"kvstore/cluster/replog"
 )
 
@@ -11,10 +10,10 @@ import (
 func TestRequestsAllocateNothingOfTheirOwn(t *testing.T) {
 	runCluster(t, settings{}, func(c *cluster) {
 		leader, payload, waiter := c.at(0), make([]byte, 150), new(recorder)
-		request := raft.Request{Term: leader.Status().Term}
+		term := leader.Status().Term
 		var run replog.Run
 		allocations := testing.AllocsPerRun(10_000, func() {
-			run, _, _ = leader.Admit(request)
+			run, _ = leader.Admit(term)
 			if _, err := run.Propose(payload); err != nil {
 				c.Fatal(err)
 			}

@@ -5,7 +5,7 @@
 //
 // # The life of a write
 //
-//	run, _, err := log.Admit(raft.Request{Term: term})  // after an error: AwaitAdmission, or go to Leader
+//	run, err := log.Admit(term)                         // after an error: AwaitAdmission, or go to Leader
 //	...                                                 // a replica.Task or Group runs, with &run as its Proposer
 //	mark := run.Mark(scratch.Pending())                 // also if the run has had no effect
 //	if log.Await(mark, session, id) == Pending {        // then session.Decided(id, outcome) follows
@@ -27,6 +27,11 @@
 //	mark = mark.Seen(scratch.Pending())
 //
 // Its reply waits like that of a write. A session joins the marks of a packet (Mark.Join), and waits once for all.
+//
+// # Retries
+//
+// A write that may be retried signs its entry with its name and its reply (signature.go). After a failure the client's node
+// inquires about that name, which also bars it (inquiry.go).
 //
 // # Who leads
 //

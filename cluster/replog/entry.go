@@ -6,7 +6,6 @@ import (
 
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/raft"
-	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/pieces"
 )
@@ -15,33 +14,33 @@ import (
 //
 //	the entry that begins a term    nothing
 //	a run                           01 ‖ payload
-//	a run with a raft.RequestID     02 ‖ node (8, big endian) ‖ number (uvarint) ‖ payload
+//	a run of named writes, or bars  02 ‖ size (uvarint) ‖ signatures ‖ payload
 //	a horizon                       03 ‖ timestamp (8, big endian)
 //
 // The payload is that of package replica.
 const (
-	formRun      = 1
-	formNamedRun = 2
-	formHorizon  = 3
+	formRun       = 1
+	formSignedRun = 2
+	formHorizon   = 3
 
-	maxEntryHead = 1 + 8 + binary.MaxVarintLen64
+	maxEntryHead = 1 + binary.MaxVarintLen64
 )
 
 var errEntry = errors.New("an entry of the replicated log has an unknown form")
 
-func appendEntry(dst []byte, id raft.RequestID, payload []byte) []byte {
-	if id == (raft.RequestID{}) {
+func appendEntry(dst, signatures, payload []byte) []byte {
+	if len(signatures) == 0 {
 		return pieces.Append(append(dst, formRun), payload)
 	}
-	dst = binary.BigEndian.AppendUint64(append(dst, formNamedRun), uint64(id.From))
-	return pieces.Append(binary.AppendUvarint(dst, id.Number), payload)
+	dst = binary.AppendUvarint(append(dst, formSignedRun), uint64(len(signatures)))
+	return pieces.Append(append(dst, signatures...), payload)
 }
 
 func appendHorizon(dst []byte, horizon hlc.Timestamp) []byte {
 	return binary.BigEndian.AppendUint64(append(dst, formHorizon), uint64(horizon))
 }
 
-// parseEntry sets the request and the horizon of an entry from its data. The payload begins at an offset there.
+// parseEntry sets the horizon of an entry from its data. The payload begins at an offset there.
 func parseEntry(e *raft.Entry, data []byte) (offset int, _ error) {
 	if len(data) == 0 {
 		return 0, nil
@@ -49,8 +48,8 @@ func parseEntry(e *raft.Entry, data []byte) (offset int, _ error) {
 	in := codec.NewReader(data[1:])
 	switch data[0] {
 	case formRun:
-	case formNamedRun:
-		e.Request = raft.RequestID{From: ring.NodeID(in.Uint64()), Number: in.Uvarint()}
+	case formSignedRun:
+		in.Bytes()
 	case formHorizon:
 		if e.Horizon = hlc.Timestamp(in.Uint64()); in.More() {
 			in.Fail()
@@ -73,12 +72,12 @@ const (
 	maxInArena = arenaBlock / 16
 )
 
-// add returns the data of an entry whose payload has at most maxInArena bytes.
-func (a *arena) add(id raft.RequestID, payload []byte) []byte {
-	if cap(a.free) < maxEntryHead+len(payload) {
+// add returns the data of an entry whose signatures and payload have at most maxInArena bytes.
+func (a *arena) add(signatures, payload []byte) []byte {
+	if cap(a.free) < maxEntryHead+len(signatures)+len(payload) {
 		a.free = make([]byte, 0, arenaBlock)
 	}
-	data := appendEntry(a.free, id, payload)
+	data := appendEntry(a.free, signatures, payload)
 	a.free = data[len(data):]
 	return data[:len(data):len(data)]
 }

@@ -19,7 +19,6 @@ import (
 
 	"kvstore/cluster/flush"
 	"kvstore/cluster/internal/work"
-	"kvstore/cluster/raft"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/replog"
@@ -163,7 +162,7 @@ func (m *machine) start() {
 	}
 	p.Log, err = replog.Open(replog.Options{
 		Partition: partition, Self: m.id, Replicas: ids, DB: db, Replica: p.replica, Flusher: p.flusher,
-		Cluster: c.id, Incarnation: m.incarnation, IsOriginal: !m.isEmptied, Transport: p, Stores: p, Tenures: p, Clock: p.clock, EndTurn: p.endTurn,
+		Cluster: c.id, Incarnation: m.incarnation, IsOriginal: !m.isEmptied, Transport: p, Stores: p, Tenures: p, Clock: p.clock, Replied: func(replog.Signature) {}, EndTurn: p.endTurn,
 		Limits: c.limits, Work: p.work, Logger: zerolog.New(m).Level(zerolog.ErrorLevel),
 	})
 	c.must(err)
@@ -324,6 +323,7 @@ func keyOf(name string) replica.Key {
 
 // command is a SET, or a GET if it has no value.
 type command struct {
+	signatures replog.Signatures
 	replog.Run
 	p     *process
 	term  vclock.Term
@@ -355,13 +355,18 @@ func (w *command) Apply(s *replica.Scratch) ([]byte, error) {
 	return w.p.replica.Encode(s, w.key, &s.Object)
 }
 
+func (w *command) Propose(payload []byte) (uint64, error) {
+	return w.ProposeSigned(&w.signatures, payload)
+}
+
 // run runs a command, and returns the value that it has seen. It does not end the turn.
-func (p *process) run(r raft.Request, name, value string) (saw string, _ replog.Mark, err error) {
-	r.Term = p.Status().Term
-	w := &command{p: p, term: r.Term, key: keyOf(name), value: value, done: make(chan error, 1)}
-	var earlier replog.Mark
-	if w.Run, earlier, err = p.Admit(r); err != nil || !earlier.IsZero() {
-		return "", earlier, err
+func (p *process) run(name, value string, signs ...replog.Signature) (saw string, _ replog.Mark, err error) {
+	w := &command{p: p, term: p.Status().Term, key: keyOf(name), value: value, done: make(chan error, 1)}
+	for _, s := range signs {
+		w.signatures.Add(s)
+	}
+	if w.Run, err = p.Admit(w.term); err != nil {
+		return "", replog.Mark{}, err
 	}
 	p.replica.Do(w)
 	if err := <-w.done; err != nil {
@@ -372,7 +377,7 @@ func (p *process) run(r raft.Request, name, value string) (saw string, _ replog.
 
 func (p *process) propose(name, value string) replog.Mark {
 	p.c.Helper()
-	_, m, err := p.run(raft.Request{}, name, value)
+	_, m, err := p.run(name, value)
 	p.c.must(err)
 	return m
 }

@@ -142,7 +142,7 @@ func TestOnlyAStoreWithAHoleTakesRecordsAheadOfItsLog(t *testing.T) {
 func TestReplicaAgreesToAHorizonOnceItHasAppliedIt(t *testing.T) {
 	runCluster(t, shortTail, func(c *cluster) {
 		leader, follower, withHole := c.at(0), c.at(1), c.jump(2)
-		run, _, err := leader.Admit(raft.Request{Term: c.term})
+		run, err := leader.Admit(c.term)
 		c.must(err)
 		horizon, err := follower.clock.Now()
 		c.must(err)

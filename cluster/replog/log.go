@@ -44,6 +44,8 @@ type Options struct {
 	Clock     *hlc.Clock
 	// EndTurn ends a turn of the node. It calls Log.EndTurn, sends the messages, and begins the flush.
 	EndTurn func()
+	// Replied takes each committed signature that has a Request of this node. It is called like Waiter.Decided.
+	Replied func(Signature)
 
 	// Limits has defaults for its zero fields.
 	Limits Limits

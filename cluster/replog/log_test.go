@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvstore/cluster/raft"
 	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -29,7 +28,7 @@ func TestAllReplicasApplyWhatIsCommitted(t *testing.T) {
 			for round := range 3 {
 				leader.setMany("key", 20, 1+round*3000)
 			}
-			saw, read, err := leader.run(raft.Request{}, "key0", "")
+			saw, read, err := leader.run("key0", "")
 			if leader.expect(read, replog.Done); err != nil || len(saw) != 6001 {
 				c.Errorf("a read sees %d bytes, with %v", len(saw), err)
 			}
@@ -86,7 +85,7 @@ func TestNewsIsUrgentOnlyForAFollowerThatWaits(t *testing.T) {
 			m.flushTakes.Store(int64(time.Millisecond))
 		}
 		began := time.Now()
-		_, forwarded, err := leader.run(raft.Request{ID: raft.RequestID{From: follower.id, Number: 1}}, "key", "forwarded")
+		_, forwarded, err := leader.run("key", "forwarded", replog.Signature{Name: follower.newName(), Request: 1})
 		c.must(err)
 		leader.endTurn()
 		follower.expect(forwarded, replog.Done)
@@ -138,7 +137,7 @@ func TestWaitsEndInOrderAfterAMajorityHasAnswered(t *testing.T) {
 		leader, waiter := c.at(0), new(recorder)
 		leader.isCutOff.Store(true)
 		write := leader.propose("key", "value")
-		saw, readOfIt, err := leader.run(raft.Request{}, "key", "")
+		saw, readOfIt, err := leader.run("key", "")
 		c.must(err)
 		otherRead, err := leader.BeginRead()
 		c.must(err)
@@ -214,22 +213,6 @@ func TestSyncOfTheLeaderWaitsForItsApplier(t *testing.T) {
 	})
 }
 
-func TestRetryFindsItsFirstAttemptAtTheNextLeader(t *testing.T) {
-	runCluster(t, settings{}, func(c *cluster) {
-		r := raft.Request{ID: raft.RequestID{From: 3, Number: 300}, Since: c.at(2).Progress().Commit}
-		_, first, err := c.at(0).run(r, "key", "first")
-		c.must(err)
-		c.at(0).expect(first, replog.Done)
-		r.IsRetry = true
-		if _, again, err := c.elect(1).run(r, "key", "second"); err != nil || again != first {
-			c.Errorf("the retry gets %+v and %v, the first attempt %+v", again, err, first)
-		}
-		if c.expectEqual(1); c.at(2).stored("key") != "first" {
-			c.Error("the retry has run")
-		}
-	})
-}
-
 func TestFullOverlayMakesAdmissionWait(t *testing.T) {
 	const limit = 64 << 10
 	runCluster(t, settings{limits: replog.Limits{Overlay: limit}}, func(c *cluster) {
@@ -237,7 +220,7 @@ func TestFullOverlayMakesAdmissionWait(t *testing.T) {
 		leader.isCutOff.Store(true)
 		var err error
 		for i := 0; err == nil && i < limit; i++ {
-			_, _, err = leader.run(raft.Request{}, fmt.Sprint("key", i), "value")
+			_, _, err = leader.run(fmt.Sprint("key", i), "value")
 		}
 		if held := leader.Progress().OverlayBytes; !errors.Is(err, replog.ErrOverlayFull) || held > limit+4<<10 {
 			c.Fatalf("the overlay holds %d bytes, and admission ends with %v", held, err)

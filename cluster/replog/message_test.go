@@ -33,7 +33,7 @@ var complete = raft.Message{
 	Type: raft.MsgFetchReply, Term: 300, Last: at(4, 1<<40), Commit: at(3, 9), Stored: 10, Round: 11, Attempt: 12, WantsReply: true, Standing: raft.Votes,
 	Suffix: raft.Suffix{Prev: at(2, 7), IsJump: true, Terms: raft.Terms{at(1, 1), at(2, 5)}, Horizon: 1 << 50, Entries: []raft.Entry{
 		{Position: at(3, 8), Data: []byte{}},
-		{Position: at(3, 9), Request: raft.RequestID{From: 7, Number: 300}, Data: appendEntry(nil, raft.RequestID{From: 7, Number: 300}, []byte("payload"))},
+		{Position: at(3, 9), Data: appendEntry(nil, []byte("signatures"), []byte("payload"))},
 	}},
 }
 

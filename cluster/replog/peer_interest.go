@@ -2,6 +2,7 @@ package replog
 
 import (
 	"kvstore/cluster/raft"
+	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 )
 
@@ -33,11 +34,21 @@ func (i *interest) note(m *raft.Message, isSpared bool) (mayWait bool) {
 	isOnlyNews := len(m.Entries) == 0 && m.Round <= i.round
 	for j := range m.Entries {
 		// The first commit of a term decides on the entries of earlier leaders, for which their clients wait.
-		if e := &m.Entries[j]; e.Request.From == m.To || len(e.Data) == 0 {
+		if e := &m.Entries[j]; len(e.Data) == 0 || answersClientOf(m.To, e.Data) {
 			i.awaited = max(i.awaited, e.Index)
 		}
 	}
 	mayWait = (isOnlyNews || isSpared) && !m.IsJump && !m.WantsReply && i.awaited <= i.commit
 	i.commit, i.round = max(i.commit, m.Commit.Index), max(i.round, m.Round)
 	return mayWait
+}
+
+// answersClientOf reports whether the data of an entry has a reply that a node passes on at the commit.
+func answersClientOf(id ring.NodeID, data []byte) bool {
+	for s := range signaturesIn(signaturesOf(data)) {
+		if s.Request != 0 && s.By == uint32(id) {
+			return true
+		}
+	}
+	return false
 }

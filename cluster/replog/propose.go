@@ -19,33 +19,30 @@ var ErrTooLarge = errors.New("the effects of the command are too large for the r
 
 // Run is an admitted write. *Run is the replica.Proposer of its task or group.
 //
-// A Run without a raft.RequestID may serve several writes in turn, such as those of one packet. It is not for concurrent use.
+// A Run may serve several writes in turn, such as those of one packet. It is not for concurrent use.
 type Run struct {
 	// Earliest is at or before each timestamp of the effects. Admit sets it for timestamps that are issued afterwards.
 	Earliest hlc.Timestamp
 
 	log     *Log
-	id      raft.RequestID
 	term    vclock.Term
 	run     raft.Run
 	written raft.Index // by Propose since the last Mark, or 0
 }
 
-// Admit comes before a write reads its keys. r.Term is that of the tenure, which the records get too.
-//
-// The errors are raft.ErrNotLeader, ErrOverlayFull and raft.ErrForgotten. If earlier is not zero, the write is a retry whose
-// first attempt has an entry. It must not run again unless that mark becomes Void.
-func (l *Log) Admit(r raft.Request) (run Run, earlier Mark, err error) {
+// Admit comes before a write reads its keys. The term is that of the tenure, which the records get too. The errors are
+// raft.ErrNotLeader and ErrOverlayFull.
+func (l *Log) Admit(term vclock.Term) (Run, error) {
 	l.mu.Lock()
-	admitted, at, err := l.node.Admit(r)
+	admitted, _, err := l.node.Admit(raft.Request{Term: term})
 	l.mu.Unlock()
 	switch {
-	case err != nil, at != raft.Position{}:
-		return Run{}, MarkOf(at), err
+	case err != nil:
+		return Run{}, err
 	case l.isOverlayFull():
-		return Run{}, Mark{}, ErrOverlayFull
+		return Run{}, ErrOverlayFull
 	}
-	return Run{Earliest: l.o.Clock.Last() + 1, log: l, id: r.ID, term: r.Term, run: admitted}, Mark{}, nil
+	return Run{Earliest: l.o.Clock.Last() + 1, log: l, term: term, run: admitted}, nil
 }
 
 func (l *Log) isOverlayFull() bool { return l.store.OverlayBytes() >= l.o.Limits.Overlay }
@@ -61,19 +58,33 @@ func (r *Run) Log() *replica.Log {
 // Propose implements replica.Proposer. After an error the write has had no effect. That is raft.ErrNotLeader,
 // raft.ErrBeforeHorizon, ErrTooLarge, or a replica.ErrBusy.
 func (r *Run) Propose(payload []byte) (index uint64, err error) {
+	return r.ProposeSigned(new(Signatures), payload)
+}
+
+// ProposeSigned is Propose for named writes, which may also fail with ErrBarred. The payload may be empty.
+func (r *Run) ProposeSigned(s *Signatures, payload []byte) (index uint64, err error) {
 	l := r.log
 	var data []byte
-	if len(payload) > maxInArena {
-		if err := l.reserve(len(payload)); err != nil {
+	if size := len(s.encoded) + len(payload); size > maxInArena {
+		if err := l.reserve(size); err != nil {
 			return 0, err
 		}
-		data = appendEntry(make([]byte, 0, maxEntryHead+len(payload)), r.id, payload)
+		data = appendEntry(make([]byte, 0, maxEntryHead+size), s.encoded, payload)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if data == nil {
-		data = l.arena.add(r.id, payload)
+	if l.bars(s) {
+		return 0, ErrBarred
 	}
+	if data == nil {
+		data = l.arena.add(s.encoded, payload)
+	}
+	return r.append(data)
+}
+
+// append gives the data of an entry its index. The caller holds Log.mu.
+func (r *Run) append(data []byte) (index uint64, err error) {
+	l := r.log
 	at, err := l.node.Propose(r.run, r.Earliest, data)
 	if err != nil {
 		return 0, err

@@ -87,7 +87,7 @@ func TestNewLeaderCutsTheSuffixOfTheOldOne(t *testing.T) {
 		old.set("key", "first")
 		old.isCutOff.Store(true)
 		write, other := old.propose("key", "lost"), old.propose("other", "lost")
-		_, read, err := old.run(raft.Request{}, "key", "")
+		_, read, err := old.run("key", "")
 		c.must(err)
 		old.expect(write, replog.Pending)
 
@@ -103,7 +103,7 @@ func TestNewLeaderCutsTheSuffixOfTheOldOne(t *testing.T) {
 
 		c.machines[0].kill() // the cut is on its disk too
 		c.machines[0].start()
-		if saw, _, err := c.elect(0).run(raft.Request{}, "key", ""); saw != "second" || err != nil {
+		if saw, _, err := c.elect(0).run("key", ""); saw != "second" || err != nil {
 			c.Errorf("the old leader reads %q, with %v", saw, err)
 		}
 		c.expectEqual(1)
@@ -119,7 +119,7 @@ func TestEntryOfAResignedLeaderMayStillCommit(t *testing.T) {
 		old.tenure.Store(0)
 		old.expect(read, replog.Void)
 		old.expect(write, replog.Pending)
-		if _, _, err := old.run(raft.Request{}, "key", "later"); err != raft.ErrNotLeader {
+		if _, _, err := old.run("key", "later"); err != raft.ErrNotLeader {
 			c.Errorf("a write gets %v", err)
 		}
 		old.isCutOff.Store(false)
@@ -133,7 +133,7 @@ func TestEntryOfAResignedLeaderMayStillCommit(t *testing.T) {
 func TestRunWithoutAnEffectIsVoidInALaterTerm(t *testing.T) {
 	runCluster(t, settings{}, func(c *cluster) {
 		old := c.at(0)
-		run, _, err := old.Admit(raft.Request{Term: c.term})
+		run, err := old.Admit(c.term)
 		c.must(err)
 		c.elect(1).set("key", "which the run has not seen")
 		c.elect(0)
@@ -349,7 +349,7 @@ func TestDamagedReplicaStopsServing(t *testing.T) {
 		c.at(0).set("key", "value")
 		c.comparesNot.Store(true)
 		c.at(0).OpenHole()
-		if _, _, err := c.at(0).run(raft.Request{}, "key", ""); err != raft.ErrNotLeader {
+		if _, _, err := c.at(0).run("key", ""); err != raft.ErrNotLeader {
 			c.Errorf("a read gets %v", err)
 		}
 		settle()
@@ -411,7 +411,7 @@ func (cl *client) work(c *cluster) {
 		time.Sleep(time.Millisecond)
 		p := c.at(i % 3)
 		cl.last++
-		saw, m, err := p.run(raft.Request{}, cl.name, strconv.Itoa(cl.last))
+		saw, m, err := p.run(cl.name, strconv.Itoa(cl.last))
 		if err != nil {
 			continue
 		}

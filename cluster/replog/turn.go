@@ -221,13 +221,13 @@ func (l *Log) tick() {
 	l.reviewPace()
 	l.noteChange()
 	l.waits.endsAdmissions, l.disk.isRetryDue = true, true
-	disk, own := l.disk, l.node.Copy()
+	disk, own, awaitsLeader := l.disk, l.node.Copy(), l.awaitsLeader()
 	if l.mu.Unlock(); disk.refusesFlush {
 		l.awaitFlush(disk.written)
 	}
 	if s := l.Status(); s.HasHole || s.IsDamaged && s.IsServing { // it needs a leader, or a successor
 		l.o.Tenures.WantLeader(l.o.Partition)
-	} else if own.Standing == raft.Accepts {
+	} else if own.Standing == raft.Accepts || awaitsLeader {
 		l.callForLeader()
 	}
 }

@@ -17,6 +17,7 @@ type Waiter interface {
 type waits struct {
 	marks      []markWait
 	admissions []wait
+	names      names
 	// hasNews says that a mark may be decided. endsAdmissions says that the status has changed, or that a tick has come.
 	hasNews, endsAdmissions bool
 }
@@ -61,6 +62,11 @@ func (l *Log) AwaitAdmission(by Waiter, id uint64) Outcome {
 	return Pending
 }
 
+// awaitsLeader reports whether a client waits for an entry of this replica, on which only another term can decide. The caller holds mu.
+func (l *Log) awaitsLeader() bool {
+	return !l.node.IsServing() && slices.ContainsFunc(l.waits.marks, func(w markWait) bool { return w.mark.written != 0 })
+}
+
 func (l *Log) admits() bool { return l.node.IsServing() && !l.isOverlayFull() }
 
 // Wait ends the turn, and blocks until a mark is final. It returns Pending if the context ends first, and leaves no wait behind.
@@ -89,6 +95,9 @@ func (b blocked) Decided(_ uint64, o Outcome) { b <- o }
 // takeEnded appends the waits that have ended, in the order in which they began. The caller holds mu.
 func (l *Log) takeEnded(ended []wait) []wait {
 	w := &l.waits
+	if l.passNames(); len(w.names.riders) > 0 {
+		ended = append(ended, wait{by: (*riders)(l)})
+	}
 	if w.hasNews || len(l.peers) == 0 { // the only replica confirms its reads without a message
 		kept := w.marks[:0]
 		for i := range w.marks {

@@ -63,7 +63,7 @@ func TestPinned030Programs(t *testing.T) {
 	header := AppendHeader(nil, f.session)
 	MarkMonitored(header)
 	var s Series
-	s.Add([][]byte{[]byte("eval"), []byte("return 1"), []byte("0")})
+	s.Add(0, [][]byte{[]byte("eval"), []byte("return 1"), []byte("0")})
 	for i, name := range []string{"monitored header", "word of a series", "calls of a series"} {
 		p.Check(name, s.AppendProgram(nil, header, 0, 1)[i])
 	}
@@ -113,8 +113,8 @@ func TestPinned050Operations(t *testing.T) {
 		checkMark(fmt.Sprintf("kind %d", s.Kind))
 	}
 	var s Series
-	s.Add([][]byte{[]byte("set"), []byte("key"), []byte("v")})
-	s.Add([][]byte{[]byte("get"), []byte("key")})
+	s.Add(0, [][]byte{[]byte("set"), []byte("key"), []byte("v")})
+	s.Add(0, [][]byte{[]byte("get"), []byte("key")})
 	p.Check("commands of a series", s.AppendProgram(nil, nil, 0, 2)[2])
 	first, rest := CutOutput([]byte("\x02\x00\x00\x00abc"))
 	p.Check("output of a series", fmt.Appendf(nil, "%s %s", first, rest))

@@ -32,7 +32,7 @@ func (x *seriesTx) Abort() { x.isAborted = true }
 func runAsSeries(f *family, x *seriesTx, calls ...string) (replies []string) {
 	var s Series
 	for _, call := range calls {
-		s.Add(bytes.Fields([]byte(call)))
+		s.Add(0, bytes.Fields([]byte(call)))
 	}
 	x.node, f.session.Account = f.node, acl.Fixed(new(acl.User))
 	program := x.previews.AppendTo(s.AppendProgram(nil, AppendHeader(nil, f.session), 0, len(calls)))

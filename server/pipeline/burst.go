@@ -14,8 +14,9 @@ import (
 // burst is plain commands of one pipeline that run at once, at the leader of a replicated log. Each passes the guards and
 // the gates like any other command, but all share one entry, one request and one buffer of replies (burst_replies.go).
 //
-// It gathers like a series, and runs before the session returns its input, so it copies no arguments. Then the order of its
-// commands is fixed. Later commands go on while it waits for the commit, and share its flush.
+// It gathers like a series, and runs before the session returns its input. Then the order of its
+// commands is fixed. Later bursts go on while it waits for the commit, and share its flush. If the leader is deposed
+// meanwhile, the commands without an effect run again (burst_again.go).
 //
 // While it gathers, its entry is the newest one. Its commands become a series if anything else needs an entry meanwhile, such
 // as a refusal or a transaction. So do a command that would have to wait, and those behind it.
@@ -30,8 +31,9 @@ type burst struct {
 	began      time.Time
 	replyBytes int
 	firstWrite int            // the index of that member, or -1
-	kept       command.Series // the arguments of all members if keepsAll is set, else those of the spokesman
-	keepsAll   bool
+	kept       command.Series // the arguments of the members that have run
+	hasOutcome bool
+	failed     error // of a member that has run again
 }
 
 // burstMember is what a burst keeps of a command until its reply.
@@ -40,7 +42,8 @@ type burstMember struct {
 	pass Pass
 	end  int // of its reply in request.Out
 	lookup
-	isMute bool
+	isMute     bool
+	isReported bool // a program has published its miss
 }
 
 // burstInput is the commands of a burst while they refer to the session's input. It is free again before the commit, so
@@ -54,11 +57,20 @@ type burstInput struct {
 // GathersBurst reports whether the last command has joined a burst. The next one may go on as soon as that has started.
 func (p *Pipeline) GathersBurst() bool { return p.burst != nil }
 
+// NextEntry returns the entry of the next command. The commands of a burst that gathers count as if each had its own, until
+// Session.ShareEntry.
+func (p *Pipeline) NextEntry() uint64 {
+	if b := p.burst; b != nil {
+		return b.entry + uint64(len(b.members))
+	}
+	return p.Queue.Tail
+}
+
 // mayFollowBursts reports whether a command may start although the commands of bursts are pending. Any other one could
-// tell of their effects before the commit.
+// tell of their effects before the commit, or overtake those that have to run again.
 func (p *Pipeline) mayFollowBursts(cmd *command.Command) bool {
 	staysInLog := cmd.Op != nil && p.KeepsOrder() && p.shared.Requests.IsLogged(p.client.DB)
-	return p.Queue.hasOnlyBursts() && (staysInLog || cmd.Has(command.Aloof))
+	return p.Queue.hasOnlyBursts() && !p.bursts.isDeposed && (staysInLog || cmd.Has(command.Aloof))
 }
 
 // beginsBurst reports whether the current command begins a burst.
@@ -131,11 +143,12 @@ func (p *Pipeline) BurstToSeries() {
 func (b *burst) start() {
 	p, n := b.pipeline, 0
 	if !p.isClosed && p.heldUntil(hold.Database(b.request.DB), true) == nil {
-		b.began = p.Clock.Now()
+		b.began, b.request.Burst = p.Clock.Now(), op.Burst{Term: p.bursts.term()}
 		n = p.shared.Requests.RunBurst(&b.request, b.input.commands)
 	}
 	if n > 0 {
 		b.noteRun(b.input.commands[:n])
+		p.session.ShareEntry(b.entry, n)
 	}
 	if n == len(b.members) {
 		b.freeInput()
@@ -182,6 +195,7 @@ func (b *burst) free() {
 	p, r := &b.pipeline.shared.pools, &b.request
 	if max(cap(r.Out), b.kept.Size()) <= MaxPooledBuffer {
 		b.kept.Reset()
+		b.hasOutcome, b.failed = false, nil
 		b.pipeline, b.members, r.Out, r.Err, r.Sender = nil, b.members[:0], r.Out[:0], nil, nil
 		p.bursts.Put(b)
 	}

@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"time"
 
 	"kvstore/cluster/op"
@@ -12,13 +13,13 @@ import (
 func (b *burst) mayWrite() bool                        { return b.firstWrite >= 0 }
 func (b *burst) parkedCalls() []*call                  { return nil }
 func (b *burst) size() (reply, examined int)           { return len(b.request.Out), 0 }
-func (b *burst) failure() error                        { return b.request.Err }
+func (b *burst) failure() error                        { return cmp.Or(b.request.Err, b.failed) }
 func (b *burst) pages() (page *[]byte, more *op.Pages) { return &b.request.Out, &b.request.More }
 
 // noteRun keeps what the replies need of the commands that have run. The request belongs to the cluster until Run.
 func (b *burst) noteRun(commands []op.Plain) {
 	p := b.pipeline
-	b.replyBytes, b.keepsAll = 0, p.slowLog.timesLocal() || p.shared.Hub.ReportsMisses()
+	b.replyBytes, p.bursts.pending = 0, append(p.bursts.pending, b)
 	for i := range commands {
 		c, m := &commands[i], &b.members[i]
 		p.Queue.expect(max(c.End-b.replyBytes, c.Examined))
@@ -26,12 +27,7 @@ func (b *burst) noteRun(commands []op.Plain) {
 		if m.isWrite && b.firstWrite < 0 {
 			b.firstWrite = i
 		}
-		if b.keepsAll {
-			b.kept.Add(c.Args)
-		}
-	}
-	if !b.keepsAll {
-		b.kept.Add(commands[b.spokesman()].Args)
+		b.kept.Add(p.client.DB, c.Args)
 	}
 	p.Queue.countBurst(len(commands), b.replyBytes)
 }
@@ -39,29 +35,22 @@ func (b *burst) noteRun(commands []op.Plain) {
 // spokesman returns the index of the member that stands for the wait in the slow log. A write waits for more than a read does.
 func (b *burst) spokesman() int { return max(b.firstWrite, 0) }
 
-// keptArgs returns the arguments of the member at an index, or nil if they are gone.
-func (b *burst) keptArgs(index int) [][]byte {
-	switch {
-	case b.keepsAll:
-		return b.kept.AppendCall(nil, index)
-	case index == b.spokesman():
-		return b.kept.AppendCall(nil, 0)
-	}
-	return nil
-}
-
 // Complete implements op.Completer.
 func (b *burst) Complete(*op.Request) { b.pipeline.Post(b) }
 
 // Run takes the outcome on the session's loop.
 func (b *burst) Run() {
-	p := b.pipeline
-	if p.isClosed {
-		return
+	if b.hasOutcome = true; !b.pipeline.isClosed {
+		b.pipeline.endBursts()
 	}
+}
+
+// end completes the entry of the oldest burst.
+func (b *burst) end() {
+	p := b.pipeline
 	p.Queue.countBurst(-len(b.members), -b.replyBytes)
 	p.Queue.sharing -= len(b.members) - 1
-	if b.isShort && b.mayWrite() && b.request.Err == nil {
+	if b.isShort && b.mayWrite() && b.failure() == nil {
 		p.session.SeriesWrote(false)
 	}
 	b.account()
@@ -75,9 +64,7 @@ func (b *burst) account() {
 	for i := range b.members {
 		cmd, part := b.members[i].cmd, charge{wait: wait, hasWait: i == b.spokesman()}
 		if p.counters.time(cmd, wait); isSlow && p.slowLog.takes(part) {
-			if args := b.keptArgs(i); args != nil {
-				p.slowLog.addCharged(cmd, args, part)
-			}
+			p.slowLog.addCharged(cmd, b.kept.AppendCall(nil, i), part)
 		}
 	}
 }
@@ -92,7 +79,7 @@ func (b *burst) appendReply(bool) {
 	for i := range b.members {
 		m := &b.members[i]
 		reply := r.Out[from:m.end]
-		if p.counters.complete(m.cmd, reply, 0); p.counters.countLookup(m.lookup, reply) && b.keepsAll {
+		if p.counters.complete(m.cmd, reply, 0); p.counters.countLookup(m.lookup, reply) {
 			b.reportMiss(i)
 		}
 		switch {
@@ -126,8 +113,8 @@ func (b *burst) replyWithError() {
 
 // reportMiss publishes that the member at an index has not found its key.
 func (b *burst) reportMiss(index int) {
-	if hub := b.pipeline.shared.Hub; hub.ReportsMisses() {
-		args := b.keptArgs(index)
+	if hub := b.pipeline.shared.Hub; hub.ReportsMisses() && !b.members[index].isReported {
+		args := b.kept.AppendCall(nil, index)
 		hub.Missed(b.request.DB, args[b.members[index].cmd.KeyIndex(args)])
 	}
 }

@@ -70,7 +70,7 @@
 // shard keeps the order only within each hash slot, and starts the slots of a series together (series_slots.go).
 //
 // At the leader of a replicated log, plain commands form a burst instead (burst.go). They run at once from the input, and
-// share one entry and one buffer of replies.
+// share one entry and one buffer of replies. Those of a deposed leader run again (burst_again.go).
 //
 // # Concurrency
 //

@@ -79,8 +79,17 @@ func playFailover(t *testing.T, seed uint64, without term.Rule, schedule func(*f
 
 // playFailoverOf is playFailover that may use the profile redis. Five machines have then grown from three.
 func playFailoverOf(t *testing.T, seed uint64, isRedis bool, without term.Rule, schedule func(*failover)) *failover {
+	return playFailoverWith(t, seed, schedule, func(c *Config) {
+		if c.Without = without; isRedis {
+			c.Redis, c.StrictOnly, c.Members, c.Mode = true, true, 3, op.Strict
+		}
+	})
+}
+
+// playFailoverWith is playFailover with any change of the configuration.
+func playFailoverWith(t *testing.T, seed uint64, schedule func(*failover), change func(*Config)) *failover {
 	c := sceneConfig(seed)
-	c.Machines, c.Partitions, c.Timeout, c.Unrecorded, c.Without, c.HintBytes = 3, 8, time.Second, true, without, 0
+	c.Machines, c.Partitions, c.Timeout, c.Unrecorded, c.HintBytes = 3, 8, time.Second, true, 0
 	s := &failover{draw: rand.New(rand.NewPCG(seed, 0))}
 	if c.Period, c.Loops = 2*time.Second, 1+3*s.draw.IntN(2); seed%3 == 0 {
 		c.Mode = op.Sloppy
@@ -88,9 +97,7 @@ func playFailoverOf(t *testing.T, seed uint64, isRedis bool, without term.Rule, 
 	if c.GatherFor = time.Duration(s.draw.IntN(2)) * time.Millisecond; seed%4 == 0 {
 		c.Machines, c.Members = 5, 5
 	}
-	if isRedis {
-		c.Redis, c.StrictOnly, c.Members, c.Mode = true, true, 3, op.Strict
-	}
+	change(&c)
 	inBubble(t, c, func(_ *testing.T, c Config) {
 		s.strictRun = &strictRun{World: newWorld(c)}
 		defer s.close()

@@ -31,7 +31,8 @@ type burst struct {
 	step    *op.Step // of the program, while it runs; else nil
 
 	tokens  []ring.Token        // of all commands that were offered
-	changes []*nodestate.Change // of the entries so far
+	entries []proposedEntry     // so far
+	changes []*nodestate.Change // of these
 	out     []byte              // has the replies so far
 	bytes   int                 // of the records and the replies
 }
@@ -47,8 +48,18 @@ func newBurst(c *Coordinator) *burst {
 //
 // Unless none has run, the request completes once all that have run have their outcome. That may be before RunBurst
 // returns, and the commands need not outlive the call. Out has their replies behind each other, or Err is the error of each.
-// Found and Examined are those of the first. The turn has to end afterwards.
+// That may be op.ErrDeposed. Found and Examined are those of the first. The turn has to end afterwards.
 func (c *Coordinator) RunBurst(v *quorum.View, r *op.Request, commands []op.Plain) (n int) {
+	return c.runBurst(v, r, commands, false)
+}
+
+// RunRead is RunBurst for the read of a request. It submits that read again if the term ends.
+func (c *Coordinator) RunRead(v *quorum.View, r *op.Request) (hasRun bool) {
+	r.Burst.Term = 0
+	return c.runBurst(v, r, []op.Plain{{Op: r.Op, Key: r.Key, Args: r.Args}}, true) > 0
+}
+
+func (c *Coordinator) runBurst(v *quorum.View, r *op.Request, commands []op.Plain, keepsRequest bool) (n int) {
 	b := c.beginBurst(v, r.DB)
 	if b == nil {
 		return 0
@@ -62,8 +73,8 @@ func (c *Coordinator) RunBurst(v *quorum.View, r *op.Request, commands []op.Plai
 			r.Op = next.Op
 		}
 	}
-	if b.admit(v, r, b.tokens[0]) {
-		b.out = r.Out[:0]
+	if b.admit(v, r, b.tokens[0]) && (r.Burst.Term == 0 || r.Burst.Term == b.run.term) {
+		b.out, r.Burst.Term = r.Out[:0], b.run.term
 		n = b.runAll(r, commands)
 		r.Out, b.out = b.out, nil
 	}
@@ -72,7 +83,11 @@ func (c *Coordinator) RunBurst(v *quorum.View, r *op.Request, commands []op.Plai
 	}
 	r.Found, r.Examined, r.More = commands[0].Found, commands[0].Examined, nil
 	c.node.CountPlain(r, commands[:n])
-	c.Await(&b.run, &b.to, len(r.Out), b.leaveReplies(r, n))
+	w := b.leaveReplies(r, n)
+	if keepsRequest {
+		w.keepRequest(r)
+	}
+	c.Await(&b.run, &b.to, len(r.Out), w)
 	return n
 }
 
@@ -117,7 +132,10 @@ func (b *burst) runAll(r *op.Request, commands []op.Plain) (n int) {
 	b.prefetch()
 	for n < len(commands) && b.bytes <= vary.LoopBytes.Or(maxBurstBytes) {
 		ran, isHeldUp := b.runEntry(r, commands[n:], b.tokens[n:])
-		if n += ran; isHeldUp {
+		if n += ran; ran > 0 {
+			b.noteEntry(n)
+		}
+		if isHeldUp {
 			break
 		}
 	}
@@ -133,7 +151,7 @@ func (b *burst) prefetch() {
 func (b *burst) free() {
 	b.c.node.Owner.Release(&b.to.Grant)
 	clear(b.changes)
-	b.tokens, b.changes, b.bytes = b.tokens[:0], b.changes[:0], 0
+	b.tokens, b.entries, b.changes, b.bytes = b.tokens[:0], b.entries[:0], b.changes[:0], 0
 	b.to, b.cmd = replicate.Target{}, replicate.Command{}
 	b.runner.Reset()
 	if max(cap(b.call.Buf), cap(b.call.Out)) <= maxBurstBytes {

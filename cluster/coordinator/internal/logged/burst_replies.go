@@ -7,22 +7,39 @@ import (
 	"kvstore/cluster/flush"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/raft"
+	"kvstore/cluster/replog"
 )
 
 // replies is what remains of a burst until its outcome is known.
 type replies struct {
 	c        *Coordinator
+	log      *replog.Log
 	grant    owner.Grant
 	request  *op.Request // has the replies already
 	commands int
+	entries  []proposedEntry // of plain commands
 	changes  []*nodestate.Change
-	program  keptProgram
+	kept     keptRequest
 }
 
-// keptProgram is a copy of a transaction that has only read. It runs again if the term ends before it is confirmed.
-type keptProgram struct {
+// proposedEntry is an entry of a burst, with the numbers of the commands and of the changes up to its end.
+type proposedEntry struct {
+	index             uint64
+	commands, changes int32
+}
+
+// keptRequest is a copy of a transaction or a single read. It runs again if the term ends without it.
+type keptRequest struct {
 	mem, key []byte
-	args     [][]byte // empty if there is no such transaction
+	args     [][]byte // empty if there is no such request
+}
+
+// noteEntry follows the last of so many commands. It notes the entry of those that have just run, if they have one.
+func (b *burst) noteEntry(commands int) {
+	if n, index := len(b.entries), b.run.written; index != 0 && (n == 0 || b.entries[n-1].index != index) {
+		b.entries = append(b.entries, proposedEntry{index, int32(commands), int32(len(b.changes))})
+	}
 }
 
 // leaveReplies follows the last of some commands of a burst. It takes over the grant and the reports.
@@ -30,43 +47,33 @@ func (b *burst) leaveReplies(r *op.Request, commands int) *replies {
 	b.run.See(b.group.Pending())
 	r.Err, r.Needs = nil, flush.None
 	w := b.c.replies.Get().(*replies)
-	w.request, w.commands, w.changes = r, commands, append(w.changes, b.changes...)
+	w.log, w.request, w.commands = b.run.log, r, commands
+	w.entries, w.changes = append(w.entries, b.entries...), append(w.changes, b.changes...)
 	w.grant, b.to.Grant = b.to.Grant, b.to.Grant.Copy()
 	return w
 }
 
-func (w *replies) keepProgram(r *op.Request) {
-	p := &w.program
-	p.mem, p.key, p.args = inflight.Keep(p.mem, r.Key, append(p.args, r.Args...))
-}
-
-// runAgain passes the kept program to the next leader.
-func (w *replies) runAgain() {
-	r := w.request
-	w.c.node.Owner.Release(&w.grant)
-	r.Key, r.Args, r.NoCopy, r.IsCounted = w.program.key, w.program.args, false, true
-	w.program = keptProgram{} // the request may refer to that memory for longer
-	r.Track.Begin()
-	w.c.writes.Submit(w.c.node.View(), r)
-	w.free()
+func (w *replies) keepRequest(r *op.Request) {
+	k := &w.kept
+	k.mem, k.key, k.args = inflight.Keep(k.mem, r.Key, append(k.args, r.Args...))
 }
 
 // Committed implements Waiter.
 func (w *replies) Committed(err error) {
-	node := w.c.node
-	if err == message.ErrMoved && len(w.program.args) > 0 {
+	node, r := w.c.node, w.request
+	last, reported := w.lastCommitted(err), len(w.changes)
+	if err == message.ErrMoved {
+		err, reported = op.ErrDeposed, int(last.changes)
+	}
+	for i, change := range w.changes {
+		node.EndChange(change, i < reported)
+	}
+	if err == op.ErrDeposed && len(w.kept.args) > 0 {
 		w.runAgain()
 		return
 	}
-	if err == message.ErrMoved { // the arguments are gone, so nothing runs again
-		err = op.ErrNoQuorum
-	}
-	for _, change := range w.changes {
-		node.EndChange(change, true)
-	}
-	r := w.request
-	if err != nil {
-		r.Out, r.Err = r.Out[:0], err
+	if r.Burst.Committed, r.Err = last.commands, err; err == op.ErrTimeout {
+		r.Out = r.Out[:0]
 		for range w.commands {
 			node.Metrics.Count(err)
 		}
@@ -75,11 +82,31 @@ func (w *replies) Committed(err error) {
 	r.Done.Complete(r)
 }
 
+// lastCommitted returns the last entry that is known to be committed, after the wait has ended with an error or nil.
+func (w *replies) lastCommitted(err error) (last proposedEntry) {
+	for _, e := range w.entries {
+		if err != nil && w.log.Check(replog.MarkOf(raft.Position{Term: w.request.Burst.Term, Index: raft.Index(e.index)})) != replog.Done {
+			break
+		}
+		last = e
+	}
+	return last
+}
+
+// runAgain passes the kept request to the next leader.
+func (w *replies) runAgain() {
+	c, r := w.c, w.request
+	r.Key, r.Args, r.NoCopy, r.IsCounted = w.kept.key, w.kept.args, false, true
+	w.kept = keptRequest{} // the request may refer to that memory for longer
+	w.free()
+	c.Forward(c.node.View(), r)
+}
+
 func (w *replies) free() {
 	w.c.node.Owner.Release(&w.grant)
 	clear(w.changes)
-	w.request, w.changes, w.grant = nil, w.changes[:0], owner.Grant{}
-	if w.program.args = w.program.args[:0]; cap(w.program.mem) <= inflight.MaxKept {
+	w.request, w.entries, w.changes, w.grant = nil, w.entries[:0], w.changes[:0], owner.Grant{}
+	if w.kept.args = w.kept.args[:0]; cap(w.kept.mem) <= inflight.MaxKept {
 		w.c.replies.Put(w)
 	}
 }

@@ -5,10 +5,12 @@ import (
 	"math/bits"
 	"sync"
 
+	"kvstore/cluster/coordinator/internal/reads"
 	"kvstore/cluster/coordinator/internal/replicate"
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 	"kvstore/storage/key"
@@ -37,6 +39,8 @@ type Writes interface {
 	Programs() op.Programs
 	// Submit starts a write or a transaction the general way.
 	Submit(*quorum.View, *op.Request)
+	// StartQuery runs a read at the leader.
+	StartQuery(*op.Request, reads.Query)
 }
 
 // New returns the coordinator of a node's logged requests.
@@ -103,6 +107,19 @@ func (c *Coordinator) Raise(v *quorum.View, r *op.Request) (op.Levels, error) {
 	}
 	l.R, l.W, l.Timeout = op.Quorum, op.Quorum, r.Levels.Timeout
 	return l, nil
+}
+
+// Forward starts a request the general way, which finds the leader and may wait for it. That may be this node.
+func (c *Coordinator) Forward(v *quorum.View, r *op.Request) {
+	if r.Op.Write {
+		r.Track.Begin()
+		c.writes.Submit(v, r)
+		return
+	}
+	r.More = nil
+	c.node.CountRead(r)
+	key := replica.Key{Token: ring.TokenOf(r.DB, r.Key), DB: r.DB, Name: r.Key}
+	c.writes.StartQuery(r, reads.Query{Key: key, Args: r.Args, Strict: true, Pending: true, Large: true})
 }
 
 // reachesMajority reports whether enough replicas can be reached to commit an entry.

@@ -17,7 +17,8 @@
 //
 // A run is admitted before it relies on a record, and takes its index before it unlocks its keys. Its reply waits until
 // all entries that it has written or seen are committed, and a majority has confirmed the term since the command arrived.
-// Each refusal comes before the index. Afterwards the only error is op.ErrTimeout.
+// Each refusal comes before the index. Afterwards the only error is op.ErrTimeout, unless another entry is committed
+// in its place. Then the run has had no effect, and is repeated. A write that may be retried signs its entry (inquiry.go).
 //
 // All methods of Coordinator may be called concurrently.
 package logged

@@ -41,10 +41,8 @@ func (c *Coordinator) RunProgram(v *quorum.View, r *op.Request) (hasRun bool) {
 	}
 	c.node.CountWrite(r)
 	w := b.leaveReplies(r, 1)
-	if b.run.written == 0 {
-		w.keepProgram(r)
-	}
-	c.Await(&b.run, &b.to, len(r.Out)+len(w.program.mem), w)
+	w.keepRequest(r)
+	c.Await(&b.run, &b.to, len(r.Out)+len(w.kept.mem), w)
 	return true
 }
 

@@ -3,6 +3,7 @@ package logged
 import (
 	"errors"
 
+	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/raft"
@@ -15,17 +16,20 @@ import (
 // Run is the place of a write, a transaction or a burst in a log. *Run is a replica.Proposer. The zero Run is not logged,
 // so its owner stores and replicates its effects itself. One goroutine at a time uses a Run.
 type Run struct {
-	log      *replog.Log
-	admitted replog.Run
-	term     vclock.Term // of admitted, or 0
-	written  uint64      // the index of the last entry that the run has proposed, or 0
-	seen     uint64      // the highest index of an entry in the overlay that it has read, or 0
+	log       *replog.Log
+	admitted  replog.Run
+	term      vclock.Term // of admitted, or 0
+	written   uint64      // the index of the last entry that the run has proposed, or 0
+	seen      uint64      // the highest index of an entry in the overlay that it has read, or 0
+	signs     replog.Signatures
+	isAborted bool
 }
 
 // Begin starts a run on a log, which may be nil.
 func (r *Run) Begin(log *replog.Log) {
 	if r.log != nil || log != nil {
-		*r = Run{log: log}
+		r.signs.Reset()
+		*r = Run{log: log, signs: r.signs}
 	}
 }
 
@@ -39,7 +43,7 @@ func (r *Run) Admit(t *term.Tenure) bool {
 		return true
 	}
 	invariant.Check(r.written == 0, "logged: a run with an entry moves to another term")
-	admitted, _, err := r.log.Admit(raft.Request{Term: t.Term})
+	admitted, err := r.log.Admit(t.Term)
 	if err == nil {
 		r.admitted, r.term, r.seen = admitted, t.Term, 0
 	}
@@ -49,6 +53,10 @@ func (r *Run) Admit(t *term.Tenure) bool {
 // See notes an entry that the run has read: a replica.Scratch.Pending or replica.Group.Pending.
 func (r *Run) See(index uint64) { r.seen = max(r.seen, index) }
 
+// Abort says that the run ends without an effect and with an error. That may tell of a value, so it waits for the seen entries.
+// It needs no majority otherwise.
+func (r *Run) Abort() { r.isAborted = true }
+
 // Log implements replica.Proposer.
 func (r *Run) Log() *replica.Log {
 	if r.log == nil {
@@ -57,14 +65,40 @@ func (r *Run) Log() *replica.Log {
 	return r.log.Store()
 }
 
+// Sign adds a named write to the next entry. The reply is kept unless it is nil or too long. request is replog.Signature.Request.
+func (r *Run) Sign(name lineage.Name, reply []byte, request uint64) {
+	if len(reply) > lineage.MaxReply || reply == nil {
+		reply, request = nil, 0
+	}
+	r.signs.Add(replog.Signature{Name: replog.Name(name), Request: request, Reply: reply})
+}
+
+// Unsign drops the signatures of a run that is repeated.
+func (r *Run) Unsign() { r.signs.Reset() }
+
+// ProposeSignatures makes an entry for a signed run that has had no effect on its keys.
+func (r *Run) ProposeSignatures() (err error) {
+	if r.written == 0 && !r.signs.IsEmpty() {
+		_, err = r.Propose(nil)
+	}
+	return err
+}
+
 // Propose implements replica.Proposer. It returns message.ErrMoved if the run has to be repeated, here or at the next leader.
+// After message.ErrLost that is up to the client's node.
 func (r *Run) Propose(payload []byte) (index uint64, err error) {
 	invariant.Check(r.term != 0, "logged: a run proposes without admission")
-	switch index, err = r.admitted.Propose(payload); {
+	return r.noteProposed(r.admitted.ProposeSigned(&r.signs, payload))
+}
+
+func (r *Run) noteProposed(index uint64, err error) (uint64, error) {
+	switch {
 	case err == nil:
 		r.written = index
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrBeforeHorizon):
 		err = message.ErrMoved
+	case errors.Is(err, replog.ErrBarred):
+		err = message.ErrLost
 	}
 	return index, err
 }
@@ -75,7 +109,7 @@ func (r *Run) mark() replog.Mark {
 	switch {
 	case r.term == 0: // it has used no key
 		return replog.Mark{}
-	case r.written == 0:
+	case r.written == 0 && !r.isAborted:
 		return r.admitted.Mark(r.seen)
 	}
 	return replog.MarkOf(raft.Position{Term: r.term, Index: raft.Index(max(r.written, r.seen))})

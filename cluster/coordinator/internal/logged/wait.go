@@ -16,7 +16,8 @@ import (
 // Waiter takes the outcome of a run.
 type Waiter interface {
 	// Committed is called once, on any goroutine, and must not block. Without an error the replies may leave. After
-	// op.ErrTimeout the outcome is unknown. message.ErrMoved says that the run has had no effect, and that its term has ended.
+	// op.ErrTimeout the outcome is unknown. message.ErrMoved says that the term has ended, and that the last entry of the run
+	// will never be committed, if it has one.
 	Committed(err error)
 }
 
@@ -29,6 +30,7 @@ type wait struct {
 	partition ring.Partition
 	deadline  deadline.Deadline
 	size      int
+	isSigned  bool
 	by        Waiter
 }
 
@@ -36,6 +38,7 @@ type wait struct {
 func (c *Coordinator) Await(r *Run, to *replicate.Target, size int, by Waiter) {
 	w := c.waits.Get().(*wait)
 	w.log, w.mark, w.partition, w.deadline, w.size, w.by = r.log, r.mark(), to.Partition, to.Deadline, size, by
+	w.isSigned = !r.signs.IsEmpty()
 	w.begin(time.Now())
 }
 
@@ -59,21 +62,20 @@ func (w *wait) Decided(id uint64, o replog.Outcome) {
 	case !w.c.node.Waiters.Remove(id):
 	case o == replog.Done:
 		w.end(nil)
-	case w.mark.Position().Index == 0:
+	default:
 		w.end(message.ErrMoved)
-	default: // earlier entries of the run may stand
-		w.end(op.ErrTimeout)
 	}
 }
 
 // Wake implements inflight.Waiter. A patient request goes on waiting while a majority can be reached, up to its limit.
+// A signed one does not wait for a log that may never hear the next leader, because its node can inquire.
 func (w *wait) Wake(id uint64, why inflight.Reason) {
 	node := w.c.node
 	if why != inflight.WakeDeadline || !node.Waiters.Remove(id) {
 		return
 	}
 	now := time.Now()
-	if reachesMajority(node.View(), w.partition) {
+	if reachesMajority(node.View(), w.partition) && (!w.isSigned || w.log.Status().IsServing) {
 		w.deadline.AwaitHeard(now)
 	}
 	if w.deadline.Left(now) > inflight.Tick {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/internal/logged"
 	"kvstore/cluster/coordinator/internal/writes"
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
@@ -96,7 +97,10 @@ func (k *keyCase) inquire() {
 			levels = w.lost.Levels
 		}
 	}
-	levels.W = writes.InquiryLevel(k.c.node.View(), levels.W)
+	if levels.W = writes.InquiryLevel(k.c.node.View(), levels.W); k.c.logs.Covers(k.c.node.View(), k.key.DB) {
+		k.inquireLog(asked, names, levels)
+		return
+	}
 	rerun := new(op.Rerun)
 	if levels.Mode != op.Strict {
 		rerun.After = k.timeAfter(asked)
@@ -123,6 +127,20 @@ func (k *keyCase) inquire() {
 			v = v.Or(verdicts[1][i])
 		}
 		k.decide(asked[i], v, rerun)
+	}
+}
+
+// inquireLog is the rest of inquire for a key with a replicated log.
+func (k *keyCase) inquireLog(asked []*write, names []lineage.Name, l op.Levels) {
+	q := logged.NewInquiry(k.c.logs.LogOf(k.c.node.View(), k.key.DB), names)
+	r := &op.Request{Op: lineage.Inquire, DB: k.key.DB, Key: k.key.Name, Args: q.Args, Levels: l, IsCounted: true}
+	if q.Args != nil {
+		k.c.do(r)
+	}
+	if verdicts, ok := q.Verdicts(r.Out); ok && r.Err == nil {
+		for i, v := range verdicts {
+			k.decide(asked[i], v, new(op.Rerun))
+		}
 	}
 }
 

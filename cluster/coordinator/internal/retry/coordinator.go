@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/internal/logged"
 	"kvstore/cluster/coordinator/internal/writes"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
@@ -15,6 +16,7 @@ import (
 // Coordinator has the cases of a node. All methods may be called concurrently.
 type Coordinator struct {
 	node   *nodestate.Node
+	logs   *logged.Coordinator
 	writes *writes.Coordinator
 	submit func(*op.Request)
 
@@ -23,8 +25,8 @@ type Coordinator struct {
 }
 
 // New returns a coordinator that begins its requests by submit.
-func New(node *nodestate.Node, w *writes.Coordinator, submit func(*op.Request)) *Coordinator {
-	return &Coordinator{node: node, writes: w, submit: submit, arrived: make(map[message.KeyName][]*write)}
+func New(node *nodestate.Node, logs *logged.Coordinator, w *writes.Coordinator, submit func(*op.Request)) *Coordinator {
+	return &Coordinator{node: node, logs: logs, writes: w, submit: submit, arrived: make(map[message.KeyName][]*write)}
 }
 
 // Take implements writes.Retries.

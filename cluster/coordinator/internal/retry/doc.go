@@ -22,6 +22,9 @@
 // journal gives the signed key a version exactly if all effects count. A transaction that cannot promise this asks A to
 // waive the retry before it commits.
 //
+// With a replicated log, a write signs its entry. The inquiry looks at the tail of the log, and bars the name by an entry of its
+// own; see package replog.
+//
 // # The default mode
 //
 // Nothing revokes the first attempt, which may come back with B's disk. So only assignments are retried

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/coordinator/internal/logged"
 	"kvstore/cluster/coordinator/internal/writes"
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/nodestate"
@@ -58,7 +59,7 @@ func inScene(t *testing.T, mode op.Mode, test func(s *scene)) {
 		defer node.Timers.Close()
 		node.SetReach(3, quorum.Up)
 		node.AdoptRing(r, true)
-		s.Coordinator = New(node, nil, s.serve)
+		s.Coordinator = New(node, logged.New(node, nil), nil, s.serve)
 		test(s)
 	})
 }

@@ -74,6 +74,7 @@ type branchUse struct {
 	reclaimed     bool                  // its first claim has ended, so other writes may have run
 	isShared      bool                  // other clients wait for its steps, so these must be brief; see errLeaves
 	isHalfMoved   bool                  // the destination of the run's move is committed, and the commit of its source has failed
+	isDropped     bool                  // no entry of the log will ever have its effects
 	metHeldKey    bool                  // a write or a claim holds a key that the branch would lock
 	metUnknownKey bool                  // a strict key has needed a probe in this term
 	cold          []replica.Wanted      // the keys of a step under locks that needs the disk, and of those behind it

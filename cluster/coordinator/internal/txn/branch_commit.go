@@ -192,6 +192,9 @@ func (b *branch) storeEffects(d deadline.Deadline) (err error) {
 		}
 		err = b.group.Store()
 	}
+	if err == nil && b.runs != batchOfWrites { // a script may only have published
+		err = b.entry.ProposeSignatures()
+	}
 	if err != nil {
 		for _, p := range b.partitions {
 			p.rep.UndoHints()
@@ -271,7 +274,7 @@ func (b *branch) arrive(err error) {
 	if !last {
 		return
 	}
-	if b.company == forced || err != nil && b.wrote() {
+	if b.company == forced || err != nil && b.wrote() && !b.isDropped {
 		err = op.ErrTimeout
 	}
 	if b.state != voted {

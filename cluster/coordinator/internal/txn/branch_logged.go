@@ -1,6 +1,8 @@
 package txn
 
 import (
+	"time"
+
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/owner"
 )
@@ -43,10 +45,39 @@ func (b *branch) awaitCommit() {
 	b.arrive(nil)
 }
 
-// Committed implements logged.Waiter. A run without an effect is repeated if its term has ended.
+// awaitSeen ends a logged branch whose program was aborted. then gets nil once all that it has read is committed.
+func (b *branch) awaitSeen(then committer) {
+	b.entry.Abort()
+	for _, p := range b.partitions {
+		p.to.Deadline = b.c.node.Deadline(time.Now(), b.timeout(), b.levels.Limit)
+	}
+	b.isDropped = true
+	b.replicate(nil, then)
+}
+
+// awaitSeen is branch.awaitSeen for all branches.
+func (d *detached) awaitSeen() error {
+	if !d.isLogged() {
+		return nil
+	}
+	asked := d.voters()
+	for _, r := range asked {
+		r.send(branchAbort, nil)
+	}
+	if len(asked) > 0 {
+		d.c.node.Options.EndTurn()
+		return awaitAll(asked)
+	}
+	if !d.local.entry.IsLogged() {
+		return nil
+	}
+	return d.c.await(d.local.awaitSeen)
+}
+
+// Committed implements logged.Waiter. A run is repeated if its term has ended without it.
 func (p *partitionWrite) Committed(err error) {
 	if p.c.node.Owner.Release(&p.to.Grant); err == message.ErrMoved {
-		err = message.ErrConflict
+		err, p.b.isDropped = message.ErrConflict, true
 	}
 	p.b.arrive(err)
 }

@@ -54,6 +54,8 @@ const (
 
 	branchWorking = 21 // opens no branch; see journal_work.go
 	branchFlushed = 22 // neither does this; see journal_flush.go
+
+	branchAbort = 23 // ends a logged branch, once all that it has read is committed
 )
 
 func isCommit(method uint8) bool { return endsBranch(method) || method == branchCommitHeld }

@@ -165,7 +165,7 @@ func (s *served) serve(ctx context.Context) {
 			signs := s.c.node.Progress.Keep(progress.Sender{Node: s.id.from, ID: s.replyTo}, s.c.node.Deadline(r.arrived, s.levels.Timeout, 0))
 			results, err := s.handle(&r)
 			signs.Stop()
-			if s.reply(&r, results, err); err != nil || endsBranch(r.method) {
+			if s.reply(&r, results, err); err != nil || endsBranch(r.method) || r.method == branchAbort {
 				return
 			}
 			s.c.node.Options.EndTurn()
@@ -208,6 +208,8 @@ func (s *served) handle(r *branchRequest) (results []byte, err error) {
 		return nil, s.forget(int(r.payload.Uvarint()) - 1)
 	case branchRenew:
 		return nil, s.renew()
+	case branchAbort:
+		return nil, s.c.await(s.awaitSeen)
 	case branchTakePlace:
 		s.takePlace()
 		return nil, nil

@@ -121,7 +121,7 @@ func (b *branch) reportChanges() {
 		b.releaseChanges(allWaves)
 	}
 	for _, k := range b.keys {
-		if k.wrote() && !k.carried && !k.hasEvents {
+		if k.wrote() && !k.carried && !k.hasEvents && !b.isDropped {
 			b.c.node.Options.Changed(&nodestate.Change{Key: k.key, Writer: b.writtenBy()})
 		}
 	}
@@ -132,7 +132,7 @@ func (b *branch) releaseChanges(wave int) (some bool) {
 	b.changes = slices.DeleteFunc(b.changes, func(e stepEvents) bool {
 		if e.wave <= wave {
 			e.change.Expired = e.expired && !e.key.mayBeBehind
-			b.c.node.EndChange(e.change, true)
+			b.c.node.EndChange(e.change, !b.isDropped)
 			some = true
 		}
 		return e.wave <= wave

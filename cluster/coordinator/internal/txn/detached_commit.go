@@ -14,7 +14,7 @@ import (
 // commit carries out a plan.
 func (d *detached) commit(plan commitPlan) error {
 	if d.aborted {
-		return nil
+		return d.awaitSeen()
 	}
 	if plan == confirmDiscarded {
 		return d.probeAll()

@@ -30,12 +30,15 @@ func (t *txn) sign() bool {
 	switch {
 	case mayTear, t.rest != 0:
 		return false
+	case t.local.entry.IsLogged() && t.local.wrote():
+		j.SignIn(&t.local.entry, len(t.after) == 0)
+		return true
 	case k != nil && k.wrote():
 		t.err = k.signFor(j)
 		return true
 	case j.HasLocalClient() && !isSpread: // no other node runs a part of it, which spares the write
 		return false
-	case t.routed && j.To.Levels.Mode == op.Strict:
+	case t.routed && j.To.Levels.Mode == op.Strict && !t.isLogged():
 		home.Key = lineage.Marker(j.To.Key.Token)
 	}
 	home.Args = [][]byte{j.AppendSignature(nil)}
@@ -63,7 +66,9 @@ func (t *txn) noteFirst(steps []op.Step) {
 
 // signFor adds the signature of a job to the key's link.
 func (k *workingCopy) signFor(j *writes.Job) error {
-	if name := j.Cmd.Attempt.Name; name.IsSet() {
+	if b := k.p.b; b.entry.IsLogged() {
+		j.SignIn(&b.entry, len(b.txn.after) == 0)
+	} else if name := j.Cmd.Attempt.Name; name.IsSet() {
 		k.signatures = j.AppendSignature(k.signatures)
 		return k.checkBar(name)
 	}
@@ -80,6 +85,11 @@ func (k *workingCopy) sign(s *op.Step, inherited int64) error {
 		return wire.ErrMalformed
 	}
 	b := k.p.b
+	if b.entry.IsLogged() {
+		name, reply := lineage.ReadSignature(s.Args[0])
+		b.entry.Sign(name, reply, 0)
+		return nil
+	}
 	if err := k.checkBar(lineage.SignedBy(s.Args[0])); err != nil {
 		return err
 	}

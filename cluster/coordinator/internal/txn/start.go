@@ -158,6 +158,9 @@ func (t *txn) runAtOnce(from writes.Arrival) bool {
 	case t.err == errDetach:
 		b.end()
 		return false
+	case t.err == nil && t.aborted && b.entry.IsLogged():
+		j.Keep()
+		b.awaitSeen(t)
 	case t.err != nil || t.discarded:
 		b.end()
 		t.committed(t.err)

@@ -54,6 +54,7 @@ type jobState struct {
 	holds      bool           // later jobs of the key wait for this one; see queues
 	replySent  bool           // with an object, unless To.OriginPos is -1
 	isIdle     bool           // see NoteIdle
+	ridesInLog bool           // the log of the client's node commits by its own disk, so its entry may bring the reply
 	hasRidden  bool           // see NoteReplyUnderWay
 }
 

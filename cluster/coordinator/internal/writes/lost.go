@@ -64,7 +64,6 @@ func (c *Coordinator) attemptOf(v *quorum.View, r *op.Request, l op.Levels, now 
 	case r.Rerun != nil:
 		return lineage.Attempt{Rerun: r.Rerun}
 	case n == 1, r.Op == lineage.Inquire:
-	case c.logs.Covers(v, r.DB): // no link would tell whether it has run
 	case IsProvable(v, InquiryLevel(v, l.W)) && mayRunTwice(r, l), isBelowQuorum && r.Op.HasContext:
 		if at, err := c.node.Options.Clock.AfterAt(0, now); err == nil {
 			return lineage.Attempt{Name: lineage.NewName(v.Self, at)}

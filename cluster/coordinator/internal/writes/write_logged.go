@@ -1,10 +1,12 @@
 package writes
 
 import (
+	"kvstore/cluster/coordinator/internal/logged"
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replog"
 )
 
 // A write of a key with a replicated log gets the lead and the term like any strict one, and keeps its place in the queue
@@ -26,13 +28,18 @@ func (w *writeOp) admitToLog() error {
 
 // applyLogged is Apply for such a write.
 func (w *writeOp) applyLogged(s *replica.Scratch) ([]byte, error) {
-	w.To.OriginPos = -1 // no object takes the reply along
+	w.entry.Unsign()
 	if !w.To.Strict {
 		if err := w.rep.BecomeStrict(!w.onlyReads); err != nil {
 			return nil, err
 		}
 	}
 	if err := w.admit(s); err != nil {
+		return nil, err
+	}
+	if w.Cmd.Op == lineage.Inquire {
+		var err error
+		w.call.Out, err = w.entry.Inquire(w.Cmd.Args, w.call.Out[:0])
 		return nil, err
 	}
 	o := &s.Object
@@ -44,9 +51,7 @@ func (w *writeOp) applyLogged(s *replica.Scratch) ([]byte, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	if w.endLongRun(s); w.Cmd.Op == lineage.Inquire {
-		w.answerInquiry(o)
-	}
+	w.endLongRun(s)
 	if w.idle = w.call.Does() == op.NoEffect || w.call.IsImplied(); w.call.Does() == op.NoEffect {
 		w.outcome = runNoEffect
 		return nil, nil
@@ -62,6 +67,7 @@ func (w *writeOp) applyLogged(s *replica.Scratch) ([]byte, error) {
 			w.noteChange(expired)
 		}
 	}
+	w.SignIn(&w.entry, true)
 	w.outcome, s.Reported = runStored, true
 	return w.encode(s, o)
 }
@@ -80,12 +86,40 @@ func (w *writeOp) awaitCommit() {
 }
 
 // Committed implements logged.Waiter: it is the step of the state committing. A write without an effect does not run
-// again, because later ones of its client may have run.
+// again here, because later ones of its client may have run.
 func (w *writeOp) Committed(err error) {
 	if err != nil {
+		w.wrote = w.wrote && err != message.ErrMoved
 		w.enter(w.end(op.ErrTimeout))
 		return
 	}
 	w.NoteQuorum()
 	w.enter(w.end(nil))
+}
+
+// SignIn signs the entry of a named job that has its reply. A local client finds that of a transaction in Lost.Reply. mayRide says
+// that nothing else has to happen between the commit and the reply, apart from the reports of changes.
+func (j *Job) SignIn(entry *logged.Run, mayRide bool) {
+	switch name := j.Cmd.Attempt.Name; {
+	case !name.IsSet():
+	case j.write == nil && j.HasLocalClient():
+		entry.Sign(name, nil, 0)
+	case mayRide && j.ridesInLog && j.c.node.Notifies() == 0:
+		entry.Sign(name, j.Reply(), j.To.OriginID)
+	default:
+		entry.Sign(name, j.Reply(), 0)
+	}
+}
+
+// TakeSignedReply answers the client of a forwarded write whose entry is committed, unless the leader's answer has come first.
+func (c *Coordinator) TakeSignedReply(s replog.Signature) {
+	f, ok := c.node.Waiters.Find(s.Request).(*forwardOp)
+	if !ok {
+		return
+	}
+	f.mu.Lock()
+	isNamed := f.id == s.Request && f.way.attempt.Name == lineage.Name(s.Name) // an earlier process may have had that id
+	if f.mu.Unlock(); isNamed && f.take(s.Request) {
+		f.complete(s.Reply, nil)
+	}
 }
