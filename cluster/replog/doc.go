@@ -28,6 +28,8 @@
 //
 // Its reply waits like that of a write. A session joins the marks of a packet (Mark.Join), and waits once for all.
 //
+// A follower reads its store, after the mark of BeginKeyRead is Done (read_follower.go).
+//
 // # Retries
 //
 // A write that may be retried signs its entry with its name and its reply (signature.go). After a failure the client's node

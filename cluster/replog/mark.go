@@ -10,6 +10,7 @@ import (
 type Mark struct {
 	term  vclock.Term
 	reads readKind
+	class uint16 // of the key of BeginKeyRead
 	// written is the last entry that has to be committed, and seen the last one that a read has seen. Both may be 0.
 	written, seen raft.Index
 	read          raft.Read
@@ -22,6 +23,7 @@ const (
 	readNone   readKind = iota
 	readNewest          // the term is confirmed, and the seen entries are committed
 	readStore           // they are applied too
+	readKey             // a follower has applied the entries on one key
 	readLost            // the term had ended before the read could begin
 )
 
@@ -141,6 +143,8 @@ func (l *Log) check(m *Mark) Outcome {
 		return Void
 	case !isDone, m.reads == readStore && m.read.IsAtLeader && !l.node.HasAll(m.seen):
 		return Pending
+	case m.reads == readKey:
+		return l.checkKeyRead(m)
 	}
 	return Done
 }

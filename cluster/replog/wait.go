@@ -18,6 +18,7 @@ type waits struct {
 	marks      []markWait
 	admissions []wait
 	names      names
+	touches    touches
 	// hasNews says that a mark may be decided. endsAdmissions says that the status has changed, or that a tick has come.
 	hasNews, endsAdmissions bool
 }

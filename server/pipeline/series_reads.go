@@ -57,7 +57,7 @@ func areReads(members []member) bool {
 
 // readsSideBySide reports whether the members of the attempt run so. Outside a step, this node must have all keys.
 func (g *series) readsSideBySide() bool {
-	if are := areReads(g.attempted()) && !g.pipeline.shared.Requests.IsLogged(g.pipeline.client.DB); !are || g.isStepwise {
+	if are := areReads(g.attempted()) && !g.pipeline.shared.Requests.LeadsLog(g.pipeline.client.DB); !are || g.isStepwise {
 		return are
 	}
 	r := g.pipeline.shared.Env.Topology.Ring()

@@ -49,6 +49,7 @@ func (s logScene) at(m *machine) manyKeys { return manyKeys{s.scene, s.listen(m.
 func (s logScene) entriesOf(work func()) int {
 	before := s.leader.up().Logs.Of(0).Progress().Commit
 	work()
+	s.runFor(manyKeysRoundTrip) // a follower may have answered first
 	return int(s.leader.up().Logs.Of(0).Progress().Commit - before)
 }
 
@@ -228,21 +229,6 @@ func TestLogServesEachKindOfCommandAtEachNode(t *testing.T) {
 			}
 			s.runFor(time.Second)
 			c.expect("get brief -> ", "exists brief -> 0")
-		}
-	})
-}
-
-func TestLogRefusesWhatItCannotServe(t *testing.T) {
-	const refused = " -> ERR a cluster with a replicated log"
-	inLogScene(t, func(s logScene) {
-		for _, m := range s.machines {
-			entries := s.entriesOf(func() {
-				c := s.at(m)
-				c.expect("quorum call - all set x 1" + refused)
-			})
-			if entries != 0 {
-				t.Errorf("refused commands at %s have made %d entries", m.name(), entries)
-			}
 		}
 	})
 }

@@ -107,11 +107,11 @@ func (c *Coordinator) beginBurst(v *quorum.View, db uint8) *burst {
 // the general way, which waits or names the error.
 func (b *burst) admit(v *quorum.View, r *op.Request, t ring.Token) bool {
 	node, now := b.c.node, time.Now()
-	levels, err := b.c.Raise(v, r)
+	levels, above, err := b.c.Raise(v, r)
 	levels, timeout := node.LevelsAndTimeout(levels, r.Op.Write)
 	b.to.Aim(v, replica.Key{Token: t}, levels)
 	b.to.Strict, b.to.Deadline, b.cmd.Began = true, node.Deadline(now, timeout, levels.Limit), now
-	if node.NoticePause(now); err != nil || v.Leaving || !reachesMajority(v, b.to.Partition) {
+	if node.NoticePause(now); err != nil || above != 0 || v.Leaving || !reachesMajority(v, b.to.Partition) {
 		return false
 	}
 	if r.Op.Write && !b.takesWrites(r, now) {

@@ -16,19 +16,17 @@ import (
 	"kvstore/storage/key"
 )
 
-// These errors refuse what the log cannot serve. Nothing was written.
-var (
-	ErrLevel = errors.New("a cluster with a replicated log takes no write at a level above quorum")
-	ErrMixed = errors.New("a cluster with a replicated log runs no transaction or script on both strict and sloppy databases")
-)
+// ErrMixed refuses a program that has reached both kinds of databases. Package command mostly does so first. Nothing was written.
+var ErrMixed = errors.New("a cluster with a replicated log runs no transaction or script on both strict and sloppy databases")
 
 // Coordinator runs the logged requests of a node.
 type Coordinator struct {
 	node     *nodestate.Node
 	replicas *replicate.Coordinator
+	reads    *reads.Coordinator
 	writes   Writes
 
-	bursts, replies, waits sync.Pool
+	bursts, replies, waits, followerReads sync.Pool
 }
 
 // Writes is all that this package needs of package writes.
@@ -44,8 +42,9 @@ type Writes interface {
 }
 
 // New returns the coordinator of a node's logged requests.
-func New(node *nodestate.Node, replicas *replicate.Coordinator) *Coordinator {
-	c := &Coordinator{node: node, replicas: replicas}
+func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordinator) *Coordinator {
+	c := &Coordinator{node: node, replicas: replicas, reads: r}
+	c.followerReads.New = func() any { return &followerRead{c: c} }
 	c.bursts.New = func() any { return newBurst(c) }
 	c.replies.New = func() any { return &replies{c: c} }
 	c.waits.New = func() any { return &wait{c: c} }
@@ -94,19 +93,31 @@ func (c *Coordinator) LogOfProgram(v *quorum.View, l op.Levels) *replog.Log {
 	return c.logIf(c.CoversProgram(v, l))
 }
 
-// Raise returns the levels at which a logged request runs: the leader serves it, and a majority confirms that.
-func (c *Coordinator) Raise(v *quorum.View, r *op.Request) (op.Levels, error) {
+// Raise returns the levels at which a logged request runs, which are a majority. above is the level that the request asks for
+// beyond that, or 0; see AwaitLevel.
+func (c *Coordinator) Raise(v *quorum.View, r *op.Request) (l op.Levels, above op.Level, _ error) {
 	n := v.Ring.EffectiveN()
-	l := quorum.RaiseToStrict(r.Levels.Or(c.node.Defaults()), n)
-	writes := r.Op.Write && !r.OnlyReads
-	switch asked := max(l.R.Count(n, 0), l.W.Count(n, 0)); {
-	case asked > n:
-		return l, op.ErrLevel
-	case writes && (l.W == op.EachQuorum || l.W.Count(n, 0) > op.Quorum.Count(n, 0)):
-		return l, ErrLevel
+	l = quorum.RaiseToStrict(r.Levels.Or(c.node.Defaults()), n)
+	if max(l.R.Count(n, 0), l.W.Count(n, 0)) > n {
+		return l, 0, op.ErrLevel
+	}
+	asked := l.R
+	if writes(r) {
+		asked = l.W
+	}
+	if !r.AwaitsLevel && (asked == op.EachQuorum || asked.Count(n, 0) > op.Quorum.Count(n, 0)) {
+		above = asked
 	}
 	l.R, l.W, l.Timeout = op.Quorum, op.Quorum, r.Levels.Timeout
-	return l, nil
+	return l, above, nil
+}
+
+func writes(r *op.Request) bool { return r.Op.Write && !r.OnlyReads }
+
+// ReadsStores reports whether a request is a read of so few replicas that it may miss a majority. Their stores then answer it.
+func (c *Coordinator) ReadsStores(v *quorum.View, r *op.Request) bool {
+	place := &v.Placements[0]
+	return !r.Op.Write && 2*r.Levels.Or(c.node.Defaults()).R.Count(place.N, bits.OnesCount64(place.Local)) < place.N
 }
 
 // Forward starts a request the general way, which finds the leader and may wait for it. That may be this node.
@@ -118,8 +129,11 @@ func (c *Coordinator) Forward(v *quorum.View, r *op.Request) {
 	}
 	r.More = nil
 	c.node.CountRead(r)
-	key := replica.Key{Token: ring.TokenOf(r.DB, r.Key), DB: r.DB, Name: r.Key}
-	c.writes.StartQuery(r, reads.Query{Key: key, Args: r.Args, Strict: true, Pending: true, Large: true})
+	c.writes.StartQuery(r, queryOf(replica.Key{Token: ring.TokenOf(r.DB, r.Key), DB: r.DB, Name: r.Key}, r.Args))
+}
+
+func queryOf(key replica.Key, args [][]byte) reads.Query {
+	return reads.Query{Key: key, Args: args, Strict: true, Pending: true, Large: true}
 }
 
 // reachesMajority reports whether enough replicas can be reached to commit an entry.

@@ -11,7 +11,8 @@
 //	a transaction  of package txn may wait too, and has all its keys in one entry
 //
 // Each of them has a Run (run.go), makes its versions with a replicate.Runner, and ends with Coordinator.Await (wait.go).
-// A read is a burst of one command. If that cannot run at once, or another node leads, the read becomes a query.
+// A read is a burst of one command at the leader. A follower reads its store after a read index (read.go). If neither can run at
+// once, the read becomes a query. A request that asks for more than a majority waits for that afterwards (level.go).
 //
 // # Invariants
 //

@@ -174,7 +174,7 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 			return
 		}
 		asksAll := levels.R == op.All || levels.R == op.EachQuorum
-		if maySync := !alone && !asksAll; maySync && !vary.ReadBySync.IsSkipped() && c.readBySync(v, partition, r, key, &t, timeout) {
+		if maySync := !alone && !asksAll && !c.isLogged(v, r.DB); maySync && !vary.ReadBySync.IsSkipped() && c.readBySync(v, partition, r, key, &t, timeout) {
 			return
 		}
 	}

@@ -316,7 +316,7 @@ func (o *readOp) conclude() readState {
 	if _, writes := o.next.(WriteReader); !writes {
 		behind &^= o.assigned.ByFallbacks() // whose replicas may have it
 	}
-	if behind != 0 {
+	if behind != 0 && !o.c.isLogged(o.v, o.key.DB) {
 		return o.repairAll(behind)
 	}
 	return o.reply()

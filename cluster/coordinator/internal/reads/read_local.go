@@ -197,3 +197,18 @@ func (t *localRead) Loaded(s *replica.Scratch, err error) {
 		return o.loaded(t.pos, s, err)
 	})
 }
+
+// ReadStore runs a read on the local copy, of which a replicated log knows that it is current. It leaves the reply in r, and does
+// not complete the request. It returns false if memory lacks the value, or if that may have expired.
+func (c *Coordinator) ReadStore(v *quorum.View, r *op.Request, key replica.Key, args [][]byte) bool {
+	local := c.node.Options.Replica
+	s, ready, err := local.TryRead(key)
+	defer local.Release(s)
+	ready = ready || r.Op.Outline && local.TryOutline(s, key)
+	return ready && err == nil && c.borrowRead(v, r, key, args, time.Time{}).runOnce(&s.Object, s.Buf[:0])
+}
+
+// isLogged reports whether a database has a replicated log. Only that brings its stores up to date, each at its own pace.
+func (c *Coordinator) isLogged(v *quorum.View, db uint8) bool {
+	return c.node.Options.Logs != nil && c.node.Options.HasLog(v.Ring) && replica.IsLogged(db)
+}

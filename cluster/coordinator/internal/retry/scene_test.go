@@ -59,7 +59,7 @@ func inScene(t *testing.T, mode op.Mode, test func(s *scene)) {
 		defer node.Timers.Close()
 		node.SetReach(3, quorum.Up)
 		node.AdoptRing(r, true)
-		s.Coordinator = New(node, logged.New(node, nil), nil, s.serve)
+		s.Coordinator = New(node, logged.New(node, nil, nil), nil, s.serve)
 		test(s)
 	})
 }

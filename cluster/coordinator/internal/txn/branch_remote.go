@@ -33,7 +33,7 @@ const (
 	branchRelease = 5 // ends the branch; has no answer
 	branchForget  = 6 // 1 + the database that was flushed, 0 for all
 
-	// 7 belongs to old releases, 32 is reread.Method, and 33 is wire.WithdrawMethod.
+	// 7 belongs to old releases, 32 is reread.Method, 33 is wire.WithdrawMethod, and 34 is logged.CatchUpMethod.
 
 	branchCommitHeld = 8 // branchCommit, but the branch stays and holds its events; see change_order.go
 	branchReport     = 9 // a wave: reports the events up to it

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/internal/judge"
+	"kvstore/cluster/coordinator/internal/logged"
 	"kvstore/cluster/coordinator/internal/reads"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
@@ -158,10 +159,13 @@ func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message, ou
 		return a, op.ErrChanging
 	}
 	log := c.logs.LogOf(v, key.DB)
-	if log != nil {
-		err = c.openLoggedView(log, r, key, q)
-	} else {
+	switch {
+	case log == nil, q.Flags&queryPending == 0:
 		err = c.openView(v, r, key, q)
+	case q.Flags&queryIfAgreed != 0:
+		err = c.openFollowerView(v, log, r, key)
+	default:
+		err = c.openLoggedView(log, r, key, q)
 	}
 	if err != nil {
 		return a, err
@@ -205,9 +209,27 @@ func (c *Coordinator) openView(v *quorum.View, r *reply, key replica.Key, q *wir
 		if q.Flags&queryIfAgreed != 0 {
 			return reads.ErrHeadsDiffer
 		}
+		if log := c.logs.LogOf(v, key.DB); log != nil {
+			return c.openLoggedView(log, r, key, q)
+		}
 		err = c.confirmView(v, r, key, q)
 	}
 	r.now = cmp.Or(r.now, now)
+	return err
+}
+
+// openFollowerView is openView for a follower of a replicated log. After an error the leader has to answer.
+func (c *Coordinator) openFollowerView(v *quorum.View, log *replog.Log, r *reply, key replica.Key) error {
+	ctx, cancel := context.WithTimeout(c.node.Tasks.Context(), logged.Lag(v))
+	defer cancel()
+	mark, err := log.BeginKeyRead(key.Token)
+	if err != nil || log.Wait(ctx, mark) != replog.Done {
+		return op.ErrChanging
+	}
+	r.view, r.now = c.node.Options.Replica.NewView(key), c.node.Millis(time.Now())
+	if r.object, err = r.view.Load(); err == nil && (log.Status().HasHole || c.node.MayHaveExpired(r.object, r.now)) {
+		return op.ErrChanging
+	}
 	return err
 }
 

@@ -1,0 +1,127 @@
+package logged
+
+import (
+	"time"
+
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/flush"
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/replog"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock"
+)
+
+// lagsAfter is how long a follower's read waits for its log, beside the round trips. A busy applier takes less for its backlog.
+const lagsAfter = 40 * time.Millisecond
+
+// Lag returns the time after which a follower leaves a read to the leader.
+func Lag(v *quorum.View) time.Duration { return lagsAfter + 3*v.RoundTrip() }
+
+// followerRead is a read that waits for its read index, and for the entries on its key. It is registered under an id, and the
+// goroutine that removes that id owns it.
+type followerRead struct {
+	c       *Coordinator
+	log     *replog.Log
+	request *op.Request
+	key     replica.Key
+	args    [][]byte
+	mem     []byte
+	// stored is the version that the store had at first, if hasStored is set; see op.Sight.WasCurrent.
+	stored    vclock.Dot
+	hasStored bool
+}
+
+// ReadAtFollower begins a read of this node's store, and reports whether it could. The turn has to end afterwards.
+func (c *Coordinator) ReadAtFollower(v *quorum.View, r *op.Request) (hasBegun bool) {
+	log, key := c.LogOf(v, r.DB), replica.Key{Token: ring.TokenOf(r.DB, r.Key), DB: r.DB, Name: r.Key}
+	size := inflight.SizeOf(r.Key, r.Args)
+	if log == nil || size > inflight.MaxKept {
+		return false
+	}
+	f := c.followerReads.Get().(*followerRead)
+	if f.log, f.request, f.key, f.hasStored = log, r, key, false; r.Sight != nil {
+		f.peek()
+	}
+	mark, err := log.BeginKeyRead(key.Token)
+	if err != nil {
+		f.free()
+		return false
+	}
+	f.mem, f.key.Name, f.args = inflight.Keep(f.mem, r.Key, append(f.args[:0], r.Args...))
+	r.More, r.NeedsQuery = nil, false
+	c.node.CountRead(r)
+	id, ok := c.node.Waiters.Add(f, size)
+	if !ok {
+		f.free()
+		c.node.Refuse(r, op.ErrOverloaded)
+		return true
+	}
+	c.node.Timers.Set(id, inflight.WakeDeadline, Lag(v))
+	if outcome := log.Await(mark, f, id); outcome != replog.Pending {
+		f.Decided(id, outcome)
+	}
+	return true
+}
+
+// peek notes the version in the store, which is committed. If it is still there after the read index, it is the current one now.
+func (f *followerRead) peek() {
+	local := f.c.node.Options.Replica
+	s, ready, err := local.TryRead(f.key)
+	defer local.Release(s)
+	if f.request.Sight.WasCold, f.hasStored = !ready, ready && err == nil; f.hasStored {
+		f.stored = s.Object.NewestDot()
+	}
+}
+
+// Decided implements replog.Waiter.
+func (f *followerRead) Decided(id uint64, o replog.Outcome) {
+	c := f.c
+	if !c.node.Waiters.Remove(id) {
+		return
+	}
+	r := f.request
+	if o != replog.Done || !c.reads.ReadStore(c.node.View(), r, f.key, f.args) || f.log.Status().HasHole {
+		f.query(o == replog.Done)
+		return
+	}
+	if r.Err, r.Needs = nil, flush.None; f.hasStored {
+		r.Sight.WasCurrent = r.Sight.Event == f.stored
+	}
+	f.free()
+	r.Done.Complete(r)
+}
+
+// Wake implements inflight.Waiter: this follower lags, or its leader is silent.
+func (f *followerRead) Wake(id uint64, _ inflight.Reason) {
+	if f.c.node.Waiters.Remove(id) {
+		f.query(false)
+	}
+}
+
+// Lost implements inflight.Waiter.
+func (f *followerRead) Lost(id uint64, node ring.NodeID) {
+	if f.c.logIf(true).Status().Leader == node {
+		f.Wake(id, inflight.WakeDeadline)
+	}
+}
+
+// Receive implements inflight.Waiter. The log has the messages.
+func (*followerRead) Receive(uint64, ring.NodeID, *wire.Message) {}
+
+// query goes on with a read that may wait. isCurrent lets it try this node's store first.
+func (f *followerRead) query(isCurrent bool) {
+	q := queryOf(f.key, f.args)
+	if isCurrent {
+		q.Agreed = 1 // the log needs no digest
+	}
+	f.c.writes.StartQuery(f.request, q)
+	f.free()
+}
+
+func (f *followerRead) free() {
+	f.request = nil
+	f.c.followerReads.Put(f)
+}

@@ -1,0 +1,59 @@
+package replog
+
+import (
+	"kvstore/cluster/raft"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
+)
+
+// tokenClasses is so many that few reads wait for an entry on another key, among some hundred unapplied effects.
+const tokenClasses = 1 << 12
+
+// touches has, for each class of tokens, the last entry of a follower's log with an effect on it. Only reads bring it up to date, so
+// it costs other followers nothing. Log.mu guards it.
+type touches struct {
+	term    vclock.Term
+	scanned raft.Index
+	last    *[tokenClasses]raft.Index
+}
+
+// BeginKeyRead returns a mark that is Done once a follower's store has all writes of a key that were acknowledged before the call.
+// The caller then reads that store, and drops the result if Status shows a hole afterwards. The errors are those of Sync.
+func (l *Log) BeginKeyRead(t ring.Token) (Mark, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.node.IsServing() { // the leader reads its overlay
+		return Mark{}, raft.ErrNoLeader
+	}
+	m, err := l.beginRead(readKey)
+	m.class = uint16(t % tokenClasses)
+	return m, err
+}
+
+// checkKeyRead follows the arrival of the entries up to the read index. The caller holds mu.
+func (l *Log) checkKeyRead(m *Mark) Outcome {
+	if isDone, _ := l.node.CheckRead(&m.read, l.lastTouch(m.class)); isDone {
+		return Done
+	}
+	l.applier.hurry()
+	return Pending
+}
+
+// lastTouch returns the last unapplied entry on a class of tokens, or an applied index. The log has an entry of its term, so none
+// is cut any more. The caller holds mu.
+func (l *Log) lastTouch(class uint16) raft.Index {
+	t := &l.waits.touches
+	if t.term != l.node.Term() {
+		*t = touches{term: l.node.Term(), last: new([tokenClasses]raft.Index)}
+	}
+	entries, _ := l.node.Since(max(t.scanned, l.node.Copy().Applied))
+	for _, e := range entries {
+		offset, _ := parseEntry(&e, e.Data) // it was checked when it came
+		for token := range replica.TokensOf(e.Data[offset:]) {
+			t.last[token%tokenClasses] = e.Index
+		}
+		t.scanned = e.Index
+	}
+	return t.last[class]
+}
