@@ -272,3 +272,27 @@ func TestLogHidesDamageThatOneCopyHas(t *testing.T) {
 		}
 	}
 }
+
+// Each machine is alone, so the log has no leader. Sloppy keys need none.
+func TestLogLeavesDynamoItsDatabase(t *testing.T) {
+	inLogScene(t, func(s logScene) {
+		s.separate(0, 1, 2)
+		s.separate(1, 2)
+		s.runFor(10 * time.Second)
+		for n, m := range s.machines {
+			s.at(m).expect("set strict 1 -> NOQUORUM", "select 252 -> OK",
+				fmt.Sprint("quorum call one one set colour ", n, " -> OK"), fmt.Sprint("quorum call one - get colour -> ", n),
+				fmt.Sprint("quorum call one one sadd colours ", n, " -> 1"), "quorum call one one incr visits -> 1")
+		}
+		s.heal()
+		s.runFor(time.Minute)
+		for _, m := range s.machines {
+			c := s.at(m)
+			c.expect("exists strict -> 0", "select 252 -> OK", "quorum call one - scard colours -> 3", "quorum call one - get visits -> 3")
+			replies, _ := c.together("quorum call one - vclock get colour")
+			if siblings := strings.Fields(replies[0])[1:]; !slices.Equal(slices.Sorted(slices.Values(siblings)), []string{"0", "1", "2"}) {
+				t.Errorf("%s has the siblings %q, want one of each machine", m.name(), siblings)
+			}
+		}
+	})
+}
