@@ -57,7 +57,8 @@ func TestLogRepliesWaitForNoDiskBeyondTheMajority(t *testing.T) {
 					for i := range rows {
 						rows[i] = strings.ReplaceAll(rows[i], "#", fmt.Sprint(n))
 					}
-					if took := c.took(rows...); took > flush/2 {
+					// A slow leader hands over after a while, and that waits for its disk.
+					if took := c.took(rows...); took > flush/2 && s.leader.up().Logs.Of(0).Status().IsServing {
 						t.Errorf("beside the slow disk %d, %q takes %v at %s", slow, rows, took, m.name())
 					}
 				}

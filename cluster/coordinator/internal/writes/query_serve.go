@@ -227,7 +227,7 @@ func (c *Coordinator) openFollowerView(v *quorum.View, log *replog.Log, r *reply
 		return op.ErrChanging
 	}
 	r.view, r.now = c.node.Options.Replica.NewView(key), c.node.Millis(time.Now())
-	if r.object, err = r.view.Load(); err == nil && (log.Status().HasHole || c.node.MayHaveExpired(r.object, r.now)) {
+	if r.object, err = r.view.Load(); err == nil && (log.Status().HasHole || judge.AtTime(c.node, r.object, r.now) != 0) {
 		return op.ErrChanging
 	}
 	return err
