@@ -14,17 +14,24 @@ import (
 	"kvstore/tests/process"
 )
 
-// logVariable is set for the tests that TestWithAReplicatedLog runs.
+// logVariable is set in the process in which TestWithAReplicatedLog runs the tests.
 const logVariable = "KVTEST_LOG"
 
-// withLog matches those tests. The others change the ring, or have one node.
-const withLog = `^(TestLog[A-Z].*|TestArchiveWithoutOneNode|TestUndoAFlush|TestErase(RightAfterTheDeletion|FlushedData|BesideWriters))$` +
+// withLog matches those tests.
+const withLog = `^(TestWithAReplicatedLog|TestArchiveWithoutOneNode|TestUndoAFlush|TestErase(RightAfterTheDeletion|FlushedData|BesideWriters))$` +
 	`|^TestEraseEachKindOfDeadValue$/redis`
 
 // TestWithAReplicatedLog runs some tests of this package with a program that has the log.
 func TestWithAReplicatedLog(t *testing.T) {
 	need.Long(t)
-	t.Parallel()
+	if t.Parallel(); os.Getenv(logVariable) != "" {
+		t.Run("restore of all nodes", restoreLogAsAWhole)
+		t.Run("restore of one node", restoreNodeOfLog)
+		t.Run("erasure of the tail", eraseTailOfLog)
+		t.Run("SAVE", saveLog)
+		t.Run("cache", evictAndExpireInLog)
+		return
+	}
 	program := filepath.Join(t.TempDir(), "kvstore")
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-tags=replicatedlog", "-ldflags=-w", "-o", program, "kvstore").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -38,9 +45,6 @@ func TestWithAReplicatedLog(t *testing.T) {
 
 // logCluster starts three nodes with a replicated log.
 func logCluster(t *testing.T, settings ...string) []*process.Node {
-	if os.Getenv(logVariable) == "" {
-		t.Skip("TestWithAReplicatedLog runs it")
-	}
 	t.Parallel()
 	nodes := process.Cluster(t, 3, settings...)
 	awaitLevel(t, nodes)
@@ -70,7 +74,8 @@ func expectLedger(t *testing.T, least int, nodes ...*process.Node) {
 	}
 }
 
-func TestLogIsRestoredAsAWhole(t *testing.T) {
+func restoreLogAsAWhole(t *testing.T) {
+	t.Parallel()
 	for _, parts := range []int{3, 2} {
 		t.Run(fmt.Sprint(parts, " parts"), func(t *testing.T) {
 			nodes := logCluster(t)
@@ -104,7 +109,7 @@ func TestLogIsRestoredAsAWhole(t *testing.T) {
 	}
 }
 
-func TestLogTakesARestoredNodeBack(t *testing.T) {
+func restoreNodeOfLog(t *testing.T) {
 	nodes := logCluster(t)
 	w := startLedger(t, nodes[1:])
 	c := process.Dial(t, nodes[1].Client)
@@ -129,7 +134,7 @@ func TestLogTakesARestoredNodeBack(t *testing.T) {
 }
 
 // A leader would send its tail to a replica that has lost its disk.
-func TestLogErasesItsTail(t *testing.T) {
+func eraseTailOfLog(t *testing.T) {
 	nodes := logCluster(t, searchable...)
 	send(t, process.Dial(t, nodes[0].Client), "deleted", "SET K S; DEL K; SET kept 1")
 	erase(t, nodes[0])
@@ -140,7 +145,7 @@ func TestLogErasesItsTail(t *testing.T) {
 	expectNoSecrets(t, nodes...)
 }
 
-func TestLogSavesOneMoment(t *testing.T) {
+func saveLog(t *testing.T) {
 	nodes := logCluster(t, "storage.compression=none")
 	w := startLedger(t, nodes)
 	for _, n := range nodes {
@@ -156,7 +161,7 @@ func TestLogSavesOneMoment(t *testing.T) {
 }
 
 // Ten times the limit is written without an error, and expired values go, also while a node is down.
-func TestLogEvictsAndExpires(t *testing.T) {
+func evictAndExpireInLog(t *testing.T) {
 	const limit, size = 2 << 20, 20_000
 	nodes := logCluster(t, "server.notify_keyspace_events=Exe")
 	c, listener, value := process.Dial(t, nodes[1].Client), process.Dial(t, nodes[2].Client), strings.Repeat("v", size)
