@@ -27,7 +27,7 @@ func newLoneCoordinator(t *testing.T) *Coordinator {
 	t.Cleanup(func() { node.Timers.Close(); node.Options.Replica.Close() })
 	node.AdoptRing(r, true)
 	replicas := replicate.New(node)
-	logs := logged.New(node, replicas)
+	logs := logged.New(node, replicas, nil)
 	return New(node, replicas, nil, logs, writes.New(node, replicas, nil, logs, nil), nil)
 }
 
