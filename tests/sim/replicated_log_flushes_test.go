@@ -27,9 +27,9 @@ func whyFlushesAlone(c *command.Command) string {
 }
 
 // Writes that wait at the same time share their flushes, whatever comes between them. A leader takes a second flush where its
-// plain commands are followed by a program.
+// plain commands are followed by a program, and a flush of background work may be under way at first.
 func TestLogSharesFlushesAcrossEachCommand(t *testing.T) {
-	const flush, writes = 200 * time.Millisecond, 5
+	const flush, writes = 200 * time.Millisecond, 10
 	spellings := []string{
 		"multi;incr a;incr b;exec", `eval "return redis.call('incr', 'undeclared')" 0`, `eval "return redis.call('incr', KEYS[1])" 1 a`,
 		"select 1;mset a 1 b 2;select 0",
@@ -51,7 +51,7 @@ func TestLogSharesFlushesAcrossEachCommand(t *testing.T) {
 				c := s.at(m)
 				s.runFor(2 * flush)
 				began := time.Now()
-				if c.together(commands...); time.Since(began) >= 3*flush {
+				if c.together(commands...); time.Since(began) >= 4*flush {
 					t.Errorf("%d writes with %q between them take %v at %s", writes, between, time.Since(began), m.name())
 				}
 			}

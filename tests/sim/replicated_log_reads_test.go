@@ -140,3 +140,18 @@ func TestLogServesListenersAcrossAFailover(t *testing.T) {
 		}
 	})
 }
+
+// A program that declares no key begins at its client's node, even if that has no log.
+func TestLogServesANodeWithoutACopy(t *testing.T) {
+	inLogScene(t, func(s logScene) {
+		for n, m := range s.machines {
+			c := s.at(m)
+			popped := s.at(m).sendRows("blpop jobs 0 -> jobs job")
+			s.runFor(time.Second)
+			c.expect(fmt.Sprint(`eval "return redis.call('incr', 'n')" 0 -> `, 2*n+1), "rpush jobs job -> 1")
+			s.expectReplies(popped)
+			c.expect(fmt.Sprint("quorum call - all incr n -> ", 2*n+2), fmt.Sprint("quorum call one - get n -> ", 2*n+2))
+			c.expect(fmt.Sprint("get n -> ", 2*n+2), "get first -> 1")
+		}
+	}, func(c *Config) { c.Machines, c.Members = 4, 4 })
+}

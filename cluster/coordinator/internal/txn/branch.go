@@ -275,7 +275,7 @@ func (b *branch) copyOf(s *op.Step) (*workingCopy, error) {
 	if k := b.find(s.DB, s.Key); k != nil {
 		return k, nil
 	}
-	if b.c.logs.Covers(b.v, s.DB) != b.entry.IsLogged() {
+	if b.c.logs.Covers(b.v, s.DB) != b.c.logs.CoversProgram(b.v, b.levels) {
 		return nil, logged.ErrMixed
 	}
 	token := ring.TokenOf(s.DB, s.Key)
