@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"maps"
 	"math/bits"
 	"slices"
@@ -8,6 +9,8 @@ import (
 	"time"
 
 	"kvstore/cluster/node/expiry"
+	"kvstore/cluster/op"
+	"kvstore/cluster/raft"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
@@ -49,7 +52,7 @@ func (s *notices) Waits(slot ring.Slot, deadline int64) bool {
 // Confirm implements replica.Reporter. It asks other replicas about the keys that this node has to report.
 func (s *notices) Confirm(due []replica.Due) {
 	var reads sync.WaitGroup
-	now := time.Now()
+	now, catchUp := time.Now(), sync.OnceValue(s.catchUp)
 	for i := range due {
 		switch d := &due[i]; s.dutyFor(d.Key.Token.Slot(), d.Deadline, now) {
 		case expiry.Wait:
@@ -60,17 +63,34 @@ func (s *notices) Confirm(due []replica.Due) {
 				continue
 			}
 			reads.Add(1)
-			s.n.coord.ConfirmExpiry(d.Key, d.Deadline, func(confirmed bool, err error) {
+			take := func(confirmed bool, err error) {
 				d.Confirmed, d.Stays = confirmed, err != nil && now.Sub(time.UnixMilli(d.Deadline)) < confirmFor
 				if d.Stays {
 					s.Hub.Expired(d.Key, false)
 				}
 				reads.Done()
-			})
+			}
+			if s.n.coord.IsLogged(d.Key.DB) && catchUp() != nil {
+				take(false, catchUp())
+			} else {
+				s.n.coord.ConfirmExpiry(d.Key, d.Deadline, take)
+			}
 		}
 	}
 	s.n.Requests.EndTurn()
 	reads.Wait()
+}
+
+// catchUp lets the store apply the replicated log, where the renewal of a deadline may wait.
+func (s *notices) catchUp() error {
+	log := s.n.Logs.Of(0)
+	if log == nil {
+		return raft.ErrNoLeader
+	}
+	_, timeout := s.n.Coordination.LevelsAndTimeout(op.Levels{}, false)
+	ctx, cancel := context.WithTimeout(s.n.work.Context(), timeout)
+	defer cancel()
+	return log.CatchUp(ctx)
 }
 
 // Pace implements replica.Reporter.

@@ -232,3 +232,25 @@ func TestLogServesEachKindOfCommandAtEachNode(t *testing.T) {
 		}
 	})
 }
+
+// All stores have the old deadline when it passes, because its renewal waits for the disks.
+func TestLogReportsNoExpiryOfARenewedKey(t *testing.T) {
+	inLogScene(t, func(s logScene) {
+		for _, m := range s.machines {
+			m.up().Hub().SetEvents("Ex")
+		}
+		var expired []string
+		subscriber := s.listen(s.followers[0].index)
+		subscriber.do("psubscribe __keyevent@0__:*")
+		subscriber.pushed = func(r redcon.RESP) { expired = append(expired, strings.Fields(replyText(r))[3]) }
+		s.runFor(time.Second)
+		s.expect("set renewed 1 px 1000 -> OK", "set left 1 px 1000 -> OK")
+		s.runFor(900 * time.Millisecond)
+		slowLogs(500*time.Millisecond, s.machines...)
+		s.expect("pexpire renewed 60000 -> 1")
+		s.runFor(5 * time.Second)
+		if !slices.Equal(expired, []string{"left"}) {
+			t.Errorf("the keys %q have expired, want only the one that was left", expired)
+		}
+	})
+}
