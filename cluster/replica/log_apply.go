@@ -221,7 +221,7 @@ func (a *applier) addToBatch(p *plannedEntry, f *effect, earlier []*effect) {
 	}
 	a.batch, f.replaces = append(a.batch, f), indexOfLast(earlier, f.key)
 	a.leaves.add(f.key.Token)
-	a.r.prefetchAccount(f.key)
+	a.r.prefetchAccount(f.key, &f.after)
 }
 
 // checkBase checks that an effect of the overlay replaces the record on which its run has built.

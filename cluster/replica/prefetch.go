@@ -39,6 +39,7 @@ func (r *Replica) Prefetch(tokens []uint64) {
 	}
 	for _, t := range tokens {
 		prefetch.Line(unsafe.Pointer(r.stripeOf(ring.Token(t))))
+		prefetch.Line(unsafe.Pointer(&r.deaths.horizon[ring.Token(t).Slot()]))
 	}
 	if r.prefetcher != nil {
 		r.prefetcher.Prefetch(tokens)
@@ -55,11 +56,24 @@ func (r *Replica) PrefetchWrites(tokens []uint64) {
 	}
 }
 
-// prefetchAccount announces account for a key.
-func (r *Replica) prefetchAccount(k Key) {
+// prefetchAccount announces account for a key, whose record gets a head.
+func (r *Replica) prefetchAccount(k Key, after *Head) {
+	slot := k.Token.Slot()
 	prefetch.Line(unsafe.Pointer(r.changes.of(k.Token)))
-	prefetch.Line(unsafe.Pointer(&r.space.bytes.slots[k.Token.Slot()]))
-	r.counts.prefetch(k)
+	prefetch.Line(unsafe.Pointer(&r.space.bytes.slots[slot]))
+	if r.counts.prefetch(k); after.Deadline != 0 {
+		weight := weightOf(k.Token, after.Bytes)
+		r.dying.prefetch(slot, weight)
+		r.expiring.prefetch(slot, weight)
+	}
+}
+
+// prefetch announces note.
+func (a *agenda) prefetch(slot ring.Slot, weight int64) {
+	prefetch.Line(unsafe.Pointer(&a.first[slot]))
+	if page := a.byWeight[slot/agendaSlots].Load(); page != nil && weight >= lightest {
+		prefetch.Line(unsafe.Pointer(&page[slot%agendaSlots][placeOf(weight)]))
+	}
 }
 
 // prefetch announces a write, which changes the count if it creates or removes the key.
