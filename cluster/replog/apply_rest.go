@@ -14,14 +14,14 @@ const (
 // rests decides when the applier rests. Log.mu guards it.
 type rests struct {
 	endRest    chan struct{}
-	commits    int // since the last tick
-	isBusy     bool
-	awaitedFor int // ticks
+	commits    int  // since the last tick
+	wasBusy    bool // before it
+	awaitedFor int  // ticks
 }
 
 // review follows each tick.
 func (r *rests) review() {
-	r.isBusy, r.commits, r.awaitedFor = r.commits >= busyTrips, 0, max(r.awaitedFor-1, 0)
+	r.wasBusy, r.commits, r.awaitedFor = r.commits >= busyTrips, 0, max(r.awaitedFor-1, 0)
 }
 
 // Hurry says that a caller is about to wait for the applier, as in replica.Log.NewView.
@@ -40,7 +40,7 @@ func (r *rests) hurry() {
 func (l *Log) mayRest() bool {
 	a := &l.applier
 	isUrgent := a.awaitedFor > 0 || a.first != prelude{} || a.backlog > l.o.Limits.Backlog/4
-	return a.isBusy && !isUrgent
+	return (a.wasBusy || a.commits >= busyTrips) && !isUrgent
 }
 
 // rest follows a step of the applier.

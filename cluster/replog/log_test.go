@@ -77,8 +77,8 @@ func TestNewsIsUrgentOnlyForAFollowerThatWaits(t *testing.T) {
 			}
 			return false
 		}))
-		if leader.setMany("key", 10, 1); urgent.Load() != 20 {
-			c.Errorf("ten writes make the leader send %d times", urgent.Load())
+		if leader.setMany("key", 2, 1); urgent.Load() != 4 { // more would make it busy
+			c.Errorf("two writes make the leader send %d times", urgent.Load())
 		}
 
 		for _, m := range c.machines {
@@ -122,10 +122,8 @@ func TestCommitWaitsOnlyForTheTwoQuickestDisks(t *testing.T) {
 				m.flushTakes.Store(int64(time.Millisecond))
 			}
 			c.machines[slow].flushTakes.Store(int64(300 * time.Millisecond))
-			began := time.Now()
-			c.at(0).setMany("key", 10, 1)
-			if took := time.Since(began); took != 10*time.Millisecond {
-				c.Errorf("ten writes take %v while the disk of machine %d is slow", took, slow)
+			if _, longest := c.at(0).keepWriting(time.Second); longest != time.Millisecond {
+				c.Errorf("a write takes %v while the disk of machine %d is slow", longest, slow)
 			}
 			c.expectEqual(10)
 		})
@@ -246,6 +244,7 @@ func TestStoppedFollowerHoldsNoMemory(t *testing.T) {
 	runCluster(t, shortTail, func(c *cluster) {
 		c.at(2).isCutOff.Store(true)
 		c.at(0).setMany("key", 300, 1000)
+		settle()
 		if at := c.at(0).Progress(); at.TailBytes > c.limits.Tail || at.TailBytes == 0 || at.OverlayBytes != 0 {
 			c.Errorf("the leader is at %+v", at)
 		}

@@ -12,6 +12,7 @@ import (
 //   - It has one trip under way at a time. Later entries wait for its commit, and then leave together. They would have
 //     waited for the end of that flush anyway.
 //   - Of two followers, only the one that is further ahead gets each trip at once. The other one gets many in one piece.
+//     That needs the leader's own disk, so it ends while that is slower than both.
 //
 // A trip that is late ends both until the next tick. Reads, and all that a peer asks for, wait for no trip.
 
@@ -29,12 +30,15 @@ const (
 // pace is what a leader knows of its trips. Log.mu guards it.
 type pace struct {
 	last    raft.Index // the last entry of the trip that is timed, or 0
+	written uint64     // disk.written before that trip
 	began   time.Time
 	late    *time.Timer // fires lateTrip after began, while isSaving
 	trips   int         // that have ended since the last tick
 	nearFor int         // the ticks for which the last brisk trip still counts
 
 	isSaving  bool
+	wasLate   bool  // a trip since the last tick
+	isLagging bool  // the last trip has ended without the leader's disk
 	isHurried bool  // the next round has something that must not wait
 	prompt    *peer // the follower that gets each trip at once
 }
@@ -43,6 +47,9 @@ func (p *pace) init() {
 	p.late = time.NewTimer(lateTrip)
 	p.late.Stop()
 }
+
+// isBusy reports whether the trips since the last tick are worth saving.
+func (p *pace) isBusy() bool { return p.nearFor > 0 && p.trips >= busyTrips }
 
 // holdsRound reports whether a round leaves the node's output for a later one. Otherwise it notes the trip that begins. The
 // caller holds mu.
@@ -56,12 +63,15 @@ func (l *Log) holdsRound() bool {
 		if p.last, p.trips = 0, p.trips+1; time.Since(p.began) <= briskTrip {
 			p.nearFor = briskTicks
 		}
+		if p.isLagging = l.disk.finished <= p.written; !p.isSaving && !p.wasLate && p.isBusy() {
+			p.isSaving, p.prompt = true, l.furthest()
+		}
 	}
 	if p.isSaving && !p.isHurried && p.last != 0 {
 		return true
 	}
 	if p.isHurried = false; p.last == 0 && l.lastProposed() > l.node.Commit() {
-		if p.last, p.began = l.lastProposed(), time.Now(); p.isSaving {
+		if p.last, p.written, p.began = l.lastProposed(), l.disk.written, time.Now(); p.isSaving {
 			p.late.Reset(lateTrip)
 		}
 	}
@@ -71,7 +81,7 @@ func (l *Log) holdsRound() bool {
 // spared returns the follower whose entries may wait in this round, or nil. The caller holds mu.
 func (l *Log) spared() *peer {
 	switch p := &l.pace; {
-	case !p.isSaving || len(l.peers) != 2:
+	case !p.isSaving || p.isLagging || len(l.peers) != 2:
 		return nil
 	case p.prompt == l.peers[0]:
 		return l.peers[1]
@@ -84,7 +94,7 @@ func (l *Log) endIfLate() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if p := &l.pace; p.isSaving && p.last > l.node.Commit() && time.Since(p.began) >= lateTrip {
-		p.isSaving = false
+		p.isSaving, p.wasLate = false, true
 		l.node.Tick() // its probes take along what waits for a follower
 		l.markDue()
 	}
@@ -93,13 +103,19 @@ func (l *Log) endIfLate() {
 // reviewPace follows each tick. The caller holds mu.
 func (l *Log) reviewPace() {
 	p := &l.pace
-	if p.isSaving = p.nearFor > 0 && p.trips >= busyTrips; p.isSaving && p.last != 0 {
+	if p.isSaving = p.isBusy(); p.isSaving && p.last != 0 {
 		p.late.Reset(lateTrip - time.Since(p.began))
 	}
-	p.nearFor, p.trips, p.isHurried = max(p.nearFor-1, 0), 0, true
+	p.nearFor, p.trips, p.isHurried, p.wasLate, p.prompt = max(p.nearFor-1, 0), 0, true, false, l.furthest()
+}
+
+// furthest returns the follower that has stored most, and of equal ones the prompt one. The caller holds mu.
+func (l *Log) furthest() *peer {
+	first := l.pace.prompt
 	for _, follower := range l.peers {
-		if p.prompt == nil || follower.stored > p.prompt.stored {
-			p.prompt = follower
+		if first == nil || follower.stored > first.stored {
+			first = follower
 		}
 	}
+	return first
 }
