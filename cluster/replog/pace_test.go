@@ -82,6 +82,10 @@ func TestBusyLeaderHoldsEntriesButNoReads(t *testing.T) {
 func TestSyncEndsTheRestOfTheApplier(t *testing.T) {
 	runCluster(t, settings{}, func(c *cluster) {
 		leader := c.becomeBusy(time.Millisecond)
+		// The first rest has begun at a tick, before or after the commit of that instant. So the present one may be about to end.
+		for before := leader.Progress().Applied; leader.Progress().Applied == before; {
+			leader.setMany("next", 1, 1)
+		}
 		leader.setMany("more", 3, 1)
 		if at := leader.Progress(); at.Applied+1 >= at.Commit {
 			c.Errorf("the applier of a busy log does not rest: %+v", at)
