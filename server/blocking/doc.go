@@ -20,6 +20,7 @@
 // a quorum). So its timeout waits until a quorum has shown the keys empty, for a second at most (waiter_timeout.go).
 // A waiter that is out of turn defers to earlier clients (waiter_defer.go).
 // Waiters on one list share transactions (group commit; waiter_group.go).
+// On a replicated log, a pipelined pop that finds its element needs no waiter (delivery_series.go).
 //
 // # Invariants
 //

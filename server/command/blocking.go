@@ -55,7 +55,7 @@ func blockingCommands() []*Command {
 }
 
 // blocking completes the declaration of a blocking command. Inside a transaction or script it does
-// not wait. Atomic is one attempt of a waiting client, at the client's node.
+// not wait. Atomic is one attempt of a waiting client, at the client's node, or a call in a Series.
 func blocking(form popForm, kind op.Type, c *Command) *Command {
 	c.Flags, c.Categories, c.Group = c.Flags|Write|Blocking, typeOf(kind).category, typeOf(kind).group
 	c.Blocks = func(args [][]byte) (*Pop, string) {
@@ -69,8 +69,31 @@ func blocking(form popForm, kind op.Type, c *Command) *Command {
 			p.take(ctx)
 		}
 	}
-	c.Atomic = func(ctx *Ctx) { ctx.Env.Clients.Take(ctx, c.InTx) }
+	c.Atomic = func(ctx *Ctx) {
+		if _, inSeries := ctx.Tx.run.(*shortRun); inSeries {
+			c.popInSeries(ctx)
+		} else {
+			ctx.Env.Clients.Take(ctx, c.InTx)
+		}
+	}
 	return c
+}
+
+// Pops reports whether the command is a blocking pop or move. A call of it may be part of a Series, but does not fit
+// if it would have to wait.
+func (c *Command) Pops() bool { return c.Blocks != nil && c.Categories&CatStream == 0 }
+
+func (c *Command) popInSeries(ctx *Ctx) {
+	from := len(ctx.Out)
+	if c.InTx(ctx); ctx.Err == nil && (IsNull(ctx.Out[from:]) || ctx.Env.MeetsWaiters(c, ctx.Session.DB, ctx.Args)) {
+		ctx.Tx.Discard()
+	}
+}
+
+// MeetsWaiters reports whether a blocked client can change a key of a call.
+func (e *Env) MeetsWaiters(cmd *Command, db uint8, args [][]byte) (meets bool) {
+	cmd.EachStoredKey(db, args, func(db uint8, key []byte) { meets = meets || e.Clients.IsAwaited(db, key) })
+	return meets
 }
 
 // unblockCommand returns CLIENT UNBLOCK.

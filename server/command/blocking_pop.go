@@ -26,6 +26,9 @@ type Pop struct {
 	args [][]byte
 }
 
+// PopPatience bounds the retry of a strict pop, whose item is lost if that fails. It covers the restart of a node.
+const PopPatience = 10 * time.Second
+
 // popForm is the syntax of a blocking command.
 type popForm uint8
 

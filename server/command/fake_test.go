@@ -235,4 +235,5 @@ func (*fakeClients) OldestRequest() time.Duration { return 0 }
 func (*fakeClients) Census() Census               { return Census{} }
 func (*fakeClients) LargestBuffers() (int, int)   { return 0, 0 }
 func (*fakeClients) Unblock(uint64, bool) bool    { return false }
+func (*fakeClients) IsAwaited(uint8, []byte) bool { return false }
 func (*fakeClients) Take(c *Ctx, pop func(*Ctx))  { pop(c) }

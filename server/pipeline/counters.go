@@ -54,6 +54,12 @@ func (n *counters) start() {
 	n.processed++
 }
 
+// takeBack reverses start for commands that will start again.
+func (n *counters) takeBack(commands uint64) {
+	n.started -= commands
+	n.processed -= int64(commands)
+}
+
 // accepted returns the number of the session's commands without those that were refused.
 func (n *counters) accepted() int64 { return int64(n.started - n.refused) }
 

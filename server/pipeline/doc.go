@@ -71,6 +71,7 @@
 //
 // At the leader of a replicated log, plain commands form a burst instead (burst.go). They run at once from the input, and
 // share one entry and one buffer of replies. Those of a deposed leader run again (burst_again.go).
+// With that log, a blocking pop joins a series at any node, and goes back to the session if it has to wait (series_pops.go).
 //
 // # Concurrency
 //

@@ -185,6 +185,18 @@ func (q *Queue) markDone(at uint64) {
 	}
 }
 
+// void completes the entries from one up to another without any reply.
+func (q *Queue) void(from, to uint64) {
+	for at := from; at != to; at++ {
+		if q.IsPending(at) {
+			q.markDone(at)
+		}
+		s := q.at(at)
+		q.HeldBytes -= s.replySize()
+		s.command, s.reply = nil, nil
+	}
+}
+
 // pop removes the oldest entry if it is done.
 func (q *Queue) pop() (s entry, ok bool) {
 	if q.Head == q.Tail || !q.at(q.Head).done || q.at(q.Head).isPaged() {

@@ -99,6 +99,7 @@ func (*fakeSession) Pending() int                        { return 0 }
 func (*fakeSession) Changed()                            {}
 func (*fakeSession) Received() uint64                    { return 0 }
 func (*fakeSession) IsShortPacket() bool                 { return false }
+func (*fakeSession) Delivered()                          {}
 func (*fakeSession) Succeeded(uint64)                    {}
 func (*fakeSession) SeriesWrote(bool)                    {}
 func (*fakeSession) CheckPatience()                      {}
@@ -194,3 +195,5 @@ func (tx fakeTx) Do(steps []op.Step) error {
 type noMonitors struct{ Monitors }
 
 func (noMonitors) Exist() bool { return false }
+
+func (*fakeSession) Popped([]command.Undo, op.Levels, time.Time) bool { return true }

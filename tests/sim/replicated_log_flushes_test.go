@@ -13,8 +13,8 @@ import (
 // whyFlushesAlone returns why a command may wait for the commit of the writes before it, or nothing.
 func whyFlushesAlone(c *command.Command) string {
 	switch {
-	case c.Blocks != nil:
-		return "it may block, and then the client needs its earlier replies"
+	case c.Blocks != nil && !c.Pops():
+		return "it may wait for a stream, and then the client needs its earlier replies"
 	case c.Has(command.Watches), c.Has(command.Executes), c.Has(command.Unqueued):
 		return "it begins or ends a transaction; whole ones are among the spellings"
 	case c.Has(command.Aloof), c.Has(command.Inert), c.Messaging == command.Publishes:
@@ -24,6 +24,14 @@ func whyFlushesAlone(c *command.Command) string {
 		return "it changes a whole database"
 	}
 	return ""
+}
+
+// popsThatFind has a call of each blocking pop and move, behind the write that gives it an element.
+var popsThatFind = map[string]string{
+	"blpop": "rpush l a;blpop l 0", "brpop": "rpush l a;brpop l 0", "blmpop": "rpush l a;blmpop 0 1 l left",
+	"blmove": "rpush l a;blmove l to left left 0", "brpoplpush": "rpush l a;brpoplpush l to 0",
+	"blmovem": "rpush l a;blmovem l to left left 0", "bzmpop": "zadd z 1 a;bzmpop 0 1 z min",
+	"bzpopmin": "zadd z 1 a;bzpopmin z 0", "bzpopmax": "zadd z 1 a;bzpopmax z 0",
 }
 
 // Writes that wait at the same time share their flushes, whatever comes between them. A leader takes a second flush where its
@@ -36,7 +44,10 @@ func TestLogSharesFlushesAcrossEachCommand(t *testing.T) {
 	}
 	for _, c := range command.NewTable().All() {
 		needsSettings := c.Name == "lcs" || c.Name == "waitaof" // which the servers of the simulator lack
-		if whyFlushesAlone(c) == "" && !c.RunsScript() && !needsSettings {
+		switch spelling, finds := popsThatFind[c.Name]; {
+		case finds:
+			spellings = append(spellings, spelling)
+		case whyFlushesAlone(c) == "" && !c.RunsScript() && !needsSettings:
 			spellings = append(spellings, c.Name+strings.Repeat(" 1", max(c.Arity, -c.Arity)-1))
 		}
 	}

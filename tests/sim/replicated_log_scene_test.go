@@ -55,11 +55,17 @@ func (s logScene) entriesOf(work func()) int {
 
 // later sends commands in one packet, and returns the list that gets their replies.
 func (s manyKeys) later(commands ...string) *[]string {
+	replies := s.expectLater(len(commands))
+	s.l.later(func() { s.l.socket.receive([]byte(strings.Join(commands, "\r\n") + "\r\n")) })
+	return replies
+}
+
+// expectLater returns the list that gets the next n replies.
+func (s manyKeys) expectLater(n int) *[]string {
 	replies := new([]string)
-	for range commands {
+	for range n {
 		s.l.waiting = append(s.l.waiting, func(r redcon.RESP) { *replies = append(*replies, replyText(r)) })
 	}
-	s.l.later(func() { s.l.socket.receive([]byte(strings.Join(commands, "\r\n") + "\r\n")) })
 	return replies
 }
 
