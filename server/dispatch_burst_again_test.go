@@ -1,6 +1,7 @@
 package server
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -33,9 +34,9 @@ func TestDeposedLeaderRunsTheRestOfItsBurstsAgain(t *testing.T) {
 			replies := p.send(strings.ReplaceAll(c.commands, ";", "\n") + "\n")
 			bursts := l.bursts
 			l.bursts = nil
-			for i := len(bursts) - 1; i >= 0; i-- {
-				bursts[i].Err, bursts[i].Burst.Committed = c.outcomes[i].err, c.outcomes[i].committed
-				l.complete(bursts[i])
+			for i, burst := range slices.Backward(bursts) {
+				burst.Err, burst.Burst.Committed = c.outcomes[i].err, c.outcomes[i].committed
+				l.complete(burst)
 				replies += p.take()
 			}
 			lines := strings.Split(replies+l.answer(p), "\r\n")
