@@ -35,7 +35,7 @@ var popsThatFind = map[string]string{
 }
 
 // Writes that wait at the same time share their flushes, whatever comes between them. A leader takes a second flush where its
-// plain commands are followed by a program, and a flush of background work may be under way at first.
+// plain commands are followed by a program, and a try may meet a flush of background work.
 func TestLogSharesFlushesAcrossEachCommand(t *testing.T) {
 	const flush, writes = 200 * time.Millisecond, 10
 	spellings := []string{
@@ -59,11 +59,15 @@ func TestLogSharesFlushesAcrossEachCommand(t *testing.T) {
 				for i := range writes {
 					commands = append(append(commands, fmt.Sprint("incr k", i)), strings.Split(between, ";")...)
 				}
-				c := s.at(m)
-				s.runFor(2 * flush)
-				began := time.Now()
-				if c.together(commands...); time.Since(began) >= 4*flush {
-					t.Errorf("%d writes with %q between them take %v at %s", writes, between, time.Since(began), m.name())
+				c, took := s.at(m), time.Hour
+				for try := 0; try < 3 && took >= 3*flush; try++ {
+					s.runFor(2 * flush)
+					began := time.Now()
+					c.together(commands...)
+					took = time.Since(began)
+				}
+				if took >= 3*flush {
+					t.Errorf("%d writes with %q between them take %v at %s", writes, between, took, m.name())
 				}
 			}
 		}
