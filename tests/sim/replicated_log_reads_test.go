@@ -112,6 +112,19 @@ func TestLogServesEachLevel(t *testing.T) {
 	})
 }
 
+// Such a read may miss a write. But the applier of a busy log must not rest beside it, or it would miss nearly all of them.
+func TestLogKeepsTheStoreFreshForReadsOfOneReplica(t *testing.T) {
+	inLogScene(t, func(s logScene) {
+		c := s.at(s.leader)
+		c.expect("quorum set r one -> OK")
+		for n := 1; n <= 100 && !t.Failed(); n++ {
+			c.expect(fmt.Sprint("incr n -> ", n))
+			s.runFor(2 * time.Millisecond)
+			c.expect(fmt.Sprint("get n -> ", n))
+		}
+	})
+}
+
 // Each listener is at the follower that stays.
 func TestLogServesListenersAcrossAFailover(t *testing.T) {
 	inLogScene(t, func(s logScene) {
