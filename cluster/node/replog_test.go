@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/raft"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
@@ -111,7 +110,7 @@ func (f *logFleet) set(name, value string) {
 		l := n.Logs.Of(0)
 		w := &loggedSet{n: n, term: l.Status().Term, key: keyOf(name), value: value, done: make(chan error, 1)}
 		var err error
-		if w.Run, _, err = l.Admit(raft.Request{Term: w.term}); err != nil {
+		if w.Run, err = l.Admit(w.term); err != nil {
 			return false
 		}
 		n.Replica.Do(w)
