@@ -113,11 +113,11 @@ func (*followerRead) Receive(uint64, ring.NodeID, *wire.Message) {}
 
 // query goes on with a read that may wait. isCurrent lets it try this node's store first.
 func (f *followerRead) query(isCurrent bool) {
-	q := queryOf(f.key, f.args)
+	var agreed uint64
 	if isCurrent {
-		q.Agreed = 1 // the log needs no digest
+		agreed = 1 // the log needs no digest
 	}
-	f.c.writes.StartQuery(f.request, q)
+	f.c.writes.StartQuery(f.request, queryOf(f.key, f.args, agreed))
 	f.free()
 }
 
