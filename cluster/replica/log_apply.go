@@ -117,7 +117,8 @@ func (a *applier) plan(entries []Entry) (isLong bool, err error) {
 	entries = entries[:min(len(entries), roundEffects)]
 	a.own = a.log.appendFirst(a.own, len(entries))
 	own, payloads, memory := a.own, 0, 0
-	for i := 0; i < len(entries) && len(a.tokens) < roundEffects && payloads < roundPayloads && memory < roundMemory && !isLong; i++ {
+	hasRoom := func() bool { return len(a.tokens) < roundEffects && payloads < roundPayloads && memory < roundMemory }
+	for i := 0; i < len(entries) && hasRoom() && !isLong; i++ {
 		p := plannedEntry{Entry: &entries[i], from: len(a.sent)}
 		if want := a.staged + uint64(i) + 1; p.Index != want {
 			return false, fmt.Errorf("apply entry %d: entry %d is next", p.Index, want)

@@ -111,7 +111,8 @@ func (b *burst) admit(v *quorum.View, r *op.Request, t ring.Token) bool {
 	levels, timeout := node.LevelsAndTimeout(levels, r.Op.Write)
 	b.to.Aim(v, replica.Key{Token: t}, levels)
 	b.to.Strict, b.to.Deadline, b.cmd.Began = true, node.Deadline(now, timeout, levels.Limit), now
-	if node.NoticePause(now); err != nil || above != 0 || v.Leaving || !reachesMajority(v, b.to.Partition) {
+	asksMajority := err == nil && above == 0
+	if node.NoticePause(now); !asksMajority || v.Leaving || !reachesMajority(v, b.to.Partition) {
 		return false
 	}
 	if r.Op.Write && !b.takesWrites(r, now) {

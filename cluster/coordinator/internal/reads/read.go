@@ -174,7 +174,8 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 			return
 		}
 		asksAll := levels.R == op.All || levels.R == op.EachQuorum
-		if maySync := !alone && !asksAll && !c.isLogged(v, r.DB); maySync && !vary.ReadBySync.IsSkipped() && c.readBySync(v, partition, r, key, &t, timeout) {
+		maySync := !alone && !asksAll && !c.isLogged(v, r.DB)
+		if maySync && !vary.ReadBySync.IsSkipped() && c.readBySync(v, partition, r, key, &t, timeout) {
 			return
 		}
 	}

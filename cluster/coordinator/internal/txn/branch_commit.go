@@ -274,7 +274,8 @@ func (b *branch) arrive(err error) {
 	if !last {
 		return
 	}
-	if b.company == forced || err != nil && b.wrote() && !b.isDropped {
+	isInDoubt := err != nil && b.wrote() && !b.isDropped
+	if b.company == forced || isInDoubt {
 		err = op.ErrTimeout
 	}
 	if b.state != voted {

@@ -121,7 +121,8 @@ func (b *branch) reportChanges() {
 		b.releaseChanges(allWaves)
 	}
 	for _, k := range b.keys {
-		if k.wrote() && !k.carried && !k.hasEvents && !b.isDropped {
+		isChanged := k.wrote() && !k.carried && !b.isDropped
+		if isChanged && !k.hasEvents {
 			b.c.node.Options.Changed(&nodestate.Change{Key: k.key, Writer: b.writtenBy()})
 		}
 	}

@@ -177,7 +177,8 @@ func (j *Job) answer(err error) {
 	if err != nil && j.home == nil {
 		j.c.node.Redirect(j.To.Partition, j.To.Origin)
 	}
-	if err == message.ErrMoved && j.HasLocalClient() && j.home == nil && j.IsMisrouted() {
+	lacksHome := err == message.ErrMoved && j.home == nil
+	if lacksHome && j.HasLocalClient() && j.IsMisrouted() {
 		err = op.ErrChanging // the next attempt comes after a pause, because the way to the leader has just failed
 	}
 	switch c, r := j.c, j.req; {
