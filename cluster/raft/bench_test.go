@@ -34,7 +34,7 @@ func BenchmarkEntry(b *testing.B) {
 	settle()
 	b.ReportAllocs()
 	for b.Loop() {
-		run, _, err := leader.Admit(Request{Term: leader.Term()})
+		run, err := leader.Admit(leader.Term())
 		if err != nil {
 			b.Fatal(err)
 		}

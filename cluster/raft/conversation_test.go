@@ -144,8 +144,7 @@ func (c *conversation) endTurn() {
 
 func (c *conversation) newWrite(m *machine, keys []string) write {
 	c.writes++
-	id := RequestID{m.id, uint64(c.writes)}
-	return write{Request{ID: id, Term: m.Term(), Since: m.Commit()}, effect{keys: keysOf(keys), value: c.writes}}
+	return write{term: m.Term(), since: m.Commit(), effect: effect{keys: keysOf(keys), value: c.writes}}
 }
 
 // act is a command for one machine.
@@ -174,7 +173,7 @@ func (c *conversation) act(m *machine, verb string, args []string) {
 		c.forwarded = c.newWrite(m, args)
 		c.send(m, packet{Message: Message{To: m.Leader()}, write: new(c.forwarded)})
 	case "retry":
-		c.forwarded.IsRetry, c.forwarded.Term = true, m.Term()
+		c.forwarded.isRetry, c.forwarded.term = true, m.Term()
 		c.send(m, packet{Message: Message{To: m.Leader()}, write: new(c.forwarded)})
 	case "read":
 		m.beginRead(keysOf(args))

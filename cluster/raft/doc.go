@@ -59,7 +59,7 @@
 //  10. Follower reads. The leader names its last index, in the follower's term. The follower has that index, no hole, and
 //     no unapplied entry on the keys up to it.
 //  11. Once. A forwarded write runs only in the term that it names. A retry runs only if the tail reaches back to the
-//     first attempt, and lacks its ID.
+//     first attempt, and lacks it. The host names its writes within their entries, and stops an attempt of the same term.
 //  12. Tombstones. No effect follows a horizon that is as late as its timestamp. A replica agrees to a horizon once it has
 //     applied that entry, and has no hole.
 //  13. Lazy flushes. Even with Config.FlushesLazily, a replica flushes the first entry of a term before it counts, and the

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 )
 
@@ -316,9 +317,11 @@ func (m *machine) newest(s keySet) (v values, touched Index) {
 	return v, touched
 }
 
-// write is a write of a client, with all its attempts.
+// write is a write of a client, with all its attempts. Its value names it.
 type write struct {
-	Request
+	term    vclock.Term // for which the attempt is meant
+	since   Index       // the commit index that the sender knew before the first attempt
+	isRetry bool
 	effect
 }
 
@@ -333,12 +336,16 @@ func (m *machine) begin(wr write) {
 	if slices.ContainsFunc(m.runs, func(r run) bool { return r.keys&wr.keys != 0 }) {
 		return
 	}
-	admitted, earlier, err := m.Admit(wr.Request)
+	admitted, err := m.Admit(wr.term)
+	tail, areAll := m.Since(wr.since)
+	earlier := slices.IndexFunc(tail, func(e Entry) bool { return wr.isRetry && m.w.effectOf(e).value == wr.value })
 	switch {
 	case err != nil:
 		m.w.tell(m, "refuses write %d: %v", wr.value, err)
-	case earlier != Position{}:
-		m.w.tell(m, "finds write %d at %s", wr.value, show(earlier))
+	case earlier >= 0:
+		m.w.tell(m, "finds write %d at %s", wr.value, show(tail[earlier].Position))
+	case wr.isRetry && !areAll:
+		m.w.tell(m, "refuses write %d: the tail of the log does not reach back to the first attempt", wr.value)
 	default:
 		wr.at = m.w.tick()
 		wr.saw, _ = m.newest(wr.keys)

@@ -4,7 +4,6 @@ import (
 	"math"
 	"slices"
 
-	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 )
@@ -26,23 +25,16 @@ func (p Position) After(q Position) bool {
 	return p.Term > q.Term || p.Term == q.Term && p.Index > q.Index
 }
 
-// RequestID names a forwarded write, in all its attempts.
-type RequestID struct {
-	From   ring.NodeID
-	Number uint64
-}
-
 // Entry is the effects of one run, a horizon, or the empty entry that begins a term.
 type Entry struct {
 	Position
-	Request RequestID
 	Horizon hlc.Timestamp
 	// Data does not change once it is proposed.
 	Data []byte
 }
 
 // entryOverhead is about the memory of an Entry without its data.
-const entryOverhead = 80
+const entryOverhead = 64
 
 // Terms has the first position of each term of a log. It outlasts the entries, and is never changed in place.
 type Terms []Position

@@ -15,53 +15,23 @@ var (
 	ErrBeforeHorizon = errors.New("the run began before the horizon of tombstones")
 )
 
-// ErrForgotten refuses a retry of which nobody knows any more whether its first attempt has run.
-var ErrForgotten = errors.New("the tail of the log does not reach back to the first attempt")
+// Run is a write that may run.
+type Run struct{ term vclock.Term }
 
-// Request is an attempt of a write, as the leader gets it.
-type Request struct {
-	// ID is zero for a write that is never retried.
-	ID RequestID
-	// Term is the one for which the attempt is meant.
-	Term vclock.Term
-	// IsRetry says that the outcome of an earlier attempt is unknown. Since is then the commit index that the sender knew
-	// before the first one. If that attempt was for the same term, the host first makes sure that it cannot begin any more.
-	IsRetry bool
-	Since   Index
-}
-
-// Run is a Request that may run.
-type Run struct {
-	id   RequestID
-	term vclock.Term
-}
-
-// Admit comes before a write reads its keys. If earlier is not zero, that entry has an earlier attempt, and the write must
-// not run again.
-func (n *Node) Admit(r Request) (run Run, earlier Position, err error) {
-	if !n.IsServing() || r.Term != n.state.Term && n.keeps(NamedTerm) {
-		return Run{}, Position{}, ErrNotLeader
+// Admit comes before a write reads its keys. The term is the one for which the write is meant.
+func (n *Node) Admit(term vclock.Term) (Run, error) {
+	if !n.IsServing() || term != n.state.Term && n.keeps(NamedTerm) {
+		return Run{}, ErrNotLeader
 	}
 	n.assert(n.applied >= n.leadership.first && n.state.Hole == 0, "5: a leader serves although its store lacks entries")
-	n.assert(r.Term == n.state.Term, "11: a write runs in a term that it does not name")
-	if r.IsRetry {
-		entries, areAll := n.Since(r.Since)
-		for _, e := range entries {
-			if e.Request == r.ID {
-				return Run{}, e.Position, nil
-			}
-		}
-		if !areAll && n.keeps(RetryNeedsTail) {
-			return Run{}, Position{}, ErrForgotten
-		}
-		n.assert(r.Since >= n.log.base, "11: a retry runs although its first attempt may have run")
-	}
-	return Run{r.ID, n.state.Term}, Position{}, nil
+	n.assert(term == n.state.Term, "11: a write runs in a term that it does not name")
+	return Run{n.state.Term}, nil
 }
 
-// Since returns the entries of the tail after an index, and whether it reaches back that far. They never change.
+// Since returns the entries of the tail after an index, and whether it reaches back that far. They never change. Before a retry,
+// the host looks there for the first attempt.
 func (n *Node) Since(i Index) (entries []Entry, areAll bool) {
-	return n.log.entries(min(max(i, n.log.base), n.log.last()), n.log.last()), i >= n.log.base
+	return n.log.entries(min(max(i, n.log.base), n.log.last()), n.log.last()), i >= n.log.base || !n.keeps(RetryNeedsTail)
 }
 
 // Propose appends the effects of a run, whose earliest timestamp is at. The host has made all its other checks, and still
@@ -75,7 +45,7 @@ func (n *Node) Propose(r Run, at hlc.Timestamp, effects []byte) (Position, error
 	}
 	n.assert(r.term == n.state.Term, "1: a run builds on the state of an earlier term")
 	n.assert(at > n.state.Horizon, "12: an effect follows a later horizon")
-	return n.propose(Entry{Request: r.id, Data: effects}), nil
+	return n.propose(Entry{Data: effects}), nil
 }
 
 // ProposeHorizon appends an entry behind which no effect has a timestamp up to a horizon; see Agreed. Timestamps are not

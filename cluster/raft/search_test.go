@@ -357,25 +357,22 @@ func (s *search) take(m *machine, what step) {
 // submit sends a new write to the leader that a machine knows, or repeats an earlier one for a later term.
 func (s *search) submit(from *machine, isRetry bool) {
 	s.count++
-	wr := write{
-		Request: Request{ID: RequestID{from.id, uint64(s.count)}, Since: from.Commit()},
-		effect:  effect{keys: s.fewKeys() | 1<<s.IntN(keys), deletes: s.fewKeys(), value: s.count},
-	}
+	wr := write{since: from.Commit(), effect: effect{keys: s.fewKeys() | 1<<s.IntN(keys), deletes: s.fewKeys(), value: s.count}}
 	if isRetry && len(s.writes) > 0 {
 		i := max(len(s.writes)-1-s.IntN(4), 0)
 		if late := slices.DeleteFunc(s.lateWrites(), func(w *write) bool { return w == nil }); len(late) > 0 && s.IntN(2) == 0 {
-			id := late[s.IntN(len(late))].ID
-			i = max(slices.IndexFunc(s.writes, func(w write) bool { return w.ID == id }), 0)
+			value := late[s.IntN(len(late))].value
+			i = max(slices.IndexFunc(s.writes, func(w write) bool { return w.value == value }), 0)
 		}
-		if wr = s.writes[i]; wr.Term >= from.Term() || from.Leader() == 0 {
+		if wr = s.writes[i]; wr.term >= from.Term() || from.Leader() == 0 {
 			return
 		}
-		wr.IsRetry, s.writes = true, slices.Delete(s.writes, i, i+1)
+		wr.isRetry, s.writes = true, slices.Delete(s.writes, i, i+1)
 	}
 	if from.Leader() == 0 {
 		return
 	}
-	wr.Term = from.Term()
+	wr.term = from.Term()
 	s.writes = append(s.writes, wr)
 	if from.Leader() != from.id {
 		s.send(from, packet{Message: Message{To: from.Leader()}, write: &wr})

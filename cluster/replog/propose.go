@@ -34,7 +34,7 @@ type Run struct {
 // raft.ErrNotLeader and ErrOverlayFull.
 func (l *Log) Admit(term vclock.Term) (Run, error) {
 	l.mu.Lock()
-	admitted, _, err := l.node.Admit(raft.Request{Term: term})
+	admitted, err := l.node.Admit(term)
 	l.mu.Unlock()
 	switch {
 	case err != nil:
