@@ -43,17 +43,27 @@ func (b *bench) compare(ctx context.Context, out io.Writer, dir string) error {
 }
 
 // comparisonTable has the processor time of the three nodes, and the rates. A ratio divides kvstore by the other build in
-// the same round.
+// the same round. That of all rounds also has the compactions, which a median may leave out.
 func comparisonTable(rows []row) *harness.Table {
 	table := &harness.Table{Text: 1}
-	table.Add(diskName(0), "CPU µs: "+otherName, durableName, "ratio (min–max)", "operations/s: "+otherName, durableName, "ratio (min–max)")
+	table.Add(diskName(0), "CPU µs: "+otherName, durableName, "ratio (min–max)", "of all rounds",
+		"operations/s: "+otherName, durableName, "ratio (min–max)")
 	for _, r := range rows {
 		var cpu []float64
 		for round, run := range r.runs[durableName] {
 			cpu = append(cpu, run.cpuPerOperation()/r.runs[otherName][round].cpuPerOperation())
 		}
 		table.Add(r.load, r.cpuCell(otherName), r.cpuCell(durableName), harness.WithRange(cpu, harness.Digits(2)),
+			fmt.Sprintf("%.2f", sumOf(r.runs[durableName]).cpuPerOperation()/sumOf(r.runs[otherName]).cpuPerOperation()),
 			publish.Count(harness.Median(r.rates(otherName))), publish.Count(harness.Median(r.rates(durableName))), r.ratioCell(otherName))
 	}
 	return table
+}
+
+// sumOf returns the operations and the processor time of some runs.
+func sumOf(runs []result) (sum result) {
+	for _, r := range runs {
+		sum.operations, sum.cpu = sum.operations+r.operations, sum.cpu+r.cpu
+	}
+	return sum
 }

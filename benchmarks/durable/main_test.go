@@ -84,7 +84,7 @@ func TestComparisonDividesByTheOtherBuild(t *testing.T) {
 		otherName:   {{operations: 100, took: time.Second, cpu: 4 * time.Millisecond}},
 		durableName: {{operations: 300, took: time.Second, cpu: 3 * time.Millisecond}},
 	}
-	const want = "| a | 40.0 | 10.0 | 0.25 (0.25–0.25) | 100 | 300 | 3.00 (3.00–3.00) |"
+	const want = "| a | 40.0 | 10.0 | 0.25 (0.25–0.25) | 0.25 | 100 | 300 | 3.00 (3.00–3.00) |"
 	if got := comparisonTable([]row{{load: "a", runs: runs}}).Markdown(); !strings.Contains(got, want) {
 		t.Errorf("the table lacks %q:\n%s", want, got)
 	}
