@@ -43,20 +43,27 @@ func (c *Coordinator) WatchJournals() {
 	if c.tellOfWork(); !w.busy.CompareAndSwap(false, true) {
 		return
 	}
-	if !c.node.Tasks.Go(0, func() { defer w.busy.Store(false); c.tendJournals() }) {
+	v := c.node.View()
+	isDue := v != nil && (time.Since(w.looked) >= lookPeriod(v) || len(c.deposedJournals(v)) > 0)
+	if !isDue || !c.node.Tasks.Go(0, func() { defer w.busy.Store(false); c.tendJournals() }) {
 		w.busy.Store(false)
 	}
 }
 
-func (c *Coordinator) tendJournals() {
-	v, w := c.node.View(), &c.journals.watch
-	if v == nil {
-		return
-	}
+// deposedJournals returns the open journals of the partitions that this node does not lead any more.
+func (c *Coordinator) deposedJournals(v *quorum.View) (deposed []*openJournal) {
 	for p := range ring.Partition(v.Ring.Q) {
 		if j := c.journalStates.At(v, p).open.Load(); j != nil && !j.leads() {
-			j.close()
+			deposed = append(deposed, j)
 		}
+	}
+	return deposed
+}
+
+func (c *Coordinator) tendJournals() {
+	v, w := c.node.View(), &c.journals.watch
+	for _, j := range c.deposedJournals(v) {
+		j.close()
 	}
 	if time.Since(w.looked) < lookPeriod(v) {
 		return
