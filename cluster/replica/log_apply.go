@@ -44,11 +44,11 @@ func (l *Log) Apply(entries []Entry) (applied int, err error) {
 
 const (
 	// A round takes no further entry once it has roundEffects effects. It holds the locks of their keys, for which event
-	// loops may wait. So many small effects take some hundred microseconds.
-	roundEffects = 128
+	// loops may wait. So many small effects take about a millisecond.
+	roundEffects = 512
 	// roundPayloads and roundMemory do the same for its payloads, and for its part of the overlay. They let the edits of a hot
 	// collection share the inner pages of its tree, within a few milliseconds.
-	roundPayloads, roundMemory = large, 2 << 20
+	roundPayloads, roundMemory = 4 * large, 4 << 20
 )
 
 // applier stores entries in rounds. A round locks the keys of some entries, stages their effects, and stores them in

@@ -96,7 +96,7 @@ func (a *applier) notWrittenLater(records []Record) []Record {
 }
 
 // leafFilter is a set of leaves with false positives. It spares most effects a search of the batch.
-type leafFilter [32]uint64
+type leafFilter [roundEffects / 4]uint64
 
 func (s *leafFilter) place(t ring.Token) (word *uint64, bit uint64) {
 	leaf := leafOf(t)
