@@ -5,8 +5,8 @@ import "kvstore/cluster/ring"
 // upstream is what a follower knows of the leader of its term.
 type upstream struct {
 	leader ring.NodeID
-	// The two logs are equal up to match. The leader's disk has its log up to stored.
-	match, stored Index
+	// The two logs are equal up to match. The leader's disk has its log up to stored, and all disks up to everywhere.
+	match, stored, everywhere Index
 	// round and attempt are the highest that the leader has sent.
 	round   uint64
 	attempt uint32
@@ -26,7 +26,7 @@ func (n *Node) takeAppend(m *Message) {
 	u := n.upstream
 	u.isReplyDue = u.isReplyDue || m.WantsReply || m.Round > u.round
 	u.round, u.attempt, u.stored = max(u.round, m.Round), max(u.attempt, m.Attempt), max(u.stored, m.Stored)
-	if n.takeSuffix(&m.Suffix) {
+	if u.everywhere = m.Everywhere; n.takeSuffix(&m.Suffix) {
 		u.match = max(u.match, m.Prev.Index+Index(len(m.Entries)))
 	} else if m.Attempt == u.attempt && !n.awaitsApplier {
 		u.isRejected = true

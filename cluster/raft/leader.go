@@ -92,7 +92,7 @@ func (n *Node) hasEntriesFor(f *progress) bool {
 func (n *Node) sendAppend(f *progress, s Suffix, now news) {
 	n.sendSuffix(Message{
 		Type: MsgAppend, To: f.id, Suffix: s, Last: n.log.position(n.log.last()), Commit: n.log.position(now.commit),
-		Stored: now.stored, Round: now.round, Attempt: f.attempt, WantsReply: f.isProbeDue,
+		Stored: now.stored, Everywhere: n.Everywhere(), Round: now.round, Attempt: f.attempt, WantsReply: f.isProbeDue,
 	})
 	f.next, f.told, f.mustJump, f.isProbeDue = s.Prev.Index+Index(len(s.Entries))+1, now, false, false
 }
@@ -135,6 +135,22 @@ func (n *Node) ownCopy() Index {
 		return n.log.last()
 	}
 	return n.out.stored
+}
+
+// Everywhere returns an index up to which all replicas have flushed the log. Only one that loses its disk can lack those entries,
+// so the host may trim them. With lazy flushes nobody knows such an index.
+func (n *Node) Everywhere() Index {
+	switch {
+	case n.upstream != nil:
+		return n.upstream.everywhere
+	case n.leadership == nil, n.config.FlushesLazily:
+		return 0
+	}
+	least := n.out.stored
+	for i := range n.leadership.followers {
+		least = min(least, n.leadership.followers[i].match)
+	}
+	return least
 }
 
 func (n *Node) commitByMajority() {

@@ -11,7 +11,8 @@ type MessageType uint8
 
 // The types of messages.
 const (
-	// MsgAppend brings a follower a Suffix, which may be empty. It has Last, Commit, Stored, Round, Attempt and WantsReply.
+	// MsgAppend brings a follower a Suffix, which may be empty. It has Last, Commit, Stored, Everywhere, Round, Attempt
+	// and WantsReply.
 	MsgAppend MessageType = iota + 1
 	// MsgAppendReply says up to where the follower has Stored the leader's log. It has Commit, and echoes Round. A
 	// leader or candidate of a lower term gets an empty one.
@@ -53,6 +54,8 @@ type Message struct {
 	// Last and Commit are those of the sender's log. Its disk has the leader's log up to Stored.
 	Last, Commit Position
 	Stored       Index
+	// Everywhere is an index up to which all replicas have flushed the leader's log.
+	Everywhere Index
 	// Round numbers the questions of a sender, so that it knows which one an answer follows.
 	Round uint64
 	// Attempt counts how often the leader has gone back in its log for this follower.

@@ -32,7 +32,7 @@ const applyAtOnce = 1024
 func (a *applier) add(committed []raft.Entry, size int) {
 	if len(committed) > 0 {
 		a.queue, a.backlog = append(a.queue, committed), a.backlog+int64(size)
-		a.commits++
+		a.commits += len(committed)
 		signal(a.wake)
 	}
 }
@@ -140,6 +140,7 @@ func (l *Log) apply(s *applierStep) error {
 	if count > 0 {
 		l.node.Applied(raft.Index(l.store.Applied()))
 	}
+	l.node.TrimUpTo(min(l.node.Everywhere(), l.waits.names.unsigned()))
 	l.tailBytes = l.node.Trim(l.o.Limits.Tail)
 	l.reportStored()
 	l.noteChange()

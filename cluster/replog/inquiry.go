@@ -62,6 +62,14 @@ func (n *names) since(t hlc.Timestamp) (_ raft.Index, isKnown bool) {
 	return n.passed[i-1].index, true
 }
 
+// unsigned returns an index up to which no inquiry needs the tail.
+func (n *names) unsigned() raft.Index {
+	if len(n.passed) == 0 {
+		return 0
+	}
+	return n.passed[0].index
+}
+
 // passNames looks at the entries that were committed since the last round. The caller holds mu.
 func (l *Log) passNames() {
 	n, commit := &l.waits.names, l.node.Commit()

@@ -10,6 +10,7 @@ type Limits struct {
 	// Overlay bounds the leader's unapplied effects. Admission waits while it is full.
 	Overlay int64
 	// Tail bounds the entries that a replica retains, apart from unapplied ones. A follower behind them has to jump.
+	// The tail fills only while a replica lags, with lazy flushes, or with signed entries.
 	Tail int64
 	// Window bounds the entries that a follower has not acknowledged. The leader sends it no further ones.
 	Window int64

@@ -13,8 +13,8 @@ import (
 
 // A raft.Message has one layout for all its types. Numbers are uvarints, and a position is its term and its index.
 //
-//	message  type (1) ‖ flags (1) ‖ standing (1) ‖ term ‖ prev ‖ last ‖ commit ‖ stored ‖ round ‖ attempt ‖ horizon
-//	         ‖ terms ‖ entries ‖ the data of all entries
+//	message  type (1) ‖ flags (1) ‖ standing (1) ‖ term ‖ prev ‖ last ‖ commit ‖ stored ‖ everywhere ‖ round
+//	         ‖ attempt ‖ horizon ‖ terms ‖ entries ‖ the data of all entries
 //	terms    count ‖ a position for each
 //	entries  count ‖ (term ‖ length of the data) for each; their indexes follow that of prev
 //
@@ -23,7 +23,7 @@ import (
 //	01 00 00           MsgAppend, no flags, no standing
 //	02                 term 2
 //	02 07 02 08 02 06  prev 2.7, last 2.8, commit 2.6
-//	07 03 00 00        stored 7, round 3, attempt 0, no horizon
+//	07 05 03 00 00     stored 7, everywhere 5, round 3, attempt 0, no horizon
 //	00                 no terms
 //	01 02 04           one entry, of term 2 and 4 bytes
 //	01 .. .. ..        its data (entry.go)
@@ -39,7 +39,7 @@ func appendHead(dst []byte, m *raft.Message) []byte {
 	dst = append(dst, byte(m.Type), bit(m.WantsReply, flagWantsReply)|bit(m.IsJump, flagJump), byte(m.Standing))
 	dst = appendNumbers(dst, uint64(m.Term))
 	dst = appendPosition(appendPosition(appendPosition(dst, m.Prev), m.Last), m.Commit)
-	dst = appendNumbers(dst, uint64(m.Stored), m.Round, uint64(m.Attempt), uint64(m.Horizon))
+	dst = appendNumbers(dst, uint64(m.Stored), uint64(m.Everywhere), m.Round, uint64(m.Attempt), uint64(m.Horizon))
 	dst = appendNumbers(appendTerms(dst, m.Terms), uint64(len(m.Entries)))
 	for i := range m.Entries {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(m.Entries[i].Term)), uint64(len(m.Entries[i].Data)))
@@ -55,7 +55,8 @@ func decode(m *raft.Message, b []byte) error {
 	flags := in.Byte()
 	m.WantsReply, m.IsJump, m.Standing, m.Term = flags&flagWantsReply != 0, flags&flagJump != 0, readStanding(&in), readTerm(&in)
 	m.Prev, m.Last, m.Commit = readPosition(&in), readPosition(&in), readPosition(&in)
-	m.Stored, m.Round, m.Attempt, m.Horizon = raft.Index(in.Uvarint()), in.Uvarint(), readUint32(&in), hlc.Timestamp(in.Uvarint())
+	m.Stored, m.Everywhere = raft.Index(in.Uvarint()), raft.Index(in.Uvarint())
+	m.Round, m.Attempt, m.Horizon = in.Uvarint(), readUint32(&in), hlc.Timestamp(in.Uvarint())
 	m.Terms = readTerms(&in)
 
 	count := readCount(&in)

@@ -24,13 +24,14 @@ func at(term vclock.Term, index raft.Index) raft.Position {
 
 // example is the message in the comment of the layout.
 var example = raft.Message{
-	Type: raft.MsgAppend, Term: 2, Last: at(2, 8), Commit: at(2, 6), Stored: 7, Round: 3,
+	Type: raft.MsgAppend, Term: 2, Last: at(2, 8), Commit: at(2, 6), Stored: 7, Everywhere: 5, Round: 3,
 	Suffix: raft.Suffix{Prev: at(2, 7), Entries: []raft.Entry{{Position: at(2, 8), Data: []byte("\x01abc")}}},
 }
 
 // complete has every field.
 var complete = raft.Message{
-	Type: raft.MsgFetchReply, Term: 300, Last: at(4, 1<<40), Commit: at(3, 9), Stored: 10, Round: 11, Attempt: 12, WantsReply: true, Standing: raft.Votes,
+	Type: raft.MsgFetchReply, Term: 300, Last: at(4, 1<<40), Commit: at(3, 9), Stored: 10, Everywhere: 8, Round: 11, Attempt: 12,
+	WantsReply: true, Standing: raft.Votes,
 	Suffix: raft.Suffix{Prev: at(2, 7), IsJump: true, Terms: raft.Terms{at(1, 1), at(2, 5)}, Horizon: 1 << 50, Entries: []raft.Entry{
 		{Position: at(3, 8), Data: []byte{}},
 		{Position: at(3, 9), Data: appendEntry(nil, []byte("signatures"), []byte("payload"))},
@@ -38,7 +39,7 @@ var complete = raft.Message{
 }
 
 func TestLayoutOfAMessage(t *testing.T) {
-	if got, want := hex.EncodeToString(encode(&example)), "010000"+"02"+"020702080206"+"07030000"+"00"+"010204"+"01616263"; got != want {
+	if got, want := hex.EncodeToString(encode(&example)), "010000"+"02"+"020702080206"+"0705030000"+"00"+"010204"+"01616263"; got != want {
 		t.Errorf("the example is %s, want %s", got, want)
 	}
 	var got raft.Message

@@ -21,8 +21,10 @@ const (
 	// Load makes trips longer too, so one such trip counts for briskTicks.
 	briskTrip  = 3 * time.Millisecond
 	briskTicks = 100
-	// busyTrips is how many trips between two ticks make a leader busy.
-	busyTrips = 5
+	// busyEntries is how many entries between two ticks make a log busy.
+	busyEntries = 5
+	// promptTicks is for how long a follower stays the prompt one, unless a trip is late. Steady work takes it fewer wakeups.
+	promptTicks = 10
 	// lateTrip is what a follower or a disk that hangs can cost a write. A busy processor rarely delays a trip as much.
 	lateTrip = 25 * time.Millisecond
 )
@@ -33,7 +35,7 @@ type pace struct {
 	written uint64     // disk.written before that trip
 	began   time.Time
 	late    *time.Timer // fires lateTrip after began, while isSaving
-	trips   int         // that have ended since the last tick
+	ticked  raft.Index  // the commit index at the last tick
 	nearFor int         // the ticks for which the last brisk trip still counts
 
 	isSaving  bool
@@ -41,6 +43,7 @@ type pace struct {
 	isLagging bool  // the last trip has ended without the leader's disk
 	isHurried bool  // the next round has something that must not wait
 	prompt    *peer // the follower that gets each trip at once
+	promptFor int   // ticks
 }
 
 func (p *pace) init() {
@@ -48,8 +51,10 @@ func (p *pace) init() {
 	p.late.Stop()
 }
 
-// isBusy reports whether the trips since the last tick are worth saving.
-func (p *pace) isBusy() bool { return p.nearFor > 0 && p.trips >= busyTrips }
+// isBusy reports whether the trips since the last tick are worth saving. The caller holds mu.
+func (l *Log) isBusy() bool {
+	return l.node.IsServing() && l.pace.nearFor > 0 && l.node.Commit() >= l.pace.ticked+busyEntries
+}
 
 // holdsRound reports whether a round leaves the node's output for a later one. Otherwise it notes the trip that begins. The
 // caller holds mu.
@@ -60,10 +65,10 @@ func (l *Log) holdsRound() bool {
 		return false
 	}
 	if p.last != 0 && p.last <= l.node.Commit() {
-		if p.last, p.trips = 0, p.trips+1; time.Since(p.began) <= briskTrip {
+		if p.last = 0; time.Since(p.began) <= briskTrip {
 			p.nearFor = briskTicks
 		}
-		if p.isLagging = l.disk.finished <= p.written; !p.isSaving && !p.wasLate && p.isBusy() {
+		if p.isLagging = l.disk.finished <= p.written; !p.isSaving && !p.wasLate && l.isBusy() {
 			p.isSaving, p.prompt = true, l.furthest()
 		}
 	}
@@ -103,10 +108,13 @@ func (l *Log) endIfLate() {
 // reviewPace follows each tick. The caller holds mu.
 func (l *Log) reviewPace() {
 	p := &l.pace
-	if p.isSaving = p.isBusy(); p.isSaving && p.last != 0 {
+	if p.isSaving = l.isBusy(); p.isSaving && p.last != 0 {
 		p.late.Reset(lateTrip - time.Since(p.began))
 	}
-	p.nearFor, p.trips, p.isHurried, p.wasLate, p.prompt = max(p.nearFor-1, 0), 0, true, false, l.furthest()
+	if p.promptFor--; p.promptFor <= 0 || p.wasLate {
+		p.prompt, p.promptFor = l.furthest(), promptTicks
+	}
+	p.nearFor, p.ticked, p.isHurried, p.wasLate = max(p.nearFor-1, 0), l.node.Commit(), true, false
 }
 
 // furthest returns the follower that has stored most, and of equal ones the prompt one. The caller holds mu.

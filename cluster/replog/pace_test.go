@@ -98,3 +98,32 @@ func TestSyncEndsTheRestOfTheApplier(t *testing.T) {
 		}
 	})
 }
+
+func TestTailKeepsOnlyWhatAReplicaOrARetryMayNeed(t *testing.T) {
+	const writes, size = 20, 1000
+	for name, tc := range map[string]struct {
+		isLazy, keeps bool
+		before        func(c *cluster)
+	}{
+		"all have flushed":   {before: func(*cluster) {}},
+		"flushes are lazy":   {isLazy: true, keeps: true, before: func(*cluster) {}},
+		"a follower is down": {keeps: true, before: func(c *cluster) { c.machines[2].kill() }},
+		"an entry is signed": {keeps: true, before: func(c *cluster) {
+			_, _, err := c.at(0).run("signed", "value", replog.Signature{Name: c.at(2).newName()})
+			c.must(err)
+		}},
+	} {
+		runCluster(t, settings{isLazy: tc.isLazy}, func(c *cluster) {
+			tc.before(c)
+			c.at(0).setMany("key", writes, size)
+			settle()
+			c.at(0).set("last", "value")
+			settle()
+			for i := range 2 {
+				if tail := c.at(i).Progress().TailBytes; tail > writes*size != tc.keeps || !tc.keeps && tail > size {
+					c.Errorf("%s: the tail of machine %d has %d bytes", name, i, tail)
+				}
+			}
+		})
+	}
+}

@@ -19,8 +19,8 @@ type interest struct {
 	round  uint64
 }
 
-// note takes each message for the follower, and reports whether that message may wait. Entries and rounds may if
-// the follower is spared; see pace.go.
+// note takes each message for the follower, and reports whether that message may wait. Entries, rounds and probes may
+// if the follower is spared; see pace.go.
 func (i *interest) note(m *raft.Message, isSpared bool) (mayWait bool) {
 	if m.Term != i.term {
 		*i = interest{term: m.Term}
@@ -31,14 +31,14 @@ func (i *interest) note(m *raft.Message, isSpared bool) (mayWait bool) {
 	if m.Type != raft.MsgAppend {
 		return false
 	}
-	isOnlyNews := len(m.Entries) == 0 && m.Round <= i.round
+	isOnlyNews := len(m.Entries) == 0 && m.Round <= i.round && !m.WantsReply
 	for j := range m.Entries {
 		// The first commit of a term decides on the entries of earlier leaders, for which their clients wait.
 		if e := &m.Entries[j]; len(e.Data) == 0 || answersClientOf(m.To, e.Data) {
 			i.awaited = max(i.awaited, e.Index)
 		}
 	}
-	mayWait = (isOnlyNews || isSpared) && !m.IsJump && !m.WantsReply && i.awaited <= i.commit
+	mayWait = (isOnlyNews || isSpared) && !m.IsJump && i.awaited <= i.commit
 	i.commit, i.round = max(i.commit, m.Commit.Index), max(i.round, m.Round)
 	return mayWait
 }
