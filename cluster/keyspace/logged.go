@@ -76,6 +76,10 @@ func (k *Keyspace) awaitLog(ctx context.Context, db uint8) error {
 
 // awaitLogBriefly is awaitLog for work that goes on without a leader.
 func (k *Keyspace) awaitLogBriefly(ctx context.Context, db uint8) {
+	if v := k.o.Requests.View(); v == nil || !v.ReachesMajority(0) { // no leader can confirm anything
+		k.awaitApplier(db)
+		return
+	}
 	ctx, cancel := context.WithTimeout(ctx, holdWithin/2)
 	defer cancel()
 	_ = k.awaitLog(ctx, db)

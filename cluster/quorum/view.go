@@ -208,6 +208,12 @@ func (v *View) Reachable(p ring.Partition) (usable, prompt uint64) {
 	return usable, prompt
 }
 
+// ReachesMajority reports whether most replicas of a partition can be reached.
+func (v *View) ReachesMajority(p ring.Partition) bool {
+	usable, _ := v.Reachable(p)
+	return 2*bits.OnesCount64(usable&v.Placements[p].All()) > v.Placements[p].N
+}
+
 // Survey is Reachable with the positions whose reach is unknown. The reach of nodes changes at any
 // time, so a decision that needs all three sets must take them from one survey.
 func (v *View) Survey(p ring.Partition) (usable, prompt, unknown uint64) {

@@ -24,6 +24,7 @@ const (
 	readNewest          // the term is confirmed, and the seen entries are committed
 	readStore           // they are applied too
 	readKey             // a follower has applied the entries on one key
+	readKnown           // the seen entries are applied, whoever leads
 	readLost            // the term had ended before the read could begin
 )
 
@@ -136,6 +137,11 @@ func (l *Log) check(m *Mark) Outcome {
 		return Done
 	case readLost:
 		return Void
+	case readKnown:
+		if l.node.Copy().Applied < m.seen {
+			return Pending
+		}
+		return Done
 	}
 	isDone, err := l.node.CheckRead(&m.read, m.seen)
 	switch {

@@ -10,8 +10,8 @@ import (
 // tokenClasses is so many that few reads wait for an entry on another key, among some hundred unapplied effects.
 const tokenClasses = 1 << 12
 
-// touches has, for each class of tokens, the last entry of a follower's log with an effect on it. Only reads bring it up to date, so
-// it costs other followers nothing. Log.mu guards it.
+// touches has, for each class of tokens, the last entry of the log with an effect on it. Only reads bring it up to date, so
+// it costs other replicas nothing. Log.mu guards it.
 type touches struct {
 	term    vclock.Term
 	scanned raft.Index
@@ -27,9 +27,27 @@ func (l *Log) BeginKeyRead(t ring.Token) (Mark, error) {
 		return Mark{}, raft.ErrNoLeader
 	}
 	m, err := l.beginRead(readKey)
-	m.class = uint16(t % tokenClasses)
+	m.class = classOf(t)
 	return m, err
 }
+
+// KnownWrites returns a mark that is Done once the store has the writes of a key that this replica knows to be committed. That needs
+// no other replica. It is never Void, and zero if there is nothing to wait for. The applier does not rest beside such reads.
+func (l *Log) KnownWrites(t ring.Token) Mark {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.applier.hurry()
+	applied, last := l.node.Copy().Applied, l.node.Commit()
+	if next, _ := l.node.Since(applied); applied < last && next[last-applied-1].Term == l.node.Term() {
+		last = min(last, l.lastTouch(classOf(t)))
+	}
+	if last <= applied {
+		return Mark{}
+	}
+	return Mark{reads: readKnown, seen: last}
+}
+
+func classOf(t ring.Token) uint16 { return uint16(t % tokenClasses) }
 
 // checkKeyRead follows the arrival of the entries up to the read index. The caller holds mu.
 func (l *Log) checkKeyRead(m *Mark) Outcome {
@@ -51,7 +69,7 @@ func (l *Log) lastTouch(class uint16) raft.Index {
 	for _, e := range entries {
 		offset, _ := parseEntry(&e, e.Data) // it was checked when it came
 		for token := range replica.TokensOf(e.Data[offset:]) {
-			t.last[token%tokenClasses] = e.Index
+			t.last[classOf(token)] = e.Index
 		}
 		t.scanned = e.Index
 	}

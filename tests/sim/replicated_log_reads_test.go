@@ -112,15 +112,25 @@ func TestLogServesEachLevel(t *testing.T) {
 	})
 }
 
-// Such a read may miss a write. But the applier of a busy log must not rest beside it, or it would miss nearly all of them.
-func TestLogKeepsTheStoreFreshForReadsOfOneReplica(t *testing.T) {
+func TestLogShowsAReadOfOneReplicaTheWritesOfItsNode(t *testing.T) {
+	atLeaderAndFollower(t, func(s logScene, m *machine) {
+		writer, reader := s.at(m), s.at(m)
+		reader.expect("quorum set r one -> OK")
+		for n := 1; n <= 100 && !t.Failed(); n += 2 {
+			writer.expect(fmt.Sprint("incr n -> ", n))
+			reader.expect(fmt.Sprint("get n -> ", n), fmt.Sprint("incr n -> ", n+1), fmt.Sprint("get n -> ", n+1))
+		}
+	})
+}
+
+func TestLogDelaysNoInfoWithoutAMajority(t *testing.T) {
 	inLogScene(t, func(s logScene) {
-		c := s.at(s.leader)
-		c.expect("quorum set r one -> OK")
-		for n := 1; n <= 100 && !t.Failed(); n++ {
-			c.expect(fmt.Sprint("incr n -> ", n))
-			s.runFor(2 * time.Millisecond)
-			c.expect(fmt.Sprint("get n -> ", n))
+		for _, m := range s.followers {
+			m.kill()
+		}
+		s.runFor(5 * time.Second)
+		if took := s.took("info keyspace -> "); took > 50*time.Millisecond {
+			t.Errorf("INFO takes %v", took)
 		}
 	})
 }

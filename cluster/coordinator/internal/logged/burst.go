@@ -85,7 +85,7 @@ func (c *Coordinator) runBurst(v *quorum.View, r *op.Request, commands []op.Plai
 	c.node.CountPlain(r, commands[:n])
 	w := b.leaveReplies(r, n)
 	if keepsRequest {
-		w.keepRequest(r)
+		w.kept.keep(r)
 	}
 	c.Await(&b.run, &b.to, len(r.Out), w)
 	return n
@@ -112,7 +112,7 @@ func (b *burst) admit(v *quorum.View, r *op.Request, t ring.Token) bool {
 	b.to.Aim(v, replica.Key{Token: t}, levels)
 	b.to.Strict, b.to.Deadline, b.cmd.Began = true, node.Deadline(now, timeout, levels.Limit), now
 	asksMajority := err == nil && above == 0
-	if node.NoticePause(now); !asksMajority || v.Leaving || !reachesMajority(v, b.to.Partition) {
+	if node.NoticePause(now); !asksMajority || v.Leaving || !v.ReachesMajority(b.to.Partition) {
 		return false
 	}
 	if r.Op.Write && !b.takesWrites(r, now) {

@@ -20,7 +20,7 @@ type replies struct {
 	commands int
 	entries  []proposedEntry // of plain commands
 	changes  []*nodestate.Change
-	kept     keptRequest
+	kept     keptRequest // a transaction or a single read, in case the term ends without it
 }
 
 // proposedEntry is an entry of a burst, with the numbers of the commands and of the changes up to its end.
@@ -29,10 +29,20 @@ type proposedEntry struct {
 	commands, changes int32
 }
 
-// keptRequest is a copy of a transaction or a single read. It runs again if the term ends without it.
+// keptRequest is a copy of a request that may be submitted again.
 type keptRequest struct {
 	mem, key []byte
 	args     [][]byte // empty if there is no such request
+}
+
+func (k *keptRequest) keep(r *op.Request) {
+	k.mem, k.key, k.args = inflight.Keep(k.mem, r.Key, append(k.args, r.Args...))
+}
+
+// giveTo makes the request refer to the copy, for as long as it needs that.
+func (k *keptRequest) giveTo(r *op.Request) {
+	r.Key, r.Args, r.NoCopy = k.key, k.args, false
+	*k = keptRequest{}
 }
 
 // noteEntry follows the last of so many commands. It notes the entry of those that have just run, if they have one.
@@ -51,11 +61,6 @@ func (b *burst) leaveReplies(r *op.Request, commands int) *replies {
 	w.entries, w.changes = append(w.entries, b.entries...), append(w.changes, b.changes...)
 	w.grant, b.to.Grant = b.to.Grant, b.to.Grant.Copy()
 	return w
-}
-
-func (w *replies) keepRequest(r *op.Request) {
-	k := &w.kept
-	k.mem, k.key, k.args = inflight.Keep(k.mem, r.Key, append(k.args, r.Args...))
 }
 
 // Committed implements Waiter.
@@ -96,8 +101,8 @@ func (w *replies) lastCommitted(err error) (last proposedEntry) {
 // runAgain passes the kept request to the next leader.
 func (w *replies) runAgain() {
 	c, r := w.c, w.request
-	r.Key, r.Args, r.NoCopy, r.IsCounted = w.kept.key, w.kept.args, false, true
-	w.kept = keptRequest{} // the request may refer to that memory for longer
+	w.kept.giveTo(r)
+	r.IsCounted = true
 	w.free()
 	c.Forward(c.node.View(), r)
 }

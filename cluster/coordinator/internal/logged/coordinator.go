@@ -135,9 +135,3 @@ func (c *Coordinator) Forward(v *quorum.View, r *op.Request) {
 func queryOf(key replica.Key, args [][]byte, agreed uint64) reads.Query {
 	return reads.Query{Key: key, Args: args, Agreed: agreed, Strict: true, Pending: true, Large: true}
 }
-
-// reachesMajority reports whether enough replicas can be reached to commit an entry.
-func reachesMajority(v *quorum.View, p ring.Partition) bool {
-	usable, _ := v.Reachable(p)
-	return 2*bits.OnesCount64(usable&v.Placements[p].All()) > v.Placements[p].N
-}

@@ -12,7 +12,8 @@
 //
 // Each of them has a Run (run.go), makes its versions with a replicate.Runner, and ends with Coordinator.Await (wait.go).
 // A read is a burst of one command at the leader. A follower reads its store after a read index (read.go). If neither can run at
-// once, the read becomes a query. A request that asks for more than a majority waits for that afterwards (level.go).
+// once, the read becomes a query. A request that asks for more than a majority waits for that afterwards (level.go). A read that
+// asks for less waits only for the local applier (read_stores.go).
 //
 // # Invariants
 //

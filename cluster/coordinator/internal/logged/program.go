@@ -41,7 +41,7 @@ func (c *Coordinator) RunProgram(v *quorum.View, r *op.Request) (hasRun bool) {
 	}
 	c.node.CountWrite(r)
 	w := b.leaveReplies(r, 1)
-	w.keepRequest(r)
+	w.kept.keep(r)
 	c.Await(&b.run, &b.to, len(r.Out)+len(w.kept.mem), w)
 	return true
 }

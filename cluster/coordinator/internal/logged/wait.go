@@ -75,7 +75,7 @@ func (w *wait) Wake(id uint64, why inflight.Reason) {
 		return
 	}
 	now := time.Now()
-	if reachesMajority(node.View(), w.partition) && (!w.isSigned || w.log.Status().IsServing) {
+	if node.View().ReachesMajority(w.partition) && (!w.isSigned || w.log.Status().IsServing) {
 		w.deadline.AwaitHeard(now)
 	}
 	if w.deadline.Left(now) > inflight.Tick {
