@@ -22,7 +22,8 @@
 //  1. Events.EndTurn writes the log and sends the messages to other nodes.
 //  2. Session.Flush of each touched session sends its replies.
 //
-// So one write to the log covers all clients of the turn, and no reply is sent before that write.
+// So one write to the log covers all clients of the turn, and no reply is sent before that write. While the loop
+// finds more input, the messages of several turns may leave together (Events.EndTurnOrGather).
 //
 // A session may keep replies back for a later turn: while they wait for a flush of the log, or with Conn.Hold
 // if more replies to the same packet are due.

@@ -100,7 +100,7 @@ func newEngine(o Options, events Events, lobby *lobby) (engine, error) {
 		l.ownsLoops = true
 	}
 	l.open, l.cancel = context.WithCancel(context.Background())
-	l.each(func(e *eventLoop) { e.events, e.linger = l.events, l.linger })
+	l.each(func(e *eventLoop) { e.events, e.linger, e.mayGather = l.events, l.linger, true })
 	return l, nil
 }
 
@@ -164,6 +164,7 @@ func (l *loopEngine) close() error {
 				c.end(nil)
 			}
 		}
+		e.endGathering()
 		e.events = nil
 	})
 	return nil

@@ -54,6 +54,9 @@ type Events interface {
 	Open(c Conn) Session
 	// EndTurn commits the writes of a turn and sends its messages to other nodes.
 	EndTurn()
+	// EndTurnOrGather is EndTurn that may keep messages back, so that later input shares their flush. After true the loop
+	// ends another turn before it sleeps.
+	EndTurnOrGather() (isGathering bool)
 }
 
 // Work is a task for the event loop of a connection.

@@ -35,6 +35,8 @@ type echo struct {
 	ended    chan error
 
 	interrupts atomic.Bool
+
+	gathers, isGathering atomic.Bool
 }
 
 func newEcho() *echo {
@@ -54,7 +56,13 @@ func (e *echo) Open(c Conn) Session {
 	return s
 }
 
-func (e *echo) EndTurn() { e.turns.Add(1) }
+func (e *echo) EndTurn() { e.turns.Add(1); e.isGathering.Store(false) }
+
+func (e *echo) EndTurnOrGather() bool {
+	e.turns.Add(1)
+	e.isGathering.Store(e.gathers.Load())
+	return e.gathers.Load()
+}
 
 type echoSession struct {
 	echo     *echo
@@ -226,6 +234,18 @@ func TestEcho(t *testing.T) {
 		}
 		if e.turns.Load() == 0 {
 			t.Error("no turn was ended")
+		}
+	})
+}
+
+func TestGatheringEndsWithTheInput(t *testing.T) {
+	contract(t, func(t *testing.T, e *echo, dial func() net.Conn) {
+		e.gathers.Store(true)
+		ask(t, dial(), "hello", "hello")
+		for began := time.Now(); e.isGathering.Load(); time.Sleep(time.Millisecond) {
+			if time.Since(began) > testLinger {
+				t.Fatal("the loop sleeps on what it has gathered")
+			}
 		}
 	})
 }

@@ -17,6 +17,8 @@ type turn struct {
 	events    Events // nil on loops without clients
 	openBatch Stream // a stream whose batch this turn must end, or nil
 	wake      func() // makes the loop call run soon; safe for any goroutine
+	// mayGather says that the loop looks at isGathering before it sleeps; see Events.EndTurnOrGather.
+	mayGather, isGathering bool
 
 	scheduled atomic.Bool // a call of run is pending
 	inBatch   atomic.Bool // a Batch will call schedule
@@ -67,9 +69,12 @@ func (t *turn) run() {
 // clients and streams.
 func (t *turn) end() {
 	streamed := t.openBatch
-	if t.openBatch = nil; t.events != nil {
+	switch t.openBatch = nil; {
+	case t.events != nil && t.mayGather:
+		t.isGathering = t.events.EndTurnOrGather()
+	case t.events != nil:
 		t.events.EndTurn()
-	} else if streamed != nil {
+	case streamed != nil:
 		streamed.EndBatch()
 	}
 }

@@ -35,6 +35,8 @@ type Requests interface {
 	distanceReporter
 	// SetPrograms sets the interpreter of transactions.
 	SetPrograms(op.Programs)
+	// EndTurnOrGather is that of resp.Events.
+	EndTurnOrGather() (isGathering bool)
 	// AfterTurn calls a function at the end of each batch of completions, so that one call wakes an event loop for all.
 	AfterTurn(fn func())
 	// Flusher lets replies wait for the disk. LogFrom and CommitFailedSince tell which of them a failed commit concerns.

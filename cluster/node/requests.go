@@ -72,6 +72,12 @@ func (q *Requests) EndTurn() {
 	q.commits.EndTurn()
 }
 
+// EndTurnOrGather is EndTurn for an event loop. After true it has to end another turn before it sleeps; see replog.Ending.
+func (q *Requests) EndTurnOrGather() (isGathering bool) {
+	q.coord.RunBatches()
+	return q.commits.endTurn(true)
+}
+
 // AfterTurn has fn called at the end of every turn, when all requests are complete that the turn
 // completed. fn must not block.
 func (q *Requests) AfterTurn(fn func()) { q.commits.AfterTurn(fn) }

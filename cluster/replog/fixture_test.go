@@ -272,7 +272,7 @@ func (p *process) hurryAll() {
 }
 
 func (p *process) endTurn() {
-	for l := p.opened.Load(); l != nil && l.EndTurn(); {
+	for l := p.opened.Load(); l != nil && l.EndTurn(false).HasEndedWaits; {
 	}
 	p.mu.Lock()
 	if len(p.outbox) > 0 && p.db.WriteLog() == nil {

@@ -1,6 +1,7 @@
 package replog
 
 import (
+	"slices"
 	"time"
 
 	"kvstore/cluster/raft"
@@ -11,10 +12,12 @@ import (
 //
 //   - It has one trip under way at a time. Later entries wait for its commit, and then leave together. They would have
 //     waited for the end of that flush anyway.
+//   - After that commit they also wait while the event loop finds more input, for at most as long as the trip has taken. The
+//     clients that have just got their replies then share the next flush.
 //   - Of two followers, only the one that is further ahead gets each trip at once. The other one gets many in one piece.
 //     That needs the leader's own disk, so it ends while that is slower than both.
 //
-// A trip that is late ends both until the next tick. Reads, and all that a peer asks for, wait for no trip.
+// A trip that is late ends all this until the next tick. Reads, and all that a peer asks for, wait for no trip.
 
 const (
 	// briskTrip is the longest trip of replicas that are near and have fast disks. Others lose more by a wait than they save.
@@ -31,12 +34,13 @@ const (
 
 // pace is what a leader knows of its trips. Log.mu guards it.
 type pace struct {
-	last    raft.Index // the last entry of the trip that is timed, or 0
-	written uint64     // disk.written before that trip
-	began   time.Time
-	late    *time.Timer // fires lateTrip after began, while isSaving
-	ticked  raft.Index  // the commit index at the last tick
-	nearFor int         // the ticks for which the last brisk trip still counts
+	last        raft.Index // the last entry of the trip that is timed, or 0
+	written     uint64     // disk.written before that trip
+	began       time.Time
+	gatherUntil time.Time   // after the last trip
+	late        *time.Timer // fires lateTrip after began, while isSaving
+	ticked      raft.Index  // the commit index at the last tick
+	nearFor     int         // the ticks for which the last brisk trip still counts
 
 	isSaving  bool
 	wasLate   bool  // a trip since the last tick
@@ -56,8 +60,7 @@ func (l *Log) isBusy() bool {
 	return l.node.IsServing() && l.pace.nearFor > 0 && l.node.Commit() >= l.pace.ticked+busyEntries
 }
 
-// holdsRound reports whether a round leaves the node's output for a later one. Otherwise it notes the trip that begins. The
-// caller holds mu.
+// holdsRound reports whether a round leaves the node's output for the end of a trip. The caller holds mu.
 func (l *Log) holdsRound() bool {
 	p := &l.pace
 	if !l.node.IsServing() {
@@ -65,22 +68,36 @@ func (l *Log) holdsRound() bool {
 		return false
 	}
 	if p.last != 0 && p.last <= l.node.Commit() {
-		if p.last = 0; time.Since(p.began) <= briskTrip {
+		now := time.Now()
+		took := now.Sub(p.began)
+		if p.last, p.gatherUntil = 0, now.Add(min(took, briskTrip)); took <= briskTrip {
 			p.nearFor = briskTicks
 		}
 		if p.isLagging = l.disk.finished <= p.written; !p.isSaving && !p.wasLate && l.isBusy() {
 			p.isSaving, p.prompt = true, l.furthest()
 		}
 	}
-	if p.isSaving && !p.isHurried && p.last != 0 {
-		return true
+	return p.isSaving && !p.isHurried && p.last != 0
+}
+
+// gathers reports whether the next trip waits for more input. It does not if a follower's client waits for the news of the last
+// commit. The caller holds mu, and has the driver.
+func (l *Log) gathers() bool {
+	p := &l.pace
+	if !p.isSaving || p.isHurried || slices.ContainsFunc(l.peers, func(f *peer) bool { return f.interest.isWaiting() }) {
+		return false
 	}
-	if p.isHurried = false; p.last == 0 && l.lastProposed() > l.node.Commit() {
+	return time.Now().Before(p.gatherUntil)
+}
+
+// beginTrip comes before a round takes the node's output. The caller holds mu.
+func (l *Log) beginTrip() {
+	p := &l.pace
+	if p.isHurried = false; p.last == 0 && l.node.IsServing() && l.lastProposed() > l.node.Commit() {
 		if p.last, p.written, p.began = l.lastProposed(), l.disk.written, time.Now(); p.isSaving {
 			p.late.Reset(lateTrip)
 		}
 	}
-	return false
 }
 
 // spared returns the follower whose entries may wait in this round, or nil. The caller holds mu.

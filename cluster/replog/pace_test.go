@@ -3,6 +3,7 @@ package replog_test
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"kvstore/cluster/replog"
@@ -77,6 +78,31 @@ func TestBusyLeaderHoldsEntriesButNoReads(t *testing.T) {
 		}
 		leader.expect(last, replog.Done)
 	})
+}
+
+func TestBusyLeaderGathersWhileItsLoopHasInput(t *testing.T) {
+	const flush = time.Millisecond
+	for name, end := range map[string]func(*process){
+		"the input ends": func(p *process) { p.endTurn() },
+		"the time is up": func(p *process) { time.Sleep(flush); p.EndTurn(true) },
+		"a read arrives": func(p *process) { _, _ = p.BeginRead(); p.EndTurn(true) },
+	} {
+		runCluster(t, settings{}, func(c *cluster) {
+			leader := c.becomeBusy(flush)
+			synctest.Wait()
+			before := leader.messages.Load()
+			var last replog.Mark
+			for i := range 20 {
+				if last = leader.propose(fmt.Sprint("key", i), "value"); !leader.EndTurn(true).IsGathering || leader.messages.Load() != before {
+					c.Fatalf("%s: entry %d leaves by itself", name, i)
+				}
+			}
+			if end(leader); leader.messages.Load() != before+2 {
+				c.Errorf("%s: the leader sends %d messages", name, leader.messages.Load()-before)
+			}
+			leader.expect(last, replog.Done)
+		})
+	}
 }
 
 func TestSyncEndsTheRestOfTheApplier(t *testing.T) {

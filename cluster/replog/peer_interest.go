@@ -38,10 +38,13 @@ func (i *interest) note(m *raft.Message, isSpared bool) (mayWait bool) {
 			i.awaited = max(i.awaited, e.Index)
 		}
 	}
-	mayWait = (isOnlyNews || isSpared) && !m.IsJump && i.awaited <= i.commit
+	mayWait = (isOnlyNews || isSpared) && !m.IsJump && !i.isWaiting()
 	i.commit, i.round = max(i.commit, m.Commit.Index), max(i.round, m.Round)
 	return mayWait
 }
+
+// isWaiting reports whether a client of the follower waits for a commit of which that was not told.
+func (i *interest) isWaiting() bool { return i.awaited > i.commit }
 
 // answersClientOf reports whether the data of an entry has a reply that a node passes on at the commit.
 func answersClientOf(id ring.NodeID, data []byte) bool {

@@ -69,7 +69,7 @@ func (r *Run) ProposeSigned(s *Signatures, payload []byte) (index uint64, err er
 		if err := l.reserve(size); err != nil {
 			return 0, err
 		}
-		data = appendEntry(make([]byte, 0, maxEntryHead+size), s.encoded, payload)
+		data = appendEntry(nil, s.encoded, payload) // unlike make, append does not clear the memory first
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

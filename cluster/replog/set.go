@@ -36,9 +36,10 @@ func (s *Set) Of(p ring.Partition) *Log {
 func (s *Set) Add(l *Log) { s.all.Store(new(append(slices.Clip(s.All()), l))) }
 
 // EndTurn is Log.EndTurn for all logs.
-func (s *Set) EndTurn() (hasEndedWaits bool) {
+func (s *Set) EndTurn(mayGather bool) (all Ending) {
 	for _, l := range s.All() {
-		hasEndedWaits = l.EndTurn() || hasEndedWaits
+		end := l.EndTurn(mayGather)
+		all.HasEndedWaits, all.IsGathering = all.HasEndedWaits || end.HasEndedWaits, all.IsGathering || end.IsGathering
 	}
-	return hasEndedWaits
+	return all
 }

@@ -27,6 +27,7 @@ type driver struct {
 	hadHole bool
 	// awaitsRetry says that the engine has refused ready.Write, and that no tick has come since.
 	awaitsRetry bool
+	isGathering bool // in the present round; see Ending
 }
 
 const (
@@ -45,16 +46,24 @@ func (l *Log) markDue() {
 	}
 }
 
+// Ending says why the caller of EndTurn has to call it again.
+type Ending struct {
+	// HasEndedWaits says that a Waiter was called. The next call comes at once, for what that waiter has begun.
+	HasEndedWaits bool
+	// IsGathering says that entries wait for those of the caller's next input; see pace.go. The next call comes after that
+	// input, or without mayGather if there is none.
+	IsGathering bool
+}
+
 // EndTurn does all that has become due: it ends waits, gives the engine one batch, and queues one message for each
-// replica. Its caller then sends the messages, and begins the flush. EndTurn reports whether it has called a Waiter.
-// Then it has to be called again, for what that waiter has begun.
-func (l *Log) EndTurn() (hasEndedWaits bool) {
+// replica. Its caller then sends the messages, and begins the flush. Only an event loop sets mayGather.
+func (l *Log) EndTurn(mayGather bool) (end Ending) {
 	if !l.isDue.Load() && l.tenure() == l.campaignTerm() {
-		return false
+		return end
 	}
 	d := &l.driver
-	for round := 0; l.beginRound(round); round++ {
-		hasEndedWaits = l.endWaits() || hasEndedWaits
+	for round := 0; l.beginRound(round, mayGather); round++ {
+		end = Ending{HasEndedWaits: l.endWaits() || end.HasEndedWaits, IsGathering: d.isGathering}
 		if d.awaitsRetry {
 			continue
 		}
@@ -64,12 +73,12 @@ func (l *Log) EndTurn() (hasEndedWaits bool) {
 		}
 		l.finishRound()
 	}
-	return hasEndedWaits
+	return end
 }
 
 // beginRound takes what has become due, and reports whether the caller has the driver. From the second round on, the
 // caller has had it.
-func (l *Log) beginRound(round int) bool {
+func (l *Log) beginRound(round int, mayGather bool) bool {
 	d := &l.driver
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -87,7 +96,9 @@ func (l *Log) beginRound(round int) bool {
 	d.isTaken, d.isAskedAgain = true, false
 	d.spent = l.followTenure()
 	d.awaitsRetry, l.disk.isRetryDue = l.disk.refusesWrite && !l.disk.isRetryDue, false
-	if !l.disk.refusesWrite && !l.holdsRound() {
+	isHeld := l.disk.refusesWrite || l.holdsRound()
+	if d.isGathering = !isHeld && mayGather && l.gathers(); !isHeld && !d.isGathering {
+		l.beginTrip()
 		d.spared = l.spared()
 		d.ready = l.node.Ready()
 		d.size = sizeOf(d.ready.Write.Entries)
@@ -96,7 +107,7 @@ func (l *Log) beginRound(round int) bool {
 		p.beginRound()
 	}
 	d.ended = l.takeEnded(d.ended)
-	l.isDue.Store(false)
+	l.isDue.Store(d.isGathering)
 	return true
 }
 
@@ -189,7 +200,7 @@ func (l *Log) runDriver() {
 		case <-l.driver.wake:
 		case <-l.driver.handedOver:
 			l.finishRound()
-			l.beginRound(maxRounds) // gives the driver back
+			l.beginRound(maxRounds, false) // gives the driver back
 		case <-l.pace.late.C:
 			if !l.o.Work.AwaitRunning(l.o.Stopped) {
 				return
