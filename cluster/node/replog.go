@@ -68,6 +68,10 @@ func (s *replicatedLogs) Reaches(id ring.NodeID) bool {
 	return isUsable && n.wired.isOpen.Load() && n.rpc.Speaks(id) >= logProtocol
 }
 
+func (s *replicatedLogs) Distance(id ring.NodeID) time.Duration {
+	return s.n.Coordination.PeerOf(id).Distance()
+}
+
 func (s *replicatedLogs) Send(to ring.NodeID, m *wire.Message) error {
 	m.Epoch, m.LogFrom = s.n.ring.Epoch(), s.n.commits.logFrom.Load()
 	return s.n.send(to, rpc.Foreground, m)

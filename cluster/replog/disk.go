@@ -2,6 +2,7 @@ package replog
 
 import (
 	"errors"
+	"time"
 
 	"kvstore/cluster/flush"
 	"kvstore/cluster/raft"
@@ -13,6 +14,10 @@ type disk struct {
 	// written is the last write that the engine has taken, and flushing the last one of those that waits or has waited
 	// for a flush. All up to finished have ended, and the node knows that of those up to reported.
 	written, flushing, finished, reported uint64
+	// flushBegan is the time of the last write that has found no flush under way. flushTook is the time from then until the
+	// end of the last flush, or 0 after a write that needs none.
+	flushBegan time.Time
+	flushTook  time.Duration
 	// repaired is raft.State.Repaired of the last write.
 	repaired raft.Index
 	// refusesWrite says that the driver keeps a write which the engine has refused. refusesFlush says that the last
@@ -61,9 +66,12 @@ func (l *Log) noteWritten(number uint64, needsFlush bool) {
 	d := &l.disk
 	switch d.written = number; {
 	case needsFlush:
+		if d.finished >= d.flushing {
+			d.flushBegan = time.Now()
+		}
 		d.flushing = number
 	case d.finished >= d.flushing:
-		d.finished, l.driver.isAskedAgain = number, true
+		d.finished, d.flushTook, l.driver.isAskedAgain = number, 0, true
 		l.reportStored()
 	}
 }
@@ -81,6 +89,7 @@ func (w *flushWaiter) Flushed(number uint64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	d := &l.disk
+	d.flushTook = time.Since(d.flushBegan)
 	switch d.refusesFlush = err != nil; {
 	case err != nil:
 		l.markDue()

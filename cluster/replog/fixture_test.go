@@ -46,9 +46,10 @@ type cluster struct {
 }
 
 type settings struct {
-	size   int
-	isLazy bool
-	limits replog.Limits
+	size     int
+	isLazy   bool
+	distance time.Duration // as the transport reports it
+	limits   replog.Limits
 }
 
 // machine is what outlasts a process.
@@ -228,6 +229,8 @@ func (p *process) Promise(_ ring.Partition, term vclock.Term) error {
 }
 
 func (p *process) Reaches(ring.NodeID) bool { return true }
+
+func (p *process) Distance(ring.NodeID) time.Duration { return p.c.distance }
 
 var errUnreachable = errors.New("unreachable")
 

@@ -59,6 +59,8 @@ type Options struct {
 type Transport interface {
 	// Reaches reports whether messages may go to a node, and come from it.
 	Reaches(id ring.NodeID) bool
+	// Distance returns the time of a quick round trip to a node.
+	Distance(id ring.NodeID) time.Duration
 	// Send queues a message until the turn ends. The message leaves after the engine's log has been written.
 	Send(to ring.NodeID, m *wire.Message) error
 }

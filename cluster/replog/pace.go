@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/raft"
+	"kvstore/cluster/rpc/wire"
 )
 
 // A trip is some entries on their way from the leader to their commit. It costs each replica a flush and several wakeups,
@@ -17,13 +18,15 @@ import (
 //   - Of two followers, only the one that is further ahead gets each trip at once. The other one gets many in one piece.
 //     That needs the leader's own disk, so it ends while that is slower than both.
 //
-// A trip that is late ends all this until the next tick. Reads, and all that a peer asks for, wait for no trip.
+// A trip that is late ends all this until its commit. Reads, and all that a peer asks for, wait for no trip.
 
 const (
-	// briskTrip is the longest trip of replicas that are near and have fast disks. Others lose more by a wait than they save.
-	// Load makes trips longer too, so one such trip counts for briskTicks.
+	// briskTrip bounds the flush and the round trip of a follower that is near and has a fast disk. Others lose more by a wait
+	// than they save. The follower judges that, because a busy leader is slow to notice the end of a trip. Load makes flushes
+	// longer too, so one acknowledgement with flagBrisk counts for briskTicks.
 	briskTrip  = 3 * time.Millisecond
 	briskTicks = 100
+	flagBrisk  = wire.Idle
 	// busyEntries is how many entries between two ticks make a log busy.
 	busyEntries = 5
 	// promptTicks is for how long a follower stays the prompt one, unless a trip is late. Steady work takes it fewer wakeups.
@@ -40,10 +43,9 @@ type pace struct {
 	gatherUntil time.Time   // after the last trip
 	late        *time.Timer // fires lateTrip after began, while isSaving
 	ticked      raft.Index  // the commit index at the last tick
-	nearFor     int         // the ticks for which the last brisk trip still counts
+	nearFor     int         // the ticks for which the last flagBrisk still counts
 
 	isSaving  bool
-	wasLate   bool  // a trip since the last tick
 	isLagging bool  // the last trip has ended without the leader's disk
 	isHurried bool  // the next round has something that must not wait
 	prompt    *peer // the follower that gets each trip at once
@@ -53,6 +55,20 @@ type pace struct {
 func (p *pace) init() {
 	p.late = time.NewTimer(lateTrip)
 	p.late.Stop()
+}
+
+// paceFlags returns those of a message for a peer.
+func (l *Log) paceFlags(p *peer) wire.Flags {
+	isBrisk := l.driver.flushTook+l.o.Transport.Distance(p.id) <= briskTrip
+	return wire.Flags(bit(isBrisk, byte(flagBrisk)))
+}
+
+// noteStored follows an acknowledgement. The caller holds mu.
+func (l *Log) noteStored(by *peer, stored raft.Index) {
+	if stored > by.stored && by.flags&flagBrisk != 0 {
+		l.pace.nearFor = briskTicks
+	}
+	by.stored = stored
 }
 
 // isBusy reports whether the trips since the last tick are worth saving. The caller holds mu.
@@ -69,11 +85,8 @@ func (l *Log) holdsRound() bool {
 	}
 	if p.last != 0 && p.last <= l.node.Commit() {
 		now := time.Now()
-		took := now.Sub(p.began)
-		if p.last, p.gatherUntil = 0, now.Add(min(took, briskTrip)); took <= briskTrip {
-			p.nearFor = briskTicks
-		}
-		if p.isLagging = l.disk.finished <= p.written; !p.isSaving && !p.wasLate && l.isBusy() {
+		p.last, p.gatherUntil = 0, now.Add(min(now.Sub(p.began), briskTrip))
+		if p.isLagging = l.disk.finished <= p.written; !p.isSaving && l.isBusy() {
 			p.isSaving, p.prompt = true, l.furthest()
 		}
 	}
@@ -116,7 +129,7 @@ func (l *Log) endIfLate() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if p := &l.pace; p.isSaving && p.last > l.node.Commit() && time.Since(p.began) >= lateTrip {
-		p.isSaving, p.wasLate = false, true
+		p.isSaving = false
 		l.node.Tick() // its probes take along what waits for a follower
 		l.markDue()
 	}
@@ -128,10 +141,10 @@ func (l *Log) reviewPace() {
 	if p.isSaving = l.isBusy(); p.isSaving && p.last != 0 {
 		p.late.Reset(lateTrip - time.Since(p.began))
 	}
-	if p.promptFor--; p.promptFor <= 0 || p.wasLate {
+	if p.promptFor--; p.promptFor <= 0 {
 		p.prompt, p.promptFor = l.furthest(), promptTicks
 	}
-	p.nearFor, p.ticked, p.isHurried, p.wasLate = max(p.nearFor-1, 0), l.node.Commit(), true, false
+	p.nearFor, p.ticked, p.isHurried = max(p.nearFor-1, 0), l.node.Commit(), true
 }
 
 // furthest returns the follower that has stored most, and of equal ones the prompt one. The caller holds mu.

@@ -32,12 +32,17 @@ func (c *cluster) becomeBusy(flush time.Duration) (leader *process) {
 }
 
 func TestBusyLeaderSparesAFollowerOnlyIfTripsAreShort(t *testing.T) {
-	for flush, spares := range map[time.Duration]bool{time.Millisecond: true, 10 * time.Millisecond: false} {
-		runCluster(t, settings{}, func(c *cluster) {
+	const ms = time.Millisecond
+	for _, tc := range []struct {
+		flush, distance time.Duration
+		spares          bool
+	}{{ms, ms, true}, {10 * ms, 0, false}, {ms, 10 * ms, false}} {
+		runCluster(t, settings{distance: tc.distance}, func(c *cluster) {
+			flush, spares := tc.flush, tc.spares
 			writes, longest := c.becomeBusy(flush).keepWriting(300 * time.Millisecond)
 			fewest := min(c.machines[1].flushes.Load(), c.machines[2].flushes.Load())
 			if fewest < writes/4 != spares || longest > flush {
-				c.Errorf("flushes of %v: a follower makes %d for %d writes, which take up to %v", flush, fewest, writes, longest)
+				c.Errorf("%+v: a follower makes %d flushes for %d writes, which take up to %v", tc, fewest, writes, longest)
 			}
 			settle()
 			c.expectEqual(10)

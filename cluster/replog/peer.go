@@ -34,6 +34,7 @@ type peer struct {
 	contact
 	incoming incoming
 	stored   raft.Index // by its last acknowledgement
+	flags    wire.Flags // of its last message
 
 	// These belong to the driver. seen is the contact at the beginning of the round.
 	seen     contact
@@ -99,7 +100,11 @@ func (l *Log) sendMessage(p *peer, m *raft.Message) {
 		p.outgoing.add(m, p.seen.ticks)
 		return
 	}
-	l.sendWhole(p, m, wire.Flags(bit(mayWait, byte(wire.Later))))
+	flags := wire.Flags(bit(mayWait, byte(wire.Later)))
+	if m.Type == raft.MsgAppendReply {
+		flags |= l.paceFlags(p)
+	}
+	l.sendWhole(p, m, flags)
 }
 
 func (l *Log) sendWhole(p *peer, m *raft.Message, flags wire.Flags) {
@@ -138,6 +143,7 @@ func (l *Log) Receive(from ring.NodeID, m *wire.Message) error {
 	if l.disk.refusesWrite {
 		return nil
 	}
+	p.flags = m.Flags
 	if l.markDue(); sender != p.edition {
 		p.edition = sender
 		l.forget(p)
@@ -163,7 +169,7 @@ func (l *Log) step(from *peer, encoded []byte) error {
 	if err == nil && !l.ignores(m, from) {
 		m.From, m.To = from.id, l.o.Self
 		if m.Type == raft.MsgAppendReply {
-			from.stored = m.Stored
+			l.noteStored(from, m.Stored)
 		} else {
 			l.pace.isHurried = true
 		}

@@ -17,14 +17,15 @@ type driver struct {
 	wake, handedOver chan struct{}
 
 	// The rest belongs to the holder.
-	ready   raft.Ready
-	size    int   // of the entries in ready.Write
-	spared  *peer // see Log.spared
-	ended   []wait
-	spent   vclock.Term
-	message wire.Message // memory for the next one, and encoded for its body
-	encoded []byte
-	hadHole bool
+	ready     raft.Ready
+	size      int           // of the entries in ready.Write
+	spared    *peer         // see Log.spared
+	flushTook time.Duration // that of disk
+	ended     []wait
+	spent     vclock.Term
+	message   wire.Message // memory for the next one, and encoded for its body
+	encoded   []byte
+	hadHole   bool
 	// awaitsRetry says that the engine has refused ready.Write, and that no tick has come since.
 	awaitsRetry bool
 	isGathering bool // in the present round; see Ending
@@ -94,7 +95,7 @@ func (l *Log) beginRound(round int, mayGather bool) bool {
 		return false
 	}
 	d.isTaken, d.isAskedAgain = true, false
-	d.spent = l.followTenure()
+	d.spent, d.flushTook = l.followTenure(), l.disk.flushTook
 	d.awaitsRetry, l.disk.isRetryDue = l.disk.refusesWrite && !l.disk.isRetryDue, false
 	isHeld := l.disk.refusesWrite || l.holdsRound()
 	if d.isGathering = !isHeld && mayGather && l.gathers(); !isHeld && !d.isGathering {
