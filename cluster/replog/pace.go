@@ -43,7 +43,6 @@ type pace struct {
 	gatherUntil time.Time   // after the last trip
 	late        *time.Timer // fires lateTrip after began, while isSaving
 	ticked      raft.Index  // the commit index at the last tick
-	nearFor     int         // the ticks for which the last flagBrisk still counts
 
 	isSaving  bool
 	isLagging bool  // the last trip has ended without the leader's disk
@@ -66,14 +65,19 @@ func (l *Log) paceFlags(p *peer) wire.Flags {
 // noteStored follows an acknowledgement. The caller holds mu.
 func (l *Log) noteStored(by *peer, stored raft.Index) {
 	if stored > by.stored && by.flags&flagBrisk != 0 {
-		l.pace.nearFor = briskTicks
+		by.briskFor = briskTicks
 	}
 	by.stored = stored
 }
 
 // isBusy reports whether the trips since the last tick are worth saving. The caller holds mu.
 func (l *Log) isBusy() bool {
-	return l.node.IsServing() && l.pace.nearFor > 0 && l.node.Commit() >= l.pace.ticked+busyEntries
+	brisk := 1 // replicas, with the leader
+	for _, follower := range l.peers {
+		brisk += min(follower.briskFor, 1)
+	}
+	isNear := len(l.peers) > 0 && 2*brisk > len(l.o.Replicas)
+	return isNear && l.node.IsServing() && l.node.Commit() >= l.pace.ticked+busyEntries
 }
 
 // holdsRound reports whether a round leaves the node's output for the end of a trip. The caller holds mu.
@@ -144,14 +148,20 @@ func (l *Log) reviewPace() {
 	if p.promptFor--; p.promptFor <= 0 {
 		p.prompt, p.promptFor = l.furthest(), promptTicks
 	}
-	p.nearFor, p.ticked, p.isHurried = max(p.nearFor-1, 0), l.node.Commit(), true
+	for _, follower := range l.peers {
+		follower.briskFor = max(follower.briskFor-1, 0)
+	}
+	p.ticked, p.isHurried = l.node.Commit(), true
 }
 
-// furthest returns the follower that has stored most, and of equal ones the prompt one. The caller holds mu.
+// furthest returns the follower that has stored most. Of equal ones that is a brisk one, or else the prompt one. The caller holds mu.
 func (l *Log) furthest() *peer {
 	first := l.pace.prompt
 	for _, follower := range l.peers {
-		if first == nil || follower.stored > first.stored {
+		switch {
+		case first == nil, follower.stored > first.stored:
+			first = follower
+		case follower.stored == first.stored && follower.briskFor > 0 && first.briskFor == 0:
 			first = follower
 		}
 	}

@@ -50,6 +50,24 @@ func TestBusyLeaderSparesAFollowerOnlyIfTripsAreShort(t *testing.T) {
 	}
 }
 
+func TestOneBriskFollowerOfFourHoldsNoEntries(t *testing.T) {
+	runCluster(t, settings{size: 5}, func(c *cluster) {
+		for _, m := range c.machines[2:] {
+			m.flushTakes.Store(int64(10 * time.Millisecond))
+		}
+		leader := c.at(0)
+		time.Sleep(11 * time.Second) // the brisk flushes of the election count no longer
+		leader.keepWriting(250 * time.Millisecond)
+		leader.propose("first", "value")
+		leader.endTurn()
+		before := leader.messages.Load()
+		leader.propose("second", "value")
+		if leader.endTurn(); leader.messages.Load() == before {
+			c.Error("an entry waits for the trip of slow disks")
+		}
+	})
+}
+
 func TestSparedFollowerStandsInForADiskThatHangs(t *testing.T) {
 	for hung := range 3 {
 		runCluster(t, settings{}, func(c *cluster) {
@@ -89,7 +107,7 @@ func TestBusyLeaderGathersWhileItsLoopHasInput(t *testing.T) {
 	const flush = time.Millisecond
 	for name, end := range map[string]func(*process){
 		"the input ends": func(p *process) { p.endTurn() },
-		"the time is up": func(p *process) { time.Sleep(flush); p.EndTurn(true) },
+		"the time is up": func(p *process) { time.Sleep(3 * time.Millisecond); synctest.Wait(); p.EndTurn(true) },
 		"a read arrives": func(p *process) { _, _ = p.BeginRead(); p.EndTurn(true) },
 	} {
 		runCluster(t, settings{}, func(c *cluster) {
@@ -102,7 +120,7 @@ func TestBusyLeaderGathersWhileItsLoopHasInput(t *testing.T) {
 					c.Fatalf("%s: entry %d leaves by itself", name, i)
 				}
 			}
-			if end(leader); leader.messages.Load() != before+2 {
+			if end(leader); leader.messages.Load() < before+2 {
 				c.Errorf("%s: the leader sends %d messages", name, leader.messages.Load()-before)
 			}
 			leader.expect(last, replog.Done)

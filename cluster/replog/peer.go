@@ -35,6 +35,7 @@ type peer struct {
 	incoming incoming
 	stored   raft.Index // by its last acknowledgement
 	flags    wire.Flags // of its last message
+	briskFor int        // the ticks for which its last flagBrisk still counts
 
 	// These belong to the driver. seen is the contact at the beginning of the round.
 	seen     contact

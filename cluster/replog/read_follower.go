@@ -31,15 +31,22 @@ func (l *Log) BeginKeyRead(t ring.Token) (Mark, error) {
 	return m, err
 }
 
-// KnownWrites returns a mark that is Done once the store has the writes of a key that this replica knows to be committed. That needs
-// no other replica. It is never Void, and zero if there is nothing to wait for. The applier does not rest beside such reads.
+// KnownWrites returns a mark that is Done once the store has each write of a key whose reply this node may have passed on. It is
+// never Void, and zero if there is nothing to wait for. The applier does not rest beside such reads. A turn has to end afterwards.
 func (l *Log) KnownWrites(t ring.Token) Mark {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.applier.hurry()
 	applied, last := l.node.Copy().Applied, l.node.Commit()
-	if next, _ := l.node.Since(applied); applied < last && next[last-applied-1].Term == l.node.Term() {
-		last = min(last, l.lastTouch(classOf(t)))
+	if entries, _ := l.node.Since(applied); len(entries) > 0 && entries[len(entries)-1].Term == l.node.Term() {
+		switch touch := l.lastTouch(classOf(t)); {
+		case touch <= last:
+			last = touch
+		case !l.node.IsServing(): // the leader's reply may overtake the news of its commit, which a read index hurries
+			if _, err := l.beginRead(readKey); err == nil {
+				last = touch
+			}
+		}
 	}
 	if last <= applied {
 		return Mark{}

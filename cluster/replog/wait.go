@@ -82,10 +82,15 @@ func (l *Log) Wait(ctx context.Context, m Mark) Outcome {
 		return outcome
 	case <-ctx.Done():
 	}
+	l.Abandon(decided, 0)
+	return Pending
+}
+
+// Abandon drops a wait of Await. Its waiter may be called all the same.
+func (l *Log) Abandon(by Waiter, id uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.waits.marks = slices.DeleteFunc(l.waits.marks, func(w markWait) bool { return w.by == Waiter(decided) })
-	return Pending
+	l.waits.marks = slices.DeleteFunc(l.waits.marks, func(w markWait) bool { return w.id == id && w.by == by })
 }
 
 // blocked is the waiter of Wait.

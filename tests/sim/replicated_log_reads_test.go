@@ -117,6 +117,10 @@ func TestLogShowsAReadOfOneReplicaTheWritesOfItsNode(t *testing.T) {
 		writer, reader := s.at(m), s.at(m)
 		reader.expect("quorum set r one -> OK")
 		for n := 1; n <= 100 && !t.Failed(); n += 2 {
+			if n == 51 { // from here on the leader itself replies
+				s.leader.up().Hub().SetEvents("KA")
+				s.at(s.leader).subscribeTo("__keyspace@0__:*")
+			}
 			writer.expect(fmt.Sprint("incr n -> ", n))
 			reader.expect(fmt.Sprint("get n -> ", n), fmt.Sprint("incr n -> ", n+1), fmt.Sprint("get n -> ", n+1))
 		}

@@ -97,6 +97,7 @@ func (f *followerRead) Decided(id uint64, o replog.Outcome) {
 // Wake implements inflight.Waiter: this follower lags, or its leader is silent.
 func (f *followerRead) Wake(id uint64, _ inflight.Reason) {
 	if f.c.node.Waiters.Remove(id) {
+		f.log.Abandon(f, id)
 		f.query(false)
 	}
 }

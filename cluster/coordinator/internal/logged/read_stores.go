@@ -13,12 +13,13 @@ import (
 // removes that id owns it.
 type storesRead struct {
 	c       *Coordinator
+	log     *replog.Log
 	request *op.Request
 	kept    keptRequest
 }
 
 // ReadStores begins a read for which ReadsStores holds. A write is acknowledged before any store has it. So the read first
-// waits until the local store has the committed writes of its key, and a client finds its own. After lagsAfter it goes on without them.
+// waits until the local store has those of its key, and a client finds its own. After lagsAfter it goes on without them.
 func (c *Coordinator) ReadStores(v *quorum.View, r *op.Request) {
 	var mark replog.Mark
 	log := c.LogOf(v, r.DB)
@@ -29,7 +30,7 @@ func (c *Coordinator) ReadStores(v *quorum.View, r *op.Request) {
 		c.reads.Submit(v, r)
 		return
 	}
-	s := &storesRead{c: c, request: r}
+	s := &storesRead{c: c, log: log, request: r}
 	s.kept.keep(r)
 	id, ok := c.node.Waiters.Add(s, len(s.kept.mem))
 	if !ok {
@@ -43,14 +44,17 @@ func (c *Coordinator) ReadStores(v *quorum.View, r *op.Request) {
 }
 
 // Decided implements replog.Waiter.
-func (s *storesRead) Decided(id uint64, _ replog.Outcome) { s.Wake(id, inflight.WakeDeadline) }
-
-// Wake implements inflight.Waiter.
-func (s *storesRead) Wake(id uint64, _ inflight.Reason) {
+func (s *storesRead) Decided(id uint64, _ replog.Outcome) {
 	if c := s.c; c.node.Waiters.Remove(id) {
 		s.kept.giveTo(s.request)
 		c.reads.Submit(c.node.View(), s.request)
 	}
+}
+
+// Wake implements inflight.Waiter.
+func (s *storesRead) Wake(id uint64, _ inflight.Reason) {
+	s.log.Abandon(s, id)
+	s.Decided(id, replog.Void)
 }
 
 // These methods of inflight.Waiter have nothing to do, because no other node takes part.
