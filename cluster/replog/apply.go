@@ -124,8 +124,9 @@ func (l *Log) apply(s *applierStep) error {
 	for _, part := range s.parts {
 		for i := range min(len(part), applyAtOnce-len(s.entries)) {
 			e := &part[i]
-			offset, _ := parseEntry(new(raft.Entry), e.Data) // it was checked when it came
-			s.entries = append(s.entries, replica.Entry{Index: uint64(e.Index), Payload: e.Data[offset:], Offset: offset, IsInherited: e.Term < campaign})
+			stored := storedPart(e.Data)
+			offset, _ := parseEntry(new(raft.Entry), stored) // it was checked when it came
+			s.entries = append(s.entries, replica.Entry{Index: uint64(e.Index), Payload: stored[offset:], Offset: offset, IsInherited: e.Term < campaign})
 		}
 	}
 	count, err := l.store.Apply(s.entries)

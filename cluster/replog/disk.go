@@ -48,7 +48,7 @@ func (l *Log) write(w *raft.Write, size int) (needsFlush bool, err error) {
 	}
 	for i := range w.Entries {
 		e := &w.Entries[i]
-		b.AppendEntry(l.stream(), uint64(e.Index), uint64(e.Term), e.Data)
+		b.AppendEntry(l.stream(), uint64(e.Index), uint64(e.Term), storedPart(e.Data))
 	}
 	if _, err = db.Apply(b); errors.Is(err, storage.ErrFull) {
 		l.noteFull(size)

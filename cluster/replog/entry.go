@@ -10,20 +10,23 @@ import (
 	"kvstore/storage/pieces"
 )
 
-// The data of an entry is the same bytes in the tail, in a message, and in the engine's stream:
+// The data of an entry is the same bytes in the tail and in a message:
 //
 //	the entry that begins a term    nothing
 //	a run                           01 ‖ payload
 //	a run of named writes, or bars  02 ‖ size (uvarint) ‖ signatures ‖ payload
 //	a horizon                       03 ‖ timestamp (8, big endian)
+//	a run with long replies         04 ‖ size (uvarint) ‖ signatures ‖ a run of these named writes without their replies
 //
-// The payload is that of package replica.
+// The payload is that of package replica. Of the last form, the engine gets only the inner run. So no disk logs a long
+// value that a write has only read, and a replica that restarts lacks those replies.
 const (
 	formRun       = 1
 	formSignedRun = 2
 	formHorizon   = 3
+	formReplies   = 4
 
-	maxEntryHead = 1 + binary.MaxVarintLen64
+	maxEntryHead = 2 * (1 + binary.MaxVarintLen64)
 )
 
 var errEntry = errors.New("an entry of the replicated log has an unknown form")
@@ -32,8 +35,24 @@ func appendEntry(dst, signatures, payload []byte) []byte {
 	if len(signatures) == 0 {
 		return pieces.Append(append(dst, formRun), payload)
 	}
-	dst = binary.AppendUvarint(append(dst, formSignedRun), uint64(len(signatures)))
-	return pieces.Append(append(dst, signatures...), payload)
+	if isMostlyReplies(signatures) {
+		dst, signatures = appendSigned(dst, formReplies, signatures), withoutReplies(signatures)
+	}
+	return pieces.Append(appendSigned(dst, formSignedRun, signatures), payload)
+}
+
+func appendSigned(dst []byte, form byte, signatures []byte) []byte {
+	return append(binary.AppendUvarint(append(dst, form), uint64(len(signatures))), signatures...)
+}
+
+// storedPart returns the end of an entry's data that the engine gets.
+func storedPart(data []byte) []byte {
+	if len(data) == 0 || data[0] != formReplies {
+		return data
+	}
+	in := codec.NewReader(data[1:])
+	in.Bytes()
+	return in.Rest()
 }
 
 func appendHorizon(dst []byte, horizon hlc.Timestamp) []byte {
@@ -49,6 +68,11 @@ func parseEntry(e *raft.Entry, data []byte) (offset int, _ error) {
 	switch data[0] {
 	case formRun:
 	case formSignedRun:
+		in.Bytes()
+	case formReplies:
+		if in.Bytes(); in.Byte() != formSignedRun {
+			in.Fail()
+		}
 		in.Bytes()
 	case formHorizon:
 		if e.Horizon = hlc.Timestamp(in.Uint64()); in.More() {
@@ -74,7 +98,7 @@ const (
 
 // add returns the data of an entry whose signatures and payload have at most maxInArena bytes.
 func (a *arena) add(signatures, payload []byte) []byte {
-	if cap(a.free) < maxEntryHead+len(signatures)+len(payload) {
+	if cap(a.free) < maxEntryHead+2*len(signatures)+len(payload) {
 		a.free = make([]byte, 0, arenaBlock)
 	}
 	data := appendEntry(a.free, signatures, payload)

@@ -2,7 +2,9 @@ package replog_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"kvstore/cluster/raft"
@@ -53,6 +55,33 @@ func TestInquiryFindsAWriteOrBarsIt(t *testing.T) {
 				c.Errorf("a barred write ends with %v", err)
 			}
 		}
+	})
+}
+
+func TestLongReplyReachesEachReplicaButNoDisk(t *testing.T) {
+	runCluster(t, settings{}, func(c *cluster) {
+		name, reply := c.at(2).newName(), strings.Repeat("r", 50_000)
+		_, written, err := c.at(0).run("key", "value", replog.Signature{Name: name, Reply: []byte(reply)})
+		c.must(err)
+		for _, m := range c.machines { // so the engines keep the entry for a moment
+			m.flushTakes.Store(int64(time.Millisecond))
+		}
+		c.at(0).endTurn()
+		synctest.Wait()
+		if kept := c.at(1).db.Streams()[partition].Entries; len(kept) != 1 || len(kept[0].Payload) > 1000 {
+			c.Errorf("the engine has %d entries, or the reply", len(kept))
+		}
+		c.at(0).expect(written, replog.Done)
+		settle()
+		for i := range c.machines {
+			if found, _ := c.at(i).Recall([]replog.Name{name}); string(found[0].Reply) != reply {
+				c.Errorf("machine %d finds a reply of %d bytes", i, len(found[0].Reply))
+			}
+		}
+		c.machines[2].kill()
+		c.machines[2].start()
+		settle()
+		c.expectEqual(1)
 	})
 }
 

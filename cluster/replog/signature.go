@@ -83,9 +83,27 @@ func signaturesIn(encoded []byte) iter.Seq[Signature] {
 	}
 }
 
+// isMostlyReplies reports whether the replies of some signatures are longer than all the rest.
+func isMostlyReplies(encoded []byte) bool {
+	replies := 0
+	for s := range signaturesIn(encoded) {
+		replies += len(s.Reply)
+	}
+	return 2*replies > len(encoded)
+}
+
+// withoutReplies returns a copy of some signatures that answers nobody.
+func withoutReplies(encoded []byte) []byte {
+	var bare Signatures
+	for s := range signaturesIn(encoded) {
+		bare.Add(Signature{Name: s.Name, isBar: s.isBar})
+	}
+	return bare.encoded
+}
+
 // signaturesOf returns the encoded signatures in the data of an entry.
 func signaturesOf(data []byte) []byte {
-	if len(data) == 0 || data[0] != formSignedRun {
+	if len(data) == 0 || data[0] != formSignedRun && data[0] != formReplies {
 		return nil
 	}
 	in := codec.NewReader(data[1:])
