@@ -212,11 +212,13 @@ func (d *DB) clearLost(ranges []Range, isChosen func(manifest.Mark) bool) error 
 	defer d.background.Done()
 	repaired := newRangeList(ranges)
 	err := d.editMarks(func(marks map[uint64]manifest.Mark, e *manifest.Edit) {
+		var unmarked []Range
 		for _, m := range sortedMarks(marks) {
 			cleared := repaired.touching(m.Lo, m.Hi)
 			if len(cleared) == 0 || !isChosen(m) {
 				continue
 			}
+			unmarked = append(unmarked, Range{m.Lo, m.Hi})
 			if e.Unmarked = append(e.Unmarked, m.ID); m.IsValue() { // the sums may still count its head
 				e.Inexact = e.Inexact.With(inexactBy(m))
 			}
@@ -229,6 +231,9 @@ func (d *DB) clearLost(ranges []Range, isChosen func(manifest.Mark) bool) error 
 			if bytes.Compare(m.Lo, m.Hi) < 0 {
 				e.Marks = append(e.Marks, d.newMark(m.Lo, m.Hi, m.Seq))
 			}
+		}
+		if len(unmarked) > 0 {
+			d.noteRepair(unmarked)
 		}
 	})
 	if err != nil {

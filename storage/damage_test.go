@@ -262,6 +262,35 @@ func TestCompactionSkipsDamagedTables(t *testing.T) {
 	})
 }
 
+// The records of a repair are later than the snapshot, which would take the keys for absent, or show older values.
+func TestSnapshotKeepsALossThatIsRepairedLater(t *testing.T) {
+	disk, now, newer := twoGenerations(t)
+	must(t, vfs.WriteFile(disk, newer, nil))
+	db := openTiny(t, disk)
+	readAll(t, db, now)
+	before := db.NewSnapshot()
+	for _, r := range db.Lost() {
+		repairRange(t, db, r, now)
+	}
+	after, refused := db.NewSnapshot(), 0
+	for key, want := range now {
+		if got, _, err := before.Get(nil, []byte(key)); IsCorrupt(err) {
+			refused++
+		} else if err != nil || string(got) != want {
+			t.Fatalf("%s is %q before the repair, want %q: %v", key, got, want, err)
+		}
+		if got, _, err := after.Get(nil, []byte(key)); err != nil || string(got) != want {
+			t.Fatalf("%s is %q after the repair, want %q: %v", key, got, want, err)
+		}
+	}
+	if _, err := before.NewIter(IterOptions{}); !IsCorrupt(err) || refused == 0 || refused == len(now) {
+		t.Errorf("the earlier snapshot refuses %d of %d keys, and its iterator has the error %v", refused, len(now), err)
+	}
+	before.Close()
+	after.Close()
+	must(t, db.Close())
+}
+
 // TestRefilledInParts repairs a lost range piece by piece.
 func TestRefilledInParts(t *testing.T) {
 	disk, now, newer := twoGenerations(t)
