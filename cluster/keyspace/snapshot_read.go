@@ -39,7 +39,7 @@ func (s *Snapshot) Scan(ctx context.Context, q Query) (Page, error) {
 // endPauseAfter takes the outcome of a read. After a failure no client waits any longer for a pause, whose Check then
 // fails. The next one does without a member that is lost.
 func (s *Snapshot) endPauseAfter(err error) error {
-	if err != nil && s.isPaused.Load() {
+	if err != nil && s.Pauses() {
 		s.Close()
 	}
 	return err
@@ -48,7 +48,8 @@ func (s *Snapshot) endPauseAfter(err error) error {
 // Databases returns the strict databases in which any member has a key. It reads the heads of all records.
 func (s *Snapshot) Databases(ctx context.Context) ([]uint8, error) {
 	if s.own != nil {
-		return databasesIn(s.own.image)
+		dbs, err := databasesIn(s.own.image)
+		return dbs, s.endPauseAfter(err)
 	}
 	var dbs []uint8
 	for _, a := range s.ask(ctx, s.members, call.ReadSnapshot, s.request(stepDatabases, nil)) {

@@ -233,6 +233,22 @@ func TestLogRepairsDamageOnlyFromACopyThatHasAppliedAsMuch(t *testing.T) {
 	}, withSmallBlocks)
 }
 
+func TestLogCommitsNoTransactionWhoseFlushMeetsDamage(t *testing.T) {
+	for draw := range uint64(6) {
+		inLogScene(t, func(s logScene) {
+			s.expect(times(300, 0, "incr n# -> 1")...)
+			s.runFor(time.Second)
+			s.rot(s.leader, 100+4000*draw)
+			replies := s.later("multi", "flushdb", "set fresh 1", "exec")
+			s.runFor(10 * time.Second)
+			left := s.at(s.followers[0]).later("dbsize")
+			if s.runFor(time.Second); !slices.Equal(*left, []string{"1"}) && !slices.Equal(*left, []string{"301"}) {
+				t.Errorf("%q keys are left after %q", *left, *replies)
+			}
+		}, withSmallBlocks)
+	}
+}
+
 // withSmallBlocks lets a flipped bit cost a few keys, at their next read.
 func withSmallBlocks(c *Config) {
 	c.Storage.CacheSize, c.Storage.BlockSize, c.Storage.Compression = 1, 512, "none"
