@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage"
 	"kvstore/tests/need"
 )
@@ -247,6 +248,31 @@ func TestLogCommitsNoTransactionWhoseFlushMeetsDamage(t *testing.T) {
 			}
 		}, withSmallBlocks)
 	}
+}
+
+// The script has written a flushed key, and waits for another key while the purge removes the old record.
+func TestLogCommitsAScriptWhoseFlushedKeyIsPurgedMeanwhile(t *testing.T) {
+	inLogScene(t, func(s logScene) {
+		s.expect("set key 5 -> OK")
+		s.runFor(time.Second)
+		for _, m := range s.machines {
+			m.up().Replica.Flush(0, hlc.FromTime(time.Now().Add(-time.Second/2)))
+		}
+		local := s.leader.up().Replica
+		held := local.NewGroup()
+		held.LockLong(1, func(int) ring.Token { return tokenOf("other") })
+		replies := s.later(`eval "local n = redis.call('incr', 'key') redis.call('get', 'other') return n" 0`)
+		s.runFor(50 * time.Millisecond)
+		s.runBeside("the purge", func() error {
+			_, err := local.Purge(func() bool { return false })
+			return err
+		})
+		held.Unlock()
+		if s.runFor(time.Second); !slices.Equal(*replies, []string{"1"}) {
+			t.Errorf("the script replies %q", *replies)
+		}
+		s.expect("get key -> 1")
+	})
 }
 
 // withSmallBlocks lets a flipped bit cost a few keys, at their next read.

@@ -143,7 +143,8 @@ func (b *branch) validate(force bool) error {
 	}
 	for _, k := range b.keys {
 		same, err := k.check()
-		baseIsGone := k.changed && k.wrote() && !k.isPurged()
+		mergesEffect := k.isPurged() && !b.entry.IsLogged() // a log takes no merged record
+		baseIsGone := k.changed && k.wrote() && !mergesEffect
 		if k.changed && (k.isChangedFromAfar() || k.precedesFlush()) {
 			same, baseIsGone = true, false
 		}
