@@ -62,7 +62,7 @@ type Options struct {
 type Judge struct {
 	o      Options
 	stage  atomic.Int32
-	asking sync.Mutex // probes need no login, so they get one survey at a time
+	asking chan struct{} // probes need no login, so they get one survey at a time
 	words  words
 
 	stepsBack  atomic.Pointer[error] // the result of the last Review
@@ -72,7 +72,7 @@ type Judge struct {
 
 // New returns the Judge of a node that stays.
 func New(o Options) *Judge {
-	j := &Judge{o: o}
+	j := &Judge{o: o, asking: make(chan struct{}, 1)}
 	j.stepsBack.Store(new(errNotAsked))
 	return j
 }
@@ -97,8 +97,8 @@ func (j *Judge) own(r *ring.Ring) *standing {
 
 // survey asks the usable members. One that does not answer stays, and has no reliable copy.
 func (j *Judge) survey(ctx context.Context, r *ring.Ring, allow bool) survey {
-	j.asking.Lock()
-	defer j.asking.Unlock()
+	j.asking <- struct{}{}
+	defer func() { <-j.asking }()
 	ctx, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()
 	s := survey{ring: r, self: j.o.Self, members: map[ring.NodeID]*standing{j.o.Self: j.own(r)}}
