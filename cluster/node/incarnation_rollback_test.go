@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"path/filepath"
@@ -62,7 +63,9 @@ func TestARemountedVolumeIsNoCopy(t *testing.T) {
 	if _, owes, err := m.Storage.Get(nil, owed); !owes || err != nil {
 		t.Errorf("the hint is gone: %v", err)
 	}
-	if now, err := vfs.ReadFile(o.Storage.FS, filepath.Join(o.Dir, datadir.RegisterName)); err != nil || string(now) != string(promised) {
+	const head = 1 + 8 // the version, and the incarnation that votes; behind them, a proposal of the other node may raise the promise
+	now, err := vfs.ReadFile(o.Storage.FS, filepath.Join(o.Dir, datadir.RegisterName))
+	if err != nil || !bytes.HasPrefix(now, promised[:head]) || bytes.Compare(now, promised) < 0 {
 		t.Errorf("it promised %x and promises %x: %v", promised, now, err)
 	}
 	if m.id.Node != id.Node || m.id.Incarnation != id.Incarnation {
