@@ -16,7 +16,7 @@
 //	leader    the turn ends: one batch for the engine, and one message for each follower (turn.go, peer.go)
 //	follower  the turn ends: one batch for the engine; after the flush, one acknowledgement
 //	leader    the turn of that message ends the waits (wait.go)
-//	all       the applier stores the committed entries, and the tail drops the oldest ones (apply.go)
+//	all       the applier stores the committed entries, and the tail drops those that nobody needs any more (apply.go)
 //
 // Under load the entries of several turns share these steps (pace.go, apply_rest.go).
 //
