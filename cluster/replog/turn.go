@@ -98,7 +98,8 @@ func (l *Log) beginRound(round int, mayGather bool) bool {
 	d.spent, d.flushTook = l.followTenure(), l.disk.flushTook
 	d.awaitsRetry, l.disk.isRetryDue = l.disk.refusesWrite && !l.disk.isRetryDue, false
 	isHeld := l.disk.refusesWrite || l.holdsRound()
-	if d.isGathering = !isHeld && mayGather && l.gathers(); !isHeld && !d.isGathering {
+	d.isGathering = !isHeld && mayGather && l.gathers()
+	if !isHeld && !d.isGathering {
 		l.beginTrip()
 		d.spared = l.spared()
 		d.ready = l.node.Ready()
