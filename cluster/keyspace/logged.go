@@ -63,6 +63,9 @@ func (k *Keyspace) awaitLog(ctx context.Context, db uint8) error {
 	if log == nil {
 		return nil
 	}
+	if !log.Status().IsReplica {
+		return errUnfilled
+	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeouts*k.o.Requests.WriteTimeout())
 	defer cancel()
 	switch err := log.CatchUp(ctx); {
@@ -88,7 +91,7 @@ func (k *Keyspace) awaitLogBriefly(ctx context.Context, db uint8) {
 // awaitApplier waits briefly for the entries of a database that this node knows to be committed. It asks no other node.
 func (k *Keyspace) awaitApplier(db uint8) {
 	log := k.logOf(db)
-	if log == nil {
+	if log == nil || !log.Status().IsReplica {
 		return
 	}
 	commit := uint64(log.Progress().Commit)

@@ -49,7 +49,7 @@ type moment struct {
 func (k *Keyspace) Moment(ctx context.Context) (*Snapshot, error) { return k.takeMoment(ctx, false) }
 
 func (k *Keyspace) takeMoment(ctx context.Context, pauses bool) (_ *Snapshot, err error) {
-	log, self := k.logOf(0), []ring.NodeID{k.o.Self}
+	log, self := k.o.Requests.Options.Logs.OfReplica(0), []ring.NodeID{k.o.Self}
 	if log == nil {
 		return nil, message.ErrMoved
 	}

@@ -83,7 +83,7 @@ func (s *notices) Confirm(due []replica.Due) {
 
 // catchUp lets the store apply the replicated log, where the renewal of a deadline may wait.
 func (s *notices) catchUp() error {
-	log := s.n.Logs.Of(0)
+	log := s.n.Logs.OfReplica(0)
 	if log == nil {
 		return raft.ErrNoLeader
 	}

@@ -1,13 +1,17 @@
 package node
 
 import (
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/quorum"
+	"kvstore/cluster/raft"
 	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/transfer"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock"
@@ -21,6 +25,7 @@ const logProtocol = 18
 // replog.Tenures.
 type replicatedLogs struct {
 	n          *Node
+	openedAt   atomic.Uint64  // the epoch of the ring by which the log was opened, or 0
 	isOriginal bool           // see replog.Options
 	refusals   zerolog.Logger // for what each message would repeat
 }
@@ -34,31 +39,59 @@ func (n *Node) openLogs(isEmptied bool) {
 	}
 }
 
-// hasLog reports whether the partition of a ring has a replicated log. A cluster gets it once it has grown to N replicas,
-// and permitRing keeps those from then on.
+// hasLog reports whether the partition of a ring has a replicated log. A single node stores directly until it gets a second
+// member. It keeps its log when that leaves.
 func (n *Node) hasLog(r *ring.Ring) bool {
 	if n.Logs == nil || r.Q != 1 || !r.Profile.IsStrict() {
 		return false
 	}
-	return len(r.Replicas(0)) == r.N && len(r.Transfers) == 0
+	openedAt := ring.Epoch(n.logs.openedAt.Load())
+	return len(r.Members) > 1 || openedAt != 0 && quorum.EpochOf(r) >= openedAt
 }
 
-// followWithLogs opens the log of a ring, before requests go by that ring.
+// followWithLogs gives the log a ring, before requests go by that ring. It opens the log if the ring or the store has one.
 func (n *Node) followWithLogs(r *ring.Ring) error {
 	const p = 0
-	if !n.hasLog(r) || !r.Holds(p, n.id.Node) || n.Logs.Of(p) != nil {
+	if n.Logs == nil {
 		return nil
 	}
+	if l := n.Logs.Of(p); l != nil {
+		l.SetTarget(targetOf(r, p))
+		return nil
+	}
+	if isDue := n.hasLog(r) && transfer.Concerns(r, p, n.id.Node); !isDue && !replog.Exists(n.Storage, p) {
+		return nil
+	}
+	move, isMoving := r.TransferOf(p)
 	l, err := replog.Open(replog.Options{
-		Partition: p, Self: n.id.Node, Replicas: r.Replicas(p), DB: n.Storage, Replica: n.Replica, Flusher: n.commits.logFlusher,
+		Partition: p, Self: n.id.Node, Target: targetOf(r, p), IsEntrant: isMoving && move.To == n.id.Node,
+		DB: n.Storage, Replica: n.Replica, Flusher: n.commits.logFlusher,
 		Cluster: uint64(r.ClusterID), Incarnation: n.id.Incarnation, IsOriginal: n.logs.isOriginal, Transport: &n.logs, Stores: &n.logs, Tenures: &n.logs, Clock: n.clock,
 		EndTurn: n.commits.EndTurn, Replied: n.logs.replied, Limits: n.o.Testing.LogLimits, Stopped: n.o.Testing.Stopped, Work: n.work, Logger: n.log,
 	})
-	if err == nil {
-		n.Replica.LeaveToLog()
-		n.Logs.Add(l)
+	if err != nil {
+		return err
 	}
-	return err
+	if l.Status().Term != 0 {
+		n.Replica.MarkHoldsData()
+	}
+	n.Replica.LeaveToLog()
+	n.Logs.Add(l)
+	n.logs.openedAt.Store(uint64(quorum.EpochOf(r)))
+	return nil
+}
+
+// targetOf returns what a ring says of a partition.
+func targetOf(r *ring.Ring, p ring.Partition) raft.Target {
+	t := raft.Target{Epoch: quorum.EpochOf(r), Replicas: r.Replicas(p)}
+	_, t.Partner, _ = r.Partner(p)
+	t.IsInCluster = func(id ring.NodeID) bool {
+		m := r.Member(id)
+		return m != nil && m.State != ring.Removed
+	}
+	t.HasLosses = slices.ContainsFunc(r.Members, func(m ring.Member) bool { return m.State == ring.Removed }) ||
+		slices.ContainsFunc(r.Gone, func(g ring.Gone) bool { return g.Removed })
+	return t
 }
 
 // Reaches admits only nodes that requests may use. Before that, either disk may turn out to be an old one.
@@ -78,25 +111,28 @@ func (s *replicatedLogs) Send(to ring.NodeID, m *wire.Message) error {
 }
 
 // Tenure outlasts the lead for as long as the operations that it has admitted run.
+//
+// A cluster without data changes its replicas without a move. So a log counts as data, and none begins during such a change.
 func (s *replicatedLogs) Tenure(p ring.Partition) vclock.Term {
-	if s.n.Coordination.View() == nil { // the log opens first
+	l := s.n.Logs.Of(p)
+	if l == nil || s.n.Coordination.View() == nil { // the log opens first
 		return 0
 	}
 	owner := s.n.Coordination.Owner
-	lead, isHeld := owner.Lead(p)
-	if l := s.n.Logs.Of(p); !isHeld && l != nil && l.Status().Leader == s.n.id.Node {
-		lead, isHeld = owner.LeadForTerm(p)
+	_, isHeld := owner.Lead(p)
+	if !isHeld && l.Status().Leader == s.n.id.Node {
+		_, isHeld = owner.LeadForTerm(p)
 	}
-	if t := s.n.strict.table.At(p).Tenure(lead); isHeld && t != nil {
-		return t.Term
+	t := s.n.strict.table.At(p).LastTenure()
+	if !isHeld || t == nil || l.Status().Term == 0 && !s.n.Replica.MarkUnlessFrozen() {
+		return 0
 	}
-	return 0
+	return t.Term
 }
 
 func (s *replicatedLogs) EndTenure(p ring.Partition, term vclock.Term) {
-	lead, _ := s.n.Coordination.Owner.LeadForTerm(p)
 	state := s.n.strict.table.At(p)
-	if t := state.Tenure(lead); t != nil && t.Term == term {
+	if t := state.LastTenure(); t != nil && t.Term == term {
 		state.Resign(t)
 	}
 }
@@ -110,6 +146,9 @@ func (s *replicatedLogs) WantLeader(p ring.Partition) {
 func (s *replicatedLogs) Promise(p ring.Partition, term vclock.Term) error {
 	if s.n.Coordination.View() == nil { // the log opens first, and hears of no new term until then
 		return nil
+	}
+	if term != 0 {
+		s.n.Replica.MarkHoldsData()
 	}
 	return s.n.strict.table.At(p).Raise(term)
 }

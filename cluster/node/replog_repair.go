@@ -19,16 +19,12 @@ import (
 
 // This file connects a replicated log with the other ways of changing a copy. replicatedLogs implements replog.Stores.
 
-// ErrHasLog refuses a change of the ring.
-var ErrHasLog = errors.New("the partition has a replicated log, so it can neither move nor be doubled")
+// ErrHasLog refuses a doubling.
+var ErrHasLog = errors.New("the partition has a replicated log, so it cannot be doubled")
 
 // permitRing implements member.Options.Permit.
 func (n *Node) permitRing(before, next *ring.Ring) error {
-	sorted := func(r *ring.Ring) []ring.NodeID { return slices.Sorted(slices.Values(r.Replicas(0))) }
-	if !n.hasLog(before) {
-		return nil
-	}
-	if next.Preparing || !n.hasLog(next) || !slices.Equal(sorted(before), sorted(next)) {
+	if n.hasLog(before) && (next.Preparing || next.Q != before.Q) {
 		return ErrHasLog
 	}
 	return nil
@@ -70,7 +66,7 @@ func hasLostLogStates(db *storage.DB) bool {
 
 // hasSoundLog reports whether the log of a partition, if there is one, could elect a leader and serve as it.
 func (n *Node) hasSoundLog(p ring.Partition) bool {
-	l := n.Logs.Of(p)
+	l := n.Logs.OfReplica(p)
 	return l == nil || !l.Status().HasHole && l.Progress().Votes
 }
 
@@ -79,6 +75,9 @@ func (s *replicatedLogs) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, liveness.Limit)
 	defer cancel()
 	for _, l := range s.n.Logs.All() {
+		if !l.Status().IsReplica {
+			continue
+		}
 		if err := l.CatchUp(ctx); err != nil {
 			return fmt.Errorf("apply the replicated log: %w", err)
 		}
@@ -87,5 +86,5 @@ func (s *replicatedLogs) catchUp(ctx context.Context) error {
 }
 
 func (s *replicatedLogs) hasHole() bool {
-	return slices.ContainsFunc(s.n.Logs.All(), func(l *replog.Log) bool { return l.Status().HasHole })
+	return slices.ContainsFunc(s.n.Logs.All(), func(l *replog.Log) bool { return l.Status().IsReplica && l.Status().HasHole })
 }

@@ -26,7 +26,7 @@ func openGrownLogFleet(t *testing.T) *logFleet {
 	return f
 }
 
-func TestPartitionWithALogKeepsItsReplicas(t *testing.T) {
+func TestPartitionWithALogIsNotDoubled(t *testing.T) {
 	t.Parallel()
 	f := openGrownLogFleet(t)
 	f.setMany("key", 10)
@@ -34,13 +34,6 @@ func TestPartitionWithALogKeepsItsReplicas(t *testing.T) {
 	n := f.nodes[0]
 	if err := n.Doubling.Grow(t.Context(), 2); !errors.Is(err, ErrHasLog) {
 		t.Errorf("a doubling ends with %v", err)
-	}
-	_, err := n.Members.Change(t.Context(), func(r *ring.Ring) (*ring.Ring, error) {
-		next, _, err := ring.Replan(r, ring.Remove{ID: f.nodes[2].id.Node})
-		return next, err
-	})
-	if !errors.Is(err, ErrHasLog) {
-		t.Errorf("a removal ends with %v", err)
 	}
 }
 

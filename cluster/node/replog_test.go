@@ -28,9 +28,7 @@ func openLogFleet(t *testing.T, size int, changes ...func(*Options)) *logFleet {
 	for i := range f.o {
 		o := &f.o[i]
 		o.Partitions, o.Profile.Own, o.Testing.ReplicatedLog, o.Storage.Fsync = 1, profile.Redis, true, storage.SyncAlways
-		if o.Replication.N = size; size == 1 {
-			o.Join = nil
-		}
+		o.Replication.N = size
 		for _, change := range changes {
 			change(o)
 		}
@@ -58,11 +56,7 @@ func (f *logFleet) leader() (leader int) {
 			if leader = i; n.Logs.Of(0).Status().IsServing {
 				return true
 			}
-			if n.Coordination.HasElections() {
-				n.Coordination.Leaders.Want(0, 0)
-			} else {
-				n.strict.Want(0, 0)
-			}
+			n.Coordination.Leaders.Want(0, 0)
 		}
 		return false
 	})
@@ -183,14 +177,12 @@ func TestReplicatedLogOutlastsRestarts(t *testing.T) {
 	}
 }
 
-func TestReplicatedLogOfFewNodes(t *testing.T) {
+func TestReplicatedLogOfTwoNodes(t *testing.T) {
 	t.Parallel()
-	for size := 1; size <= 2; size++ {
-		f := openLogFleet(t, size)
-		f.setMany("first", 10)
-		f.stop(0)
-		f.start(0)
-		f.setMany("second", 10)
-		f.expectEqual(20)
-	}
+	f := openLogFleet(t, 2)
+	f.setMany("first", 10)
+	f.stop(0)
+	f.start(0)
+	f.setMany("second", 10)
+	f.expectEqual(20)
 }

@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/keyspace"
+	"kvstore/cluster/liveness"
 	"kvstore/cluster/member"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/node/load"
@@ -18,6 +19,7 @@ import (
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
+	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/ring/transfer"
 	"kvstore/cluster/rpc/call"
@@ -42,6 +44,7 @@ type copies struct {
 	keyspace *keyspace.Keyspace
 	handoff  *handoff.Handoff
 	terms    *term.Keeper
+	logs     *replog.Set
 	commit   func() error
 	log      zerolog.Logger
 }
@@ -54,7 +57,26 @@ func (c copies) Enter(ctx context.Context, p ring.Partition, from []ring.NodeID,
 			return err
 		}
 	}
-	return c.Keeper.Enter(ctx, p, from, enough, moved)
+	if err := c.Keeper.Enter(ctx, p, from, enough, moved); err != nil {
+		return err
+	}
+	return c.awaitLog(ctx, p, (*replog.Log).Enter)
+}
+
+// awaitLog takes a step of a move in the replicated log of a partition, if that has one. After an error the whole step is repeated.
+func (c copies) awaitLog(ctx context.Context, p ring.Partition, step func(*replog.Log, context.Context) error) error {
+	log := c.logs.Of(p)
+	if log == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, liveness.Limit)
+	defer cancel()
+	return step(log, ctx)
+}
+
+func (c copies) mustLeaveLog(p ring.Partition) bool {
+	log := c.logs.Of(p)
+	return log != nil && log.MustLeave()
 }
 
 // Serve implements transfer.Copies.
@@ -67,6 +89,9 @@ func (c copies) Serve(p ring.Partition) {
 func (c copies) Give(ctx context.Context, p ring.Partition, to ring.NodeID, moved func(keys int, bytes int64)) error {
 	if c.ring.Load().Holds(p, c.self) {
 		c.terms.HandOver(p)
+		if err := c.awaitLog(ctx, p, func(l *replog.Log, ctx context.Context) error { return l.HandOver(ctx, to) }); err != nil {
+			return err
+		}
 	}
 	return c.Keeper.Give(ctx, p, to, moved)
 }
@@ -76,7 +101,7 @@ func (c copies) Give(ctx context.Context, p ring.Partition, to ring.NodeID, move
 func (c copies) Left(r *ring.Ring) (ps []ring.Partition, kept bool) {
 	for p := range ring.Partition(r.Q) {
 		hasForeignFill := c.IsFilling(p) && !transfer.Concerns(r, p, c.self)
-		if !hasForeignFill && !holdsForeign(c.store, r, p, c.self) {
+		if !hasForeignFill && !holdsForeign(c.store, r, p, c.self) && !c.mustLeaveLog(p) {
 			continue
 		}
 		if hinted, err := c.handoff.Outstanding(p); err != nil || hinted {
@@ -94,15 +119,18 @@ func (c copies) Clean(r *ring.Ring) bool {
 		return false
 	}
 	for p := range ring.Partition(r.Q) {
-		if holdsForeign(c.store, r, p, c.self) {
+		if holdsForeign(c.store, r, p, c.self) || c.mustLeaveLog(p) {
 			return false
 		}
 	}
 	return c.store.DB.Sync() == nil
 }
 
-// Mark implements transfer.Copies with the sum of a partition's records.
+// Mark implements transfer.Copies with the sum of a partition's records. A replicated log first has to do without them.
 func (c copies) Mark(ctx context.Context, p ring.Partition) (uint64, error) {
+	if err := c.awaitLog(ctx, p, (*replog.Log).Leave); err != nil {
+		return 0, err
+	}
 	lo, hi := leavesOf(c.ring.Load(), p)
 	if !c.store.DB.SumsExact(lo, hi) {
 		if err := rebuildSums(ctx, c.store, lo, hi, c.replica.SumAnew); err != nil {
@@ -140,6 +168,8 @@ func (c copies) Drop(ctx context.Context, r *ring.Ring, p ring.Partition, mark u
 				return err
 			case kept:
 				return errKept
+			case c.mustLeaveLog(p):
+				return errRingMoved
 			case c.store.DB.Sum(lo, hi) != mark:
 				return errWritten
 			}

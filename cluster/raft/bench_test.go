@@ -11,7 +11,8 @@ func BenchmarkEntry(b *testing.B) {
 	ids, data := []ring.NodeID{1, 2, 3}, make([]byte, 100)
 	var nodes []*Node
 	for _, id := range ids {
-		nodes = append(nodes, New(Config{Self: id, Replicas: ids, MessageSize: 1 << 20, Window: 1 << 22}, State{Standing: Votes}, 0, nil))
+		c := Config{Self: id, MessageSize: 1 << 20, Window: 1 << 22}
+		nodes = append(nodes, New(c, placement{replicas: ids}.target(), State{Standing: Votes}, 0, nil))
 	}
 	settle := func() {
 		for isBusy := true; isBusy; {

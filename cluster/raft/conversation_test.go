@@ -107,7 +107,11 @@ func (c *conversation) reset(args []string) {
 	if slices.Contains(args, "narrow") {
 		config.MessageSize, config.Window = 1, 2*entryOverhead
 	}
-	c.world, c.held, c.writes = newWorld(number(args[0]), config), nil, 0
+	replicas, spares := number(args[0]), 0
+	if at := slices.Index(args, "of"); at >= 0 {
+		spares = number(args[at+1]) - replicas
+	}
+	c.world, c.held, c.writes = newWorld(replicas, spares, config), nil, 0
 }
 
 func number(word string) int {
@@ -187,6 +191,11 @@ func (c *conversation) act(m *machine, verb string, args []string) {
 		if !m.pull(c.named(args[2]), strings.Index(keyNames, args[0]), false) {
 			c.tell(m, "takes no record yet")
 		}
+	case "ring":
+		c.changeRing(args)
+		m.adopt()
+	case "leave":
+		m.leave()
 	case "compare":
 		c.compare(m, args)
 	default:
@@ -245,6 +254,11 @@ func (c *conversation) direct(verb string, args []string) {
 		c.deliverSome(args)
 	case "talk", "run":
 		c.runAmong(c.namedOrAll(args), verb == "run")
+	case "ring":
+		c.changeRing(args)
+		for _, m := range c.machines {
+			m.adopt()
+		}
 	case "drop":
 		c.packets = nil
 	case "hold":
@@ -277,6 +291,22 @@ func (c *conversation) direct(verb string, args []string) {
 	default:
 		panic(fmt.Errorf("there is no command %s", verb))
 	}
+}
+
+// changeRing makes a ring with the named replicas. A name with + is the partner, and one with - is dead.
+func (c *conversation) changeRing(names []string) {
+	next := placement{dead: slices.Clip(c.ring.dead)}
+	for _, name := range names {
+		switch id := c.named(strings.TrimLeft(name, "+-")).id; name[0] {
+		case '+':
+			next.partner = id
+		case '-':
+			next.dead = append(next.dead, id)
+		default:
+			next.replicas = append(next.replicas, id)
+		}
+	}
+	c.setRing(next)
 }
 
 // deliverSome delivers the waiting packets from one machine to another, or the first ones of them.

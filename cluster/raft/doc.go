@@ -13,6 +13,7 @@
 //	a write is on the disk   Stored
 //	the store has an entry   Applied
 //	some time has passed     Tick
+//	the ring has changed     SetTarget
 //
 // # The life of a write
 //
@@ -34,7 +35,8 @@
 //     client's node learns the outcome of an entry that no tail has any more (log.go).
 //   - With three replicas, a follower and the leader are a majority. So a follower commits by its own disk and the
 //     leader's word, and its reads need no third replica (follower.go, read.go).
-//   - The replicas of a Node do not change.
+//   - No operator changes the members. The leader leads them to the replicas that the ring names. A change waits for the
+//     stores, and not only for the logs (membership.go, leave.go).
 //
 // # Invariants
 //
@@ -69,11 +71,19 @@
 //  15. Base. The applier leaves out a part of a collection whose base it lacks only if a whole copy has applied that part.
 //  16. Acknowledged is not applied. A reader of all acknowledged writes needs a copy without a hole that has applied them.
 //  17. Refusals come first. A write with an index is never reported as not run, until another entry is committed in its place.
+//  18. Members. Only members count, by the last membership in the leader's log, or in the latest log of a candidate's voters.
+//     The leader adds or removes one at a time. It first commits an entry of its term. Each majority of the
+//     next members needs a store without a hole that has applied the last change. If most members have left the cluster, all that
+//     remain elect a leader, whose first entry names new ones.
 //
 // # What the host must provide
 //
 // Messages may be lost, repeated and reordered. But each belongs to two processes: none reaches a later process of its
 // receiver, and none of an earlier process arrives after Reconnected.
+//
+// A target gains or loses replicas only by moves, or because they are dead. Other changes need a partition whose log has not
+// begun anywhere. A move ends after its new replica has become a member. One that only takes a replica away ends after the
+// log is on its target, and all other replicas have applied an entry.
 //
 // The disk keeps a prefix of all that the host has written: the batches of Ready.Write, the applied entries, and the
 // records of repair. A new process flushes what it finds before it calls New.

@@ -1,6 +1,8 @@
 package raft
 
 import (
+	"slices"
+
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 )
@@ -9,12 +11,16 @@ import (
 type candidacy struct {
 	// votes has the standing of each replica that has voted, also that of the candidate.
 	votes map[ring.NodeID]Standing
-	// latest is the end of the latest log among those, and source the replica that has it.
-	latest Position
-	source ring.NodeID
-	// isElected says that the votes suffice. Later ones do not count.
-	isElected bool
-	isRefused bool // by some replica
+	asked []ring.NodeID
+	// latest is the end of the latest log among those, source the replica that has it, and members its membership.
+	latest  Position
+	source  ring.NodeID
+	members Membership
+	// promisedBy is the Write that has the term.
+	promisedBy uint64
+	// isElected says that the votes suffice. Later ones do not count. founds says that the members lacked a majority then.
+	isElected, founds bool
+	isRefused         bool // by some replica
 }
 
 // Campaign begins an election in the next term. A replica that abstains cannot.
@@ -26,11 +32,10 @@ func (n *Node) CampaignIn(term vclock.Term) bool {
 	if n.state.Standing == Abstains || !n.raise(term) {
 		return false
 	}
-	n.votedFor, n.candidacy = n.config.Self, &candidacy{votes: map[ring.NodeID]Standing{}}
-	n.takeVote(&Message{From: n.config.Self, Last: n.log.position(n.log.last()), Standing: n.state.Standing})
-	if n.candidacy != nil {
-		n.canvass()
-	}
+	n.votedFor, n.candidacy = n.config.Self, &candidacy{votes: map[ring.NodeID]Standing{}, promisedBy: n.out.writes + 1}
+	own := n.ballot(n.config.Self)
+	own.From = n.config.Self
+	n.takeVote(&own)
 	return true
 }
 
@@ -39,15 +44,11 @@ func (n *Node) Resign() { n.leadership, n.candidacy = nil, nil }
 
 // canvass asks for what the candidate still lacks: votes, or entries.
 func (n *Node) canvass() {
-	c := n.candidacy
-	if c.isElected {
+	if c := n.candidacy; c.isElected {
 		n.fetchOrLead()
-		return
-	}
-	for _, id := range n.peers {
-		if _, hasVoted := c.votes[id]; !hasVoted {
-			n.sendPromise(Message{Type: MsgVote, To: id})
-		}
+	} else {
+		c.asked = nil
+		n.countVotes()
 	}
 }
 
@@ -57,14 +58,24 @@ func (n *Node) vote(candidate ring.NodeID, isNewTerm bool) {
 		n.votedFor = candidate
 	}
 	if n.votedFor == candidate {
-		n.sendPromise(Message{Type: MsgVoteReply, To: candidate, Last: n.log.position(n.log.last()), Standing: n.state.Standing})
+		n.sendPromise(n.ballot(candidate))
 	} else {
 		n.send(Message{Type: MsgVoteRefusal, To: candidate})
 	}
 }
 
-// IsRefused reports whether this candidate still lacks votes, and has been refused one. It may wait for ever in this term.
-func (n *Node) IsRefused() bool {
+func (n *Node) ballot(candidate ring.NodeID) Message {
+	m := Message{Type: MsgVoteReply, To: candidate, Last: n.log.position(n.log.last()), Standing: n.state.Standing}
+	m.Memberships = n.log.memberships.onlyLast()
+	return m
+}
+
+// NeedsNewTerm reports whether the replica may wait for ever in this term. A candidate does if it still lacks votes, and has been
+// refused one. A leader does if most members have left.
+func (n *Node) NeedsNewTerm() bool {
+	if n.leadership != nil {
+		return n.lacksMajority(n.Membership())
+	}
 	return n.candidacy != nil && n.candidacy.isRefused && !n.candidacy.isElected
 }
 
@@ -84,23 +95,47 @@ func (n *Node) takeVote(m *Message) {
 		return
 	}
 	if c.votes[m.From] = m.Standing; m.Last.After(c.latest) {
-		c.latest, c.source = m.Last, m.From
+		c.latest, c.source, c.members = m.Last, m.From, m.Memberships.last()
 	}
+	n.countVotes()
+}
+
+// countVotes elects the candidate, or asks those that it has not asked yet. It takes the place of the voter with the latest log,
+// so the members of that log decide.
+func (n *Node) countVotes() {
+	c := n.candidacy
+	if c.isElected {
+		return
+	}
+	members := c.members
+	if !n.keeps(ElectByLatestLog) {
+		members = n.Membership()
+	}
+	missing := slices.DeleteFunc(n.everybody(members), func(id ring.NodeID) bool { _, hasVoted := c.votes[id]; return hasVoted })
 	// Without a majority of voters, only all replicas together have each entry that is left.
-	hasAll := len(c.votes) == len(n.config.Replicas)
-	counted := c.voters()
-	if !n.keeps(CountVoters) {
-		counted = len(c.votes)
+	hasAll, founds := len(missing) == 0, n.lacksMajority(members)
+	if members.Index == 0 && !n.target.HasLosses {
+		members.Members = n.target.Replicas
 	}
-	if c.isElected = hasAll || counted >= n.majority(); c.isElected {
-		n.assert(hasAll || c.voters() >= n.majority(), "8: a replica that may have lost entries decides an election")
+	hasMajority := c.count(members, Votes) >= members.majority()
+	if c.isElected = hasAll || hasMajority || !n.keeps(CountVoters) && c.count(members, Accepts) >= members.majority(); c.isElected {
+		n.assert(hasAll || hasMajority, "8: a replica that may have lost entries decides an election")
+		c.founds = founds && (hasAll || members.Index == 0)
 		n.fetchOrLead()
+		return
+	}
+	for _, id := range missing {
+		if !slices.Contains(c.asked, id) {
+			c.asked = append(c.asked, id)
+			n.sendPromise(Message{Type: MsgVote, To: id})
+		}
 	}
 }
 
-func (c *candidacy) voters() (count int) {
-	for _, s := range c.votes {
-		if s == Votes {
+// count returns how many members have voted with at least a standing.
+func (c *candidacy) count(m Membership, least Standing) (count int) {
+	for _, id := range m.Members {
+		if c.votes[id] >= least {
 			count++
 		}
 	}

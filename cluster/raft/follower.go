@@ -5,7 +5,8 @@ import "kvstore/cluster/ring"
 // upstream is what a follower knows of the leader of its term.
 type upstream struct {
 	leader ring.NodeID
-	// The two logs are equal up to match. The leader's disk has its log up to stored, and all disks up to everywhere.
+	// The two logs are equal up to match. The leader's disk has its log up to stored, if these two are a majority. All disks
+	// have it up to everywhere.
 	match, stored, everywhere Index
 	// round and attempt are the highest that the leader has sent.
 	round   uint64
@@ -45,11 +46,7 @@ func (n *Node) acknowledges() Index {
 }
 
 // commitByPair commits what the disks of this follower and of the leader have. That spares its clients a round trip.
-func (n *Node) commitByPair() {
-	if n.isPairAMajority() {
-		n.commitStored(min(n.upstream.stored, n.acknowledges()))
-	}
-}
+func (n *Node) commitByPair() { n.commitStored(min(n.upstream.stored, n.acknowledges())) }
 
 // answerLeader sends one reply for all messages so far. A round is confirmed at once, so that no read waits for a flush.
 func (n *Node) answerLeader() {
@@ -62,7 +59,7 @@ func (n *Node) answerLeader() {
 		u.acknowledged = 0 // the leader may go back
 	case u.isReplyDue, stored > u.acknowledged:
 		n.assert(stored <= n.out.stored, "4: a follower acknowledges an entry that it has not stored")
-		n.send(Message{Type: MsgAppendReply, To: u.leader, Stored: stored, Commit: n.log.position(n.commit), Round: u.round})
+		n.send(Message{Type: MsgAppendReply, To: u.leader, Stored: stored, Whole: n.whole(), Commit: n.log.position(n.commit), Round: u.round})
 		u.acknowledged = stored
 	}
 	u.isReplyDue, u.isRejected = false, false

@@ -101,20 +101,23 @@ type Comparison struct {
 // BeginComparison chooses sources among the copies that the host reaches, best first. It returns false if they do not
 // suffice yet, or if there is nothing to compare.
 func (n *Node) BeginComparison(copies []Copy) (Comparison, bool) {
-	hole := n.state.Hole
+	hole, members := n.state.Hole, n.Membership()
 	if hole <= n.compared {
 		return Comparison{}, false
 	}
 	usable := slices.DeleteFunc(slices.Clone(copies), func(c Copy) bool { return c.Applied < hole && n.keeps(SourceApplied) })
-	voters := slices.DeleteFunc(slices.Clone(usable), func(c Copy) bool { return c.Standing != Votes })
+	voters := slices.DeleteFunc(slices.Clone(usable), func(c Copy) bool { return c.Standing != Votes || !members.Has(c.ID) })
+	isLeftOut := func(id ring.NodeID) bool {
+		return !slices.ContainsFunc(usable, func(c Copy) bool { return c.ID == id })
+	}
 	c := Comparison{hole: hole, losses: n.losses}
 	switch whole := slices.IndexFunc(usable, func(c Copy) bool { return c.Hole == 0 || !n.keeps(EnoughSources) }); {
 	case whole >= 0:
 		c.Sources = usable[whole:][:1]
-	case n.state.Standing == Votes && len(voters)+1 >= n.majority():
+	case n.state.Standing == Votes && members.Has(n.config.Self) && len(voters)+1 >= members.majority():
 		// One of them had each committed entry in its log, and has applied it before any jump.
-		c.Sources = voters[:n.majority()-1]
-	case len(usable) == len(n.peers):
+		c.Sources = voters[:members.majority()-1]
+	case n.applied >= hole && !slices.ContainsFunc(n.Others(), isLeftOut):
 		c.Sources = usable
 	default:
 		return Comparison{}, false
@@ -145,6 +148,6 @@ func (n *Node) closeHole() {
 		return
 	}
 	n.assert(isCaughtUp, "14: a hole closes while the store is ahead of its log")
-	s.Hole, n.compared = 0, 0
+	s.Hole, n.compared, n.closedBy = 0, 0, n.out.writes+1
 	n.saveState()
 }

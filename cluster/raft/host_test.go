@@ -118,6 +118,7 @@ type machine struct {
 	w      *world
 	id     ring.NodeID
 	isDown bool
+	ring   placement // the last one that it has adopted
 	// unflushed has the flushed state of the disk, and all later ones. A power failure leaves any one of them.
 	unflushed []disk
 }
@@ -134,7 +135,7 @@ func (m *machine) start() {
 	m.isDown, m.unflushed = false, []disk{m.disk}
 	c := m.w.config
 	c.Self, c.Edition = m.id, m.w.editions
-	m.process = process{Node: New(c, m.disk.state, m.disk.applied, slices.Concat(m.kept, m.unapplied)), edition: c.Edition, peers: map[ring.NodeID]uint64{}}
+	m.process = process{Node: New(c, m.ring.target(), m.disk.state, m.disk.applied, slices.Concat(m.kept, m.unapplied)), edition: c.Edition, peers: map[ring.NodeID]uint64{}}
 }
 
 // ready does what the node has for its host.

@@ -9,16 +9,32 @@ import (
 // leadership is what the leader knows of its term.
 type leadership struct {
 	// first is the index of the term's empty entry.
-	first     Index
-	followers []progress
-	rounds    rounds
+	first Index
+	// promisedBy is the Write that has the term.
+	promisedBy uint64
+	rounds     rounds
+
+	// These follow the membership and the target; see trackFollowers.
+	followers            []progress
+	majority             int
+	isMember, isOnTarget bool
+	// attempt is above that of each former follower, which may return.
+	attempt uint32
 }
 
 // progress is what the leader knows of one follower.
 type progress struct {
 	id ring.NodeID
-	// next is the first entry that was not sent. The follower has stored the log up to match, and knows of commit.
-	next, match, commit Index
+	// isPair says that the follower and the leader are a majority of the members.
+	isMember, isPair bool
+	tracking
+}
+
+// tracking is the part of progress that outlasts a change of the members.
+type tracking struct {
+	// next is the first entry that was not sent. The follower has stored the log up to match, and knows of commit. whole is
+	// its last Message.Whole.
+	next, match, commit, whole Index
 	// round is the last one that the follower has confirmed.
 	round uint64
 	// attempt tells the rejections of old messages from those of the present ones.
@@ -39,13 +55,42 @@ type news struct {
 }
 
 func (n *Node) becomeLeader() {
-	last := n.log.last()
-	l := &leadership{first: last + 1}
-	for _, id := range n.peers {
-		l.followers = append(l.followers, progress{id: id, next: l.first, windowFrom: n.log.offset(last)})
+	l := &leadership{first: n.log.last() + 1, promisedBy: n.candidacy.promisedBy}
+	if n.candidacy.founds {
+		n.appendMembership(n.foundingMembers())
+	} else {
+		n.propose(Entry{})
 	}
 	n.candidacy, n.leadership, n.voteAt = nil, l, l.first
-	n.appendEntry(Entry{Position: Position{n.state.Term, l.first}})
+	n.trackFollowers()
+}
+
+// trackFollowers follows each change of the leader's membership or target. A new follower is offered the last entry.
+func (n *Node) trackFollowers() {
+	l, m := n.leadership, n.Membership()
+	l.majority, l.isMember, l.isOnTarget = m.majority(), m.Has(n.config.Self), n.IsOnTarget()
+	for i := range l.followers {
+		l.attempt = max(l.attempt, l.followers[i].attempt+1)
+	}
+	var followers []progress
+	for _, id := range n.Others() {
+		f := n.newProgress(id, max(n.log.last(), n.log.base+1), l.attempt)
+		if known := n.progressOf(id); known != nil {
+			f.tracking = known.tracking
+		}
+		followers = append(followers, f)
+	}
+	l.followers = followers
+}
+
+func (n *Node) newProgress(id ring.NodeID, next Index, attempt uint32) progress {
+	l, isMember := n.leadership, n.Membership().Has(id) || !n.keeps(CountMembers)
+	return progress{id, isMember, isMember && l.isMember && l.majority <= 2, tracking{next: next, attempt: attempt, windowFrom: n.log.offset(next - 1)}}
+}
+
+// DecidesAlone reports whether this replica leads, and is the only member.
+func (n *Node) DecidesAlone() bool {
+	return n.leadership != nil && n.leadership.isMember && n.leadership.majority == 1
 }
 
 // IsServing reports whether the replica leads, and its store has all that earlier terms have committed.
@@ -58,22 +103,30 @@ func (n *Node) IsServing() bool {
 }
 
 func (n *Node) progressOf(id ring.NodeID) *progress {
-	if n.leadership == nil || !slices.Contains(n.peers, id) {
-		return nil
+	if l := n.leadership; l != nil {
+		for i := range l.followers {
+			if l.followers[i].id == id {
+				return &l.followers[i]
+			}
+		}
 	}
-	return &n.leadership.followers[slices.Index(n.peers, id)]
+	return nil
 }
 
 // feedFollowers sends each follower the entries that its window has room for, and the news.
 func (n *Node) feedFollowers() {
 	l := n.leadership
-	l.rounds.asked = l.rounds.wanted
-	now := news{commit: n.commit, round: l.rounds.asked}
-	if n.isPairAMajority() {
-		now.stored = n.ownCopy()
+	if l.rounds.asked = l.rounds.wanted; !l.isOnTarget {
+		n.changeMembers()
+	}
+	if n.out.finished < l.promisedBy && n.keeps(FlushPromise) { // the only member has needed no vote
+		return
 	}
 	for i := range l.followers {
-		f := &l.followers[i]
+		f, now := &l.followers[i], news{commit: n.commit, round: l.rounds.asked}
+		if f.isPair {
+			now.stored = n.ownCopy()
+		}
 		for n.hasEntriesFor(f) {
 			n.sendAppend(f, n.suffixAfter(f.next-1, f.mustJump), now)
 		}
@@ -102,7 +155,8 @@ func (n *Node) probeFollowers() {
 	l := n.leadership
 	for i := range l.followers {
 		f := &l.followers[i]
-		f.isProbeDue = f.match < n.log.last() || f.commit < n.commit || f.round < l.rounds.asked
+		lags := f.match < n.log.last() || f.commit < n.commit || f.round < l.rounds.asked
+		f.isProbeDue = lags || !l.isOnTarget // a change waits for the stores, of which no follower tells by itself
 	}
 }
 
@@ -119,7 +173,7 @@ func (n *Node) takeAppendReply(m *Message) {
 	}
 	switch {
 	case m.Type == MsgAppendReply:
-		f.match = max(f.match, m.Stored)
+		f.match, f.whole = max(f.match, m.Stored), m.Whole
 		f.next, f.windowFrom = max(f.next, f.match+1), max(f.windowFrom, n.log.offset(f.match))
 		n.commitByMajority()
 	case m.Attempt == f.attempt:
@@ -169,13 +223,21 @@ func (n *Node) commitStored(i Index) {
 	}
 }
 
-// ofMajority returns the highest value that a majority has reached, the leader included.
+// ofMajority returns the highest value that a majority of the members has reached. own is that of the leader.
 func ofMajority[T ~uint64](n *Node, own T, of func(*progress) T) T {
 	const usual = 7 // replicas; more of them allocate
-	values := append(make([]T, 0, usual), own)
-	for i := range n.leadership.followers {
-		values = append(values, of(&n.leadership.followers[i]))
+	l, values := n.leadership, make([]T, 0, usual)
+	if l.isMember {
+		values = append(values, own)
+	}
+	for i := range l.followers {
+		if f := &l.followers[i]; f.isMember {
+			values = append(values, of(f))
+		}
+	}
+	if len(values) < l.majority { // the others have left
+		return 0
 	}
 	slices.Sort(values)
-	return values[len(values)-n.majority()]
+	return values[len(values)-l.majority]
 }

@@ -25,7 +25,7 @@ func (p Position) After(q Position) bool {
 	return p.Term > q.Term || p.Term == q.Term && p.Index > q.Index
 }
 
-// Entry is the effects of one run, a horizon, or the empty entry that begins a term.
+// Entry is the effects of one run, a horizon, or the empty entry that begins a term or a membership.
 type Entry struct {
 	Position
 	Horizon hlc.Timestamp
@@ -71,9 +71,10 @@ func (t Terms) commonPrefix(u Terms) Index {
 	return common
 }
 
-// log is the terms of all entries, and the tail.
+// log is the terms and memberships of all entries, and the tail.
 type log struct {
-	terms Terms
+	terms       Terms
+	memberships Memberships
 	// base is the index before the tail. The store has applied it, or has a hole there.
 	base Index
 	// tail is never changed in place either, because messages and the applier share it.
@@ -84,7 +85,9 @@ type log struct {
 	trimmed int
 }
 
-func newLog(terms Terms, base Index) log { return log{terms: terms, base: base, offsets: []int64{0}} }
+func newLog(terms Terms, memberships Memberships, base Index) log {
+	return log{terms: terms, memberships: memberships, base: base, offsets: []int64{0}}
+}
 
 func (l *log) last() Index { return l.base + Index(len(l.tail)) }
 
@@ -122,7 +125,8 @@ func (l *log) append(e Entry) (beginsTerm bool) {
 
 // cut drops the entries after an index.
 func (l *log) cut(last Index) {
-	l.terms, l.tail, l.offsets = l.terms.upTo(last), l.entries(l.base, last), l.offsets[:last-l.base+1]
+	l.terms, l.memberships = l.terms.upTo(last), l.memberships.upTo(last)
+	l.tail, l.offsets = l.entries(l.base, last), l.offsets[:last-l.base+1]
 }
 
 // trim drops the entries up to an index.

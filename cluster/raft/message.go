@@ -14,8 +14,8 @@ const (
 	// MsgAppend brings a follower a Suffix, which may be empty. It has Last, Commit, Stored, Everywhere, Round, Attempt
 	// and WantsReply.
 	MsgAppend MessageType = iota + 1
-	// MsgAppendReply says up to where the follower has Stored the leader's log. It has Commit, and echoes Round. A
-	// leader or candidate of a lower term gets an empty one.
+	// MsgAppendReply says up to where the follower has Stored the leader's log. It has Commit and Whole, and echoes
+	// Round. A leader or candidate of a lower term gets an empty one.
 	MsgAppendReply
 	// MsgReject says that the follower's log lacks the place of a Suffix. It describes that log by Last, Commit and Terms,
 	// and echoes Round and Attempt.
@@ -23,7 +23,7 @@ const (
 
 	// MsgVote asks for a vote.
 	MsgVote
-	// MsgVoteReply grants it, with the voter's Last and Standing.
+	// MsgVoteReply grants it, with the voter's Last and Standing, and the last of its Memberships.
 	MsgVoteReply
 	// MsgVoteRefusal says that the replica knew the term before, and so will never grant it.
 	MsgVoteRefusal
@@ -40,8 +40,13 @@ const (
 
 	// MsgRecall asks a replica for its term.
 	MsgRecall
-	// MsgRecallReply has that Term, and echoes Round.
+	// MsgRecallReply has that Term and the last of its Memberships, and echoes Round.
 	MsgRecallReply
+
+	// MsgLeave asks the leader whether the log does without the sender. Round is the epoch of a target that does.
+	MsgLeave
+	// MsgLeaveReply says so. It has a Suffix without entries, and echoes Round.
+	MsgLeaveReply
 )
 
 // Message goes from one replica of a partition to another.
@@ -56,6 +61,8 @@ type Message struct {
 	Stored       Index
 	// Everywhere is an index up to which all replicas have flushed the leader's log.
 	Everywhere Index
+	// Whole is the index up to which the sender's store has all effects, or 0.
+	Whole Index
 	// Round numbers the questions of a sender, so that it knows which one an answer follows.
 	Round uint64
 	// Attempt counts how often the leader has gone back in its log for this follower.
@@ -68,6 +75,8 @@ type Message struct {
 type Suffix struct {
 	Prev    Position
 	Entries []Entry
+	// Memberships has those of the entries. With IsJump it has all earlier ones too.
+	Memberships Memberships
 	// IsJump says that Prev is committed, and that the sender has no earlier entries for the receiver. Terms and Horizon
 	// then replace what the receiver would have learnt from those.
 	IsJump  bool

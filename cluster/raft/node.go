@@ -11,8 +11,6 @@ import (
 // Config is what does not change during the life of a Node.
 type Config struct {
 	Self ring.NodeID
-	// Replicas includes Self.
-	Replicas []ring.NodeID
 	// Edition is a random number of this process; see Copy.
 	Edition uint64
 	// FlushesLazily lets an entry count before it is flushed. After a power failure the host must then start the replica
@@ -30,6 +28,8 @@ type State struct {
 	Term     vclock.Term
 	Standing Standing
 	Terms    Terms
+	// Memberships changes in one Write with the entries, as Terms does.
+	Memberships Memberships
 	// Hole is 0, or the index up to which the store may lack the effects of entries.
 	Hole Index
 	// Repaired is the highest index whose effects repair may have brought to a store with a hole.
@@ -41,8 +41,8 @@ type State struct {
 // Node is one replica of a partition's log.
 type Node struct {
 	config Config
-	peers  []ring.NodeID // the other replicas
-	state  State         // but for Terms, which the log has
+	target Target
+	state  State // but for Terms and Memberships, which the log has
 	log    log
 
 	commit, applied Index
@@ -52,7 +52,10 @@ type Node struct {
 	losses uint64
 	// compared is the end of the last hole that a comparison has covered.
 	compared Index
-	recall   recall
+	// closedBy is the Write that has the end of the last hole.
+	closedBy  uint64
+	recall    recall
+	departure departure
 
 	inTerm
 	out output
@@ -71,19 +74,18 @@ type inTerm struct {
 }
 
 // New returns a follower with what its disk has. The tail has all entries after the applied index, and perhaps earlier
-// ones. The replicas of a new partition begin with the standing Votes.
-func New(c Config, s State, applied Index, tail []Entry) *Node {
+// ones. The replicas of a new partition begin with the standing Votes. Any later one begins with Accepts, and a hole.
+func New(c Config, t Target, s State, applied Index, tail []Entry) *Node {
 	base := applied
 	if len(tail) > 0 {
 		base = tail[0].Index - 1
 	}
-	n := &Node{config: c, state: s, log: newLog(s.Terms.upTo(base), base), commit: applied, applied: applied}
-	n.peers = slices.DeleteFunc(slices.Clone(c.Replicas), func(id ring.NodeID) bool { return id == c.Self })
+	n := &Node{config: c, target: t, state: s, log: newLog(s.Terms.upTo(base), s.Memberships, base), commit: applied, applied: applied}
 	for _, e := range tail {
 		n.log.append(e)
 	}
 	n.assert(base <= applied && applied <= n.log.last(), "2: the tail on the disk does not continue the store")
-	n.state.Terms = nil
+	n.state.Terms, n.state.Memberships, n.departure.since = nil, nil, t.Epoch
 	n.out = output{written: n.log.last(), stored: n.log.last(), handed: applied}
 	if s.Standing == Abstains {
 		n.beginRecall()
@@ -108,24 +110,20 @@ func (n *Node) Leader() ring.NodeID {
 // Commit returns the highest index that the replica knows to be committed.
 func (n *Node) Commit() Index { return n.commit }
 
-func (n *Node) majority() int { return len(n.config.Replicas)/2 + 1 }
-
-// isPairAMajority reports whether the leader and one follower decide alone.
-func (n *Node) isPairAMajority() bool { return n.majority() <= 2 }
-
-// Step takes a message of another replica.
+// Step takes a message of another node. That need not be in the target, nor a member, because both may be old here.
 func (n *Node) Step(m *Message) {
 	switch {
-	case !slices.Contains(n.peers, m.From):
 	case m.Type == MsgRecall:
 		n.serveRecall(m)
 	case m.Type == MsgRecallReply:
 		n.takeRecall(m)
+	case m.Type == MsgLeave:
+		n.serveLeave(m)
 	case n.state.Standing == Abstains:
 	case m.Term >= n.state.Term, m.Type == MsgAppend && !n.keeps(RefuseLowerTerms):
 		isNew := n.raise(m.Term)
 		n.stepInTerm(m, isNew)
-	case m.Type == MsgAppend, m.Type == MsgVote:
+	case m.Type == MsgAppend, m.Type == MsgVote, m.Type == MsgLeaveReply:
 		n.send(Message{Type: MsgAppendReply, To: m.From}) // its term deposes the sender
 	}
 }
@@ -153,6 +151,8 @@ func (n *Node) stepInTerm(m *Message, isNewTerm bool) {
 		n.askedForReadIndex(m)
 	case MsgReadIndexReply:
 		n.takeReadIndex(m)
+	case MsgLeaveReply:
+		n.takeLeave(m)
 	}
 }
 
@@ -186,7 +186,8 @@ func (n *Node) Reconnected(peer ring.NodeID) {
 	n.out.messages = slices.DeleteFunc(n.out.messages, func(m Message) bool { return m.To == peer })
 	n.out.held = slices.DeleteFunc(n.out.held, func(h heldMessage) bool { return h.To == peer })
 	if f := n.progressOf(peer); f != nil {
-		*f = progress{id: peer, next: f.next, attempt: f.attempt + 1, windowFrom: n.log.offset(f.next - 1), isProbeDue: true}
+		*f = n.newProgress(peer, f.next, f.attempt+1)
+		f.isProbeDue = true
 	}
 }
 

@@ -127,7 +127,7 @@ func (n *Node) askedForReadIndex(m *Message) {
 	if f == nil || m.Round <= f.read.round {
 		return
 	}
-	if f.read = (waitingRead{round: m.Round}); !n.isPairAMajority() && n.keeps(ReadIndexConfirmed) {
+	if f.read = (waitingRead{round: m.Round}); !f.isPair && n.keeps(ReadIndexConfirmed) {
 		f.read.needs = n.leadership.rounds.want()
 	}
 }

@@ -86,7 +86,7 @@ func (n *Node) takeWrite() Write {
 	}
 	if o.isStateChanged {
 		w.State = new(n.state)
-		w.State.Terms = n.log.terms
+		w.State.Terms, w.State.Memberships = n.log.terms, n.log.memberships
 	}
 	o.writes++
 	w.Number, w.After, w.Entries = o.writes, o.written, n.log.entries(o.written, last)

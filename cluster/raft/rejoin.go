@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"maps"
 	"slices"
 
 	"kvstore/cluster/ring"
@@ -28,8 +29,9 @@ const recallRounds = 2
 
 // recall is the search for the highest term that a replica may have promised.
 type recall struct {
-	round    uint64
-	answered []ring.NodeID
+	round uint64
+	// answered has the membership of each node that has answered in this round.
+	answered map[ring.NodeID]Membership
 	highest  vclock.Term
 }
 
@@ -40,9 +42,10 @@ func (n *Node) beginRecall() {
 
 func (n *Node) nextRecallRound() {
 	r := &n.recall
-	if r.round < recallRounds && len(n.peers) > 0 && (r.round == 0 || n.keeps(RecallTwice)) {
-		r.round, r.answered = r.round+1, nil
+	if r.round < recallRounds && (r.round == 0 || n.keeps(RecallTwice)) {
+		r.round, r.answered = r.round+1, map[ring.NodeID]Membership{n.config.Self: {}}
 		n.askRecall()
+		n.reviewRecall()
 		return
 	}
 	if n.keeps(RecallPromises) {
@@ -53,9 +56,27 @@ func (n *Node) nextRecallRound() {
 	n.saveState()
 }
 
+// unrecalled returns those that have not answered, of the target and of the members that any answer names. A node that has
+// left the target may still lead.
+func (n *Node) unrecalled() (ids []ring.NodeID) {
+	for _, m := range n.recall.answered {
+		if !n.keeps(RecallMembers) {
+			m = Membership{}
+		}
+		ids = append(ids, n.everybody(m)...)
+	}
+	slices.Sort(ids)
+	return slices.DeleteFunc(slices.Compact(ids), func(id ring.NodeID) bool { _, hasAnswered := n.recall.answered[id]; return hasAnswered })
+}
+
+// askRecall asks those that have not answered. If one of them is not in the target, the answers that name it may be old.
 func (n *Node) askRecall() {
-	for _, id := range n.peers {
-		if !slices.Contains(n.recall.answered, id) {
+	ids := n.unrecalled()
+	if slices.ContainsFunc(ids, func(id ring.NodeID) bool { return !n.target.Has(id) }) {
+		ids = slices.AppendSeq(ids, maps.Keys(n.recall.answered))
+	}
+	for _, id := range slices.Sorted(slices.Values(ids)) {
+		if id != n.config.Self {
 			n.send(Message{Type: MsgRecall, To: id, Round: n.recall.round})
 		}
 	}
@@ -63,16 +84,19 @@ func (n *Node) askRecall() {
 
 // serveRecall answers with any standing. After a power failure with lazy flushes, all replicas abstain.
 func (n *Node) serveRecall(m *Message) {
-	n.send(Message{Type: MsgRecallReply, To: m.From, Round: m.Round})
+	n.send(Message{Type: MsgRecallReply, To: m.From, Round: m.Round, Memberships: n.log.memberships.onlyLast()})
 }
 
 func (n *Node) takeRecall(m *Message) {
-	r := &n.recall
-	if n.state.Standing != Abstains || m.Round != r.round || slices.Contains(r.answered, m.From) {
-		return
+	if r := &n.recall; n.state.Standing == Abstains && m.Round == r.round {
+		r.highest, r.answered[m.From] = max(r.highest, m.Term), m.Memberships.last()
+		n.reviewRecall()
 	}
-	r.highest, r.answered = max(r.highest, m.Term), append(r.answered, m.From)
-	if len(r.answered) == len(n.peers) {
+}
+
+// reviewRecall ends a round that all have answered.
+func (n *Node) reviewRecall() {
+	if len(n.unrecalled()) == 0 {
 		n.nextRecallRound()
 	}
 }

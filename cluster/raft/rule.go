@@ -33,6 +33,7 @@ const (
 
 	RecallPromises Rule = "recall-promises" // 8
 	RecallTwice    Rule = "recall-twice"
+	RecallMembers  Rule = "recall-members"
 	CountVoters    Rule = "count-voters"
 	VoterApplied   Rule = "voter-applied"
 	VoterWhole     Rule = "voter-whole"
@@ -62,6 +63,11 @@ const (
 	ListApplied Rule = "list-applied" // 16
 
 	NoLateRefusal Rule = "no-late-refusal" // 17
+
+	CountMembers      Rule = "count-members" // 18
+	ElectByLatestLog  Rule = "elect-by-latest-log"
+	ChangeWhenApplied Rule = "change-when-applied"
+	ChangeInOwnTerm   Rule = "change-in-own-term"
 )
 
 // Testing has switches for tests. They work only in the build with invariants.

@@ -18,20 +18,22 @@ var (
 
 // setup is a kind of cluster.
 type setup struct {
-	replicas int
-	isLazy   bool
+	// With spare machines, the replicas move.
+	replicas, spares int
+	isLazy           bool
 	// forks lets any number of replicas lose their disks unnoticed. No history holds then, but no replica may panic.
 	forks bool
 }
 
 func (s setup) String() string {
-	return fmt.Sprintf("%d replicas, lazy %v, forks %v", s.replicas, s.isLazy, s.forks)
+	return fmt.Sprintf("%d replicas, %d spares, lazy %v, forks %v", s.replicas, s.spares, s.isLazy, s.forks)
 }
 
 // search is one seeded run: a storm of faults, then the death of a minority, then its return.
 type search struct {
 	*world
 	*rand.Rand
+	moves bool
 	// late has packets that wait for long, perhaps for several terms.
 	late      []packet
 	lateOneIn int
@@ -54,6 +56,7 @@ const (
 	connects
 	getsLate
 	proposes
+	followsRing
 	// The steps up to here only finish work.
 	repairs
 	submits
@@ -63,6 +66,7 @@ const (
 	trims
 	proposesHorizon
 	collects
+	plansMove
 	steps
 )
 
@@ -72,7 +76,8 @@ func TestSearchLonger(t *testing.T) {
 	need.Long(t)
 	for s, sum := range searchAll(t, *seeds) {
 		t.Logf("%v: %+v", s, sum)
-		if s.replicas >= 3 && !s.forks && min(sum.entries, sum.reads, sum.jumps, sum.elections, sum.replaced, sum.collections) == 0 {
+		rare := max(sum.collections, sum.departures) // a setup has only one of these
+		if s.replicas >= 3 && !s.forks && min(sum.entries, sum.reads, sum.jumps, sum.elections, sum.replaced, rare) == 0 {
 			t.Errorf("with %v the search misses a kind of event", s)
 		}
 	}
@@ -84,6 +89,8 @@ func searchAll(t *testing.T, seeds uint64) map[setup]counts {
 	for _, s := range []setup{
 		{replicas: 3}, {replicas: 3, isLazy: true}, {replicas: 3, forks: true}, {replicas: 5}, {replicas: 5, isLazy: true},
 		{replicas: 1}, {replicas: 2}, {replicas: 4},
+		{replicas: 3, spares: 2}, {replicas: 3, spares: 2, isLazy: true}, {replicas: 3, spares: 2, forks: true},
+		{replicas: 1, spares: 3}, {replicas: 5, spares: 2},
 	} {
 		for seed := *fromSeed; seed < *fromSeed+seeds; seed++ {
 			c, what := runSearch(s, Testing{}, seed)
@@ -93,7 +100,7 @@ func searchAll(t *testing.T, seeds uint64) map[setup]counts {
 			sum := sums[s]
 			sums[s] = counts{
 				sum.entries + c.entries, sum.reads + c.reads, sum.jumps + c.jumps, sum.elections + c.elections,
-				sum.replaced + c.replaced, sum.collections + c.collections,
+				sum.replaced + c.replaced, sum.collections + c.collections, sum.departures + c.departures,
 			}
 		}
 	}
@@ -105,12 +112,16 @@ func runSearch(s setup, switches Testing, seed uint64) (counts, string) {
 	r := rand.New(rand.NewPCG(seed, uint64(s.replicas)))
 	size := int64(1 + r.IntN(2)*r.IntN(8)*entryOverhead)
 	c := Config{FlushesLazily: s.isLazy, MessageSize: size, Window: size << r.IntN(6), Testing: switches}
-	run := &search{world: newWorld(s.replicas, c), Rand: r, lateOneIn: 8 << r.IntN(4)}
+	run := &search{world: newWorld(s.replicas, s.spares, c), Rand: r, moves: s.spares > 0, lateOneIn: 8 << r.IntN(4)}
 	what := caught(func() {
 		run.hasForked = s.forks
-		if run.storm(); !s.forks {
-			run.recover()
+		if run.storm(); s.forks {
+			return
 		}
+		if run.moves {
+			run.endMoves()
+		}
+		run.recover()
 	})
 	return run.counts, what
 }
@@ -136,7 +147,7 @@ func (s *search) storm() {
 	for i := range omitted {
 		omitted[i] = []float64{0.05, 0.1, 0.4, 0.8}[s.IntN(4)]
 	}
-	for _, needed := range []step{flushes, applies, reportsApplied, ticks, connects, proposes, submits} {
+	for _, needed := range []step{flushes, applies, reportsApplied, ticks, connects, proposes, submits, followsRing} {
 		omitted[needed] /= 2
 	}
 	omitted[repairs] = max(omitted[repairs], float64(s.IntN(2)))
@@ -185,7 +196,8 @@ func (s *search) strike(m *machine, f fault) {
 	switch {
 	case f == heals:
 		s.heal()
-	case f == campaigns && !m.isDown:
+	case m.isDead(), f == blacksOut && s.moves && s.config.FlushesLazily: // a former partner could have the latest log
+	case f == campaigns && !m.isDown && m.mayCampaign():
 		m.Campaign()
 	case f == resigns && !m.isDown:
 		m.Resign()
@@ -227,19 +239,22 @@ func (s *search) strike(m *machine, f fault) {
 
 // mayLose reports whether a majority of voters remains without a machine.
 func (s *search) mayLose(lost ...*machine) bool {
-	voters := 0
-	for _, m := range s.machines {
-		if !slices.Contains(lost, m) && m.unflushed[0].state.Standing == Votes {
-			voters++
+	return !slices.ContainsFunc(s.quorums(), func(ids []ring.NodeID) bool {
+		voters := 0
+		for _, id := range ids {
+			m := s.machine(id)
+			if !slices.Contains(lost, m) && !m.isDead() && min(m.unflushed[0].state.Standing, m.Node.state.Standing) == Votes {
+				voters++
+			}
 		}
-	}
-	return 2*voters > len(s.machines)
+		return 2*voters <= len(ids)
+	})
 }
 
 func (s *search) heal(except ...*machine) {
 	clear(s.isCut)
 	for _, m := range s.machines {
-		if m.isDown && !slices.Contains(except, m) {
+		if m.isDown && !m.isDead() && !slices.Contains(except, m) {
 			m.start()
 		}
 	}
@@ -247,8 +262,10 @@ func (s *search) heal(except ...*machine) {
 
 // elect lets a machine campaign if it reaches no leader.
 func (s *search) elect(m *machine) {
-	isLeader := func(l *machine) bool { return l.Leader() == l.id && l.Term() >= m.Term() && s.reaches(m, l) }
-	if !m.isDown && !slices.ContainsFunc(s.machines, isLeader) {
+	isLeader := func(l *machine) bool {
+		return l.Leader() == l.id && l.Term() >= m.Term() && s.reaches(m, l) && !l.NeedsNewTerm()
+	}
+	if !m.isDown && m.mayCampaign() && !slices.ContainsFunc(s.machines, isLeader) {
 		m.Campaign()
 	}
 }
@@ -323,7 +340,7 @@ func (s *search) take(m *machine, what step) {
 		}
 	case what == reportsApplied:
 		m.reportApplied()
-	case what == compares:
+	case what == compares && m.target.Has(m.id):
 		for range 1 + s.IntN(3) {
 			m.compare()
 		}
@@ -337,7 +354,15 @@ func (s *search) take(m *machine, what step) {
 		s.arrive(s.takeAny(&s.late))
 	case what == proposes:
 		m.propose()
-	case what == repairs && peer != m && s.reaches(m, peer):
+	case what == followsRing:
+		if m.adopt(); !m.mayCampaign() && s.IntN(16) == 0 {
+			m.Resign()
+		}
+		m.leave()
+		s.continueMove()
+	case what == plansMove && s.moves && s.IntN(4) == 0:
+		s.planMove(m)
+	case what == repairs && peer != m && s.reaches(m, peer) && m.target.Has(m.id):
 		m.pull(peer, s.IntN(keys), false)
 	case what == submits, what == retries:
 		s.submit(m, what == retries)
@@ -349,7 +374,7 @@ func (s *search) take(m *machine, what step) {
 		m.Trim(int64(s.IntN(2) * s.IntN(4) * entryOverhead))
 	case what == proposesHorizon && s.IntN(4) == 0:
 		_, _ = m.ProposeHorizon(s.tick(), nil) // most machines do not lead
-	case what == collects:
+	case what == collects && !s.moves:
 		s.collect()
 	}
 }
@@ -395,18 +420,21 @@ func (s *search) recover() {
 	began := s.count
 	isWritten := func() bool { return s.decided() > 0 && s.effectOf(s.history[s.decided()-1]).value > began }
 	if !s.settle(true, isWritten) {
-		fail("a majority of voters does not serve")
+		fail("a majority of voters does not serve" + s.show())
 	}
 	s.heal()
 	lags := func(m *machine) bool {
-		return !m.Copy().has(s.decided()) || m.Copy().Standing != Votes || m.log.last() != s.decided()
+		isReplica := m.target.Has(m.id) && !m.isDead()
+		return isReplica && (!m.Copy().has(s.decided()) || m.Copy().Standing != Votes || m.log.last() != s.decided())
 	}
 	if !s.settle(false, func() bool { return !slices.ContainsFunc(s.machines, lags) }) {
-		fail("the replicas do not catch up")
+		fail("the replicas do not catch up" + s.show())
 	}
 	for _, m := range s.machines {
-		m.ready()
-		m.checkStore()
+		if !m.isDead() {
+			m.ready()
+			m.checkStore()
+		}
 	}
 }
 

@@ -29,6 +29,14 @@ func showValues(v values, s keySet) string {
 	return strings.Join(pairs, " ")
 }
 
+func showMembers(m Membership) string {
+	var names []string
+	for _, id := range m.Members {
+		names = append(names, nameOf(id))
+	}
+	return strings.Join(names, " ")
+}
+
 func showStanding(s Standing) string { return [...]string{"abstains", "accepts", "votes"}[s] }
 
 // phrases collects the parts of a line.
@@ -54,6 +62,8 @@ func showWrite(before State, w Write) string {
 		p.addIf(s.Hole != before.Hole && s.Hole == 0, "no hole")
 		p.addIf(s.Repaired != before.Repaired, "repair up to %d", s.Repaired)
 		p.addIf(s.Horizon != before.Horizon, "a horizon")
+		members := s.Memberships.last()
+		p.addIf(members.Index > 1 && members.Index != before.Memberships.last().Index, "the members %s", showMembers(members))
 	}
 	switch {
 	case len(p) == 0:
@@ -69,6 +79,7 @@ func showMessage(m *Message) string {
 		MsgAppend: "Append", MsgAppendReply: "AppendReply", MsgReject: "Reject", MsgVote: "Vote", MsgVoteReply: "VoteReply",
 		MsgFetch: "Fetch", MsgFetchReply: "FetchReply", MsgReadIndex: "ReadIndex", MsgReadIndexReply: "ReadIndexReply",
 		MsgVoteRefusal: "VoteRefusal", MsgRecall: "Recall", MsgRecallReply: "RecallReply",
+		MsgLeave: "Leave", MsgLeaveReply: "LeaveReply",
 	}[m.Type], m.Term)}
 	p.addIf(m.IsJump, "jump to %s", show(m.Prev))
 	p.addIf(len(m.Entries) > 0, "%s", showEntries(m.Entries))
@@ -87,4 +98,13 @@ func showStatus(m *machine) string {
 	p.addIf(m.Copy().Hole != 0, "a hole up to %d", m.Copy().Hole)
 	p.addIf(true, "store %s", showValues(m.values(), allKeys))
 	return p.String()
+}
+
+// show describes the ring and all machines, for a search that does not get on.
+func (w *world) show() string {
+	text := fmt.Sprintf("\nring %+v", w.ring)
+	for _, m := range w.machines {
+		text += fmt.Sprintf("\n%s: %s, leader %d, members %s", m.name(), showStatus(m), m.Leader(), showMembers(m.Membership()))
+	}
+	return text
 }

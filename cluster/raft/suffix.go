@@ -20,16 +20,24 @@ func (n *Node) commonWith(m *Message) (common Index, mustJump bool) {
 
 // suffixAfter returns the entries of one message for a log that is equal to this one up to an index.
 func (n *Node) suffixAfter(prev Index, mustJump bool) Suffix {
-	var s Suffix
+	s := Suffix{Prev: n.log.position(prev)}
 	if mustJump || prev < n.log.base {
 		if prev = n.log.base; !n.keeps(JumpToDecided) {
 			prev = n.log.last()
 		}
-		n.assert(prev <= n.commit, "6: the target of a jump is not committed")
-		s = Suffix{IsJump: true, Terms: n.log.terms, Horizon: n.state.Horizon}
+		s = n.jumpTo(prev)
 	}
-	s.Prev, s.Entries = n.log.position(prev), n.log.entries(prev, n.log.reach(n.log.offset(prev)+n.config.MessageSize))
+	last := n.log.reach(n.log.offset(prev) + n.config.MessageSize)
+	if s.Entries = n.log.entries(prev, last); !s.IsJump {
+		s.Memberships = n.log.memberships.between(prev, last)
+	}
 	return s
+}
+
+// jumpTo returns a Suffix without entries that any log can take.
+func (n *Node) jumpTo(i Index) Suffix {
+	n.assert(i <= n.commit, "6: the target of a jump is not committed")
+	return Suffix{Prev: n.log.position(i), Memberships: n.log.memberships, IsJump: true, Terms: n.log.terms, Horizon: n.state.Horizon}
 }
 
 // sendSuffix sends a message with a Suffix. With lazy flushes, no disk may have the entries before a jump yet. A power
@@ -63,6 +71,9 @@ func (n *Node) takeSuffix(s *Suffix) bool {
 			n.cutLog(e.Index - 1)
 		}
 		n.appendEntry(e)
+		for _, m := range s.Memberships.between(e.Index-1, e.Index) {
+			n.noteMembership(m)
+		}
 	}
 	return true
 }
@@ -95,7 +106,7 @@ func (n *Node) jump(s *Suffix) bool {
 			n.upstream.match = 0
 		}
 	}
-	n.log, n.commit, n.applied = newLog(s.Terms.upTo(target), target), target, target
+	n.log, n.commit, n.applied = newLog(s.Terms.upTo(target), s.Memberships.upTo(target), target), target, target
 	n.state.Hole, n.state.Horizon = max(n.state.Hole, target, 1), max(n.state.Horizon, s.Horizon)
 	n.saveState()
 	n.out.forgetAfter(min(common, target))

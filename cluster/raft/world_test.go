@@ -49,11 +49,12 @@ type packet struct {
 
 type link struct{ from, to ring.NodeID }
 
-type counts struct{ entries, reads, jumps, elections, replaced, collections int }
+type counts struct{ entries, reads, jumps, elections, replaced, collections, departures int }
 
 type world struct {
 	config   Config
 	machines []*machine
+	ring     placement
 	isCut    map[link]bool
 	packets  []packet
 	editions uint64
@@ -74,13 +75,17 @@ type world struct {
 	counts    counts
 }
 
-func newWorld(replicas int, c Config) *world {
+// newWorld returns some replicas, and some spare machines.
+func newWorld(replicas, spares int, c Config) *world {
 	w := &world{config: c, isCut: map[link]bool{}, states: []values{{}}, leaders: map[vclock.Term]uint64{}}
 	for i := range replicas {
-		w.config.Replicas = append(w.config.Replicas, ring.NodeID(i+1))
+		w.ring.replicas = append(w.ring.replicas, ring.NodeID(i+1))
 	}
-	for _, id := range w.config.Replicas {
-		m := &machine{w: w, id: id, disk: disk{state: State{Standing: Votes}}}
+	for i := range replicas + spares {
+		m := &machine{w: w, id: ring.NodeID(i + 1), ring: w.ring, disk: disk{state: State{Standing: Votes}}}
+		if i >= replicas {
+			m.disk.state = State{Standing: Accepts, Hole: 1}
+		}
 		m.start()
 		w.machines = append(w.machines, m)
 	}
@@ -198,9 +203,11 @@ func (w *world) blackOut(kept func(*machine) int) {
 	w.history, w.states = w.history[:count], w.states[:count+1]
 }
 
-// wipe gives a machine an empty disk. Like a fill, it starts with a hole where the others have collected tombstones.
+// wipe gives a machine an empty disk. Like a fill, it starts with a hole where the others have collected tombstones. It
+// gets the newest ring.
 func (w *world) wipe(m *machine) {
 	m.disk = disk{state: State{Hole: w.collectedAt}, store: store{horizon: w.horizon}}
+	m.ring = w.ring
 	m.unflushed, m.isDown = []disk{m.disk}, true
 }
 
@@ -277,11 +284,12 @@ func (w *world) decide(e Entry) {
 
 func (w *world) noteLeader(m *machine) {
 	switch known := w.leaders[m.Term()]; {
+	case m.out.finished < m.leadership.promisedBy: // the only member does nothing until its term is flushed
 	case known == 0:
 		w.leaders[m.Term()] = m.edition
 		w.counts.elections++
 		w.tell(m, "leads term %d", m.Term())
-	case known != m.edition && len(w.machines) > 1 && !w.hasForked: // a single replica leads before its term is flushed
+	case known != m.edition && !w.hasForked:
 		fail("a term has two leaders")
 	}
 }

@@ -15,11 +15,23 @@ func (r *Replica) MarkHoldsData() {
 func (r *Replica) Freeze() bool {
 	r.lockAll()
 	defer r.unlockAll()
+	r.freezing.Lock()
+	defer r.freezing.Unlock()
 	if r.wrote.Load() {
 		return false
 	}
 	r.frozen.Store(true)
 	return true
+}
+
+// MarkUnlessFrozen is MarkHoldsData for something that takes the lock of no key. It reports whether that may go on.
+func (r *Replica) MarkUnlessFrozen() bool {
+	r.freezing.Lock()
+	defer r.freezing.Unlock()
+	if !r.frozen.Load() {
+		r.MarkHoldsData()
+	}
+	return r.wrote.Load()
 }
 
 // IsFrozen reports whether writes are refused. That does not change while the caller holds the lock of a key.

@@ -18,8 +18,8 @@ type disk struct {
 	// end of the last flush, or 0 after a write that needs none.
 	flushBegan time.Time
 	flushTook  time.Duration
-	// repaired is raft.State.Repaired of the last write.
-	repaired raft.Index
+	// state is the last one that the engine has taken.
+	state raft.State
 	// refusesWrite says that the driver keeps a write which the engine has refused. refusesFlush says that the last
 	// flush has failed. Both are tried again with each tick.
 	refusesWrite, refusesFlush bool

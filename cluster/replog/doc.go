@@ -40,7 +40,7 @@
 // Packages election and term choose the leader. The log campaigns in the term of this node's tenure, and resigns when
 // that ends (lead.go). So entries and records have the same terms. A request first gets the lead and the tenure from
 // package owner, and then waits with AwaitAdmission until the log serves. The log itself wants a leader only for a hole,
-// a lost vote or a horizon.
+// a lost vote, a horizon or a move.
 //
 // # Full disks
 //
@@ -51,6 +51,10 @@
 // A replica that has jumped, or whose store has lost records, compares that store with others (hole.go). Meanwhile it
 // acknowledges and applies new entries, and pulls each large collection whose base it lacks. If it gets the lead, it passes
 // that on to a replica without a hole. repair.go has the rules for all other repair, and for tombstones.
+//
+// # Moves
+//
+// The leader leads the members of the log to the replicas of the ring (SetTarget). Each step of a move waits for that (move.go).
 //
 // # Concurrency
 //

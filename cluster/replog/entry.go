@@ -12,7 +12,7 @@ import (
 
 // The data of an entry is the same bytes in the tail and in a message:
 //
-//	the entry that begins a term    nothing
+//	a new term or membership        nothing
 //	a run                           01 ‖ payload
 //	a run of named writes, or bars  02 ‖ size (uvarint) ‖ signatures ‖ payload
 //	a horizon                       03 ‖ timestamp (8, big endian)

@@ -19,6 +19,7 @@ import (
 
 	"kvstore/cluster/flush"
 	"kvstore/cluster/internal/work"
+	"kvstore/cluster/raft"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/replog"
@@ -41,6 +42,7 @@ type cluster struct {
 	machines []*machine
 	id       uint64
 	term     vclock.Term
+	target   raft.Target
 
 	comparesNot atomic.Bool
 }
@@ -100,7 +102,9 @@ func runCluster(t *testing.T, s settings, test func(c *cluster)) {
 		c := &cluster{T: t, settings: s}
 		for i := range cmp.Or(s.size, 3) {
 			c.machines = append(c.machines, &machine{c: c, id: ring.NodeID(i + 1), disk: vfs.NewMem()})
+			c.target.Replicas = append(c.target.Replicas, ring.NodeID(i+1))
 		}
+		c.target.IsInCluster = func(ring.NodeID) bool { return true }
 		for _, m := range c.machines {
 			m.start()
 			defer m.kill()
@@ -157,12 +161,8 @@ func (m *machine) start() {
 	p.later = make(map[ring.NodeID][]packet)
 	p.replica = replica.New(engine.Store{DB: db}, replica.Options{Workers: 1, Corrupt: engine.IsDamage})
 	p.flusher = flush.New(flushedLog{db}, !c.isLazy)
-	var ids []ring.NodeID
-	for _, other := range c.machines {
-		ids = append(ids, other.id)
-	}
 	p.Log, err = replog.Open(replog.Options{
-		Partition: partition, Self: m.id, Replicas: ids, DB: db, Replica: p.replica, Flusher: p.flusher,
+		Partition: partition, Self: m.id, Target: c.target, DB: db, Replica: p.replica, Flusher: p.flusher,
 		Cluster: c.id, Incarnation: m.incarnation, IsOriginal: !m.isEmptied, Transport: p, Stores: p, Tenures: p, Clock: p.clock, Replied: func(replog.Signature) {}, EndTurn: p.endTurn,
 		Limits: c.limits, Work: p.work, Logger: zerolog.New(m).Level(zerolog.ErrorLevel),
 	})
@@ -457,7 +457,7 @@ func (c *cluster) expectEqual(records int) {
 		if first = cmp.Or(first, text); text != first || count != records {
 			c.Errorf("machine %d has %d records, want %d; equal to the first: %t", i, count, records, text == first)
 		}
-		if at := p.Progress(); p.Status().HasHole || at != (replog.Progress{Commit: at.Applied, Applied: at.Applied, Votes: true, TailBytes: at.TailBytes}) {
+		if at := p.Progress(); p.Status().HasHole || at != (replog.Progress{Commit: at.Applied, Applied: at.Applied, Votes: true, IsOnTarget: true, TailBytes: at.TailBytes}) {
 			c.Errorf("machine %d is at %+v, with %+v", i, at, p.Status())
 		}
 	}

@@ -31,7 +31,7 @@ func (l *Log) runMender() {
 	ctx := l.o.Work.Context()
 	for pause := tickEvery; ; {
 		var again <-chan time.Time
-		if isSurveyDue := l.isSurveyDue.Swap(false); !l.Status().HasHole {
+		if isSurveyDue := l.isSurveyDue.Swap(false); !l.mends() {
 			if pause = tickEvery; isSurveyDue {
 				l.survey(ctx, 0)
 			}
@@ -51,6 +51,12 @@ func (l *Log) runMender() {
 			return
 		}
 	}
+}
+
+// mends reports whether the store has a hole that is to be closed now.
+func (l *Log) mends() bool {
+	s := l.Status()
+	return s.HasHole && (s.IsReplica || l.entering.Load() > 0)
 }
 
 // compare makes one attempt. After a success the hole may still last until the log has caught up with the store.
@@ -109,7 +115,7 @@ func (l *Log) followHole(hasDiverged bool) {
 	switch {
 	case hasDiverged:
 		l.logger.Error().Msg("this replica has applied entries that the replicated log lacks, because a majority has lost data")
-	case hasHole == d.hadHole:
+	case hasHole == d.hadHole, !l.Status().IsReplica: // holes are a part of each move
 		return
 	case hasHole:
 		l.logger.Info().Msg("this replica lacks effects of the replicated log; it acknowledges new ones, and serves again after a comparison")

@@ -3,6 +3,7 @@ package replog
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,8 +25,9 @@ import (
 type Options struct {
 	Partition ring.Partition
 	Self      ring.NodeID
-	// Replicas includes Self, and never changes.
-	Replicas []ring.NodeID
+	// Target is that of the present ring. IsEntrant says that this node has not been a replica since the partition was empty.
+	Target    raft.Target
+	IsEntrant bool
 
 	DB      *storage.DB
 	Replica *replica.Replica
@@ -72,9 +74,9 @@ type Log struct {
 	store  *replica.Log
 	// edition names this process in messages.
 	edition uint64
-	peers   []*peer
 
 	// These change under mu, and may be read without it.
+	roster   atomic.Pointer[roster]
 	status   atomic.Pointer[Status]
 	campaign atomic.Uint32 // the term in which this replica leads or tries to, or 0
 	isDue    atomic.Bool   // the next EndTurn has something to do
@@ -99,7 +101,8 @@ type Log struct {
 	changed   chan struct{} // see await; nil unless somebody waits
 
 	wakeMender  chan struct{}
-	isSurveyDue atomic.Bool // see callForLeader
+	isSurveyDue atomic.Bool  // see callForLeader
+	entering    atomic.Int32 // calls of Enter
 }
 
 // Status is what a replica knows of its log. It changes rarely.
@@ -107,6 +110,8 @@ type Status struct {
 	// Term is the highest one that the replica has promised, and Leader the leader of that term, or 0.
 	Term   vclock.Term
 	Leader ring.NodeID
+	// IsReplica says that the ring has this node as one. A partner is none, nor is a former replica.
+	IsReplica bool
 	// IsServing says that this replica leads, and that its store has all that earlier terms have committed.
 	IsServing bool
 	// HasHole says that the store may lack committed entries. It must answer no read of a strict key, and cannot serve.
@@ -127,17 +132,13 @@ func Open(o Options) (*Log, error) {
 		return nil, fmt.Errorf("load the replicated log of partition %d: %w", o.Partition, err)
 	}
 	l.node = raft.New(raft.Config{
-		Self: o.Self, Replicas: o.Replicas, Edition: l.edition, FlushesLazily: !o.Flusher.IsAlways(),
+		Self: o.Self, Edition: l.edition, FlushesLazily: !o.Flusher.IsAlways(),
 		MessageSize: messageSize, Window: o.Limits.Window,
-	}, state, applied, tail)
+	}, o.Target, state, applied, tail)
 	l.store = replica.NewLog(o.Replica, replica.LogOptions{Stream: l.stream(), Applied: uint64(applied), GrowthError: l.growthError})
-	for _, id := range o.Replicas {
-		if id != o.Self {
-			l.peers = append(l.peers, &peer{id: id})
-		}
-	}
+	l.setRoster(o.Target)
 	l.applier.wake, l.driver.wake, l.driver.handedOver = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
-	l.applier.endRest, l.wakeMender, l.disk.repaired = make(chan struct{}, 1), make(chan struct{}, 1), state.Repaired
+	l.applier.endRest, l.wakeMender, l.disk.state = make(chan struct{}, 1), make(chan struct{}, 1), state
 	_ = o.Clock.Observe(state.Horizon) // a clock that is too far behind makes runs fail until it has passed the horizon
 	l.pace.init()
 	l.status.Store(new(Status))
@@ -162,6 +163,8 @@ type Progress struct {
 	Commit, Applied raft.Index
 	// Votes says that the replica's log counts in elections.
 	Votes bool
+	// IsOnTarget says that the members of the log are those of the ring.
+	IsOnTarget bool
 	// TailBytes is the size of the retained entries after the last step of the applier.
 	TailBytes, OverlayBytes int64
 	// Waits counts the marks that are awaited.
@@ -173,13 +176,17 @@ func (l *Log) Progress() Progress {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	own := l.node.Copy()
-	return Progress{l.node.Commit(), own.Applied, own.Standing == raft.Votes, l.tailBytes, l.store.OverlayBytes(), len(l.waits.marks)}
+	return Progress{
+		Commit: l.node.Commit(), Applied: own.Applied, Votes: own.Standing == raft.Votes, IsOnTarget: l.node.IsOnTarget(),
+		TailBytes: l.tailBytes, OverlayBytes: l.store.OverlayBytes(), Waits: len(l.waits.marks),
+	}
 }
 
 // noteChange follows each call of the node that may change its role, or decide a wait. The caller holds mu.
 func (l *Log) noteChange() {
 	n, was := l.node, l.Status()
 	now := Status{Term: n.Term(), Leader: n.Leader(), IsServing: n.IsServing(), HasHole: n.Copy().Hole != 0, IsDamaged: l.isDamaged}
+	now.IsReplica = slices.Contains(l.roster.Load().target.Replicas, l.o.Self)
 	l.waits.hasNews = true
 	l.isDue.Store(true)
 	l.endAwaits()

@@ -7,24 +7,27 @@ import (
 
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/raft"
+	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 )
 
 // A raft.Message has one layout for all its types. Numbers are uvarints, and a position is its term and its index.
 //
-//	message  type (1) ‖ flags (1) ‖ standing (1) ‖ term ‖ prev ‖ last ‖ commit ‖ stored ‖ everywhere ‖ round
-//	         ‖ attempt ‖ horizon ‖ terms ‖ entries ‖ the data of all entries
-//	terms    count ‖ a position for each
-//	entries  count ‖ (term ‖ length of the data) for each; their indexes follow that of prev
+//	message      type (1) ‖ flags (1) ‖ standing (1) ‖ term ‖ prev ‖ last ‖ commit ‖ stored ‖ everywhere ‖ whole
+//	             ‖ round ‖ attempt ‖ horizon ‖ terms ‖ memberships ‖ entries ‖ the data of all entries
+//	terms        count ‖ a position for each
+//	memberships  count ‖ (index ‖ epoch ‖ count ‖ an id of 8 bytes, big endian, for each member) for each
+//	entries      count ‖ (term ‖ length of the data) for each; their indexes follow that of prev
 //
 // For example, the leader of term 2 sends entry 8:
 //
 //	01 00 00           MsgAppend, no flags, no standing
 //	02                 term 2
 //	02 07 02 08 02 06  prev 2.7, last 2.8, commit 2.6
-//	07 05 03 00 00     stored 7, everywhere 5, round 3, attempt 0, no horizon
-//	00                 no terms
+//	07 05 00           stored 7, everywhere 5, whole 0
+//	03 00 00           round 3, attempt 0, no horizon
+//	00 00              no terms, no memberships
 //	01 02 04           one entry, of term 2 and 4 bytes
 //	01 .. .. ..        its data (entry.go)
 const (
@@ -39,8 +42,8 @@ func appendHead(dst []byte, m *raft.Message) []byte {
 	dst = append(dst, byte(m.Type), bit(m.WantsReply, flagWantsReply)|bit(m.IsJump, flagJump), byte(m.Standing))
 	dst = appendNumbers(dst, uint64(m.Term))
 	dst = appendPosition(appendPosition(appendPosition(dst, m.Prev), m.Last), m.Commit)
-	dst = appendNumbers(dst, uint64(m.Stored), uint64(m.Everywhere), m.Round, uint64(m.Attempt), uint64(m.Horizon))
-	dst = appendNumbers(appendTerms(dst, m.Terms), uint64(len(m.Entries)))
+	dst = appendNumbers(dst, uint64(m.Stored), uint64(m.Everywhere), uint64(m.Whole), m.Round, uint64(m.Attempt), uint64(m.Horizon))
+	dst = appendNumbers(appendMemberships(appendTerms(dst, m.Terms), m.Memberships), uint64(len(m.Entries)))
 	for i := range m.Entries {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(m.Entries[i].Term)), uint64(len(m.Entries[i].Data)))
 	}
@@ -55,9 +58,9 @@ func decode(m *raft.Message, b []byte) error {
 	flags := in.Byte()
 	m.WantsReply, m.IsJump, m.Standing, m.Term = flags&flagWantsReply != 0, flags&flagJump != 0, readStanding(&in), readTerm(&in)
 	m.Prev, m.Last, m.Commit = readPosition(&in), readPosition(&in), readPosition(&in)
-	m.Stored, m.Everywhere = raft.Index(in.Uvarint()), raft.Index(in.Uvarint())
+	m.Stored, m.Everywhere, m.Whole = raft.Index(in.Uvarint()), raft.Index(in.Uvarint()), raft.Index(in.Uvarint())
 	m.Round, m.Attempt, m.Horizon = in.Uvarint(), readUint32(&in), hlc.Timestamp(in.Uvarint())
-	m.Terms = readTerms(&in)
+	m.Terms, m.Memberships = readTerms(&in), readMemberships(&in)
 
 	count := readCount(&in)
 	list := in
@@ -72,7 +75,7 @@ func decode(m *raft.Message, b []byte) error {
 		}
 		entries = append(entries, e)
 	}
-	isKnown := raft.MsgAppend <= m.Type && m.Type <= raft.MsgRecallReply && flags <= flagWantsReply|flagJump
+	isKnown := raft.MsgAppend <= m.Type && m.Type <= raft.MsgLeaveReply && flags <= flagWantsReply|flagJump
 	if m.Entries = entries; !isKnown || in.Failed() || list.Failed() || in.More() {
 		return errMessage
 	}
@@ -101,6 +104,17 @@ func appendTerms(dst []byte, terms raft.Terms) []byte {
 	dst = appendNumbers(dst, uint64(len(terms)))
 	for _, start := range terms {
 		dst = appendPosition(dst, start)
+	}
+	return dst
+}
+
+func appendMemberships(dst []byte, all raft.Memberships) []byte {
+	dst = appendNumbers(dst, uint64(len(all)))
+	for _, m := range all {
+		dst = appendNumbers(dst, uint64(m.Index), uint64(m.Epoch), uint64(len(m.Members)))
+		for _, id := range m.Members {
+			dst = binary.BigEndian.AppendUint64(dst, uint64(id))
+		}
 	}
 	return dst
 }
@@ -135,6 +149,17 @@ func readTerms(in *codec.Reader) (terms raft.Terms) {
 		terms = append(terms, readPosition(in))
 	}
 	return terms
+}
+
+func readMemberships(in *codec.Reader) (all raft.Memberships) {
+	for range readCount(in) {
+		m := raft.Membership{Index: raft.Index(in.Uvarint()), Epoch: ring.Epoch(in.Uvarint())}
+		for range readCount(in) {
+			m.Members = append(m.Members, ring.NodeID(in.Uint64()))
+		}
+		all = append(all, m)
+	}
+	return all
 }
 
 // mayHaveEntries reports whether an encoded message has one of the types that carry entries.

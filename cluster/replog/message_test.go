@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/raft"
+	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 )
 
@@ -28,18 +29,20 @@ var example = raft.Message{
 	Suffix: raft.Suffix{Prev: at(2, 7), Entries: []raft.Entry{{Position: at(2, 8), Data: []byte("\x01abc")}}},
 }
 
+var members = raft.Memberships{{Index: 1, Epoch: 2, Members: []ring.NodeID{1 << 60}}}
+
 // complete has every field.
 var complete = raft.Message{
-	Type: raft.MsgFetchReply, Term: 300, Last: at(4, 1<<40), Commit: at(3, 9), Stored: 10, Everywhere: 8, Round: 11, Attempt: 12,
+	Type: raft.MsgFetchReply, Term: 300, Last: at(4, 1<<40), Commit: at(3, 9), Stored: 10, Everywhere: 8, Whole: 6, Round: 11, Attempt: 12,
 	WantsReply: true, Standing: raft.Votes,
-	Suffix: raft.Suffix{Prev: at(2, 7), IsJump: true, Terms: raft.Terms{at(1, 1), at(2, 5)}, Horizon: 1 << 50, Entries: []raft.Entry{
+	Suffix: raft.Suffix{Prev: at(2, 7), IsJump: true, Terms: raft.Terms{at(1, 1), at(2, 5)}, Horizon: 1 << 50, Memberships: members, Entries: []raft.Entry{
 		{Position: at(3, 8), Data: []byte{}},
 		{Position: at(3, 9), Data: appendEntry(nil, []byte("signatures"), []byte("payload"))},
 	}},
 }
 
 func TestLayoutOfAMessage(t *testing.T) {
-	if got, want := hex.EncodeToString(encode(&example)), "010000"+"02"+"020702080206"+"0705030000"+"00"+"010204"+"01616263"; got != want {
+	if got, want := hex.EncodeToString(encode(&example)), "010000"+"02"+"020702080206"+"070500"+"030000"+"0000"+"010204"+"01616263"; got != want {
 		t.Errorf("the example is %s, want %s", got, want)
 	}
 	var got raft.Message
@@ -107,9 +110,9 @@ func FuzzRecord(f *testing.F) {
 }
 
 func TestLayoutOfTheState(t *testing.T) {
-	want := record{raft.State{Term: 3, Standing: raft.Votes, Terms: complete.Terms, Hole: 4, Repaired: 5, Horizon: 6}, 9, 7, true}
+	want := record{raft.State{Term: 3, Standing: raft.Votes, Terms: complete.Terms, Memberships: members, Hole: 4, Repaired: 5, Horizon: 6}, 9, 7, true}
 	b := want.append(nil)
-	if got, err := parseRecord(b); err != nil || !reflect.DeepEqual(got, want) || hex.EncodeToString(b) != "0000000000000009"+"0000000000000007"+"0102"+"03040506"+"0201010205" {
+	if got, err := parseRecord(b); err != nil || !reflect.DeepEqual(got, want) || hex.EncodeToString(b) != "0000000000000009"+"0000000000000007"+"0102"+"03040506"+"0201010205"+"010102011000000000000000" {
 		t.Errorf("%x comes back as %+v, with %v", b, got, err)
 	}
 }

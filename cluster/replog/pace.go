@@ -72,11 +72,11 @@ func (l *Log) noteStored(by *peer, stored raft.Index) {
 
 // isBusy reports whether the trips since the last tick are worth saving. The caller holds mu.
 func (l *Log) isBusy() bool {
-	brisk := 1 // replicas, with the leader
-	for _, follower := range l.peers {
+	brisk, followers := 1, l.named() // the leader is brisk
+	for _, follower := range followers {
 		brisk += min(follower.briskFor, 1)
 	}
-	isNear := len(l.peers) > 0 && 2*brisk > len(l.o.Replicas)
+	isNear := len(followers) > 0 && 2*brisk > len(followers)+1
 	return isNear && l.node.IsServing() && l.node.Commit() >= l.pace.ticked+busyEntries
 }
 
@@ -101,7 +101,7 @@ func (l *Log) holdsRound() bool {
 // commit. The caller holds mu, and has the driver.
 func (l *Log) gathers() bool {
 	p := &l.pace
-	if !p.isSaving || p.isHurried || slices.ContainsFunc(l.peers, func(f *peer) bool { return f.interest.isWaiting() }) {
+	if !p.isSaving || p.isHurried || slices.ContainsFunc(l.named(), func(f *peer) bool { return f.interest.isWaiting() }) {
 		return false
 	}
 	return time.Now().Before(p.gatherUntil)
@@ -119,13 +119,14 @@ func (l *Log) beginTrip() {
 
 // spared returns the follower whose entries may wait in this round, or nil. The caller holds mu.
 func (l *Log) spared() *peer {
-	switch p := &l.pace; {
-	case !p.isSaving || p.isLagging || len(l.peers) != 2:
+	p, followers := &l.pace, l.named()
+	switch {
+	case !p.isSaving || p.isLagging || len(followers) != 2:
 		return nil
-	case p.prompt == l.peers[0]:
-		return l.peers[1]
+	case p.prompt == followers[0]:
+		return followers[1]
 	}
-	return l.peers[0]
+	return followers[0]
 }
 
 // endIfLate follows the timer of a trip.
@@ -148,7 +149,7 @@ func (l *Log) reviewPace() {
 	if p.promptFor--; p.promptFor <= 0 {
 		p.prompt, p.promptFor = l.furthest(), promptTicks
 	}
-	for _, follower := range l.peers {
+	for _, follower := range l.named() {
 		follower.briskFor = max(follower.briskFor-1, 0)
 	}
 	p.ticked, p.isHurried = l.node.Commit(), true
@@ -156,8 +157,11 @@ func (l *Log) reviewPace() {
 
 // furthest returns the follower that has stored most. Of equal ones that is a brisk one, or else the prompt one. The caller holds mu.
 func (l *Log) furthest() *peer {
-	first := l.pace.prompt
-	for _, follower := range l.peers {
+	first, followers := l.pace.prompt, l.named()
+	if !slices.Contains(followers, first) {
+		first = nil
+	}
+	for _, follower := range followers {
 		switch {
 		case first == nil, follower.stored > first.stored:
 			first = follower

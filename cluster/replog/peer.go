@@ -3,7 +3,6 @@ package replog
 import (
 	"bytes"
 	"encoding/binary"
-	"slices"
 
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/raft"
@@ -25,7 +24,7 @@ const (
 	methodReceipt  = 3 // serial number ‖ how many bytes of that message have arrived
 )
 
-// peer is another replica.
+// peer is another node.
 type peer struct {
 	id    ring.NodeID
 	space space
@@ -61,16 +60,9 @@ func (p *peer) beginRound() {
 	p.seen, p.owed, p.isHelloOwed = p.contact, receipt{}, false
 }
 
-func (l *Log) peerOf(id ring.NodeID) *peer {
-	if i := slices.IndexFunc(l.peers, func(p *peer) bool { return p.id == id }); i >= 0 {
-		return l.peers[i]
-	}
-	return nil
-}
-
 // sendAll sends the messages of a round, behind all that their receivers are still owed.
 func (l *Log) sendAll(messages []raft.Message) {
-	for _, p := range l.peers {
+	for _, p := range l.driver.peers {
 		if !l.o.Transport.Reaches(p.id) {
 			p.outgoing.abandon()
 			continue
@@ -126,13 +118,17 @@ func (l *Log) send(p *peer, method uint8, flags wire.Flags, body []byte) (isSent
 
 // Receive takes a message of the kind wire.Log, whose clock the node has observed. A turn has to end afterwards.
 func (l *Log) Receive(from ring.NodeID, m *wire.Message) error {
-	p, in := l.peerOf(from), codec.NewReader(m.Body)
+	p, in := l.roster.Load().find(from), codec.NewReader(m.Body)
 	sender, receiver := in.Uint64(), in.Uint64()
 	switch {
 	case in.Failed(), m.Method > methodReceipt:
 		return errMessage
-	case p == nil, !l.o.Transport.Reaches(from):
+	case !l.o.Transport.Reaches(from):
 		return nil
+	case p == nil:
+		l.mu.Lock()
+		p = l.meet(from)
+		l.mu.Unlock()
 	}
 	l.noteSpaceOf(p, m.Flags)
 	rest := in.Rest()
@@ -183,7 +179,7 @@ func (l *Log) step(from *peer, encoded []byte) error {
 
 // Disconnected says that the connection to a node has ended. A turn has to end afterwards.
 func (l *Log) Disconnected(id ring.NodeID) {
-	p := l.peerOf(id)
+	p := l.roster.Load().find(id)
 	if p == nil {
 		return
 	}

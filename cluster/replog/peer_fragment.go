@@ -5,6 +5,7 @@ import (
 
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/raft"
+	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/storage"
 	"kvstore/storage/budget"
@@ -23,8 +24,8 @@ const (
 )
 
 func isLong(m *raft.Message) bool {
-	const termOverhead = 16
-	return sizeOf(m.Entries)+termOverhead*len(m.Terms) > fragmentSize
+	const perTerm, perMembership = 16, 24 + 8*(ring.MaxReplicas+1)
+	return sizeOf(m.Entries)+perTerm*len(m.Terms)+perMembership*len(m.Memberships) > fragmentSize
 }
 
 // receipt says how many bytes of a long message have arrived.

@@ -26,14 +26,9 @@ func (l *Log) AwaitApplied(ctx context.Context, index uint64) (hasAll bool) {
 		hasAll = l.node.HasAll(raft.Index(index))
 		return hasAll || l.node.Copy().Hole != 0
 	}
-	for range applyWithin / tickEvery {
-		attempt, cancel := context.WithTimeout(ctx, tickEvery)
-		err := l.await(attempt, isDecided)
-		if cancel(); err == nil || ctx.Err() != nil {
-			break
-		}
-		l.callForLeader()
-	}
+	ctx, cancel := context.WithTimeout(ctx, applyWithin)
+	defer cancel()
+	_ = l.awaitWithLeader(ctx, isDecided, nil) // hasAll tells
 	return hasAll
 }
 
@@ -63,7 +58,7 @@ func (l *Log) TakesRepair(ctx context.Context, reflects uint64) (takes bool, err
 	from := raft.Copy{Reflects: raft.Index(reflects)}
 	err = l.await(ctx, func() bool {
 		takes = l.node.TakesRepair(from)
-		return !takes || from.Reflects <= max(l.node.Copy().Applied, l.disk.repaired)
+		return !takes || from.Reflects <= max(l.node.Copy().Applied, l.disk.state.Repaired)
 	})
 	return takes && err == nil, err
 }

@@ -22,12 +22,20 @@ func (s *Set) All() []*Log {
 }
 
 // Of returns the log of a partition, or nil if this node has none. It takes no lock. A partition gets its log before
-// requests go by the ring that has it, and keeps it.
+// requests go by the ring that has it. The node keeps it when it is no replica any more.
 func (s *Set) Of(p ring.Partition) *Log {
 	for _, l := range s.All() {
 		if l.o.Partition == p {
 			return l
 		}
+	}
+	return nil
+}
+
+// OfReplica is Of for a caller that needs the store of a replica.
+func (s *Set) OfReplica(p ring.Partition) *Log {
+	if l := s.Of(p); l != nil && l.Status().IsReplica {
+		return l
 	}
 	return nil
 }

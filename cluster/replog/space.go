@@ -75,7 +75,7 @@ func (l *Log) reviewSpace() bool {
 	if l.space.isFull.Store(isFull); !isFull {
 		l.space.isSpent.Store(false)
 	}
-	for _, p := range l.peers {
+	for _, p := range l.roster.Load().all {
 		if p.space.isFull.Load() && p.space.ticks.Add(1) > spaceTicks {
 			l.noteSpaceOf(p, 0)
 		}
@@ -87,14 +87,15 @@ func (l *Log) reviewSpace() bool {
 // countSpace decides whether a leader refuses growth. A full disk of its own does that anyway.
 func (l *Log) countSpace() {
 	withSpace, someAreFull, someAreSpent := 1, false, false
-	for _, p := range l.peers {
+	followers := l.named()
+	for _, p := range followers {
 		if p.space.isFull.Load() {
 			someAreFull, someAreSpent = true, someAreSpent || p.space.isSpent.Load()
 		} else if l.o.Transport.Reaches(p.id) {
 			withSpace++
 		}
 	}
-	refuses := someAreFull && 2*withSpace <= len(l.o.Replicas)
+	refuses := someAreFull && 2*withSpace <= len(followers)+1
 	if someAreSpent && (refuses || l.space.isFull.Load()) { // the tail has growth for which that replica has no room
 		l.mu.Lock()
 		l.tailBytes = l.node.Trim(0)

@@ -8,6 +8,7 @@ import (
 
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/raft"
+	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage"
@@ -17,8 +18,9 @@ import (
 // Space is the space of the system keys that hold, for each partition (2 bytes, big endian), the state of its log:
 //
 //	cluster ‖ incarnation (8 each, big endian) ‖ flushes always (1) ‖ standing (1) ‖ term ‖ hole ‖ repaired ‖ horizon ‖ terms
+//	‖ memberships
 //
-// The other numbers are uvarints, and terms has the form that it has in a message.
+// The other numbers are uvarints. The two lists have the form that they have in a message.
 const Space = 0x4c
 
 // record is a raft.State, with what the next process needs to know whether it has lost writes.
@@ -33,44 +35,54 @@ var errRecord = errors.New("the record of its state is malformed")
 func (r *record) append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, r.cluster), r.incarnation)
 	dst = append(dst, bit(r.flushesAlways, 1), byte(r.Standing))
-	return appendTerms(appendNumbers(dst, uint64(r.Term), uint64(r.Hole), uint64(r.Repaired), uint64(r.Horizon)), r.Terms)
+	dst = appendNumbers(dst, uint64(r.Term), uint64(r.Hole), uint64(r.Repaired), uint64(r.Horizon))
+	return appendMemberships(appendTerms(dst, r.Terms), r.Memberships)
 }
 
 func parseRecord(b []byte) (r record, _ error) {
 	in := codec.NewReader(b)
 	r.cluster, r.incarnation, r.flushesAlways, r.Standing = in.Uint64(), in.Uint64(), in.Byte() != 0, readStanding(&in)
 	r.Term, r.Hole, r.Repaired = readTerm(&in), raft.Index(in.Uvarint()), raft.Index(in.Uvarint())
-	r.Horizon, r.Terms = hlc.Timestamp(in.Uvarint()), readTerms(&in)
+	r.Horizon, r.Terms, r.Memberships = hlc.Timestamp(in.Uvarint()), readTerms(&in), readMemberships(&in)
 	if in.Failed() || in.More() {
 		return record{}, errRecord
 	}
 	return r, nil
 }
 
-func (l *Log) stateKey() []byte {
-	return key.AppendSystem(nil, Space, binary.BigEndian.AppendUint16(nil, l.stream()))
+func stateKey(p ring.Partition) []byte {
+	return key.AppendSystem(nil, Space, binary.BigEndian.AppendUint16(nil, uint16(p)))
+}
+
+// Exists reports whether a store has the log of a partition, or may have had it.
+func Exists(db *storage.DB, p ring.Partition) bool {
+	_, hasState, err := db.Get(nil, stateKey(p))
+	_, hasStream := db.Streams()[uint16(p)]
+	return hasState || hasStream || err != nil
 }
 
 // setState adds the state of this process to a batch.
 func (l *Log) setState(b *storage.Batch, s raft.State) {
 	r := record{s, l.o.Cluster, l.o.Incarnation, l.o.Flusher.IsAlways()}
-	b.Set(l.stateKey(), r.append(nil))
+	b.Set(stateKey(l.o.Partition), r.append(nil))
 }
 
 // load returns what the disk has of the log, and flushes it. A replica that may have lost writes abstains.
 func (l *Log) load() (_ raft.State, applied raft.Index, tail []raft.Entry, _ error) {
 	stream := l.o.DB.Streams()[l.stream()]
-	stored, found, err := l.o.DB.Get(nil, l.stateKey())
+	stored, found, err := l.o.DB.Get(nil, stateKey(l.o.Partition))
 	if err != nil && !storage.IsCorrupt(err) {
 		return raft.State{}, 0, nil, err
 	}
 	b := storage.Batch{Urgent: true}
 	was, malformed := parseRecord(stored)
 	switch isNew := !found && err == nil && stream.Applied == 0 && len(stream.Entries) == 0; {
-	case isNew && l.o.IsOriginal: // a replica flushes its state before it promises anything
+	case isNew && !l.o.IsOriginal:
+		was.Standing, was.Hole = raft.Abstains, 1
+	case isNew && l.o.IsEntrant: // a single node has stored data before the first entry
+		was.Standing, was.Hole = raft.Accepts, 1
+	case isNew: // a replica flushes its state before it promises anything
 		was.Standing = raft.Votes
-	case isNew:
-		was.Standing = raft.Abstains
 	case malformed != nil: // nobody knows the terms of the applied entries any more
 		end := raft.Index(max(stream.Applied, 1))
 		was.State, stream = raft.State{Standing: raft.Abstains, Hole: end, Repaired: end}, storage.Stream{}

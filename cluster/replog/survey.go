@@ -31,7 +31,7 @@ func (s *Set) Serve(_ context.Context, _ ring.NodeID, question []byte) (answer [
 	}
 	if horizon != 0 {
 		l.proposeHorizon(horizon)
-	} else if l.Status().Leader == 0 {
+	} else if s := l.Status(); s.IsReplica && !s.IsServing {
 		l.o.Tenures.WantLeader(l.o.Partition)
 	}
 	c := l.describe()
@@ -46,10 +46,13 @@ func (l *Log) describe() raft.Copy {
 
 // survey describes the stores of the other replicas that answer.
 func (l *Log) survey(ctx context.Context, horizon hlc.Timestamp) []raft.Copy {
-	copies := make([]raft.Copy, len(l.peers))
+	l.mu.Lock()
+	others := l.node.Others()
+	l.mu.Unlock()
+	copies := make([]raft.Copy, len(others))
 	var asking sync.WaitGroup
-	for i, p := range l.peers {
-		asking.Go(func() { copies[i] = l.ask(ctx, p.id, horizon) })
+	for i, id := range others {
+		asking.Go(func() { copies[i] = l.ask(ctx, id, horizon) })
 	}
 	asking.Wait()
 	return slices.DeleteFunc(copies, func(c raft.Copy) bool { return c.ID == 0 })

@@ -19,6 +19,7 @@ type driver struct {
 	// The rest belongs to the holder.
 	ready     raft.Ready
 	size      int           // of the entries in ready.Write
+	peers     []*peer       // roster.all at the beginning of the round
 	spared    *peer         // see Log.spared
 	flushTook time.Duration // that of disk
 	ended     []wait
@@ -104,8 +105,12 @@ func (l *Log) beginRound(round int, mayGather bool) bool {
 		d.spared = l.spared()
 		d.ready = l.node.Ready()
 		d.size = sizeOf(d.ready.Write.Entries)
+		for i := range d.ready.Messages {
+			l.meet(d.ready.Messages[i].To)
+		}
 	}
-	for _, p := range l.peers {
+	d.peers = l.roster.Load().all
+	for _, p := range d.peers {
 		p.beginRound()
 	}
 	d.ended = l.takeEnded(d.ended)
@@ -167,7 +172,7 @@ func (l *Log) noteRound(r *raft.Ready, needsFlush bool) {
 		signal(l.applier.endRest)
 	}
 	if s := r.Write.State; s != nil {
-		l.disk.repaired = s.Repaired
+		l.disk.state = *s
 		l.endAwaits()
 	}
 	if r.Write.Number != 0 {
@@ -221,26 +226,32 @@ func (l *Log) runDriver() {
 func (l *Log) tick() {
 	tellsSpace := l.reviewSpace()
 	l.mu.Lock()
-	if l.node.IsRefused() { // so its tenure ends, and the next one has a new term
+	if l.node.NeedsNewTerm() { // so its tenure ends, and the next one has a new term
 		l.resign()
 	}
 	if !l.disk.refusesWrite { // or its messages would pile up
 		l.node.Tick()
 	}
-	for _, p := range l.peers {
+	for _, p := range l.roster.Load().all {
 		p.ticks, p.isHelloOwed = p.ticks+1, p.isHelloOwed || tellsSpace
 	}
 	l.applier.review()
 	l.reviewPace()
 	l.noteChange()
 	l.waits.endsAdmissions, l.disk.isRetryDue = true, true
-	disk, own, awaitsLeader := l.disk, l.node.Copy(), l.awaitsLeader()
+	disk, own, awaitsLeader, isOnTarget := l.disk, l.node.Copy(), l.awaitsLeader(), l.node.IsOnTarget()
+	if awaitsLeader { // no leader tells a former replica of commits
+		l.node.AskToLeave()
+	}
 	if l.mu.Unlock(); disk.refusesFlush {
 		l.awaitFlush(disk.written)
 	}
-	if s := l.Status(); s.HasHole || s.IsDamaged && s.IsServing { // it needs a leader, or a successor
-		l.o.Tenures.WantLeader(l.o.Partition)
-	} else if own.Standing == raft.Accepts || awaitsLeader {
+	s := l.Status()
+	needsSuccessor, lacksVote := s.IsDamaged && s.IsServing, own.Standing == raft.Accepts && !s.HasHole
+	switch {
+	case awaitsLeader, lacksVote && l.isNamed():
 		l.callForLeader()
+	case s.IsReplica && (s.HasHole || needsSuccessor), s.IsReplica && !isOnTarget:
+		l.o.Tenures.WantLeader(l.o.Partition)
 	}
 }

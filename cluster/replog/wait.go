@@ -104,7 +104,7 @@ func (l *Log) takeEnded(ended []wait) []wait {
 	if l.passNames(); len(w.names.riders) > 0 {
 		ended = append(ended, wait{by: (*riders)(l)})
 	}
-	if w.hasNews || len(l.peers) == 0 { // the only replica confirms its reads without a message
+	if w.hasNews || l.node.DecidesAlone() { // the only member confirms its reads without a message
 		kept := w.marks[:0]
 		for i := range w.marks {
 			m := &w.marks[i]

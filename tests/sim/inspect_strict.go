@@ -92,9 +92,13 @@ func (w *World) noteLogs() {
 	}
 }
 
-// awaitLogs waits until each replicated log votes, and has no hole. That must need no request.
+// awaitLogs waits until the log of each replica votes, has no hole, and has the members of the ring. Any other one must have
+// left. That must need no request.
 func (w *World) awaitLogs() bool {
-	isBehind := func(l *replog.Log) bool { return l.Status().HasHole || !l.Progress().Votes }
+	isBehind := func(l *replog.Log) bool {
+		s, at := l.Status(), l.Progress()
+		return l.MustLeave() || s.IsReplica && (s.HasHole || !at.Votes || !at.IsOnTarget)
+	}
 	hasLogBehind := func(m *machine) bool { return m.up() != nil && slices.ContainsFunc(m.up().Logs.All(), isBehind) }
 	if !w.c.ReplicatedLog || w.await(time.Minute, "the logs to recover", func() bool { return !slices.ContainsFunc(w.machines, hasLogBehind) }) {
 		return true

@@ -112,6 +112,9 @@ func (b *bank) run() {
 }
 
 func (b *bank) fillLists() bool {
+	if 2*b.clusterSize() <= len(b.machines) { // the client would take long to find a member
+		b.pipeliners[0].home = b.anyUp(0)
+	}
 	commands := [][]string{{"quorum", "set", "strict"}}
 	for i, list := range jobLists {
 		commands = append(commands, append([]string{"rpush", list}, b.jobs[20*i:20*i+20]...))

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -21,17 +22,10 @@ import (
 
 var faultyLogSeeds = flag.Int("logs", 4, "how many seeds TestLogUnderFaults runs")
 
-func changesRing(f Fault) bool {
-	return f == ReplaceDisk || f == ChangeReplication || slices.Contains(ringFaults, f)
-}
-
-// withLog gives a configuration the replicated log, and takes out the changes of the ring. In half of the seeds the tail has
-// only a few entries, so most faults leave a hole. A third have damage.
+// withLog gives a configuration the replicated log. In half of the seeds the tail has only a few entries, so most faults leave
+// a hole. A third have damage, and half have changes of the members.
 func withLog(c Config) Config {
-	c.ReplicatedLog, c.StrictOnly, c.Mode = true, true, op.Strict
-	c.Members, c.MinReplicas, c.Partitions = 0, 0, 1
-	c.Plan.Strikes = slices.DeleteFunc(c.Plan.Strikes, func(s Strike) bool { return changesRing(s.Fault) })
-	c.Faults, c.Once = slices.DeleteFunc(slices.Clone(c.Faults), changesRing), slices.DeleteFunc(slices.Clone(c.Once), changesRing)
+	c.ReplicatedLog, c.StrictOnly, c.Mode, c.Partitions = true, true, op.Strict, 1
 	r := rand.New(rand.NewPCG(c.Seed, 50))
 	if r.IntN(2) == 0 {
 		c.LogTail = 1 + r.Int64N(1<<10)
@@ -41,7 +35,30 @@ func withLog(c Config) Config {
 		c.Plan.number()
 		c.Storage.MemtableSize = 4 << 10 // so there are tables
 	}
+	if len(c.Plan.Strikes) > 0 && r.IntN(2) == 0 {
+		addMoves(&c, r)
+	}
 	return c
+}
+
+// addMoves lets machines join and leave, and the number of replicas change. Unless a disk may lose writes, that number goes
+// down to one, and the cluster may begin with a single node.
+func addMoves(c *Config, r *rand.Rand) {
+	keepsWrites := func(f Fault) bool {
+		return slices.Contains(slices.Concat(networkFaults, processFaults), f) || f == Join
+	}
+	c.Members, c.MinReplicas, c.Machines = cmp.Or(c.Members, c.Machines), c.N, max(c.Machines, 4+r.IntN(4))
+	moves := []Fault{Join, Join, TakeOver, Decommission, Decommission, ChangeReplication, ChangeReplication, Abort, KillDuringTransfer}
+	if slices.ContainsFunc(c.Plan.Strikes, func(s Strike) bool { return !keepsWrites(s.Fault) }) {
+		moves = append(moves, Remove)
+	} else {
+		c.Members, c.MinReplicas = 1+r.IntN(c.Members), 1
+	}
+	c.Plan.add(c, r, 50*time.Millisecond, 0).Fault = Join
+	for range 3 + r.IntN(8) {
+		c.Plan.add(c, r, time.Duration(r.Int64N(int64(c.Plan.Length))), 300*time.Millisecond).Fault = moves[r.IntN(len(moves))]
+	}
+	c.Plan.number()
 }
 
 // logCheckers are those of TestStrict, TestOrder, TestBank and TestBlackout. They take turns.

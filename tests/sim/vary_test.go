@@ -4,7 +4,6 @@ import (
 	"flag"
 	"math/bits"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -44,9 +43,8 @@ func varyLog(t *testing.T, c *Config) {
 	}
 }
 
-// fitsLog reports whether a cluster has the profile redis and one partition, and keeps its N machines from the start.
+// fitsLog reports whether a cluster has the profile redis, and keeps its one partition.
 func (c *Config) fitsLog() bool {
-	hasShape := c.StrictOnly && c.Partitions == 1 && c.Machines == c.N && (c.Members == 0 || c.Members == c.N)
-	keepsRing := c.MinReplicas == 0 && len(c.Doublings)+len(c.Joins) == 0 && !slices.ContainsFunc(c.Plan.Strikes, func(s Strike) bool { return changesRing(s.Fault) })
-	return hasShape && keepsRing && c.Without == 0 && len(c.Earlier) == 0
+	keepsPartition := c.Partitions == 1 && len(c.Doublings)+len(c.Joins) == 0
+	return c.StrictOnly && keepsPartition && c.Without == 0 && len(c.Earlier) == 0
 }

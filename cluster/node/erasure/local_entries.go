@@ -11,7 +11,7 @@ import (
 
 // entriesStep returns the step that applies all acknowledged entries. It is the zero step for a node without a log.
 func (r *run) entriesStep() step {
-	log := r.Requests.Options.Logs.Of(0)
+	log := r.Requests.Options.Logs.OfReplica(0)
 	if log == nil {
 		return step{}
 	}

@@ -76,6 +76,14 @@ func (s *State) Tenure(lead uint32) *Tenure {
 	return nil
 }
 
+// LastTenure is Tenure for a replicated log, which needs no survey after a change of the list.
+func (s *State) LastTenure() *Tenure {
+	if t := s.tenure.Load(); t != nil && t.Term == s.Promised() {
+		return t
+	}
+	return nil
+}
+
 // HasSweptDecided reports whether the sweep of the present tenure has found a majority that vouches for a stored record
 // of an earlier term. A record that has arrived since is late, so this replica does not vouch for it.
 func (s *State) HasSweptDecided(o *vclock.Object) bool {

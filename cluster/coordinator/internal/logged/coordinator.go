@@ -69,16 +69,16 @@ func (c *Coordinator) CoversProgram(v *quorum.View, l op.Levels) bool {
 	return c.IsOn(v) && l.Mode == op.Strict
 }
 
-// logIf returns the local log of the only partition if a condition holds, else nil.
-func (c *Coordinator) logIf(isCovered bool) *replog.Log {
-	if !isCovered {
+// logIf returns the local log of the only partition if a condition holds, and this node is a replica in a view. Else it is nil.
+func (c *Coordinator) logIf(isCovered bool, v *quorum.View) *replog.Log {
+	if !isCovered || v.Local[0] < 0 {
 		return nil
 	}
 	return c.node.Options.Logs.Of(0)
 }
 
 // LogOf returns the local log of a database's keys, or nil if this node has none.
-func (c *Coordinator) LogOf(v *quorum.View, db uint8) *replog.Log { return c.logIf(c.Covers(v, db)) }
+func (c *Coordinator) LogOf(v *quorum.View, db uint8) *replog.Log { return c.logIf(c.Covers(v, db), v) }
 
 // Serving returns the log of a database's keys if this node leads it and may run commands, else nil.
 func (c *Coordinator) Serving(v *quorum.View, db uint8) *replog.Log {
@@ -90,7 +90,7 @@ func (c *Coordinator) Serving(v *quorum.View, db uint8) *replog.Log {
 
 // LogOfProgram is LogOf for the keys of a transaction.
 func (c *Coordinator) LogOfProgram(v *quorum.View, l op.Levels) *replog.Log {
-	return c.logIf(c.CoversProgram(v, l))
+	return c.logIf(c.CoversProgram(v, l), v)
 }
 
 // Raise returns the levels at which a logged request runs, which are a majority. above is the level that the request asks for

@@ -19,27 +19,36 @@ import (
 
 // The log gives each request a majority. One that asks for more runs like any other, and its client's node then has the replicas
 // of that level catch up: each applies all that is committed by then. A copy with a hole does not count. So a read at the level
-// one finds each write at the level all.
+// one finds each write at the level all. The partner of a move has to answer a write too. With a hole it does so at once, because
+// it catches up before it becomes a replica.
 
-// CatchUpMethod is the method of the wire.Branch that asks a replica for that. Its body is 1 if the replica has to flush too, else 0.
+// CatchUpMethod is the method of the wire.Branch that asks a replica for that. Its body is one of the bytes below.
 const CatchUpMethod = 34
+
+const (
+	forRead    = iota
+	forWrite   // the replica flushes too
+	forPartner // forWrite at the partner
+)
 
 // levelWait is a request on its way to a level above the majority.
 type levelWait struct {
 	c        *Coordinator
-	v        *quorum.View
+	level    op.Level
 	done     op.Completer
 	deadline deadline.Deadline
 	request  *op.Request
 
 	mu    sync.Mutex
-	tally quorum.Tally // guarded by mu, once the request has succeeded
+	v     *quorum.View // guarded by mu, once the request has succeeded
+	tally quorum.Tally // likewise
+	id    uint64       // likewise: of the questions that the tally counts
 }
 
 // AwaitLevel comes before a request begins. It holds back the reply until a level has caught up, or returns why that cannot be.
 func (c *Coordinator) AwaitLevel(v *quorum.View, r *op.Request, level op.Level) error {
-	w := &levelWait{c: c, v: v, done: r.Done, request: r}
-	if !w.tally.SetGroups(level, &v.Placements[0]) {
+	w := &levelWait{c: c, level: level, done: r.Done, request: r}
+	if !w.countBy(v) {
 		return op.ErrLevel
 	}
 	if usable, _, unknown := v.Survey(0); !w.tally.MetBy(usable | unknown) {
@@ -47,6 +56,19 @@ func (c *Coordinator) AwaitLevel(v *quorum.View, r *op.Request, level op.Level) 
 	}
 	r.Done, r.AwaitsLevel = w, true
 	return nil
+}
+
+// countBy begins a tally, and reports whether the view has enough replicas for it.
+func (w *levelWait) countBy(v *quorum.View) (isPossible bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	newTally := quorum.NewReadTally
+	if writes(w.request) {
+		newTally = quorum.NewWriteTally
+	}
+	w.v, w.id = v, 0
+	w.tally, isPossible = newTally(w.level, &v.Placements[0])
+	return isPossible
 }
 
 // Complete implements op.Completer.
@@ -58,21 +80,39 @@ func (w *levelWait) Complete(r *op.Request) {
 	}
 	levels, timeout := node.LevelsAndTimeout(r.Effective, r.Op.Write)
 	w.deadline = node.Deadline(time.Now(), timeout, levels.Limit)
-	question := wire.Message{Kind: wire.Branch, Method: CatchUpMethod, Timeout: max(timeout, levels.Limit), Body: []byte{0}}
+	w.ask()
+}
+
+// ask asks the replicas of the present ring. The caller owns the wait.
+func (w *levelWait) ask() {
+	node, r, v, now := w.c.node, w.request, w.c.node.View(), time.Now()
+	question := wire.Message{Kind: wire.Branch, Method: CatchUpMethod, Timeout: w.deadline.Patience(now)}
+	place, left := &v.Placements[0], w.deadline.Left(now)
+	purpose, asked := byte(forRead), place.All()
 	if writes(r) {
-		question.Body[0] = 1
+		purpose, asked = forWrite, place.Writers()
 	}
-	id, ok := node.Waiters.AddBegun(w, len(r.Out))
-	if !ok {
+	if left <= 0 || !w.countBy(v) {
 		w.end(op.ErrTimeout)
 		return
 	}
-	node.Timers.Set(id, inflight.WakeDeadline, timeout)
-	for pos := range w.v.Placements[0].N {
-		m, to := question, w.v.IDAt(0, pos)
-		if m.ID = id; to == w.v.Self {
+	w.mu.Lock()
+	id, ok := node.Waiters.AddBegun(w, len(r.Out))
+	w.id = id
+	if w.mu.Unlock(); !ok {
+		w.end(op.ErrTimeout)
+		return
+	}
+	node.Timers.Set(id, inflight.WakeDeadline, left)
+	for ; asked != 0; asked &= asked - 1 {
+		pos := bits.TrailingZeros64(asked)
+		m, to := question, v.IDAt(0, pos)
+		if m.ID, m.Body = id, []byte{purpose}; pos == place.N {
+			m.Body[0] = forPartner
+		}
+		if to == v.Self {
 			w.c.catchUp(&m, func(ok bool) { w.note(id, to, ok) })
-		} else if node.Send(to, node.View(), &m) != nil {
+		} else if node.Send(to, v, &m) != nil {
 			w.note(id, to, false)
 		}
 	}
@@ -80,11 +120,12 @@ func (w *levelWait) Complete(r *op.Request) {
 
 // note takes the outcome at a node.
 func (w *levelWait) note(id uint64, from ring.NodeID, ok bool) {
+	w.mu.Lock()
 	pos := w.v.ReplicaPosition(0, from)
-	if pos < 0 {
+	if pos < 0 || id != w.id {
+		w.mu.Unlock()
 		return
 	}
-	w.mu.Lock()
 	if bit := uint64(1) << uint(pos); ok {
 		w.tally.OK |= bit
 	} else {
@@ -103,7 +144,9 @@ func (w *levelWait) note(id uint64, from ring.NodeID, ok bool) {
 
 // Receive implements inflight.Waiter.
 func (w *levelWait) Receive(id uint64, from ring.NodeID, m *wire.Message) {
-	w.note(id, from, m.Status == wire.OK)
+	if m.Status != wire.WrongEpoch {
+		w.note(id, from, m.Status == wire.OK)
+	} // else the newer ring wakes the wait
 }
 
 // Lost implements inflight.Waiter.
@@ -112,21 +155,35 @@ func (w *levelWait) Lost(id uint64, node ring.NodeID) { w.note(id, node, false) 
 // Wake implements inflight.Waiter. A patient request goes on waiting while its level can be reached, up to its limit.
 func (w *levelWait) Wake(id uint64, _ inflight.Reason) {
 	node, now := w.c.node, time.Now()
-	usable, _ := node.View().Reachable(0)
+	v := node.View()
+	usable, _ := v.Reachable(0)
 	w.mu.Lock()
-	late := usable & w.v.Placements[0].All() &^ w.tally.OK
+	if v.Changed(0, w.v) {
+		w.mu.Unlock()
+		w.askAgain(id)
+		return
+	}
+	late := usable & v.Placements[0].Writers() &^ w.tally.OK
 	if w.tally.MetBy(w.tally.OK | late&^w.tally.Bad) {
 		w.deadline.AwaitHeard(now)
 	}
 	left := w.deadline.Left(now)
 	w.mu.Unlock()
 	for ; late != 0; late &= late - 1 {
-		if to := w.v.IDAt(0, bits.TrailingZeros64(late)); to != w.v.Self {
+		if to := v.IDAt(0, bits.TrailingZeros64(late)); to != v.Self {
 			node.NoteOverdue(to)
 		}
 	}
 	if waits := left > inflight.Tick && node.Timers.Set(id, inflight.WakeDeadline, left); !waits && node.Waiters.Remove(id) {
 		w.end(op.ErrTimeout)
+	}
+}
+
+// askAgain follows a change of the replicas.
+func (w *levelWait) askAgain(id uint64) {
+	if node := w.c.node; node.Waiters.Remove(id) {
+		w.deadline.AwaitHeard(time.Now())
+		w.ask()
 	}
 }
 
@@ -155,13 +212,17 @@ func (c *Coordinator) AcceptCatchUp(v *quorum.View, from ring.NodeID, m *wire.Me
 
 // catchUp does what a message with CatchUpMethod asks for. It does not block.
 func (c *Coordinator) catchUp(m *wire.Message, then func(ok bool)) {
-	log, flusher := c.logIf(c.IsOn(c.node.View())), c.node.Options.Flusher
-	timeout, flushes := m.Timeout, bytes.Equal(m.Body, []byte{1})
-	hasBegun := log != nil && c.node.Tasks.Go(0, func() {
+	timeout, flusher := m.Timeout, c.node.Options.Flusher
+	flushes, isPartner := !bytes.Equal(m.Body, []byte{forRead}), bytes.Equal(m.Body, []byte{forPartner})
+	hasBegun := c.node.Tasks.Go(0, func() {
 		ctx, cancel := context.WithTimeout(c.node.Tasks.Context(), timeout)
 		defer cancel()
-		err := log.CatchUp(ctx)
-		for ; err == raft.ErrHole && ctx.Err() == nil; err = log.CatchUp(ctx) {
+		err := c.catchUpOnce(ctx)
+		if isPartner && err == raft.ErrHole {
+			then(true)
+			return
+		}
+		for ; err == raft.ErrHole && ctx.Err() == nil; err = c.catchUpOnce(ctx) {
 			time.Sleep(lagsAfter)
 		}
 		if err == nil && flushes {
@@ -172,4 +233,12 @@ func (c *Coordinator) catchUp(m *wire.Message, then func(ok bool)) {
 	if !hasBegun {
 		then(false)
 	}
+}
+
+// catchUpOnce is replog.Log.CatchUp. A node that has yet to get the sender's ring has only a hole.
+func (c *Coordinator) catchUpOnce(ctx context.Context) error {
+	if log := c.node.Options.Logs.Of(0); log != nil {
+		return log.CatchUp(ctx)
+	}
+	return raft.ErrHole
 }

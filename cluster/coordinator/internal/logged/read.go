@@ -104,7 +104,7 @@ func (f *followerRead) Wake(id uint64, _ inflight.Reason) {
 
 // Lost implements inflight.Waiter.
 func (f *followerRead) Lost(id uint64, node ring.NodeID) {
-	if f.c.logIf(true).Status().Leader == node {
+	if f.c.node.Options.Logs.Of(0).Status().Leader == node {
 		f.Wake(id, inflight.WakeDeadline)
 	}
 }
