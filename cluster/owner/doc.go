@@ -56,6 +56,8 @@
 //	Beat      this process runs                             stays  synced
 //	Beat      it runs again after a pause beyond its lease  lost   unsettled
 //	Stale     another node has written, or may write        stays  unsettled
+//	StandIn   this node writes, and is not the first        stays  unsettled
+//	StandIn   it does so as the elected leader              stays  synced
 //	Bypass    an object has not passed the first replica    stays  settled
 //	Emptied   the copy has lost records                     stays  lacking
 //	Wanted    an operation waits for the lead               stays  synced

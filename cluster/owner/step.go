@@ -23,6 +23,7 @@ const (
 	Well                 // Node, which may be this one
 	Beat                 // Lease; comes well within liveness.PauseAfter
 	Stale                // Partition
+	StandIn              // Partition
 	Bypass               // Partition
 	Emptied              // Partition
 	Wanted               // Partition, Waiter
@@ -134,6 +135,11 @@ func (t *Table) abandonAll(now time.Time, a *Actions) {
 // stepOne applies an event of one partition.
 func (t *Table) stepOne(now time.Time, s *partition, e Event, a *Actions) {
 	switch e.Kind {
+	case StandIn:
+		if t.hasElections() && s.has(leads) {
+			return // all nodes send their writes to the leader, whatever its place in the list
+		}
+		fallthrough
 	case Stale:
 		t.withLocal(e.Partition, func(s *partition) { s.unsettle(0) })
 	case Bypass:

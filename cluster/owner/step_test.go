@@ -89,6 +89,11 @@ var rows = map[string]func(s *scene){
 	"Beat: this process runs":                            func(s *scene) { s.pass(liveness.PauseAfter - minHold); s.step(Event{Kind: Beat}) },
 	"Beat: it runs again after a pause beyond its lease": func(s *scene) { s.pass(liveness.PauseAfter); s.step(Event{Kind: Beat}) },
 	"Stale: another node has written, or may write":      only(Event{Kind: Stale}),
+	"StandIn: this node writes, and is not the first":    only(Event{Kind: StandIn}),
+	"StandIn: it does so as the elected leader": func(s *scene) {
+		s.o.HasElections = func() bool { return true }
+		s.step(Event{Kind: StandIn})
+	},
 	"Bypass: an object has not passed the first replica": only(Event{Kind: Bypass}),
 	"Emptied: the copy has lost records":                 only(Event{Kind: Emptied}),
 	"Wanted: an operation waits for the lead":            only(Event{Kind: Wanted}),

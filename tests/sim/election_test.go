@@ -233,6 +233,29 @@ func TestRestartCostsTwoElections(t *testing.T) {
 	}
 }
 
+// A rolling restart waits for this after each node.
+func TestNewLeaderSettlesWhileClientsWrite(t *testing.T) {
+	need.Long(t)
+	inElectorates(t, func(e *electorate, leader *machine) {
+		e.serveBut(leader)
+		sloppy := e.listen(e.preferenceList("a")[1])
+		sloppy.do("select 252")
+		leader.kill()
+		e.runFor(2 * time.Second)
+		leader.start()
+		for range 100 {
+			sloppy.do("multi")
+			sloppy.do("incr a")
+			sloppy.do("exec")
+			e.runFor(100 * time.Millisecond)
+		}
+		e.expectElections(1, leader)
+		if n := e.unsettled(); n > 0 {
+			e.t.Errorf("%d copies are unsettled 10 s after the restart", n)
+		}
+	})
+}
+
 func TestHungLeaderCostsOneElection(t *testing.T) {
 	need.Long(t)
 	inElectorates(t, func(e *electorate, leader *machine) {

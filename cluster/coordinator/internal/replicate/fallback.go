@@ -158,7 +158,7 @@ func (r *Replication) Choose() error {
 	}
 	// Replicas before this one in the preference list may still run writes.
 	if r.tally = t; here >= 0 && quorum.First(0, usable&r.to.Scope()) != here {
-		r.c.node.Note(owner.Stale, partition)
+		r.c.node.Note(owner.StandIn, partition)
 	}
 	return nil
 }

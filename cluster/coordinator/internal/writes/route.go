@@ -127,7 +127,7 @@ func (c *Coordinator) route(r *op.Request, key []byte, args [][]byte, way route,
 		j.write.rep.ChooseBy(&t, usable, unknown)
 	}
 	if way.refused != 0 {
-		c.node.Note(owner.Stale, partition) // other nodes take this one for the second replica
+		c.node.Note(owner.StandIn, partition) // other nodes take this one for the second replica
 	}
 	j.begin(!way.anew)
 }
