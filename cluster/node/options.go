@@ -170,8 +170,8 @@ type Testing struct {
 	// TrustsPreviews is coordinator.Options.TrustsPreviews.
 	TrustsPreviews bool
 	// ReplicatedLog gives a cluster with one partition and a strict profile a replicated log; see package replog. The log
-	// begins once the partition has its N replicas, so one or two nodes need that as their N. From then on the partition
-	// cannot move. All nodes must have the option from their first start, and get no strict write before the log begins.
+	// begins with the second member. From then on the partition cannot double. All nodes must have the option from their
+	// first start.
 	ReplicatedLog bool
 	// LogLimits replace the defaults of that log.
 	LogLimits replog.Limits
