@@ -5,9 +5,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/raft"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/hold"
@@ -69,7 +71,7 @@ func (k *Keyspace) awaitLog(ctx context.Context, db uint8) error {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeouts*k.o.Requests.WriteTimeout())
 	defer cancel()
 	switch err := log.CatchUp(ctx); {
-	case err == raft.ErrHole, err == nil && !k.o.Requests.Filled(0):
+	case err == raft.ErrHole, err == nil && k.o.Requests.Owner.Lacks(0)&owner.LacksPast != 0: // the log has the latest writes
 		return errUnfilled
 	case err != nil:
 		return errNoLeader
@@ -107,6 +109,9 @@ func (k *Keyspace) loggedHolders(ctx context.Context, r *ring.Ring) ([]ring.Node
 	holders := k.holders(ctx, r, 0, op.Quorum, op.Strict, majority)
 	if len(holders) == 0 || len(holders) < majority && r.Holds(0, k.o.Self) {
 		return nil, op.ErrNoQuorum
+	}
+	if move, _ := r.TransferOf(0); move.To != 0 && !slices.Contains(holders, move.To) {
+		holders = append(holders, move.To) // it may be the only replica by now
 	}
 	return holders, nil
 }

@@ -133,7 +133,12 @@ func (f *logFleet) expectEqual(keys int64) {
 			return err == nil && n.Logs.Of(0).Wait(f.t.Context(), m) == replog.Done
 		})
 		sums = append(sums, n.Storage.Sum(0, storage.SumLeaves))
-		if held := keysOf(f.t.Context(), n.Keyspace, n.Ring(), 0); held != keys {
+		var held int64
+		soon(f.t, "a node to count its keys", func() (isKnown bool) {
+			held, isKnown = n.Keyspace.Held(f.t.Context(), 0, ring.Slots-1)
+			return isKnown
+		})
+		if held != keys {
 			f.t.Errorf("%s counts %d keys, want %d", n.o.Name, held, keys)
 		}
 	}
