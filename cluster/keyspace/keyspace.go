@@ -133,6 +133,7 @@ type Keyspace struct {
 
 	open         openHolds
 	snapshotting chan struct{} // holds a token while this node takes a snapshot
+	sharing      sharing
 	images       images
 
 	flushing   chan struct{} // holds a token while a horizon is stored; no mutex, because that waits for the disk

@@ -115,7 +115,7 @@ func (k *Keyspace) closeGate(ctx context.Context, log *replog.Log, id hold.ID) (
 	}
 	ctx, cancel := context.WithTimeout(ctx, liveness.Limit)
 	defer cancel()
-	if err := k.o.Replica.Holds().Pause.Begin(ctx, id, nil, gateLease); err != nil {
+	if err := k.o.Replica.Holds().Pause.Begin(ctx, id, hold.Commands, nil, gateLease); err != nil {
 		return 0, err
 	}
 	return status.Term, k.drain(ctx)

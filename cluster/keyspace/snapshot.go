@@ -60,6 +60,7 @@ type Snapshot struct {
 	now    int64    // the Unix millisecond by which keys have expired
 	copies []copies // by partition
 	own    *moment  // nil unless the snapshot is from Moment; it then has no members
+	leave  func()   // nil unless several callers share the images; see sharedSnapshot
 }
 
 // copies are the members whose images have a partition, this node first. Any need of them have all its keys.
@@ -73,21 +74,21 @@ func (k *Keyspace) Snapshot(ctx context.Context) (*Snapshot, error) {
 	if k.IsLogged(0) {
 		return k.snapshotLogged(ctx, k.o.Ring())
 	}
-	return k.takeSnapshot(ctx, (*Snapshot).resume)
+	return k.shareSnapshot(ctx)
 }
 
-// Pause is Snapshot, but strict writes wait until Close. Nothing that it shows counts before Check has
+// Pause is Snapshot, but commands on strict keys wait until Close. Nothing that it shows counts before Check has
 // succeeded, not even the error of a read. With a replicated log it is a Moment, and fails with message.ErrMoved unless
 // this node leads.
 func (k *Keyspace) Pause(ctx context.Context) (*Snapshot, error) {
 	if k.IsLogged(0) {
 		return k.takeMoment(ctx, true)
 	}
-	return k.takeSnapshot(ctx, func(*Snapshot, context.Context) error { return nil })
+	return k.takeSnapshot(ctx, hold.Commands, func() {})
 }
 
-// takeSnapshot makes attempts, each of which ends with a last step.
-func (k *Keyspace) takeSnapshot(ctx context.Context, last func(*Snapshot, context.Context) error) (*Snapshot, error) {
+// takeSnapshot waits for its turn at this node, calls begin, and makes attempts. A pause of all commands goes on afterwards.
+func (k *Keyspace) takeSnapshot(ctx context.Context, scope hold.Scope, begin func()) (*Snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, liveness.Limit)
 	defer cancel()
 	select {
@@ -96,13 +97,14 @@ func (k *Keyspace) takeSnapshot(ctx context.Context, last func(*Snapshot, contex
 	case <-ctx.Done():
 		return nil, op.ErrContended
 	}
+	begin()
 	for attempt, within, began := 0, holdWithin, time.Now(); ; attempt++ {
 		s, err := k.newSnapshot(ctx, attempt > 0)
 		if err != nil {
 			return nil, err
 		}
-		if err = s.take(ctx, within); err == nil {
-			err = last(s, ctx)
+		if err = s.take(ctx, scope, within); err == nil && scope == hold.Writes {
+			err = s.resume(ctx)
 		}
 		if err == nil {
 			return s, nil
@@ -158,11 +160,14 @@ func (k *Keyspace) answers(id ring.NodeID) bool {
 }
 
 // take runs the steps up to take. The members have some time for those during which clients wait.
-func (s *Snapshot) take(ctx context.Context, within time.Duration) error {
+func (s *Snapshot) take(ctx context.Context, scope hold.Scope, within time.Duration) error {
 	if err := s.probe(ctx); err != nil {
 		return err
 	}
 	members := encodeMembers(s.members)
+	if scope == hold.Writes {
+		members = binary.BigEndian.AppendUint64(members, 0)
+	}
 	s.isPaused.Store(true)
 	if _, err := s.askAll(ctx, s.members[:1], stepTurn, members); err != nil {
 		return err
@@ -266,6 +271,10 @@ func (s *Snapshot) keep() {
 
 // Close ends the snapshot, and its pause. It does not wait. A second call does nothing.
 func (s *Snapshot) Close() {
+	if s.leave != nil {
+		s.leave()
+		return
+	}
 	if s.open.Err() == nil {
 		s.close()
 		s.tell(stepClose)

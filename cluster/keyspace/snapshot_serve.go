@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -23,7 +24,7 @@ type step uint8
 // The steps of call.Snapshot, with what their requests have.
 const (
 	stepProbe step = iota + 1
-	stepTurn       // the members (8 each)
+	stepTurn       // the members (8 each), and then 0 (8) if reads may pass
 	stepPause      // likewise
 	stepSettle
 	stepTake // the epoch of the ring (8); the answer has the sum of the horizons (8), and a byte for each partition
@@ -128,7 +129,11 @@ func (k *Keyspace) beginPause(ctx context.Context, id hold.ID, in *codec.Reader)
 	for in.More() {
 		members = append(members, ring.NodeID(in.Uint64()))
 	}
-	return k.o.Replica.Holds().Pause.Begin(ctx, id, members, pauseLease+k.roundTrips())
+	scope := hold.Commands
+	if slices.Contains(members, 0) {
+		scope = hold.Writes
+	}
+	return k.o.Replica.Holds().Pause.Begin(ctx, id, scope, members, pauseLease+k.roundTrips())
 }
 
 // pauseAndDrain serves stepPause.

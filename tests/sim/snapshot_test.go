@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -101,6 +102,121 @@ func TestWritesWaitBrieflyForASnapshot(t *testing.T) {
 		}
 		if slowest > most {
 			t.Errorf("a write has waited for %v, want at most %v", slowest, most)
+		}
+	})
+}
+
+// beginSnapshot calls for a snapshot at a machine, and does not wait. The snapshot goes to a channel, unless the context ends.
+func (s *scene) beginSnapshot(ctx context.Context, m int, taken chan<- *keyspace.Snapshot) {
+	go func() {
+		if snapshot, err := s.machines[m].up().Keyspace.Snapshot(ctx); err == nil {
+			taken <- snapshot
+		}
+	}()
+}
+
+func TestCallersOfASnapshotShareAPause(t *testing.T) {
+	runWithSnapshots(t, func(s *scene) {
+		burst := func(callers int) time.Duration {
+			began, taken := time.Now(), make(chan *keyspace.Snapshot, callers)
+			for i := range callers {
+				s.beginSnapshot(s.t.Context(), i%3, taken)
+			}
+			s.await(time.Minute, "the snapshots", func() bool { return len(taken) == callers })
+			for range callers {
+				(<-taken).Close()
+			}
+			return time.Since(began)
+		}
+		if few, many := burst(3), burst(90); many > 3*few {
+			s.t.Errorf("90 callers have waited for %v, and 3 for %v", many, few)
+		}
+	})
+}
+
+// Node 1 learns late that its snapshot has ended, and the others acknowledge a write meanwhile.
+func TestSharedSnapshotBeginsAfterItsCallers(t *testing.T) {
+	runWithSnapshots(t, func(s *scene) {
+		taken, writer := make(chan *keyspace.Snapshot, 2), s.listen(0)
+		for i := range 16 {
+			s.beginSnapshot(s.t.Context(), 1, taken)
+			s.runFor(time.Duration(i) * oneWay)
+			s.net.Pause(1)
+			s.runFor(2 * oneWay)
+			isWritten := false
+			writer.send(fmt.Sprint("set first ", i), func(redcon.RESP) { isWritten = true })
+			s.runFor(4 * oneWay)
+			mustHaveIt, later := isWritten, make(chan *keyspace.Snapshot, 1)
+			s.beginSnapshot(s.t.Context(), 1, later)
+			s.runFor(time.Millisecond)
+			s.net.Resume(1)
+			s.await(time.Minute, "the snapshots", func() bool { return isWritten && len(taken)+len(later) == 2 })
+			(<-taken).Close()
+			snapshot := <-later
+			if mustHaveIt {
+				s.expectStrings(snapshot, fmt.Sprintf("first=%d second=2", i))
+			}
+			snapshot.Close()
+			s.runFor(time.Second)
+		}
+	})
+}
+
+func TestSharedSnapshotOutlastsItsOtherCallers(t *testing.T) {
+	runWithSnapshots(t, func(s *scene) {
+		pause := s.takeSnapshot(1, true)
+		impatient, giveUp := context.WithCancel(s.t.Context())
+		taken := make(chan *keyspace.Snapshot, 4)
+		// The first caller has the node's turn, so the others share the next one.
+		for _, ctx := range []context.Context{s.t.Context(), impatient, s.t.Context(), s.t.Context()} {
+			s.beginSnapshot(ctx, 1, taken)
+			s.runFor(10 * time.Millisecond)
+		}
+		giveUp()
+		s.runFor(10 * time.Millisecond)
+		pause.Close()
+		s.await(time.Minute, "three snapshots", func() bool { return len(taken) == 3 })
+		s.listen(1).expectReply("flushall", "+OK")
+		for range 3 {
+			snapshot := <-taken
+			s.expectStrings(snapshot, "first=1 second=2")
+			snapshot.Close()
+			snapshot.Close()
+			s.runFor(time.Second)
+		}
+	})
+}
+
+func TestReadsPassThePauseOfASnapshot(t *testing.T) {
+	runWithSnapshots(t, func(s *scene) {
+		var slowest time.Duration
+		var read func(l *listener, command string)
+		read = func(l *listener, command string) {
+			began := time.Now()
+			l.send(command, func(r redcon.RESP) {
+				if slowest = max(slowest, time.Since(began)); r.Type == redcon.Error {
+					s.t.Errorf("%s: %q", command, r.Raw)
+				}
+				s.loop.after(time.Millisecond, func() { read(l, command) })
+			})
+		}
+		for m := range 3 {
+			read(s.listen(m), "get first")
+			read(s.listen(m), "mget first second")
+		}
+		s.runFor(time.Second)
+		usual := slowest
+		for m := range 3 {
+			s.takeSnapshot(m, false).Close()
+		}
+		if s.runFor(time.Second); slowest > usual+oneWay {
+			s.t.Errorf("a read has taken %v beside snapshots, and at most %v before", slowest, usual)
+		}
+		pause := s.takeSnapshot(1, true)
+		s.runFor(time.Second)
+		pause.Close()
+		if s.runFor(time.Second); slowest < time.Second {
+			s.t.Error("reads pass the pause of a transaction")
 		}
 	})
 }

@@ -16,7 +16,7 @@ import (
 // Pause stops the strict writes of a node while the cluster takes a snapshot, or while a transaction that has listed keys
 // runs. A node has one pause at a time. Unlike the hold of a flush it repeats nothing. Meanwhile:
 //
-//   - no command on strict keys begins (server),
+//   - no command on strict keys begins, except the reads that its Scope lets pass (server),
 //   - no single write gets a timestamp (replica.Replica.WaitForPause), and
 //   - no transaction begins its commit, except the one that has the pause (BeginCommit).
 //
@@ -29,8 +29,18 @@ type Pause struct {
 	turn *semaphore.Weighted
 }
 
+// Scope says which commands wait for a pause.
+type Scope uint8
+
+// The scopes.
+const (
+	Commands Scope = iota // all
+	Writes                // all but plain reads
+)
+
 type pause struct {
 	id       ID
+	scope    Scope
 	members  []ring.NodeID
 	began    time.Time
 	over     chan struct{}
@@ -43,7 +53,7 @@ const maxRest = 20 * time.Millisecond
 
 // Begin waits for the end of other pauses, and begins one that lasts for a lease. members are all nodes that have it.
 // It does nothing if that pause stands.
-func (p *Pause) Begin(ctx context.Context, id ID, members []ring.NodeID, lease time.Duration) error {
+func (p *Pause) Begin(ctx context.Context, id ID, scope Scope, members []ring.NodeID, lease time.Duration) error {
 	if p.find(id) != nil {
 		return nil
 	}
@@ -51,7 +61,7 @@ func (p *Pause) Begin(ctx context.Context, id ID, members []ring.NodeID, lease t
 	if err := p.turn.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	next := &pause{id: id, members: members, began: time.Now(), over: make(chan struct{})}
+	next := &pause{id: id, scope: scope, members: members, began: time.Now(), over: make(chan struct{})}
 	next.lease = time.AfterFunc(math.MaxInt64, func() { p.End(id) })
 	p.present.Store(next)
 	next.lease.Reset(lease)
@@ -87,6 +97,14 @@ func (p *Pause) End(id ID) {
 // Over returns nil, or a channel that is closed at the end of the present pause.
 func (p *Pause) Over() <-chan struct{} {
 	if present := p.present.Load(); present != nil {
+		return present.over
+	}
+	return nil
+}
+
+// OverForReads is Over for a plain read.
+func (p *Pause) OverForReads() <-chan struct{} {
+	if present := p.present.Load(); present != nil && present.scope == Commands {
 		return present.over
 	}
 	return nil
