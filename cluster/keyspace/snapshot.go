@@ -87,7 +87,7 @@ func (k *Keyspace) Pause(ctx context.Context) (*Snapshot, error) {
 	return k.takeSnapshot(ctx, hold.Commands, func() {})
 }
 
-// takeSnapshot waits for its turn at this node, calls begin, and makes attempts. A pause of all commands goes on afterwards.
+// takeSnapshot makes attempts. Each calls begin once it has the cluster's turn. A pause of all commands goes on afterwards.
 func (k *Keyspace) takeSnapshot(ctx context.Context, scope hold.Scope, begin func()) (*Snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, liveness.Limit)
 	defer cancel()
@@ -97,13 +97,12 @@ func (k *Keyspace) takeSnapshot(ctx context.Context, scope hold.Scope, begin fun
 	case <-ctx.Done():
 		return nil, op.ErrContended
 	}
-	begin()
 	for attempt, within, began := 0, holdWithin, time.Now(); ; attempt++ {
 		s, err := k.newSnapshot(ctx, attempt > 0)
 		if err != nil {
 			return nil, err
 		}
-		if err = s.take(ctx, scope, within); err == nil && scope == hold.Writes {
+		if err = s.take(ctx, scope, within, begin); err == nil && scope == hold.Writes {
 			err = s.resume(ctx)
 		}
 		if err == nil {
@@ -160,7 +159,7 @@ func (k *Keyspace) answers(id ring.NodeID) bool {
 }
 
 // take runs the steps up to take. The members have some time for those during which clients wait.
-func (s *Snapshot) take(ctx context.Context, scope hold.Scope, within time.Duration) error {
+func (s *Snapshot) take(ctx context.Context, scope hold.Scope, within time.Duration, begin func()) error {
 	if err := s.probe(ctx); err != nil {
 		return err
 	}
@@ -172,6 +171,7 @@ func (s *Snapshot) take(ctx context.Context, scope hold.Scope, within time.Durat
 	if _, err := s.askAll(ctx, s.members[:1], stepTurn, members); err != nil {
 		return err
 	}
+	begin()
 	s.k.o.Work.TryGo(s.keep)
 	ctx, cancel := context.WithTimeout(ctx, within+s.k.roundTrips())
 	defer cancel()

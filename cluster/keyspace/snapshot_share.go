@@ -8,13 +8,13 @@ import (
 	"kvstore/cluster/replica/hold"
 )
 
-// The callers that wait at a node share its next snapshot, and so one pause. That snapshot begins after all of them have
-// arrived, so it has each write that one of them may know of.
+// The callers that wait at a node share its next snapshot, and so one pause. Its members drain and settle after all
+// of them have arrived, so it has each write that one of them may know of.
 
 // sharing is the callers of Keyspace.Snapshot at a node.
 type sharing struct {
 	mu   sync.Mutex
-	next *sharedSnapshot // guarded by mu: the one that has not begun, or nil
+	next *sharedSnapshot // guarded by mu: the one that has not got its turn, or nil
 }
 
 // sharedSnapshot is a snapshot with its callers.
