@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
-	"time"
 
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/liveness"
@@ -30,9 +29,6 @@ import (
 //	take the image   it is the newest state for as long as the gate is closed and the term lasts
 //
 // The entry of the transaction has that term. So a deposed leader cannot commit what rests on its lists.
-
-// gateLease outlasts each transaction. The holder of a gate is in the same process, so it needs no renewal.
-const gateLease = 24 * time.Hour
 
 var errNeedsLeader = errors.New("the step needs the leader")
 
@@ -115,7 +111,7 @@ func (k *Keyspace) closeGate(ctx context.Context, log *replog.Log, id hold.ID) (
 	}
 	ctx, cancel := context.WithTimeout(ctx, liveness.Limit)
 	defer cancel()
-	if err := k.o.Replica.Holds().Pause.Begin(ctx, id, hold.Commands, nil, gateLease); err != nil {
+	if err := k.o.Replica.Holds().Pause.Begin(ctx, id, hold.Commands, nil, ownLease); err != nil {
 		return 0, err
 	}
 	return status.Term, k.drain(ctx)

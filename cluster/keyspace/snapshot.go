@@ -40,7 +40,9 @@ import (
 const (
 	// pauseLease ends the pause of a holder that has died. A living one renews it after renewEvery.
 	pauseLease, renewEvery = 750 * time.Millisecond, 100 * time.Millisecond
-	// imageLease and keepEvery are the same for the images.
+	// ownLease outlasts each transaction. It is that of a holder in the same process, which cannot die alone.
+	ownLease = 24 * time.Hour
+	// imageLease and keepEvery are pauseLease and renewEvery for the images.
 	imageLease, keepEvery = time.Minute, 10 * time.Second
 )
 

@@ -85,6 +85,7 @@ func (k *Keyspace) serveSnapshot(ctx context.Context, _ ring.NodeID, body []byte
 	case stepPause:
 		return nil, k.pauseAndDrain(ctx, id, in)
 	case stepSettle:
+		pause.Settle(id)
 		k.openImage(id)
 		return nil, k.await(ctx, k.o.Requests.AwaitEffects)
 	case stepTake:
@@ -97,7 +98,7 @@ func (k *Keyspace) serveSnapshot(ctx context.Context, _ ring.NodeID, body []byte
 		defer pause.End(id)
 		return nil, k.checkPause(id)
 	case stepRenew:
-		pause.Renew(id, pauseLease+k.roundTrips())
+		pause.Renew(id, k.leaseOf(id))
 		k.withImage(id, func(i *keptImage) { i.lease.Reset(imageLease) })
 		return nil, nil
 	case stepClose:
@@ -133,7 +134,15 @@ func (k *Keyspace) beginPause(ctx context.Context, id hold.ID, in *codec.Reader)
 	if slices.Contains(members, 0) {
 		scope = hold.Writes
 	}
-	return k.o.Replica.Holds().Pause.Begin(ctx, id, scope, members, pauseLease+k.roundTrips())
+	return k.o.Replica.Holds().Pause.Begin(ctx, id, scope, members, k.leaseOf(id))
+}
+
+// leaseOf returns the lease of this node's part of a pause.
+func (k *Keyspace) leaseOf(id hold.ID) time.Duration {
+	if id.Node == k.o.Self {
+		return ownLease
+	}
+	return pauseLease + k.roundTrips()
 }
 
 // pauseAndDrain serves stepPause.
@@ -236,7 +245,7 @@ func (k *Keyspace) describeCopies(v *quorum.View) []byte {
 func (k *Keyspace) checkPause(id hold.ID) error {
 	isQuiet := false
 	k.withImage(id, func(i *keptImage) { isQuiet = i.image != nil && i.entries == k.o.Requests.EntriesNoted() })
-	if !isQuiet || !k.o.Replica.Holds().Pause.Renew(id, pauseLease+k.roundTrips()) {
+	if !isQuiet || !k.o.Replica.Holds().Pause.Renew(id, k.leaseOf(id)) {
 		return errDisturbed
 	}
 	return nil

@@ -14,7 +14,8 @@
 //	apply  after all votes, each leader stores and replicates the effects; the client may have its reply by then
 //	drop   after all acknowledgements, the entries go with the next write of their journals
 //
-// An entry holds its keys, also those that were only read, until it is applied or its drop is confirmed.
+// An entry holds its keys, also those that were only read, until it is applied or its drop is confirmed. A run that
+// has listed keys holds all of them, with a Seal in each partition.
 //
 // No effect shows before a majority of each partition has the entry. So a later read of any key of the run meets
 // a replica that has the effect, or knows that it lacks it (Pending). The read then waits at the leader.

@@ -114,3 +114,14 @@ func TestFinish(t *testing.T) {
 		}
 	}
 }
+
+func TestSealBarsAllKeysUntilItsEntryIsApplied(t *testing.T) {
+	var b Book
+	sealed := entry(1, 5, Seal)
+	if b.Add(sealed, true); !b.Bars(6) || b.Holds(6) {
+		t.Errorf("another key is barred: %v, and held: %v", b.Bars(6), b.Holds(6))
+	}
+	if b.Release(sealed.ID); b.Bars(6) {
+		t.Error("the seal outlasts its entry")
+	}
+}

@@ -46,6 +46,11 @@ type pause struct {
 	over     chan struct{}
 	lease    *time.Timer
 	isBroken atomic.Bool
+
+	mu        sync.Mutex // guards the rest
+	isSettled bool
+	isPinned  bool
+	isEnding  bool
 }
 
 // maxRest bounds the time between two pauses in which the waiting writes go on. They get as long as they have waited.
@@ -85,12 +90,65 @@ func (p *Pause) Renew(id ID, lease time.Duration) bool {
 	return !present.isBroken.Load() && p.present.Load() == present
 }
 
-// End ends a pause, if it stands.
+// End ends a pause, if it stands. A pinned one ends with Unpin.
 func (p *Pause) End(id ID) {
-	if present := p.find(id); present != nil && p.present.CompareAndSwap(present, nil) {
+	mayEnd := p.change(id, func(s *pause) bool { s.isEnding = true; return !s.isPinned })
+	if present := p.find(id); mayEnd && present != nil && p.present.CompareAndSwap(present, nil) {
 		present.lease.Stop()
 		close(present.over)
 		time.AfterFunc(min(time.Since(present.began), maxRest), func() { p.turn.Release(1) })
+	}
+}
+
+// change returns the result of fn on a pause, or false unless that stands.
+func (p *Pause) change(id ID, fn func(*pause) bool) bool {
+	present := p.find(id)
+	if present == nil {
+		return false
+	}
+	present.mu.Lock()
+	defer present.mu.Unlock()
+	return fn(present)
+}
+
+// Present returns the ID of the present pause, or the zero ID.
+func (p *Pause) Present() ID {
+	if present := p.present.Load(); present != nil {
+		return present.id
+	}
+	return ID{}
+}
+
+// Settle says that the commits of all members have ended; see AdmitCommit.
+func (p *Pause) Settle(id ID) {
+	p.change(id, func(s *pause) bool { s.isSettled = true; return true })
+}
+
+// AdmitCommit comes before a strict commit of another node's transaction. Unless that node is the holder, it has lost its
+// part of a settled pause. The commit then breaks the pause, or is refused while that is pinned.
+func (p *Pause) AdmitCommit(from ring.NodeID) bool {
+	id := p.Present()
+	return from == id.Node || !p.change(id, func(s *pause) (refuses bool) {
+		if s.isSettled && !s.isPinned {
+			s.isBroken.Store(true)
+		}
+		return s.isPinned
+	})
+}
+
+// Pin reports whether a pause has kept all writes away so far. If so, it does until Unpin, whatever its lease.
+func (p *Pause) Pin(id ID) bool {
+	return p.change(id, func(s *pause) bool {
+		isIntact := s.isSettled && !s.isEnding && !s.isBroken.Load()
+		s.isPinned = s.isPinned || isIntact
+		return isIntact
+	})
+}
+
+// Unpin follows a Pin that has succeeded.
+func (p *Pause) Unpin(id ID) {
+	if p.change(id, func(s *pause) bool { s.isPinned = false; return s.isEnding }) {
+		p.End(id)
 	}
 }
 

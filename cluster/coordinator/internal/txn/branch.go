@@ -84,6 +84,7 @@ type branchUse struct {
 	then          committer
 	branchChanges
 	branchVotes
+	branchSeals
 }
 
 func newBranch(c *Coordinator) *branch {
@@ -211,7 +212,7 @@ func (b *branch) runClaimed(steps []*op.Step, tags []stepTag) error {
 			b.now = now
 		}
 	}
-	b.replied, b.ofSteps = 0, b.ofSteps[:0]
+	b.replied, b.ofSteps, b.pause = 0, b.ofSteps[:0], b.pauses().Present()
 	b.expectKeys(len(steps))
 	var unprepared []*workingCopy
 	for _, s := range steps {
@@ -283,7 +284,7 @@ func (b *branch) copyOf(s *op.Step) (*workingCopy, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case len(b.keys) == op.MaxTxnKeys:
+	case len(b.keys) >= op.MaxTxnKeys && !isSealStep(s):
 		return nil, op.TooLargeError(p.asksStrict)
 	case b.claim != nil:
 		if b.counted++; b.c.copies.Add(1) > maxCopies && len(b.keys) >= inflight.FewKeys {

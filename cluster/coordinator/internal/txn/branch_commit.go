@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/coordinator/internal/writes"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/storage/invariant"
@@ -153,6 +154,8 @@ func (b *branch) validate(force bool) error {
 		case err != nil:
 			return err
 		case (!same || baseIsGone) && !mayMerge, b.c.IsInJournal(k.p.to.View, k.p.to.Partition, k.key.Token):
+			return message.ErrConflict
+		case k.strict && b.c.IsInJournal(k.p.to.View, k.p.to.Partition, journal.Seal):
 			return message.ErrConflict
 		case k.wrote() && k.dot.Node != b.c.node.Incarnation(b.v, k.p.partition):
 			return message.ErrConflict

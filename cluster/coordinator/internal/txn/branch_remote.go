@@ -65,6 +65,8 @@ func endsBranch(method uint8) bool { return method == branchCommit || method == 
 // trust returns the field of that name. In a commit, trustLeader says that the run has no other branch.
 func (d *detached) trust(method uint8) trust {
 	switch {
+	case d.local.seals && (method == branchVote || method == branchCommitAlone):
+		return trustPause
 	case d.anyCopy || !isCommit(method):
 		return d.local.trust
 	case len(d.remotes) == 1 && len(d.local.keys) == 0:

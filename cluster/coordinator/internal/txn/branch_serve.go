@@ -217,6 +217,9 @@ func (s *served) handle(r *branchRequest) (results []byte, err error) {
 		s.report(int(r.payload.Uvarint()))
 		return nil, nil
 	case branchVote:
+		if !s.beginsCommit(r) {
+			return nil, message.ErrConflict
+		}
 		s.sending, s.rider = r.sending, s.riderOf(r)
 		return nil, s.voteFor(&r.payload)
 	case branchCommit, branchCommitHeld, branchCommitAlone:
@@ -225,6 +228,9 @@ func (s *served) handle(r *branchRequest) (results []byte, err error) {
 		}
 		if s.c.node.Uptime()-time.Duration(r.sending.At) > s.timeout() {
 			return nil, message.ErrExpired
+		}
+		if s.state != voted && !s.beginsCommit(r) {
+			return nil, message.ErrConflict
 		}
 		s.sending = r.sending
 		s.writer = nodestate.Writer{Node: s.client, Client: r.payload.Uvarint(), Request: r.payload.Uvarint()}

@@ -72,6 +72,7 @@ const (
 	trustNothing trust = iota // other branches may commit on what this one shows
 	trustAnyCopy              // the program only reads, at a level for which one replica suffices
 	trustLeader               // its own commit confirms what it shows; see detached.probeAll
+	trustPause                // only in the request for a vote: the run rests on its pause; see pause_seal.go
 )
 
 // reporting says when a branch reports the events of its effects.

@@ -254,6 +254,9 @@ func (d *detached) attempt(v *quorum.View) error {
 		d.raiseIfContended()
 		return d.err
 	}
+	if err := d.prepareSeals(); err != nil {
+		return err
+	}
 	if err := d.takePlaces(); err != nil {
 		return err
 	}

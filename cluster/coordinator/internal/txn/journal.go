@@ -77,7 +77,7 @@ func (c *Coordinator) journalOf(v *quorum.View, p ring.Partition, t *term.Tenure
 // and no entry holds the key.
 func (c *Coordinator) JournalAdmits(to *replicate.Target, k replica.Key) bool {
 	j := c.journalOf(to.View, to.Partition, to.Grant.Tenure)
-	return k.DB == replica.Journals || j != nil && !j.holds(k.Token)
+	return k.DB == replica.Journals || j != nil && !j.holds(k.Token) && !j.holds(journal.Seal)
 }
 
 // IsInJournal reports whether an entry holds a key at this node.
@@ -110,7 +110,7 @@ func (j *openJournal) change(fn func()) {
 	fn()
 	j.count()
 	for t, ids := range j.parked {
-		if j.closed || !j.book.Holds(t) {
+		if j.closed || !j.book.Bars(t) {
 			woken = append(woken, ids...)
 			delete(j.parked, t)
 		}

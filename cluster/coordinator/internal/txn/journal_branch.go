@@ -71,6 +71,7 @@ func (b *branch) voteClaimed(run journal.Run) error {
 		return err
 	}
 	defer b.claim.Extend(lease)
+	defer b.unpinPause()
 	return b.vote(run)
 }
 
@@ -130,6 +131,9 @@ func (b *branch) vote(run journal.Run) error {
 			return err
 		}
 	}
+	if !b.pinPause() {
+		return message.ErrConflict
+	}
 	return b.addEntries()
 }
 
@@ -152,6 +156,9 @@ func (p *partitionWrite) makeEntry() (err error) {
 			return k.failure(err)
 		}
 		p.entry.Made, size = vclock.Earlier(p.entry.Made, k.dot.Time), size+message.EntryOverhead+len(k.key.Name)+len(k.effect)
+	}
+	if b.seals {
+		p.entry.Keys = append(p.entry.Keys, journal.Seal)
 	}
 	p.effects = make([]byte, 0, size)
 	for _, k := range p.keys {

@@ -11,7 +11,7 @@ import (
 // Claims protect the keys that a run has used, but not its knowledge that no other key exists. So a run that lists keys
 // and writes pauses all other strict writes, from its first listing to the end of its commit; see hold.Pause. Most
 // programs that list keys only read. So the first run goes without a pause, unless its program asks for one.
-// pause_logged.go has what differs with a replicated log.
+// pause_seal.go has the commit of such a run, and pause_logged.go what differs with a replicated log.
 
 var errPaused = op.Internal("the transaction has met the pause of another one")
 
