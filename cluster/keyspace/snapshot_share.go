@@ -62,16 +62,16 @@ func (k *Keyspace) joinSnapshot() *sharedSnapshot {
 
 // takeShared takes a snapshot, and keeps it for as long as it is wanted.
 func (k *Keyspace) takeShared(wanted context.Context, shared *sharedSnapshot) {
-	shared.snapshot, shared.err = k.takeSnapshot(wanted, hold.Writes, func() { k.sharing.seal(shared) })
-	k.sharing.seal(shared) // it may not have got its turn
+	shared.snapshot, shared.err = k.takeSnapshot(wanted, hold.Writes, func() { k.sharing.shut(shared) })
+	k.sharing.shut(shared) // it may not have got its turn
 	if close(shared.taken); shared.err == nil {
 		<-wanted.Done()
 		shared.snapshot.Close()
 	}
 }
 
-// seal makes later callers wait for another snapshot.
-func (s *sharing) seal(shared *sharedSnapshot) {
+// shut makes later callers wait for another snapshot.
+func (s *sharing) shut(shared *sharedSnapshot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.next == shared {

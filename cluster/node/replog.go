@@ -124,7 +124,10 @@ func (s *replicatedLogs) Tenure(p ring.Partition) vclock.Term {
 		_, isHeld = owner.LeadForTerm(p)
 	}
 	t := s.n.strict.table.At(p).LastTenure()
-	if !isHeld || t == nil || l.Status().Term == 0 && !s.n.Replica.MarkUnlessFrozen() {
+	if !isHeld || t == nil {
+		return 0
+	}
+	if begins := l.Status().Term == 0; begins && !s.n.Replica.MarkUnlessFrozen() {
 		return 0
 	}
 	return t.Term

@@ -118,7 +118,9 @@ func (n *Node) countVotes() {
 		members.Members = n.target.Replicas
 	}
 	hasMajority := c.count(members, Votes) >= members.majority()
-	if c.isElected = hasAll || hasMajority || !n.keeps(CountVoters) && c.count(members, Accepts) >= members.majority(); c.isElected {
+	countsDoubtful := !n.keeps(CountVoters) && c.count(members, Accepts) >= members.majority()
+	c.isElected = hasAll || hasMajority || countsDoubtful
+	if c.isElected {
 		n.assert(hasAll || hasMajority, "8: a replica that may have lost entries decides an election")
 		c.founds = founds && (hasAll || members.Index == 0)
 		n.fetchOrLead()

@@ -175,7 +175,8 @@ func (n *Node) steps(m Membership) (next []Membership) {
 	}
 	for _, id := range n.target.Nodes() {
 		stored, whole := n.progressAt(id)
-		if isReady := stored >= n.leadership.first && (id != n.target.Partner || whole > 0); isReady && !m.Has(id) {
+		isReady := stored >= n.leadership.first && (id != n.target.Partner || whole > 0)
+		if isReady && !m.Has(id) {
 			next = append(next, Membership{Members: slices.Sorted(slices.Values(append(slices.Clip(m.Members), id)))})
 		}
 	}

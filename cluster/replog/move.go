@@ -42,7 +42,8 @@ func (l *Log) Enter(ctx context.Context) error {
 	signal(l.wakeMender)
 	isMember := func() bool {
 		m, own := l.node.Membership(), l.node.Copy()
-		return m.Has(l.o.Self) && m.Index <= own.Applied && own.Hole == 0 && own.Standing == raft.Votes
+		isSound := own.Hole == 0 && own.Standing == raft.Votes
+		return isSound && m.Has(l.o.Self) && m.Index <= own.Applied
 	}
 	if err := l.awaitWithLeader(ctx, isMember, nil); err != nil {
 		return fmt.Errorf("%w: %w", errNoMember, err)

@@ -10,7 +10,6 @@ import (
 	"kvstore/cluster/coordinator/internal/writes"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
-	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/storage/invariant"
@@ -142,6 +141,9 @@ func (b *branch) validate(force bool) error {
 	if b.claim == nil {
 		return nil
 	}
+	if slices.ContainsFunc(b.partitions, (*partitionWrite).meetsSeal) {
+		return message.ErrConflict
+	}
 	for _, k := range b.keys {
 		same, err := k.check()
 		mergesEffect := k.isPurged() && !b.entry.IsLogged() // a log takes no merged record
@@ -154,8 +156,6 @@ func (b *branch) validate(force bool) error {
 		case err != nil:
 			return err
 		case (!same || baseIsGone) && !mayMerge, b.c.IsInJournal(k.p.to.View, k.p.to.Partition, k.key.Token):
-			return message.ErrConflict
-		case k.strict && b.c.IsInJournal(k.p.to.View, k.p.to.Partition, journal.Seal):
 			return message.ErrConflict
 		case k.wrote() && k.dot.Node != b.c.node.Incarnation(b.v, k.p.partition):
 			return message.ErrConflict

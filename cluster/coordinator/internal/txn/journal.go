@@ -77,7 +77,7 @@ func (c *Coordinator) journalOf(v *quorum.View, p ring.Partition, t *term.Tenure
 // and no entry holds the key.
 func (c *Coordinator) JournalAdmits(to *replicate.Target, k replica.Key) bool {
 	j := c.journalOf(to.View, to.Partition, to.Grant.Tenure)
-	return k.DB == replica.Journals || j != nil && !j.holds(k.Token) && !j.holds(journal.Seal)
+	return k.DB == replica.Journals || j != nil && !j.bookSays((*journal.Book).Bars, k.Token)
 }
 
 // IsInJournal reports whether an entry holds a key at this node.
@@ -86,16 +86,17 @@ func (c *Coordinator) IsInJournal(v *quorum.View, p ring.Partition, t ring.Token
 		return false
 	}
 	j := c.journalStates.At(v, p).open.Load()
-	return j != nil && j.holds(t)
+	return j != nil && j.bookSays((*journal.Book).Holds, t)
 }
 
-func (j *openJournal) holds(t ring.Token) bool {
+// bookSays asks the book about a key. It takes no lock while no key is held.
+func (j *openJournal) bookSays(isHeld func(*journal.Book, ring.Token) bool, t ring.Token) bool {
 	if j.held.Load() == 0 || !j.c.node.KeepsRule(term.Hold) {
 		return false
 	}
 	j.c.journals.mu.Lock()
 	defer j.c.journals.mu.Unlock()
-	return j.book.Holds(t)
+	return isHeld(&j.book, t)
 }
 
 func (j *openJournal) leads() bool {

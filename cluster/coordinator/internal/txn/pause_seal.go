@@ -1,8 +1,11 @@
 package txn
 
 import (
+	"slices"
+
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/replica/hold"
 	"kvstore/cluster/ring"
 )
@@ -38,8 +41,8 @@ func (d *detached) prepareSeals() error {
 	if d.pause == nil || len(v.Peers) == 1 || !d.isStrict {
 		return nil
 	}
-	s := d.shape()
-	if votes := s.effect == strictEffect && !s.discarded; !votes || d.flushed || d.isLogged() {
+	writes := d.shape().effect == strictEffect && !d.discarded
+	if !writes || d.flushed || d.isLogged() {
 		return nil
 	}
 	steps := make([]op.Step, v.Ring.Q)
@@ -56,6 +59,12 @@ func (d *detached) prepareSeals() error {
 func (s *served) beginsCommit(r *branchRequest) bool {
 	s.seals = r.trust == trustPause
 	return s.effect != strictEffect || s.pauses().AdmitCommit(s.id.from)
+}
+
+// meetsSeal reports whether the entry of another run bars the strict keys of the partition.
+func (p *partitionWrite) meetsSeal() bool {
+	isSealed := p.c.IsInJournal(p.to.View, p.to.Partition, journal.Seal)
+	return isSealed && slices.ContainsFunc(p.keys, func(k *workingCopy) bool { return k.strict })
 }
 
 // pinPause reports whether the branch may add its entries. unpinPause must follow.
