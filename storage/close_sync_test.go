@@ -33,6 +33,7 @@ func TestCloseRepeatsNoSyncThatFailsMeanwhile(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		synctest.Wait() // the next log is prepared in the background, and its sync must not get the error
 		isArmed.Store(true)
 		db.SyncTo(write, func(error) {})
 		synctest.Wait()
