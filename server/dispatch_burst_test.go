@@ -18,8 +18,8 @@ type leader struct {
 	sizes  []int // of all bursts so far
 }
 
-func (*leader) IsLogged(uint8) bool { return true }
-func (*leader) LeadsLog(uint8) bool { return true }
+func (*leader) HasOneLog(uint8) bool { return true }
+func (*leader) LeadsLog(uint8) bool  { return true }
 
 func (l *leader) RunBurst(r *op.Request, commands []op.Plain) (n int) {
 	l.mu.Lock()

@@ -47,7 +47,7 @@ func (*loneNode) RoundTrip() time.Duration                               { retur
 func (*loneNode) IsReplica(ring.Token) bool                              { return false }
 func (*loneNode) Pauses(time.Time) uint64                                { return 0 }
 func (*loneNode) IsFollower(uint8, []byte) bool                          { return false }
-func (*fakeCluster) IsLogged(uint8) bool                                 { return false }
+func (*fakeCluster) HasOneLog(uint8) bool                                { return false }
 func (*loneNode) LeadsLog(uint8) bool                                    { return false }
 func (*loneNode) RunBurst(*op.Request, []op.Plain) int                   { return 0 }
 func (*loneNode) HasGroups() bool                                        { return false }

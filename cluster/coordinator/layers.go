@@ -111,11 +111,17 @@ func (c *Coordinator) Lulls() Lulls { return c.txns }
 // Spans returns how far apart the keys of the transactions lie that this node has run recently.
 func (c *Coordinator) Spans() span.Counts { return c.txns.Spans() }
 
-// IsLogged reports whether the keys of a database have a replicated log.
-func (c *Coordinator) IsLogged(db uint8) bool { return c.logs.Covers(c.node.View(), db) }
+// HasOneLog reports whether one replicated log has all keys of a database.
+func (c *Coordinator) HasOneLog(db uint8) bool {
+	v := c.node.View()
+	return c.logs.HasOneLog(v) && c.logs.Covers(v, db)
+}
 
-// LeadsLog reports whether this node leads the replicated log of a database, and may run commands.
-func (c *Coordinator) LeadsLog(db uint8) bool { return c.logs.Serving(c.node.View(), db) != nil }
+// LeadsLog is HasOneLog at a node that leads that log, and may run commands.
+func (c *Coordinator) LeadsLog(db uint8) bool {
+	v := c.node.View()
+	return c.logs.HasOneLog(v) && c.logs.Serving(v, db, 0) != nil
+}
 
 // RunBurst is logged.Coordinator.RunBurst.
 func (c *Coordinator) RunBurst(r *op.Request, commands []op.Plain) (n int) {

@@ -189,7 +189,9 @@ func (k *Keyspace) serveHold(ctx context.Context, from ring.NodeID, body []byte)
 	if err := k.o.Replica.Holds().Answered.Await(ctx); err != nil {
 		return nil, err
 	}
-	k.awaitLogBriefly(ctx, first) // for the checkpoint from before the flush
+	if replica.IsLogged(first) {
+		k.awaitLogsBriefly(ctx) // for the checkpoint from before the flush
+	}
 	// A new timestamp would need the disk.
 	return binary.BigEndian.AppendUint64(nil, uint64(k.o.Clock.Present(time.Now()))), nil
 }

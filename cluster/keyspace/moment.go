@@ -20,7 +20,7 @@ import (
 	"kvstore/storage/recycle"
 )
 
-// A transaction on a replicated log lists and counts at an image of its own node's copy. If it only reads, that image
+// A transaction on the only replicated log lists and counts at an image of its own node's copy. If it only reads, that image
 // also has its keys. If it writes, it first closes the gate: a hold.Pause of the leader alone.
 //
 //	close the gate   no further write gets a timestamp, or begins its commit
@@ -34,6 +34,7 @@ var errNeedsLeader = errors.New("the step needs the leader")
 
 // moment is the part of a Snapshot that this node has alone.
 type moment struct {
+	log       *replog.Log
 	image     *replica.Image
 	close     func()      // the image, once
 	term      vclock.Term // in which the gate was closed; 0 without a gate
@@ -50,11 +51,11 @@ func (k *Keyspace) takeMoment(ctx context.Context, pauses bool) (_ *Snapshot, er
 		return nil, message.ErrMoved
 	}
 	s := &Snapshot{k: k, id: hold.ID{Node: k.o.Self, Number: rand.Uint64()}, ring: k.o.Ring(), copies: []copies{{self, 1}}}
-	if _, err := k.loggedHolders(ctx, s.ring); err != nil {
+	if _, err := k.loggedHolders(ctx, s.ring, 0); err != nil {
 		return nil, err
 	}
 	k.awaitCounts(ctx)
-	own := &moment{}
+	own := &moment{log: log}
 	if pauses {
 		own.term, err = k.closeGate(ctx, log, s.id)
 	}
@@ -101,7 +102,7 @@ func (k *Keyspace) countedImage(log *replog.Log) (image *replica.Image) {
 // closeGate returns when all other writes of this node wait, or have their indexes. It returns the term in which it leads.
 func (k *Keyspace) closeGate(ctx context.Context, log *replog.Log, id hold.ID) (vclock.Term, error) {
 	if status := log.Status(); !status.IsServing && (status.Leader == 0 || status.Leader == k.o.Self) {
-		if err := k.awaitLog(ctx, 0); err != nil { // this node may win the election
+		if err := k.awaitLogs(ctx, k.allLogs()); err != nil { // this node may win the election
 			return 0, err
 		}
 	}
@@ -122,7 +123,7 @@ func (s *Snapshot) Pauses() bool { return s.isPaused.Load() || s.own != nil && s
 
 // checkGate is Check for a moment. The entry of the transaction confirms the term, and so did the moment.
 func (s *Snapshot) checkGate() error {
-	if status := s.k.logOf(0).Status(); !status.IsServing || status.Term != s.own.term {
+	if status := s.own.log.Status(); !status.IsServing || status.Term != s.own.term {
 		return errDisturbed
 	}
 	return nil
@@ -130,7 +131,7 @@ func (s *Snapshot) checkGate() error {
 
 // Confirm is Check for a moment whose transaction has had an effect without an entry.
 func (s *Snapshot) Confirm(ctx context.Context) error {
-	if err := s.k.awaitLog(ctx, 0); err != nil {
+	if err := s.k.awaitLogs(ctx, s.k.allLogs()); err != nil {
 		return err
 	}
 	return s.Check(ctx)

@@ -35,6 +35,8 @@ import (
 // of a majority belongs to one moment. A transaction is whole in them: a member of each majority has its entry before
 // any effect shows, and refuses the last step if an entry has arrived since it settled.
 //
+// With replicated logs, each copy also catches up when it settles. Any one that has is the moment of its partition.
+//
 // Members may be absent. If one of them writes meanwhile, it breaks the pause, and the holder tries again.
 
 const (
@@ -71,19 +73,19 @@ type copies struct {
 	need    int
 }
 
-// Snapshot takes a snapshot. Strict writes wait for a few round trips, unless they have a log. It needs a majority of each partition.
+// Snapshot takes a snapshot. Strict writes wait for a few round trips, unless they have one log. It needs a majority of each partition.
 func (k *Keyspace) Snapshot(ctx context.Context) (*Snapshot, error) {
-	if k.IsLogged(0) {
+	if k.HasOneLog(0) {
 		return k.snapshotLogged(ctx, k.o.Ring())
 	}
 	return k.shareSnapshot(ctx)
 }
 
 // Pause is Snapshot, but commands on strict keys wait until Close. Nothing that it shows counts before Check has
-// succeeded, not even the error of a read. With a replicated log it is a Moment, and fails with message.ErrMoved unless
+// succeeded, not even the error of a read. With one replicated log it is a Moment, and fails with message.ErrMoved unless
 // this node leads.
 func (k *Keyspace) Pause(ctx context.Context) (*Snapshot, error) {
-	if k.IsLogged(0) {
+	if k.HasOneLog(0) {
 		return k.takeMoment(ctx, true)
 	}
 	return k.takeSnapshot(ctx, hold.Commands, func() {})
@@ -227,7 +229,14 @@ func (s *Snapshot) findCopies(answers []answer) error {
 				}
 			}
 		}
+		isMember := func(id ring.NodeID) bool { return slices.Contains(s.members, id) }
+		paused := len(replicas) - len(slices.DeleteFunc(slices.Clone(replicas), isMember))
 		switch majority := len(replicas)/2 + 1; {
+		case s.k.isLogged(s.ring, 0):
+			if len(voters) == 0 || paused < majority { // an absent leader could commit without breaking the pause
+				return errTooFewFilled
+			}
+			s.copies = append(s.copies, copies{voters, 1})
 		case len(voters) >= majority:
 			s.copies = append(s.copies, copies{voters, majority})
 		case len(whole) == len(replicas): // any of them may be the only one with a key

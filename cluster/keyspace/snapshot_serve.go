@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/hold"
+	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 )
@@ -55,6 +56,7 @@ type images struct {
 type keptImage struct {
 	image   *replica.Image // nil before stepTake
 	entries uint64         // nodestate.Node.EntriesNoted at stepSettle
+	settled []*replog.Log  // that have caught up at stepSettle
 	lease   *time.Timer
 }
 
@@ -79,6 +81,7 @@ func (k *Keyspace) serveSnapshot(ctx context.Context, _ ring.NodeID, body []byte
 	pause := &k.o.Replica.Holds().Pause
 	switch step {
 	case stepProbe:
+		k.awaitLogsBriefly(ctx) // their elections
 		return nil, k.await(ctx, func() { k.awaitWrites(); k.o.Requests.AwaitEffects() })
 	case stepTurn:
 		return nil, k.beginPause(ctx, id, in)
@@ -86,7 +89,12 @@ func (k *Keyspace) serveSnapshot(ctx context.Context, _ ring.NodeID, body []byte
 		return nil, k.pauseAndDrain(ctx, id, in)
 	case stepSettle:
 		pause.Settle(id)
+		var settled []*replog.Log
+		if err := k.await(ctx, func() { settled = k.settleLogs(ctx) }); err != nil {
+			return nil, err
+		}
 		k.openImage(id)
+		k.withImage(id, func(i *keptImage) { i.settled = settled })
 		return nil, k.await(ctx, k.o.Requests.AwaitEffects)
 	case stepTake:
 		return k.takeImage(id, ring.Epoch(in.Uint64()))
@@ -166,6 +174,20 @@ func (k *Keyspace) drain(ctx context.Context) error {
 	return nil
 }
 
+// settleLogs returns the logs that have caught up. It leaves out those whose leader is lost, for which all writes would wait.
+func (k *Keyspace) settleLogs(ctx context.Context) (settled []*replog.Log) {
+	led := slices.DeleteFunc(k.allLogs().logs, func(log *replog.Log) bool {
+		leader := log.Status().Leader
+		return leader == 0 || !k.answers(leader)
+	})
+	for i, err := range k.applyLogs(ctx, led) {
+		if err == nil {
+			settled = append(settled, led[i])
+		}
+	}
+	return settled
+}
+
 func (k *Keyspace) openImage(id hold.ID) {
 	k.images.mu.Lock()
 	defer k.images.mu.Unlock()
@@ -203,8 +225,10 @@ func (k *Keyspace) takeImage(id hold.ID, epoch ring.Epoch) ([]byte, error) {
 	if v == nil || v.Epoch != epoch {
 		return nil, errDisturbed
 	}
-	before, image := k.describeCopies(v), k.o.Replica.NewImage()
-	if k.o.Requests.View().Epoch != epoch || !bytes.Equal(before, k.describeCopies(v)) {
+	var settled []*replog.Log
+	k.withImage(id, func(i *keptImage) { settled = i.settled })
+	before, image := k.describeCopies(v, settled), k.o.Replica.NewImage()
+	if k.o.Requests.View().Epoch != epoch || !bytes.Equal(before, k.describeCopies(v, settled)) {
 		image.Close()
 		return nil, errDisturbed
 	}
@@ -224,11 +248,16 @@ func (k *Keyspace) keepImage(id hold.ID, image *replica.Image) {
 }
 
 // describeCopies returns what this node has of each partition.
-func (k *Keyspace) describeCopies(v *quorum.View) []byte {
-	n, copies := k.o.Requests, make([]byte, v.Ring.Q)
+func (k *Keyspace) describeCopies(v *quorum.View, settled []*replog.Log) []byte {
+	n, copies, isLogged := k.o.Requests, make([]byte, v.Ring.Q), k.isLogged(v.Ring, 0)
+	for _, log := range settled {
+		if !log.Status().HasHole {
+			copies[log.Partition()] = copyVotes
+		}
+	}
 	for p := range ring.Partition(v.Ring.Q) {
 		switch {
-		case v.Local[p] < 0, n.Lacks(v, p) != 0:
+		case isLogged, v.Local[p] < 0, n.Lacks(v, p) != 0:
 		case n.Votes(p):
 			copies[p] = copyVotes
 		default:

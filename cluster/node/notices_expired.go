@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/raft"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 )
 
@@ -52,7 +53,7 @@ func (s *notices) Waits(slot ring.Slot, deadline int64) bool {
 // Confirm implements replica.Reporter. It asks other replicas about the keys that this node has to report.
 func (s *notices) Confirm(due []replica.Due) {
 	var reads sync.WaitGroup
-	now, catchUp := time.Now(), sync.OnceValue(s.catchUp)
+	now, caughtUp := time.Now(), make(map[*replog.Log]error)
 	for i := range due {
 		switch d := &due[i]; s.dutyFor(d.Key.Token.Slot(), d.Deadline, now) {
 		case expiry.Wait:
@@ -70,8 +71,8 @@ func (s *notices) Confirm(due []replica.Due) {
 				}
 				reads.Done()
 			}
-			if s.n.coord.IsLogged(d.Key.DB) && catchUp() != nil {
-				take(false, catchUp())
+			if err := s.catchUp(d.Key, caughtUp); err != nil {
+				take(false, err)
 			} else {
 				s.n.coord.ConfirmExpiry(d.Key, d.Deadline, take)
 			}
@@ -81,16 +82,25 @@ func (s *notices) Confirm(due []replica.Due) {
 	reads.Wait()
 }
 
-// catchUp lets the store apply the replicated log, where the renewal of a deadline may wait.
-func (s *notices) catchUp() error {
-	log := s.n.Logs.OfReplica(0)
+// catchUp lets the store apply the replicated log of a key, if it has one. The renewal of a deadline may wait there. done has the
+// outcomes of earlier calls.
+func (s *notices) catchUp(k replica.Key, done map[*replog.Log]error) error {
+	v := s.n.Coordination.View()
+	if v == nil || !s.n.hasLog(v.Ring) || !replica.IsLogged(k.DB) {
+		return nil
+	}
+	log := s.n.Logs.OfReplica(v.Ring.PartitionOf(k.Token))
 	if log == nil {
 		return raft.ErrNoLeader
+	}
+	if err, isDone := done[log]; isDone {
+		return err
 	}
 	_, timeout := s.n.Coordination.LevelsAndTimeout(op.Levels{}, false)
 	ctx, cancel := context.WithTimeout(s.n.work.Context(), timeout)
 	defer cancel()
-	return log.CatchUp(ctx)
+	done[log] = log.CatchUp(ctx)
+	return done[log]
 }
 
 // Pace implements replica.Reporter.

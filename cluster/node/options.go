@@ -169,7 +169,7 @@ type Testing struct {
 	GatherFor time.Duration
 	// TrustsPreviews is coordinator.Options.TrustsPreviews.
 	TrustsPreviews bool
-	// ReplicatedLog gives a cluster with one partition and a strict profile a replicated log; see package replog. The log
+	// ReplicatedLog gives each partition of a cluster with a strict profile a replicated log; see package replog. The log
 	// begins with the second member. From then on the partition cannot double. All nodes must have the option from their
 	// first start.
 	ReplicatedLog bool

@@ -25,7 +25,7 @@ const logProtocol = 18
 // replog.Tenures.
 type replicatedLogs struct {
 	n          *Node
-	openedAt   atomic.Uint64  // the epoch of the ring by which the log was opened, or 0
+	openedAt   atomic.Uint64  // the epoch of the ring by which the first log was opened, or 0
 	isOriginal bool           // see replog.Options
 	refusals   zerolog.Logger // for what each message would repeat
 }
@@ -39,59 +39,70 @@ func (n *Node) openLogs(isEmptied bool) {
 	}
 }
 
-// hasLog reports whether the partition of a ring has a replicated log. A single node stores directly until it gets a second
-// member. It keeps its log when that leaves.
+// hasLog reports whether the partitions of a ring have replicated logs. A single node stores directly until it gets a second
+// member. It keeps its logs when that leaves.
 func (n *Node) hasLog(r *ring.Ring) bool {
-	if n.Logs == nil || r.Q != 1 || !r.Profile.IsStrict() {
+	if n.Logs == nil || !r.Profile.IsStrict() {
 		return false
 	}
 	openedAt := ring.Epoch(n.logs.openedAt.Load())
 	return len(r.Members) > 1 || openedAt != 0 && quorum.EpochOf(r) >= openedAt
 }
 
-// followWithLogs gives the log a ring, before requests go by that ring. It opens the log if the ring or the store has one.
+// followWithLogs gives the logs a ring, before requests go by that ring. It opens those that the ring or the store has.
 func (n *Node) followWithLogs(r *ring.Ring) error {
-	const p = 0
 	if n.Logs == nil {
 		return nil
 	}
-	if l := n.Logs.Of(p); l != nil {
-		l.SetTarget(targetOf(r, p))
-		return nil
+	exists := func(ring.Partition) bool { return false }
+	if n.logs.openedAt.Load() == 0 {
+		exists = replog.Existing(n.Storage)
 	}
-	if isDue := n.hasLog(r) && transfer.Concerns(r, p, n.id.Node); !isDue && !replog.Exists(n.Storage, p) {
-		return nil
+	var opening []replog.Options
+	targetOf, hasLog := targetsOf(r), n.hasLog(r)
+	for p := range ring.Partition(r.Q) {
+		if l := n.Logs.Of(p); l != nil {
+			l.SetTarget(targetOf(p))
+		} else if hasLog && transfer.Concerns(r, p, n.id.Node) || exists(p) {
+			opening = append(opening, n.logOptions(r, p, targetOf(p)))
+		}
 	}
-	move, isMoving := r.TransferOf(p)
-	l, err := replog.Open(replog.Options{
-		Partition: p, Self: n.id.Node, Target: targetOf(r, p), IsEntrant: isMoving && move.To == n.id.Node,
-		DB: n.Storage, Replica: n.Replica, Flusher: n.commits.logFlusher,
-		Cluster: uint64(r.ClusterID), Incarnation: n.id.Incarnation, IsOriginal: n.logs.isOriginal, Transport: &n.logs, Stores: &n.logs, Tenures: &n.logs, Clock: n.clock,
-		EndTurn: n.commits.EndTurn, Replied: n.logs.replied, Limits: n.o.Testing.LogLimits, Stopped: n.o.Testing.Stopped, Work: n.work, Logger: n.log,
-	})
-	if err != nil {
+	if err := n.Logs.Open(opening...); err != nil || len(opening) == 0 {
 		return err
 	}
-	if l.Status().Term != 0 {
+	if slices.ContainsFunc(n.Logs.All(), func(l *replog.Log) bool { return l.Status().Term != 0 }) {
 		n.Replica.MarkHoldsData()
 	}
 	n.Replica.LeaveToLog()
-	n.Logs.Add(l)
-	n.logs.openedAt.Store(uint64(quorum.EpochOf(r)))
+	n.logs.openedAt.CompareAndSwap(0, uint64(quorum.EpochOf(r)))
 	return nil
 }
 
-// targetOf returns what a ring says of a partition.
-func targetOf(r *ring.Ring, p ring.Partition) raft.Target {
-	t := raft.Target{Epoch: quorum.EpochOf(r), Replicas: r.Replicas(p)}
-	_, t.Partner, _ = r.Partner(p)
-	t.IsInCluster = func(id ring.NodeID) bool {
+func (n *Node) logOptions(r *ring.Ring, p ring.Partition, target raft.Target) replog.Options {
+	move, isMoving := r.TransferOf(p)
+	return replog.Options{
+		Partition: p, Self: n.id.Node, Target: target, IsEntrant: isMoving && move.To == n.id.Node,
+		DB: n.Storage, Replica: n.Replica, Flusher: n.commits.logFlusher,
+		Cluster: uint64(r.ClusterID), Incarnation: n.id.Incarnation, IsOriginal: n.logs.isOriginal, Transport: &n.logs, Stores: &n.logs, Tenures: &n.logs, Clock: n.clock,
+		EndTurn: n.commits.EndTurn, Replied: n.logs.replied, Limits: n.o.Testing.LogLimits, Stopped: n.o.Testing.Stopped, Work: n.work, Logger: n.log,
+	}
+}
+
+// targetsOf returns what a ring says of each partition.
+func targetsOf(r *ring.Ring) func(ring.Partition) raft.Target {
+	common := raft.Target{Epoch: quorum.EpochOf(r)}
+	common.IsInCluster = func(id ring.NodeID) bool {
 		m := r.Member(id)
 		return m != nil && m.State != ring.Removed
 	}
-	t.HasLosses = slices.ContainsFunc(r.Members, func(m ring.Member) bool { return m.State == ring.Removed }) ||
+	common.HasLosses = slices.ContainsFunc(r.Members, func(m ring.Member) bool { return m.State == ring.Removed }) ||
 		slices.ContainsFunc(r.Gone, func(g ring.Gone) bool { return g.Removed })
-	return t
+	return func(p ring.Partition) raft.Target {
+		t := common
+		t.Replicas = r.Replicas(p)
+		_, t.Partner, _ = r.Partner(p)
+		return t
+	}
 }
 
 // Reaches admits only nodes that requests may use. Before that, either disk may turn out to be an old one.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage"
 	"kvstore/storage/key"
 )
@@ -33,9 +35,20 @@ func (n *Node) permitRing(before, next *ring.Ring) error {
 // comparedLog implements merkle.Options.LogOf.
 func (n *Node) comparedLog(p ring.Partition) merkle.Log {
 	if l := n.Logs.Of(p); l != nil {
-		return l
+		return journaledLog{l, n}
 	}
 	return nil
+}
+
+// journaledLog is a log whose journal may have effects that have yet to become entries.
+type journaledLog struct {
+	*replog.Log
+	n *Node
+}
+
+// Agree looks at the journal last. A vote from before the horizon may have been applied only just now.
+func (l journaledLog) Agree(ctx context.Context, horizon hlc.Timestamp) bool {
+	return l.Log.Agree(ctx, horizon) && !l.n.Coordination.HasOldEffects(l.Partition())
 }
 
 func (s *replicatedLogs) Ask(ctx context.Context, id ring.NodeID, question []byte) ([]byte, error) {
@@ -52,8 +65,8 @@ func (s *replicatedLogs) Pull(ctx context.Context, p ring.Partition, k replica.K
 
 // noteDamage opens a hole in each log if damage has cost the store the state of one. A log stores its state again then.
 func (s *replicatedLogs) noteDamage() {
-	for _, l := range s.n.Logs.All() {
-		if hasLostLogStates(s.n.Storage) {
+	if logs := s.n.Logs.All(); len(logs) > 0 && hasLostLogStates(s.n.Storage) {
+		for _, l := range logs {
 			l.OpenHole()
 		}
 	}
@@ -74,17 +87,12 @@ func (n *Node) hasSoundLog(p ring.Partition) bool {
 func (s *replicatedLogs) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, liveness.Limit)
 	defer cancel()
-	for _, l := range s.n.Logs.All() {
-		if !l.Status().IsReplica {
-			continue
-		}
-		if err := l.CatchUp(ctx); err != nil {
-			return fmt.Errorf("apply the replicated log: %w", err)
-		}
+	if err := cmp.Or(replog.CatchUpAll(ctx, s.n.Logs.Replicas())...); err != nil {
+		return fmt.Errorf("apply the replicated log: %w", err)
 	}
 	return nil
 }
 
 func (s *replicatedLogs) hasHole() bool {
-	return slices.ContainsFunc(s.n.Logs.All(), func(l *replog.Log) bool { return l.Status().IsReplica && l.Status().HasHole })
+	return slices.ContainsFunc(s.n.Logs.Replicas(), func(l *replog.Log) bool { return l.Status().HasHole })
 }

@@ -26,10 +26,10 @@ type Requests struct {
 // Submit starts a request on one key; see op.Request.
 func (q *Requests) Submit(r *op.Request) { q.coord.Submit(r) }
 
-// IsLogged reports whether the keys of a database have a replicated log.
-func (q *Requests) IsLogged(db uint8) bool { return q.coord.IsLogged(db) }
+// HasOneLog reports whether one replicated log has all keys of a database.
+func (q *Requests) HasOneLog(db uint8) bool { return q.coord.HasOneLog(db) }
 
-// LeadsLog reports whether this node leads the replicated log of a database, so that a burst is likely to run.
+// LeadsLog reports whether this node leads that log, so that a burst is likely to run.
 func (q *Requests) LeadsLog(db uint8) bool { return q.coord.LeadsLog(db) }
 
 // RunBurst runs as many of the first commands of a pipeline as can run at once, at the leader of a replicated log. It

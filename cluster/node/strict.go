@@ -120,9 +120,13 @@ func (h termHost) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte,
 type campaigns struct{ n *Node }
 
 func (c campaigns) Campaign(known map[ring.Partition]vclock.Term) {
-	if c.n.strict.Campaign(known); c.n.Logs != nil {
-		c.n.commits.EndTurn() // the log campaigns in the new term
+	if c.n.strict.Campaign(known); c.n.Logs == nil {
+		return
 	}
+	for p := range known {
+		c.n.Logs.Review(p)
+	}
+	c.n.commits.EndTurn() // the logs campaign in their new terms
 }
 
 func (c campaigns) Tell(to ring.NodeID, body []byte) { c.n.calls.Tell(to, call.Election, body) }

@@ -65,7 +65,8 @@
 //  12. Tombstones. No effect follows a horizon that is as late as its timestamp. A replica agrees to a horizon once it has
 //     applied that entry, and has no hole.
 //  13. Lazy flushes. Even with Config.FlushesLazily, a replica flushes the first entry of a term before it counts, and the
-//     target of a jump before it names that. So a power failure of all replicas leaves a prefix of the history.
+//     target of a jump before it names that. So a power failure of all replicas leaves a prefix of the history. That has each
+//     committed entry with IsDurable.
 //  14. Never ahead. A store without a hole is exactly the state at its applied index. It takes records from repair only
 //     once it has applied all that they may reflect. A store with a hole keeps the hole until then.
 //  15. Base. The applier leaves out a part of a collection whose base it lacks only if a whole copy has applied that part.

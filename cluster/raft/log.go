@@ -29,6 +29,8 @@ func (p Position) After(q Position) bool {
 type Entry struct {
 	Position
 	Horizon hlc.Timestamp
+	// IsDurable has each replica flush the entry before it counts, even with Config.FlushesLazily.
+	IsDurable bool
 	// Data does not change once it is proposed.
 	Data []byte
 }

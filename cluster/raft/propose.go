@@ -16,7 +16,12 @@ var (
 )
 
 // Run is a write that may run.
-type Run struct{ term vclock.Term }
+type Run struct {
+	// IsDurable is that of its entries.
+	IsDurable bool
+
+	term vclock.Term
+}
 
 // Admit comes before a write reads its keys. The term is the one for which the write is meant.
 func (n *Node) Admit(term vclock.Term) (Run, error) {
@@ -25,7 +30,7 @@ func (n *Node) Admit(term vclock.Term) (Run, error) {
 	}
 	n.assert(n.applied >= n.leadership.first && n.state.Hole == 0, "5: a leader serves although its store lacks entries")
 	n.assert(term == n.state.Term, "11: a write runs in a term that it does not name")
-	return Run{n.state.Term}, nil
+	return Run{term: n.state.Term}, nil
 }
 
 // Since returns the entries of the tail after an index, and whether it reaches back that far. They never change. Before a retry,
@@ -45,7 +50,7 @@ func (n *Node) Propose(r Run, at hlc.Timestamp, effects []byte) (Position, error
 	}
 	n.assert(r.term == n.state.Term, "1: a run builds on the state of an earlier term")
 	n.assert(at > n.state.Horizon, "12: an effect follows a later horizon")
-	return n.propose(Entry{Data: effects}), nil
+	return n.propose(Entry{IsDurable: r.IsDurable, Data: effects}), nil
 }
 
 // ProposeHorizon appends an entry behind which no effect has a timestamp up to a horizon; see Agreed. Timestamps are not

@@ -165,6 +165,7 @@ func (n *Node) appendEntry(e Entry) {
 		n.out.isStateChanged = true
 		n.out.next.Flush = n.out.next.Flush || n.keeps(FlushTermStart)
 	}
+	n.out.next.Flush = n.out.next.Flush || e.IsDurable
 	if e.Horizon > n.state.Horizon {
 		n.state.Horizon = e.Horizon
 		n.saveState()

@@ -22,6 +22,9 @@ type Entry struct {
 	Offset int
 	// IsInherited says that the entry's leader may not have reported its writes; see Observer.Stored.
 	IsInherited bool
+	// IsUnseen says that the payload is from AppendPayload, so that not even the leader has it in its overlay. That leader must
+	// let no run use a key that the entry changes, until it is applied.
+	IsUnseen bool
 }
 
 var errNotDropped = errors.New("the overlay has entries that the log has replaced")
@@ -124,7 +127,7 @@ func (a *applier) plan(entries []Entry) (isLong bool, err error) {
 			return false, fmt.Errorf("apply entry %d: entry %d is next", p.Index, want)
 		}
 		size := len(p.Payload)
-		if len(own) > 0 && (size > 0 || own[0].index <= p.Index) {
+		if isSeen := size > 0 && !p.IsUnseen; len(own) > 0 && (isSeen || own[0].index <= p.Index) {
 			p.own, own, size = own[0], own[1:], len(own[0].buf)
 		}
 		if isLong = size > large; isLong && i > 0 {

@@ -84,6 +84,37 @@ func readTokens(in *codec.Reader) []byte {
 	return in.Take(count * tokenSize)
 }
 
+// Effect is the strict record of a key, or the part of its large collection, as other replicas merge it.
+type Effect struct {
+	Key    Key
+	Record []byte
+	// BuildsOnNothing says that its run has found no key.
+	BuildsOnNothing bool
+}
+
+// AppendPayload appends a payload for Entry.IsUnseen. Each replica merges its effects.
+func AppendPayload(dst []byte, effects []Effect) []byte {
+	if len(effects) == 0 {
+		return dst
+	}
+	dst = appendTokens(dst, len(effects), func(i int) ring.Token { return effects[i].Key.Token })
+	for _, e := range effects {
+		sent := sentEffect{key: e.Key, form: formWhole, record: e.Record}
+		if vclock.IsPaged(e.Record) {
+			sent.form = formOfPart(e.BuildsOnNothing)
+		}
+		dst = sent.append(dst)
+	}
+	return dst
+}
+
+func formOfPart(buildsOnNothing bool) form {
+	if buildsOnNothing {
+		return formFirstPart
+	}
+	return formPart
+}
+
 // appendTokens begins the payload of n effects.
 func appendTokens(dst []byte, n int, token func(i int) ring.Token) []byte {
 	dst = binary.AppendUvarint(dst, uint64(n))

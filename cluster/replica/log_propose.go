@@ -140,9 +140,7 @@ func (e *pendingEntry) send(f *effect, w staged, c *Change) {
 	r, s := e.log.r, w.s
 	sent := sentEffect{key: w.key, form: formWhole, record: c.Value}
 	if vclock.IsPaged(c.Value) {
-		if sent.form, sent.record = formPart, s.work.part; !s.Found {
-			sent.form = formFirstPart
-		}
+		sent.form, sent.record = formOfPart(!s.Found), s.work.part
 	} else if leaf, ok := r.provenLeaf(s, w.key, c.Value); ok && !s.isRepair {
 		s.proof = s.appendProof(s.proof[:0], leaf^r.stripeOf(w.key.Token).pendingDelta(w.key.Token))
 		sent.form, sent.delta, sent.tally, sent.proof = formFinished, c.Delta, c.Tally, s.proof
@@ -195,7 +193,8 @@ func (e *pendingEntry) list(t ring.Token, r Record, delta uint64) {
 
 // propose ends a logged run, in place of storing its writes. takeBack ends its loans, if it has lent out its locks.
 func (l *Log) propose(p Proposer, writes []staged, changes []Change, takeBack func()) error {
-	if err := l.refusal(writes); err != nil {
+	grows := func(w staged) bool { return w.key.DB != Journals && !Frees(w.s.Stored(), &w.s.Object) } // a vote may be for a deletion
+	if err := l.Refusal(func() bool { return !slices.ContainsFunc(writes, grows) }); err != nil {
 		takeBack()
 		return err
 	}
@@ -216,11 +215,8 @@ func (l *Log) propose(p Proposer, writes []staged, changes []Change, takeBack fu
 	return nil
 }
 
-// refusal returns why a store would refuse the writes of a run. Once they have an index, nothing may refuse them.
-func (l *Log) refusal(writes []staged) error {
-	frees := func() bool {
-		return !slices.ContainsFunc(writes, func(w staged) bool { return !Frees(w.s.Stored(), &w.s.Object) })
-	}
+// Refusal is Replica.WriteError for all replicas of the log. Once a write has an index, nothing may refuse it.
+func (l *Log) Refusal(frees func() bool) error {
 	if l.o.GrowthError != nil {
 		if err := l.o.GrowthError(); err != nil && !frees() {
 			return err

@@ -125,8 +125,11 @@ func (l *Log) apply(s *applierStep) error {
 		for i := range min(len(part), applyAtOnce-len(s.entries)) {
 			e := &part[i]
 			stored := storedPart(e.Data)
-			offset, _ := parseEntry(new(raft.Entry), stored) // it was checked when it came
-			s.entries = append(s.entries, replica.Entry{Index: uint64(e.Index), Payload: stored[offset:], Offset: offset, IsInherited: e.Term < campaign})
+			run, _ := parseEntry(new(raft.Entry), stored) // it was checked when it came
+			s.entries = append(s.entries, replica.Entry{
+				Index: uint64(e.Index), Payload: run.payload, Offset: len(stored) - len(run.payload),
+				IsInherited: e.Term < campaign, IsUnseen: run.flags&flagUnseen != 0,
+			})
 		}
 	}
 	count, err := l.store.Apply(s.entries)
@@ -142,7 +145,7 @@ func (l *Log) apply(s *applierStep) error {
 		l.node.Applied(raft.Index(l.store.Applied()))
 	}
 	l.node.TrimUpTo(min(l.node.Everywhere(), l.waits.names.unsigned()))
-	l.tailBytes = l.node.Trim(l.o.Limits.Tail)
+	l.trim(l.tailLimit())
 	l.reportStored()
 	l.noteChange()
 	return err

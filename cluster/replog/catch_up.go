@@ -2,6 +2,7 @@ package replog
 
 import (
 	"context"
+	"sync"
 
 	"kvstore/cluster/raft"
 )
@@ -38,6 +39,20 @@ func (l *Log) CatchUp(ctx context.Context) (err error) {
 	return nil
 }
 
+// CatchUpAll is CatchUp for some logs at the same time. It returns an error or nil for each.
+func CatchUpAll(ctx context.Context, logs []*Log) []error {
+	if len(logs) == 1 {
+		return []error{logs[0].CatchUp(ctx)}
+	}
+	errs := make([]error, len(logs))
+	var catching sync.WaitGroup
+	for i, l := range logs {
+		catching.Go(func() { errs[i] = l.CatchUp(ctx) })
+	}
+	catching.Wait()
+	return errs
+}
+
 // knowsLeader reports whether Sync can begin. The caller holds mu.
 func (l *Log) knowsLeader() bool {
 	return l.node.IsServing() || l.node.Leader() != 0 && l.node.Leader() != l.o.Self
@@ -55,5 +70,5 @@ func (l *Log) Forget(upTo raft.Index) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.node.TrimUpTo(upTo)
-	l.tailBytes = l.node.Trim(l.o.Limits.Tail)
+	l.trim(l.tailLimit())
 }

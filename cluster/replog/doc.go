@@ -56,11 +56,16 @@
 //
 // The leader leads the members of the log to the replicas of the ring (SetTarget). Each step of a move waits for that (move.go).
 //
+// # Several partitions
+//
+// The logs of a node form a Set. Each has its own leader and indexes. They share turns, and so flushes and system calls. A
+// transaction on several of them votes and applies by entries (AdmitDecided); package journal has its rules.
+//
 // # Concurrency
 //
 // All methods may be called concurrently, and only those with a context block. Those for requests neither write nor send:
 // EndTurn does, so a turn has to end after Propose, BeginRead, Run.Mark and Sync.
 //
 // Log.mu is the partition's mutex. It comes after the locks of the keys, and is never held during I/O, a wait, or a call
-// of a Waiter. Each Log has three goroutines: the applier, one for holes, and one for ticks and writes that may block.
+// of a Waiter. Each Log has three goroutines: the applier, one for holes, and one for writes that may block.
 package replog

@@ -20,29 +20,51 @@ import (
 //
 // The payload is that of package replica. Of the last form, the engine gets only the inner run. So no disk logs a long
 // value that a write has only read, and a replica that restarts lacks those replies.
+//
+// The first byte of a run may have flags. With flagHolds, a size (uvarint) and the low 2 bytes of some tokens, little endian, come
+// before the payload.
 const (
 	formRun       = 1
 	formSignedRun = 2
 	formHorizon   = 3
 	formReplies   = 4
 
-	maxEntryHead = 2 * (1 + binary.MaxVarintLen64)
+	flagDurable = 0x80 // see raft.Entry.IsDurable
+	flagHolds   = 0x40 // see Run.Hold
+	flagUnseen  = 0x20 // see replica.Entry.IsUnseen
+	runFlags    = flagDurable | flagHolds | flagUnseen
+
+	maxEntryHead = 3 * (1 + binary.MaxVarintLen64)
 )
 
 var errEntry = errors.New("an entry of the replicated log has an unknown form")
 
-func appendEntry(dst, signatures, payload []byte) []byte {
-	if len(signatures) == 0 {
-		return pieces.Append(append(dst, formRun), payload)
-	}
-	if isMostlyReplies(signatures) {
-		dst, signatures = appendSigned(dst, formReplies, signatures), withoutReplies(signatures)
-	}
-	return pieces.Append(appendSigned(dst, formSignedRun, signatures), payload)
+// runEntry is the parts of the entry of a run.
+type runEntry struct {
+	flags                     byte
+	signatures, held, payload []byte
 }
 
-func appendSigned(dst []byte, form byte, signatures []byte) []byte {
-	return append(binary.AppendUvarint(append(dst, form), uint64(len(signatures))), signatures...)
+func (e *runEntry) size() int { return len(e.signatures) + len(e.held) + len(e.payload) }
+
+func (e *runEntry) append(dst []byte) []byte {
+	flags, signatures := e.flags|bit(len(e.held) > 0, flagHolds), e.signatures
+	if isMostlyReplies(signatures) {
+		dst, signatures = appendSized(append(dst, formReplies), signatures), withoutReplies(signatures)
+	}
+	if len(signatures) == 0 {
+		dst = append(dst, formRun|flags)
+	} else {
+		dst = appendSized(append(dst, formSignedRun|flags), signatures)
+	}
+	if len(e.held) > 0 {
+		dst = appendSized(dst, e.held)
+	}
+	return pieces.Append(dst, e.payload)
+}
+
+func appendSized(dst, field []byte) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(field))), field...)
 }
 
 // storedPart returns the end of an entry's data that the engine gets.
@@ -59,32 +81,38 @@ func appendHorizon(dst []byte, horizon hlc.Timestamp) []byte {
 	return binary.BigEndian.AppendUint64(append(dst, formHorizon), uint64(horizon))
 }
 
-// parseEntry sets the horizon of an entry from its data. The payload begins at an offset there.
-func parseEntry(e *raft.Entry, data []byte) (offset int, _ error) {
+// parseEntry sets the fields of an entry that its data has, and returns the parts of its run. It leaves out the signatures.
+func parseEntry(e *raft.Entry, data []byte) (run runEntry, _ error) {
 	if len(data) == 0 {
-		return 0, nil
+		return run, nil
 	}
-	in := codec.NewReader(data[1:])
-	switch data[0] {
-	case formRun:
-	case formSignedRun:
-		in.Bytes()
-	case formReplies:
-		if in.Bytes(); in.Byte() != formSignedRun {
-			in.Fail()
+	in := codec.NewReader(data)
+	form := in.Byte()
+	if form == formReplies {
+		if in.Bytes(); len(in.Rest()) == 0 || in.Rest()[0]&^runFlags != formSignedRun {
+			return run, errEntry
 		}
+		form = in.Byte()
+	}
+	switch run.flags = form & runFlags; {
+	case form&^runFlags == formRun:
+	case form&^runFlags == formSignedRun:
 		in.Bytes()
-	case formHorizon:
+	case form == formHorizon:
 		if e.Horizon = hlc.Timestamp(in.Uint64()); in.More() {
 			in.Fail()
 		}
 	default:
 		in.Fail()
 	}
-	if in.Failed() {
-		return 0, errEntry
+	if form&flagHolds != 0 {
+		run.held = in.Bytes()
 	}
-	return len(data) - len(in.Rest()), nil
+	if in.Failed() || len(run.held)%2 != 0 {
+		return runEntry{}, errEntry
+	}
+	run.payload, e.IsDurable = in.Rest(), form&flagDurable != 0
+	return run, nil
 }
 
 // arena lets small entries share an allocation. The collector frees a block once the tail has dropped all its entries.
@@ -96,12 +124,12 @@ const (
 	maxInArena = arenaBlock / 16
 )
 
-// add returns the data of an entry whose signatures and payload have at most maxInArena bytes.
-func (a *arena) add(signatures, payload []byte) []byte {
-	if cap(a.free) < maxEntryHead+2*len(signatures)+len(payload) {
+// add returns the data of an entry whose parts have at most maxInArena bytes.
+func (a *arena) add(e *runEntry) []byte {
+	if cap(a.free) < maxEntryHead+len(e.signatures)+e.size() {
 		a.free = make([]byte, 0, arenaBlock)
 	}
-	data := appendEntry(a.free, signatures, payload)
+	data := e.append(a.free)
 	a.free = data[len(data):]
 	return data[:len(data):len(data)]
 }

@@ -76,6 +76,7 @@ type machine struct {
 type process struct {
 	*machine
 	*replog.Log
+	logs             replog.Set
 	db               *storage.DB
 	replica          *replica.Replica
 	flusher          *flush.Flusher
@@ -161,13 +162,13 @@ func (m *machine) start() {
 	p.later = make(map[ring.NodeID][]packet)
 	p.replica = replica.New(engine.Store{DB: db}, replica.Options{Workers: 1, Corrupt: engine.IsDamage})
 	p.flusher = flush.New(flushedLog{db}, !c.isLazy)
-	p.Log, err = replog.Open(replog.Options{
+	err = p.logs.Open(replog.Options{
 		Partition: partition, Self: m.id, Target: c.target, DB: db, Replica: p.replica, Flusher: p.flusher,
 		Cluster: c.id, Incarnation: m.incarnation, IsOriginal: !m.isEmptied, Transport: p, Stores: p, Tenures: p, Clock: p.clock, Replied: func(replog.Signature) {}, EndTurn: p.endTurn,
 		Limits: c.limits, Work: p.work, Logger: zerolog.New(m).Level(zerolog.ErrorLevel),
 	})
 	c.must(err)
-	m.isEmptied = false
+	m.isEmptied, p.Log = false, p.logs.Of(partition)
 	p.opened.Store(p.Log)
 	m.process.Store(p)
 	p.work.Go(func() { p.flusher.Run(p.work.Done(), p.endTurn) })

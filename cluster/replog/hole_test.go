@@ -29,9 +29,7 @@ func (p *process) Ask(ctx context.Context, id ring.NodeID, question []byte) ([]b
 	if err != nil {
 		return nil, err
 	}
-	var logs replog.Set
-	logs.Add(other.Log)
-	return logs.Serve(ctx, p.id, question)
+	return other.logs.Serve(ctx, p.id, question)
 }
 
 func (p *process) Compare(ctx context.Context, _ ring.Partition, with ring.NodeID) error {

@@ -180,7 +180,7 @@ func (r *Run) Inquire(asked []Name, cleared raft.Index) (found []Finding, index 
 	}
 	l.mu.Lock()
 	s := l.beginSearch(asked, cleared)
-	if index, err = r.append(appendEntry(nil, bars.encoded, nil)); err == nil {
+	if index, err = r.append((&runEntry{signatures: bars.encoded}).append(nil)); err == nil {
 		for _, name := range asked {
 			l.waits.names.barred = max(l.waits.names.barred, name.Time)
 		}
@@ -190,7 +190,14 @@ func (r *Run) Inquire(asked []Name, cleared raft.Index) (found []Finding, index 
 	return found, index, err
 }
 
-// bars reports whether the log may have a bar of a signature. The caller holds mu.
+// Bars reports whether the log may have a bar of a signature.
+func (l *Log) Bars(signatures *Signatures) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.bars(signatures)
+}
+
+// bars is Bars. The caller holds mu.
 func (l *Log) bars(signatures *Signatures) bool {
 	barred := l.waits.names.barred
 	if signatures.IsEmpty() || signatures.earliest > barred {

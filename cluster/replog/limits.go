@@ -5,16 +5,16 @@ import (
 	"kvstore/storage/budget"
 )
 
-// Limits bound the memory of a Log, in bytes. One entry may exceed each of them.
+// Limits bound the memory of the logs of a node, in bytes. One entry of each log may exceed each of them.
 type Limits struct {
 	// Overlay bounds the leader's unapplied effects. Admission waits while it is full.
 	Overlay int64
 	// Tail bounds the entries that a replica retains, apart from unapplied ones. A follower behind them has to jump.
 	// The tail fills only while a replica lags, with lazy flushes, or with signed entries.
 	Tail int64
-	// Window bounds the entries that a follower has not acknowledged. The leader sends it no further ones.
+	// Window bounds the entries of one log that a follower has not acknowledged. The leader sends it no further ones.
 	Window int64
-	// Backlog bounds the committed entries that a follower has not applied. It acknowledges no further ones.
+	// Backlog bounds the committed entries of one log that a follower has not applied. It acknowledges no further ones.
 	Backlog int64
 }
 
@@ -29,6 +29,41 @@ func (l *Limits) ensureDefaults() {
 	share(&l.Tail, 16, 64<<20)    // about a second of writes at full load
 	share(&l.Window, 64, 8<<20)   // well below the queue of a connection
 	share(&l.Backlog, 64, 2<<20)  // about 20 ms of applying, for which a takeover waits
+}
+
+// isOverlayFull reports whether admission waits. A log within its share never waits for the others.
+func (l *Log) isOverlayFull() bool {
+	all, bytes := l.set.All(), l.store.OverlayBytes()
+	if bytes*int64(len(all)) < l.o.Limits.Overlay {
+		return false
+	}
+	for _, other := range all {
+		if other != l {
+			bytes += other.store.OverlayBytes()
+		}
+	}
+	return bytes >= l.o.Limits.Overlay
+}
+
+// tailLimit returns the bound of this tail. The only log has the whole limit. One among many has half of what the others leave, so the
+// logs that need long tails get equal ones. The caller holds mu.
+func (l *Log) tailLimit() int64 {
+	logs, others := int64(max(len(l.set.All()), 1)), l.set.tailBytes.Load()-l.tailBytes
+	return max(l.o.Limits.Tail-others, 0) * logs / (2*logs - 1)
+}
+
+// trim drops the oldest applied entries until the tail has at most some bytes. The caller holds mu.
+func (l *Log) trim(most int64) {
+	if size := l.node.Trim(most); size != l.tailBytes {
+		l.set.tailBytes.Add(size - l.tailBytes)
+		l.tailBytes = size
+	}
+}
+
+// isSwamped reports whether a follower with a backlog takes no further entries. The windows of many logs together would
+// exceed the memory. The caller holds mu.
+func (l *Log) isSwamped() bool {
+	return l.applier.backlog > 0 && l.set.tailBytes.Load()-l.tailBytes > l.o.Limits.Tail+l.o.Limits.Window
 }
 
 const (

@@ -1,7 +1,6 @@
 package replog
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -70,6 +69,7 @@ type Transport interface {
 // Log is the replicated log of one partition, at one of its replicas.
 type Log struct {
 	o      Options
+	set    *Set
 	logger zerolog.Logger
 	store  *replica.Log
 	// edition names this process in messages.
@@ -79,7 +79,6 @@ type Log struct {
 	roster   atomic.Pointer[roster]
 	status   atomic.Pointer[Status]
 	campaign atomic.Uint32 // the term in which this replica leads or tries to, or 0
-	isDue    atomic.Bool   // the next EndTurn has something to do
 
 	space         space
 	refusesGrowth atomic.Bool // while this replica leads; see space.go
@@ -123,13 +122,13 @@ type Status struct {
 // tickEvery is the time after which a question without an answer is repeated.
 const tickEvery = 100 * time.Millisecond
 
-// Open loads the log of a partition, or begins a new one. Its goroutines run until Options.Work is cancelled.
-func Open(o Options) (*Log, error) {
+// newLog loads the log of a partition from its stream, or begins a new one.
+func (s *Set) newLog(o Options, stream storage.Stream) (*Log, error) {
 	o.Limits.ensureDefaults()
-	l := &Log{o: o, logger: o.Logger.With().Uint16("partition", uint16(o.Partition)).Logger(), edition: max(rand.Uint64(), 1)}
-	state, applied, tail, err := l.load()
+	l := &Log{o: o, set: s, logger: o.Logger.With().Uint16("partition", uint16(o.Partition)).Logger(), edition: max(rand.Uint64(), 1)}
+	state, applied, tail, err := l.load(stream)
 	if err != nil {
-		return nil, fmt.Errorf("load the replicated log of partition %d: %w", o.Partition, err)
+		return nil, err
 	}
 	l.node = raft.New(raft.Config{
 		Self: o.Self, Edition: l.edition, FlushesLazily: !o.Flusher.IsAlways(),
@@ -143,14 +142,14 @@ func Open(o Options) (*Log, error) {
 	l.pace.init()
 	l.status.Store(new(Status))
 	l.noteChange()
-	l.logger.Info().Uint64("applied", uint64(applied)).Bool("votes", state.Standing == raft.Votes).Msg("the replicated log is open")
-	o.Work.TryGo(l.runApplier)
-	o.Work.TryGo(l.runDriver)
-	o.Work.TryGo(l.runMender)
+	l.logger.Debug().Uint64("applied", uint64(applied)).Bool("votes", state.Standing == raft.Votes).Msg("the replicated log is open")
 	return l, nil
 }
 
 func (l *Log) stream() uint16 { return uint16(l.o.Partition) }
+
+// Partition returns that of the log.
+func (l *Log) Partition() ring.Partition { return l.o.Partition }
 
 // Store returns the overlay and the store behind it, for the reads of a leader.
 func (l *Log) Store() *replica.Log { return l.store }
@@ -188,7 +187,7 @@ func (l *Log) noteChange() {
 	now := Status{Term: n.Term(), Leader: n.Leader(), IsServing: n.IsServing(), HasHole: n.Copy().Hole != 0, IsDamaged: l.isDamaged}
 	now.IsReplica = slices.Contains(l.roster.Load().target.Replicas, l.o.Self)
 	l.waits.hasNews = true
-	l.isDue.Store(true)
+	l.markDue()
 	l.endAwaits()
 	if was.IsServing && (!now.IsServing || now.Term != was.Term) {
 		l.applier.dropAbove(l.ownCommit)

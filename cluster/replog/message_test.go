@@ -37,7 +37,7 @@ var complete = raft.Message{
 	WantsReply: true, Standing: raft.Votes,
 	Suffix: raft.Suffix{Prev: at(2, 7), IsJump: true, Terms: raft.Terms{at(1, 1), at(2, 5)}, Horizon: 1 << 50, Memberships: members, Entries: []raft.Entry{
 		{Position: at(3, 8), Data: []byte{}},
-		{Position: at(3, 9), Data: appendEntry(nil, []byte("signatures"), []byte("payload"))},
+		{Position: at(3, 9), Data: (&runEntry{signatures: []byte("signatures"), payload: []byte("payload")}).append(nil)},
 	}},
 }
 

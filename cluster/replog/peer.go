@@ -170,6 +170,9 @@ func (l *Log) step(from *peer, encoded []byte) error {
 		} else {
 			l.pace.isHurried = true
 		}
+		if len(m.Entries) > 0 {
+			l.o.Replica.Holds().Pause.NoteWriter(from.id)
+		}
 		l.node.Step(m)
 		l.noteChange()
 	}

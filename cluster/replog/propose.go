@@ -1,11 +1,13 @@
 package replog
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 
 	"kvstore/cluster/raft"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/budget"
@@ -28,24 +30,43 @@ type Run struct {
 	term    vclock.Term
 	run     raft.Run
 	written raft.Index // by Propose since the last Mark, or 0
+
+	held      []byte // see Hold
+	isDecided bool   // see AdmitDecided
 }
 
 // Admit comes before a write reads its keys. The term is that of the tenure, which the records get too. The errors are
 // raft.ErrNotLeader and ErrOverlayFull.
 func (l *Log) Admit(term vclock.Term) (Run, error) {
+	run, err := l.admit(term)
+	if err == nil && l.isOverlayFull() {
+		return Run{}, ErrOverlayFull
+	}
+	return run, err
+}
+
+// AdmitDecided is Admit for a later step of a transaction on several partitions, which others may have decided. So neither a
+// full overlay nor a bar refuses it. Nor does a horizon: no replica agrees to one while its journal has earlier effects.
+func (l *Log) AdmitDecided(term vclock.Term) (Run, error) {
+	run, err := l.admit(term)
+	run.isDecided = true
+	return run, err
+}
+
+func (l *Log) admit(term vclock.Term) (Run, error) {
 	l.mu.Lock()
 	admitted, err := l.node.Admit(term)
-	l.mu.Unlock()
-	switch {
-	case err != nil:
+	if l.mu.Unlock(); err != nil {
 		return Run{}, err
-	case l.isOverlayFull():
-		return Run{}, ErrOverlayFull
 	}
 	return Run{Earliest: l.o.Clock.Last() + 1, log: l, term: term, run: admitted}, nil
 }
 
-func (l *Log) isOverlayFull() bool { return l.store.OverlayBytes() >= l.o.Limits.Overlay }
+// Flush has a majority flush the entries of the run before they count, whatever the policy of the disks.
+func (r *Run) Flush() { r.run.IsDurable = true }
+
+// Hold lets the entries of the run count as writes of a key for the reads of followers, although they leave its record alone.
+func (r *Run) Hold(t ring.Token) { r.held = binary.LittleEndian.AppendUint16(r.held, uint16(t)) }
 
 // Log implements replica.Proposer. The zero Run returns nil, so its task stores its effects itself.
 func (r *Run) Log() *replica.Log {
@@ -63,21 +84,30 @@ func (r *Run) Propose(payload []byte) (index uint64, err error) {
 
 // ProposeSigned is Propose for named writes, which may also fail with ErrBarred. The payload may be empty.
 func (r *Run) ProposeSigned(s *Signatures, payload []byte) (index uint64, err error) {
-	l := r.log
+	return r.propose(s, payload, 0)
+}
+
+// ProposeUnseen is ProposeSigned for effects that pass no overlay; see replica.Entry.IsUnseen.
+func (r *Run) ProposeUnseen(s *Signatures, payload []byte) (index uint64, err error) {
+	return r.propose(s, payload, flagUnseen)
+}
+
+func (r *Run) propose(s *Signatures, payload []byte, flags byte) (index uint64, err error) {
+	l, e := r.log, runEntry{flags | bit(r.run.IsDurable, flagDurable), s.encoded, r.held, payload}
 	var data []byte
-	if size := len(s.encoded) + len(payload); size > maxInArena {
+	if size := e.size(); size > maxInArena {
 		if err := l.reserve(size); err != nil {
 			return 0, err
 		}
-		data = appendEntry(nil, s.encoded, payload) // unlike make, append does not clear the memory first
+		data = e.append(nil) // unlike make, append does not clear the memory first
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.bars(s) {
+	if !r.isDecided && l.bars(s) {
 		return 0, ErrBarred
 	}
 	if data == nil {
-		data = l.arena.add(s.encoded, payload)
+		data = l.arena.add(&e)
 	}
 	return r.append(data)
 }

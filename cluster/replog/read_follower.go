@@ -1,6 +1,9 @@
 package replog
 
 import (
+	"encoding/binary"
+	"slices"
+
 	"kvstore/cluster/raft"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -10,7 +13,7 @@ import (
 // tokenClasses is so many that few reads wait for an entry on another key, among some hundred unapplied effects.
 const tokenClasses = 1 << 12
 
-// touches has, for each class of tokens, the last entry of the log with an effect on it. Only reads bring it up to date, so
+// touches has, for each class of tokens, the last entry of the log that changes or holds it. Only reads bring it up to date, so
 // it costs other replicas nothing. Log.mu guards it.
 type touches struct {
 	term    vclock.Term
@@ -74,9 +77,12 @@ func (l *Log) lastTouch(class uint16) raft.Index {
 	}
 	entries, _ := l.node.Since(max(t.scanned, l.node.Copy().Applied))
 	for _, e := range entries {
-		offset, _ := parseEntry(&e, e.Data) // it was checked when it came
-		for token := range replica.TokensOf(e.Data[offset:]) {
+		run, _ := parseEntry(&e, e.Data) // it was checked when it came
+		for token := range replica.TokensOf(run.payload) {
 			t.last[classOf(token)] = e.Index
+		}
+		for low := range slices.Chunk(run.held, 2) {
+			t.last[classOf(ring.Token(binary.LittleEndian.Uint16(low)))] = e.Index
 		}
 		t.scanned = e.Index
 	}

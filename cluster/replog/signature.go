@@ -57,6 +57,16 @@ func (s *Signatures) Add(sign Signature) {
 	s.encoded = recycle.Append(appendNumbers(b, sign.Request, kind), sign.Reply)
 }
 
+// Encoded returns all of them. The result is valid until the next change.
+func (s *Signatures) Encoded() []byte { return s.encoded }
+
+// AddEncoded adds a copy of a result of Encoded.
+func (s *Signatures) AddEncoded(encoded []byte) {
+	for sign := range signaturesIn(encoded) {
+		s.Add(sign)
+	}
+}
+
 // IsEmpty reports whether there are none.
 func (s *Signatures) IsEmpty() bool { return len(s.encoded) == 0 }
 
@@ -103,7 +113,7 @@ func withoutReplies(encoded []byte) []byte {
 
 // signaturesOf returns the encoded signatures in the data of an entry.
 func signaturesOf(data []byte) []byte {
-	if len(data) == 0 || data[0] != formSignedRun && data[0] != formReplies {
+	if len(data) == 0 || data[0]&^runFlags != formSignedRun && data[0] != formReplies {
 		return nil
 	}
 	in := codec.NewReader(data[1:])

@@ -57,9 +57,10 @@ func (l *Log) noteSpaceOf(p *peer, flags wire.Flags) {
 	}
 }
 
-// ignores reports whether a spent replica drops a message.
+// ignores reports whether the replica drops a message, because it lacks the space or the memory. The caller holds mu.
 func (l *Log) ignores(m *raft.Message, from *peer) bool {
-	return m.Type == raft.MsgAppend && l.space.isSpent.Load() && !from.space.isFull.Load()
+	isSpent := l.space.isSpent.Load() && !from.space.isFull.Load()
+	return m.Type == raft.MsgAppend && (isSpent || len(m.Entries) > 0 && l.isSwamped())
 }
 
 // noteFull follows a write that has needed the reserve.
@@ -98,7 +99,7 @@ func (l *Log) countSpace() {
 	refuses := someAreFull && 2*withSpace <= len(followers)+1
 	if someAreSpent && (refuses || l.space.isFull.Load()) { // the tail has growth for which that replica has no room
 		l.mu.Lock()
-		l.tailBytes = l.node.Trim(0)
+		l.trim(0)
 		l.mu.Unlock()
 	}
 	l.refusesGrowth.Store(refuses)

@@ -54,11 +54,14 @@ func stateKey(p ring.Partition) []byte {
 	return key.AppendSystem(nil, Space, binary.BigEndian.AppendUint16(nil, uint16(p)))
 }
 
-// Exists reports whether a store has the log of a partition, or may have had it.
-func Exists(db *storage.DB, p ring.Partition) bool {
-	_, hasState, err := db.Get(nil, stateKey(p))
-	_, hasStream := db.Streams()[uint16(p)]
-	return hasState || hasStream || err != nil
+// Existing returns a function that reports whether a store has the log of a partition, or may have had it.
+func Existing(db *storage.DB) func(ring.Partition) bool {
+	streams := db.Streams()
+	return func(p ring.Partition) bool {
+		_, hasState, err := db.Get(nil, stateKey(p))
+		_, hasStream := streams[uint16(p)]
+		return hasState || hasStream || err != nil
+	}
 }
 
 // setState adds the state of this process to a batch.
@@ -67,9 +70,8 @@ func (l *Log) setState(b *storage.Batch, s raft.State) {
 	b.Set(stateKey(l.o.Partition), r.append(nil))
 }
 
-// load returns what the disk has of the log, and flushes it. A replica that may have lost writes abstains.
-func (l *Log) load() (_ raft.State, applied raft.Index, tail []raft.Entry, _ error) {
-	stream := l.o.DB.Streams()[l.stream()]
+// load returns what the disk has of the log. The caller flushes it. A replica that may have lost writes abstains.
+func (l *Log) load(stream storage.Stream) (_ raft.State, applied raft.Index, tail []raft.Entry, _ error) {
 	stored, found, err := l.o.DB.Get(nil, stateKey(l.o.Partition))
 	if err != nil && !storage.IsCorrupt(err) {
 		return raft.State{}, 0, nil, err
@@ -104,7 +106,7 @@ func (l *Log) load() (_ raft.State, applied raft.Index, tail []raft.Entry, _ err
 	if _, err := l.o.DB.Apply(&b); err != nil {
 		return raft.State{}, 0, nil, err
 	}
-	return was.State, raft.Index(stream.Applied), tail, l.o.DB.Sync()
+	return was.State, raft.Index(stream.Applied), tail, nil
 }
 
 // emptyEntriesUpTo returns the last applied entries, as far as each of them begins a term. The engine keeps no applied

@@ -41,13 +41,6 @@ const (
 	entryOverhead = 24
 )
 
-// markDue gives the next EndTurn something to do. The caller holds mu.
-func (l *Log) markDue() {
-	if !l.isDue.Load() { // a store would take the cache line from the other loops
-		l.isDue.Store(true)
-	}
-}
-
 // Ending says why the caller of EndTurn has to call it again.
 type Ending struct {
 	// HasEndedWaits says that a Waiter was called. The next call comes at once, for what that waiter has begun.
@@ -60,7 +53,7 @@ type Ending struct {
 // EndTurn does all that has become due: it ends waits, gives the engine one batch, and queues one message for each
 // replica. Its caller then sends the messages, and begins the flush. Only an event loop sets mayGather.
 func (l *Log) EndTurn(mayGather bool) (end Ending) {
-	if !l.isDue.Load() && l.tenure() == l.campaignTerm() {
+	if !l.isDue() && l.tenure() == l.campaignTerm() {
 		return end
 	}
 	d := &l.driver
@@ -95,6 +88,7 @@ func (l *Log) beginRound(round int, mayGather bool) bool {
 		}
 		return false
 	}
+	l.clearDue()
 	d.isTaken, d.isAskedAgain = true, false
 	d.spent, d.flushTook = l.followTenure(), l.disk.flushTook
 	d.awaitsRetry, l.disk.isRetryDue = l.disk.refusesWrite && !l.disk.isRetryDue, false
@@ -114,7 +108,9 @@ func (l *Log) beginRound(round int, mayGather bool) bool {
 		p.beginRound()
 	}
 	d.ended = l.takeEnded(d.ended)
-	l.isDue.Store(d.isGathering)
+	if d.isGathering {
+		l.markDue()
+	}
 	return true
 }
 
@@ -196,10 +192,8 @@ func (l *Log) keepRefused(err error) {
 	}
 }
 
-// runDriver makes the ticks, and the rounds that no event loop should make.
+// runDriver makes the rounds that no event loop should make.
 func (l *Log) runDriver() {
-	ticker := time.NewTicker(tickEvery)
-	defer ticker.Stop()
 	for {
 		select {
 		case <-l.o.Work.Done():
@@ -213,11 +207,6 @@ func (l *Log) runDriver() {
 				return
 			}
 			l.endIfLate()
-		case <-ticker.C:
-			if !l.o.Work.AwaitRunning(l.o.Stopped) {
-				return
-			}
-			l.tick()
 		}
 		l.o.EndTurn()
 	}
@@ -235,6 +224,7 @@ func (l *Log) tick() {
 	for _, p := range l.roster.Load().all {
 		p.ticks, p.isHelloOwed = p.ticks+1, p.isHelloOwed || tellsSpace
 	}
+	l.trim(l.tailLimit())
 	l.applier.review()
 	l.reviewPace()
 	l.noteChange()

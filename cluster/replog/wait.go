@@ -56,6 +56,7 @@ func (l *Log) AwaitAdmission(by Waiter, id uint64) Outcome {
 	if l.admits() {
 		return Done
 	}
+	l.markDue() // the tenure may be new
 	if l.applier.hurry(); len(l.waits.admissions) == 0 {
 		l.waits.endsAdmissions = false
 	}

@@ -181,7 +181,7 @@ func runRandomKey(ctx context.Context, c *Ctx) {
 // randomKey draws a stored key. Only with a replicated log is it one of the transaction's moment, which costs no pause there.
 func (c *Ctx) randomKey(ctx context.Context) ([]byte, error) {
 	q := keyspace.Query{DB: c.Session.DB, Slots: c.slots(), Levels: c.levels()}
-	if c.Tx == nil || !c.Env.isStrict(q.DB) || !c.Env.Keys.IsLogged(q.DB) {
+	if c.Tx == nil || !c.Env.isStrict(q.DB) || !c.Env.Keys.HasOneLog(q.DB) {
 		return c.Env.Keys.RandomKey(ctx, q)
 	}
 	switch at, err := c.beginListing(false); {

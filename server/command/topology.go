@@ -29,8 +29,8 @@ type Keys interface {
 	Snapshot(ctx context.Context) (*keyspace.Snapshot, error)
 	// Pause is Snapshot, but keeps writes waiting until the snapshot is closed.
 	Pause(ctx context.Context) (*keyspace.Snapshot, error)
-	// IsLogged reports whether a database has a replicated log, and Moment is the Snapshot of a transaction then.
-	IsLogged(db uint8) bool
+	// HasOneLog reports whether one replicated log has all keys of a database, and Moment is the Snapshot of a transaction then.
+	HasOneLog(db uint8) bool
 	Moment(ctx context.Context) (*keyspace.Snapshot, error)
 }
 

@@ -31,7 +31,7 @@ func (c *Ctx) flushInTx(ctx context.Context, db int) error {
 		return t.flushAtOnce(ctx, db)
 	}
 	if t.writesOnce() {
-		if t.mayReadAnyKey() && c.Env.Keys.IsLogged(c.Session.DB) { // no later run could repeat the flush behind a gate
+		if t.mayReadAnyKey() && c.Env.Keys.HasOneLog(c.Session.DB) { // no later run could repeat the flush behind a gate
 			if _, err := c.beginListing(true); err != nil {
 				return err
 			}

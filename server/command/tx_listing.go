@@ -35,7 +35,7 @@ func (c *Ctx) beginListing(writes bool) (*keyspace.Snapshot, error) {
 	if t == nil || !c.Env.isStrict(c.Session.DB) {
 		return nil, nil
 	}
-	err := t.list(writes || t.listing.hasTracked && c.Env.Keys.IsLogged(c.Session.DB))
+	err := t.list(writes || t.listing.hasTracked && c.Env.Keys.HasOneLog(c.Session.DB))
 	return t.listing.at, err
 }
 

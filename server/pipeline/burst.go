@@ -69,7 +69,7 @@ func (p *Pipeline) NextEntry() uint64 {
 // mayFollowBursts reports whether a command may start although the commands of bursts are pending. Any other one could
 // tell of their effects before the commit, or overtake those that have to run again.
 func (p *Pipeline) mayFollowBursts(cmd *command.Command) bool {
-	staysInLog := cmd.Op != nil && p.KeepsOrder() && p.shared.Requests.IsLogged(p.client.DB)
+	staysInLog := cmd.Op != nil && p.KeepsOrder() && p.shared.Requests.HasOneLog(p.client.DB)
 	return p.Queue.hasOnlyBursts() && !p.bursts.isDeposed && (staysInLog || cmd.Has(command.Aloof))
 }
 

@@ -28,7 +28,7 @@ type popMark struct {
 
 // fitsPop is fitsOrder for a blocking command.
 func (p *Pipeline) fitsPop(cmd *command.Command, args [][]byte) bool {
-	if !cmd.Pops() || !p.shared.Requests.IsLogged(p.client.DB) || p.pops.blocks == p.Started()+1 {
+	if !cmd.Pops() || !p.shared.Requests.HasOneLog(p.client.DB) || p.pops.blocks == p.Started()+1 {
 		return false
 	}
 	// Otherwise the start of a command may use up a state of the connection, or show in MONITOR or ACL LOG.

@@ -148,7 +148,7 @@ func (n *fakeNode) Preview(r *op.Request)                                { n.pre
 func (n *fakeNode) Ring() *ring.Ring                                     { return n.ring }
 func (n *fakeNode) IsFollower(uint8, []byte) bool                        { return n.isFollower }
 func (*fakeNode) IsReplica(ring.Token) bool                              { return true }
-func (*fakeNode) IsLogged(uint8) bool                                    { return false }
+func (*fakeNode) HasOneLog(uint8) bool                                   { return false }
 func (*fakeNode) LeadsLog(uint8) bool                                    { return false }
 func (*fakeNode) RunBurst(*op.Request, []op.Plain) int                   { return 0 }
 func (*fakeNode) HasGroups() bool                                        { return false }

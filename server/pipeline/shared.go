@@ -28,7 +28,7 @@ type Requests interface {
 	IsFollower(db uint8, key []byte) bool
 	MinRoundTrip() time.Duration
 	HasGroups() bool
-	IsLogged(db uint8) bool
+	HasOneLog(db uint8) bool
 	LeadsLog(db uint8) bool
 	RunBurst(r *op.Request, commands []op.Plain) (n int)
 	Preview(*op.Request)

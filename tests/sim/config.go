@@ -66,7 +66,7 @@ type Config struct {
 	TableWrite  time.Duration
 	// FlushTime bounds the time of a flush of the log. Each machine has a speed of its own.
 	FlushTime time.Duration
-	// ReplicatedLog is node.Testing.ReplicatedLog. It needs StrictOnly, and one partition.
+	// ReplicatedLog is node.Testing.ReplicatedLog. It needs StrictOnly.
 	ReplicatedLog bool
 	LogTail       int64 // replog.Limits.Tail
 	// StrictPrefixes is the setting of that name.

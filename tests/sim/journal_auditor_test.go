@@ -28,7 +28,7 @@ const (
 	seatScript      = `if #redis.call('keys', 'seat*') < tonumber(ARGV[1]) then redis.call('set', KEYS[1], 1) end`
 )
 
-// auditScript only reads. With a replicated log its lists, counts and values are those of one reload.
+// auditScript only reads. With one replicated log its lists, counts and values are those of one reload.
 const auditScript = `local keys = redis.call('keys', '*')
 if #keys ~= redis.call('dbsize') or #keys ~= 0 and #keys ~= tonumber(ARGV[1]) then return 'torn count ' .. #keys end
 for _, key in ipairs(keys) do
@@ -62,7 +62,7 @@ func (a *auditor) request() {
 			a.send([]string{"select", "2"}, []string{"eval", seatScript, "1", fmt.Sprint("seat", name, i), strconv.Itoa(seats)})
 		}
 	}
-	if a.c.ReplicatedLog {
+	if a.c.ReplicatedLog && a.c.Partitions == 1 {
 		a.lists = append(a.lists, a.send([]string{"select", "1"}, []string{"eval", auditScript, "0", strconv.Itoa(reloaded)}))
 	}
 	a.exports = append(a.exports, a.send([]string{"replconf", "rdb-only", "1"}, []string{"sync"}))

@@ -20,13 +20,17 @@ import (
 	"kvstore/tests/need"
 )
 
-var faultyLogSeeds = flag.Int("logs", 4, "how many seeds TestLogUnderFaults runs")
+var (
+	faultyLogSeeds = flag.Int("logs", 4, "how many seeds TestLogUnderFaults runs")
+	logPartitions  = flag.Int("log-partitions", 0, "the partitions of each seed of TestLogUnderFaults; 0 lets the seed choose")
+)
 
 // withLog gives a configuration the replicated log. In half of the seeds the tail has only a few entries, so most faults leave
 // a hole. A third have damage, and half have changes of the members.
 func withLog(c Config) Config {
-	c.ReplicatedLog, c.StrictOnly, c.Mode, c.Partitions = true, true, op.Strict, 1
+	c.ReplicatedLog, c.StrictOnly, c.Mode = true, true, op.Strict
 	r := rand.New(rand.NewPCG(c.Seed, 50))
+	c.Partitions = cmp.Or(*logPartitions, []int{1, 1, 2, 4, 8}[r.IntN(5)])
 	if r.IntN(2) == 0 {
 		c.LogTail = 1 + r.Int64N(1<<10)
 	}
@@ -75,7 +79,7 @@ var logCheckers = []struct {
 	{"bank", func(t *testing.T, seed uint64) *strictRun { return runBank(t, withLog(bankConfig(seed))).strictRun }},
 	{"blackout", func(t *testing.T, seed uint64) *strictRun {
 		c := withLog(blackoutConfig(seed))
-		if c.Machines = 3 + int(seed/4%2); seed/8%2 == 0 {
+		if c.Machines = 3 + int(seed/4%2) + min(c.Partitions-1, 2); seed/8%2 == 0 {
 			c.Storage.Fsync, c.FlushTime = storage.SyncAlways, 4*time.Millisecond<<(seed/16%3)
 		}
 		return playBlackout(t, c).strictRun

@@ -127,7 +127,7 @@ func TestLogGrowsFromOneNodeAndShrinksAgain(t *testing.T) {
 	need.Long(t)
 	for _, seed := range movingLogSeeds {
 		playMovingLog(t, *fromSeed+seed, 1, 7, func(s *movingLog) {
-			if s.machines[0].up().Requests.IsLogged(0) {
+			if s.machines[0].up().Requests.HasOneLog(0) {
 				s.fail("ring", "a single node has a log")
 			}
 			for _, size := range []int{3, 5, 7} {

@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/raft"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage"
@@ -56,7 +57,7 @@ type run struct {
 	began time.Time
 	// withNames has the slots that may have the names of removed members.
 	withNames [ring.Slots]bool
-	applied   raft.Index // of the replicated log, after the last step for its entries
+	applied   map[*replog.Log]raft.Index // after the last step for their entries
 }
 
 // Run removes the values that are dead by now from the node's files. It goes on after a step has failed, so that as

@@ -43,7 +43,7 @@ func newBurst(c *Coordinator) *burst {
 	return b
 }
 
-// RunBurst runs as many of the first commands as can run at once at this node, and returns their number. It has done nothing
+// RunBurst runs as many of the first commands as can run at once on one log of this node, and returns their number. It has done nothing
 // with the others. The request has what they have in common, and its Op becomes one of theirs.
 //
 // Unless none has run, the request completes once all that have run have their outcome. That may be before RunBurst
@@ -60,20 +60,24 @@ func (c *Coordinator) RunRead(v *quorum.View, r *op.Request) (hasRun bool) {
 }
 
 func (c *Coordinator) runBurst(v *quorum.View, r *op.Request, commands []op.Plain, keepsRequest bool) (n int) {
-	b := c.beginBurst(v, r.DB)
+	first := ring.TokenOf(r.DB, commands[0].Key)
+	b := c.beginBurst(v, r.DB, first)
 	if b == nil {
 		return 0
 	}
 	defer b.free()
-	r.Op = commands[0].Op
+	r.Op, b.tokens = commands[0].Op, append(b.tokens, first)
 	for i := range commands {
 		next := &commands[i]
 		invariant.Check(next.Op != op.Transaction, "logged: a burst has a program")
-		if b.tokens = append(b.tokens, ring.TokenOf(r.DB, next.Key)); next.Op.Write {
+		if i > 0 {
+			b.tokens = append(b.tokens, ring.TokenOf(r.DB, next.Key))
+		}
+		if next.Op.Write {
 			r.Op = next.Op
 		}
 	}
-	if b.admit(v, r, b.tokens[0]) && (r.Burst.Term == 0 || r.Burst.Term == b.run.term) {
+	if b.admit(v, r, first) && (r.Burst.Term == 0 || r.Burst.Term == b.run.term) {
 		b.out, r.Burst.Term = r.Out[:0], b.run.term
 		n = b.runAll(r, commands)
 		r.Out, b.out = b.out, nil
@@ -91,9 +95,9 @@ func (c *Coordinator) runBurst(v *quorum.View, r *op.Request, commands []op.Plai
 	return n
 }
 
-// beginBurst returns an empty burst on the log of a database, or nil unless that serves here.
-func (c *Coordinator) beginBurst(v *quorum.View, db uint8) *burst {
-	log := c.Serving(v, db)
+// beginBurst returns an empty burst on the log of a key, or nil unless that serves here.
+func (c *Coordinator) beginBurst(v *quorum.View, db uint8, t ring.Token) *burst {
+	log := c.Serving(v, db, t)
 	if log == nil {
 		return nil
 	}

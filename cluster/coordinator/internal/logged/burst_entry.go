@@ -136,6 +136,9 @@ func (b *burst) runOn(k *workingCopy, isLast bool) error {
 	if k.hasEffect {
 		return b.runCommand(k, isLast)
 	}
+	if r := b.to.View.Ring; r.Q > 1 && (r.PartitionOf(k.key.Token) != b.to.Partition || !b.c.writes.JournalAdmits(&b.to, k.key)) {
+		return errHeldUp
+	}
 	for whole := !b.cmd.Op.Write || !b.cmd.Op.MayReplace(b.cmd.Args); ; whole = true {
 		if ready, err := b.group.LoadFor(&k.s, k.key, false, whole); !ready || err != nil {
 			return errHeldUp

@@ -13,7 +13,6 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
-	"kvstore/storage/key"
 )
 
 // ErrMixed refuses a program that has reached both kinds of databases. Package command mostly does so first. Nothing was written.
@@ -33,6 +32,8 @@ type Coordinator struct {
 type Writes interface {
 	// IsHeld reports whether a write or a claim holds a key. The caller holds the key's lock.
 	IsHeld(ring.Token) bool
+	// JournalAdmits reports whether no transaction on several partitions holds a key. The caller holds the key's lock.
+	JournalAdmits(to *replicate.Target, k replica.Key) bool
 	// Programs returns the interpreter of transactions, or nil.
 	Programs() op.Programs
 	// Submit starts a write or a transaction the general way.
@@ -54,43 +55,44 @@ func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordin
 // Connect sets the layer above. It comes before the first request.
 func (c *Coordinator) Connect(w Writes) { c.writes = w }
 
-// IsOn reports whether the cluster has a replicated log. v may be nil.
+// IsOn reports whether the partitions have replicated logs. v may be nil.
 func (c *Coordinator) IsOn(v *quorum.View) bool {
 	return c.node.Options.Logs != nil && v != nil && c.node.Options.HasLog(v.Ring)
 }
 
+// HasOneLog is IsOn for a cluster with one partition. That log orders all strict keys, so nothing needs a journal.
+func (c *Coordinator) HasOneLog(v *quorum.View) bool { return c.IsOn(v) && v.Ring.Q == 1 }
+
 // Covers reports whether the keys of a database are logged. v may be nil.
-func (c *Coordinator) Covers(v *quorum.View, db uint8) bool {
-	return c.IsOn(v) && key.IsOfClients(db) && !c.node.IsSloppy(db)
-}
+func (c *Coordinator) Covers(v *quorum.View, db uint8) bool { return c.IsOn(v) && replica.IsLogged(db) }
 
 // CoversProgram reports whether the keys of a transaction are logged. Raise has made each such transaction strict.
 func (c *Coordinator) CoversProgram(v *quorum.View, l op.Levels) bool {
 	return c.IsOn(v) && l.Mode == op.Strict
 }
 
-// logIf returns the local log of the only partition if a condition holds, and this node is a replica in a view. Else it is nil.
-func (c *Coordinator) logIf(isCovered bool, v *quorum.View) *replog.Log {
-	if !isCovered || v.Local[0] < 0 {
+// Of returns the local log of a partition, or nil unless this node is a replica in a view. That view must have logs.
+func (c *Coordinator) Of(v *quorum.View, p ring.Partition) *replog.Log {
+	if v.Local[p] < 0 {
 		return nil
 	}
-	return c.node.Options.Logs.Of(0)
+	return c.node.Options.Logs.Of(p)
 }
 
-// LogOf returns the local log of a database's keys, or nil if this node has none.
-func (c *Coordinator) LogOf(v *quorum.View, db uint8) *replog.Log { return c.logIf(c.Covers(v, db), v) }
+// LogOf returns the local log of a key, or nil if this node has none. v may be nil.
+func (c *Coordinator) LogOf(v *quorum.View, db uint8, t ring.Token) *replog.Log {
+	if !c.Covers(v, db) {
+		return nil
+	}
+	return c.Of(v, v.Ring.PartitionOf(t))
+}
 
-// Serving returns the log of a database's keys if this node leads it and may run commands, else nil.
-func (c *Coordinator) Serving(v *quorum.View, db uint8) *replog.Log {
-	if log := c.LogOf(v, db); log != nil && log.Status().IsServing {
+// Serving returns the log of a key if this node leads it and may run commands, else nil.
+func (c *Coordinator) Serving(v *quorum.View, db uint8, t ring.Token) *replog.Log {
+	if log := c.LogOf(v, db, t); log != nil && log.Status().IsServing {
 		return log
 	}
 	return nil
-}
-
-// LogOfProgram is LogOf for the keys of a transaction.
-func (c *Coordinator) LogOfProgram(v *quorum.View, l op.Levels) *replog.Log {
-	return c.logIf(c.CoversProgram(v, l), v)
 }
 
 // Raise returns the levels at which a logged request runs, which are a majority. above is the level that the request asks for
@@ -116,8 +118,12 @@ func writes(r *op.Request) bool { return r.Op.Write && !r.OnlyReads }
 
 // ReadsStores reports whether a request is a read of so few replicas that it may miss a majority. Their stores then answer it.
 func (c *Coordinator) ReadsStores(v *quorum.View, r *op.Request) bool {
-	place := &v.Placements[0]
-	return !r.Op.Write && 2*r.Levels.Or(c.node.Defaults()).R.Count(place.N, bits.OnesCount64(place.Local)) < place.N
+	level := r.Levels.Or(c.node.Defaults()).R
+	if r.Op.Write || level == op.Quorum {
+		return false
+	}
+	place := &v.Placements[v.Ring.PartitionOf(ring.TokenOf(r.DB, r.Key))]
+	return 2*level.Count(place.N, bits.OnesCount64(place.Local)) < place.N
 }
 
 // Forward starts a request the general way, which finds the leader and may wait for it. That may be this node.

@@ -1,19 +1,22 @@
 // Package logged runs requests on the replicated log of a partition; see package replog.
 //
 // The leader runs an operation on the newest state of its key, and proposes the effect as an entry. The reply waits
-// until that entry is committed. No key has a replication, a hint, a link or a journal. Only tests turn the log on.
+// until that entry is committed. No key has a replication, a hint or a link. Only tests turn the log on.
 //
 // # Three ways to the log
 //
 //	a burst        runs commands of one client at once and in their order, with one wait for all (burst.go)
 //	               or the steps of a short transaction (program.go)
 //	a write        of package writes may wait first: for the lead, a claim or the disk
-//	a transaction  of package txn may wait too, and has all its keys in one entry
+//	a transaction  of package txn may wait too, and has the keys of a partition in one entry
 //
 // Each of them has a Run (run.go), makes its versions with a replicate.Runner, and ends with Coordinator.Await (wait.go).
 // A read is a burst of one command at the leader. A follower reads its store after a read index (read.go). If neither can run at
 // once, the read becomes a query. A request that asks for more than a majority waits for that afterwards (level.go). A read that
 // asks for less waits only for the local applier (read_stores.go).
+//
+// A transaction that writes, and uses several partitions, votes by their journals first (run_journal.go). All other runs wait for the
+// keys that these hold.
 //
 // # Invariants
 //

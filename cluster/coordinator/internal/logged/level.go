@@ -1,9 +1,10 @@
 package logged
 
 import (
-	"bytes"
 	"context"
+	"encoding/binary"
 	"math/bits"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/raft"
+	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
@@ -21,15 +23,15 @@ import (
 // of that level catch up: each applies all that is committed by then. A copy with a hole does not count. So a read at the level
 // one finds each write at the level all. The partner of a move has to answer a write too. With a hole it does so at once, because
 // it catches up before it becomes a replica.
+//
+// A script may use any key, so it waits for all partitions.
 
-// CatchUpMethod is the method of the wire.Branch that asks a replica for that. Its body is one of the bytes below.
+// CatchUpMethod is the method of the wire.Branch that asks a node for that. Its body is
+//
+//	1 if the node has to flush, else 0 ‖ for each partition: its number (2, big endian) ‖ 1 if the node is its partner, else 0
 const CatchUpMethod = 34
 
-const (
-	forRead    = iota
-	forWrite   // the replica flushes too
-	forPartner // forWrite at the partner
-)
+const askedPartitionSize = 3
 
 // levelWait is a request on its way to a level above the majority.
 type levelWait struct {
@@ -38,27 +40,59 @@ type levelWait struct {
 	done     op.Completer
 	deadline deadline.Deadline
 	request  *op.Request
+	tokens   []ring.Token // of its keys; nil if it may use any
 
-	mu    sync.Mutex
-	v     *quorum.View // guarded by mu, once the request has succeeded
-	tally quorum.Tally // likewise
-	id    uint64       // likewise: of the questions that the tally counts
+	mu      sync.Mutex
+	v       *quorum.View     // guarded by mu, once the request has succeeded
+	tallies []partitionTally // likewise
+	id      uint64           // likewise: of the questions that the tallies count
+}
+
+// partitionTally counts the replicas of a partition that have caught up.
+type partitionTally struct {
+	quorum.Tally
+	partition ring.Partition
 }
 
 // AwaitLevel comes before a request begins. It holds back the reply until a level has caught up, or returns why that cannot be.
 func (c *Coordinator) AwaitLevel(v *quorum.View, r *op.Request, level op.Level) error {
-	w := &levelWait{c: c, level: level, done: r.Done, request: r}
+	w := &levelWait{c: c, level: level, done: r.Done, request: r, tokens: c.tokensOf(r)}
 	if !w.countBy(v) {
 		return op.ErrLevel
 	}
-	if usable, _, unknown := v.Survey(0); !w.tally.MetBy(usable | unknown) {
-		return op.ErrNoQuorum
+	for _, t := range w.tallies {
+		if usable, _, unknown := v.Survey(t.partition); !t.MetBy(usable | unknown) {
+			return op.ErrNoQuorum
+		}
 	}
 	r.Done, r.AwaitsLevel = w, true
 	return nil
 }
 
-// countBy begins a tally, and reports whether the view has enough replicas for it.
+// tokensOf returns levelWait.tokens.
+func (c *Coordinator) tokensOf(r *op.Request) (tokens []ring.Token) {
+	add := func(db uint8, key []byte) { tokens = append(tokens, ring.TokenOf(db, key)) }
+	if r.Op != op.Transaction {
+		add(r.DB, r.Key)
+	} else if isOpen, _ := c.writes.Programs().Keys(r.Args, add); isOpen {
+		return nil
+	}
+	return tokens
+}
+
+// partitions returns those of the request in a ring.
+func (w *levelWait) partitions(r *ring.Ring) (all []ring.Partition) {
+	for _, t := range w.tokens {
+		all = append(all, r.PartitionOf(t))
+	}
+	for p := 0; w.tokens == nil && p < r.Q; p++ {
+		all = append(all, ring.Partition(p))
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// countBy begins the tallies, and reports whether the view has enough replicas for them.
 func (w *levelWait) countBy(v *quorum.View) (isPossible bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -66,9 +100,15 @@ func (w *levelWait) countBy(v *quorum.View) (isPossible bool) {
 	if writes(w.request) {
 		newTally = quorum.NewWriteTally
 	}
-	w.v, w.id = v, 0
-	w.tally, isPossible = newTally(w.level, &v.Placements[0])
-	return isPossible
+	w.v, w.id, w.tallies = v, 0, nil
+	for _, p := range w.partitions(v.Ring) {
+		tally, isPossible := newTally(w.level, &v.Placements[p])
+		if !isPossible {
+			return false
+		}
+		w.tallies = append(w.tallies, partitionTally{tally, p})
+	}
+	return true
 }
 
 // Complete implements op.Completer.
@@ -85,53 +125,78 @@ func (w *levelWait) Complete(r *op.Request) {
 
 // ask asks the replicas of the present ring. The caller owns the wait.
 func (w *levelWait) ask() {
-	node, r, v, now := w.c.node, w.request, w.c.node.View(), time.Now()
-	question := wire.Message{Kind: wire.Branch, Method: CatchUpMethod, Timeout: w.deadline.Patience(now)}
-	place, left := &v.Placements[0], w.deadline.Left(now)
-	purpose, asked := byte(forRead), place.All()
-	if writes(r) {
-		purpose, asked = forWrite, place.Writers()
-	}
+	node, v, now := w.c.node, w.c.node.View(), time.Now()
+	left, patience := w.deadline.Left(now), w.deadline.Patience(now)
 	if left <= 0 || !w.countBy(v) {
 		w.end(op.ErrTimeout)
 		return
 	}
+	questions := w.questions()
 	w.mu.Lock()
-	id, ok := node.Waiters.AddBegun(w, len(r.Out))
+	id, ok := node.Waiters.AddBegun(w, len(w.request.Out))
 	w.id = id
 	if w.mu.Unlock(); !ok {
 		w.end(op.ErrTimeout)
 		return
 	}
 	node.Timers.Set(id, inflight.WakeDeadline, left)
-	for ; asked != 0; asked &= asked - 1 {
-		pos := bits.TrailingZeros64(asked)
-		m, to := question, v.IDAt(0, pos)
-		if m.ID, m.Body = id, []byte{purpose}; pos == place.N {
-			m.Body[0] = forPartner
-		}
-		if to == v.Self {
-			w.c.catchUp(&m, func(ok bool) { w.note(id, to, ok) })
-		} else if node.Send(to, v, &m) != nil {
+	for i, body := range questions {
+		m, to := wire.Message{Kind: wire.Branch, Method: CatchUpMethod, ID: id, Timeout: patience, Body: body}, v.Ring.Members[i].ID
+		switch {
+		case body == nil:
+		case to == v.Self:
+			w.c.catchUp(v, &m, func(ok bool) { w.note(id, to, ok) })
+		case node.Send(to, v, &m) != nil:
 			w.note(id, to, false)
 		}
 	}
 }
 
+// questions returns the body of the message for each member, or nil. The caller owns the wait.
+func (w *levelWait) questions() [][]byte {
+	bodies, flushes := make([][]byte, len(w.v.Ring.Members)), writes(w.request)
+	for _, t := range w.tallies {
+		place := &w.v.Placements[t.partition]
+		asked := place.All()
+		if flushes {
+			asked = place.Writers()
+		}
+		for ; asked != 0; asked &= asked - 1 {
+			pos := bits.TrailingZeros64(asked)
+			body := &bodies[w.v.MemberAt(t.partition, pos)]
+			if *body == nil {
+				*body = []byte{flag(flushes)}
+			}
+			*body = append(binary.BigEndian.AppendUint16(*body, uint16(t.partition)), flag(pos == place.N))
+		}
+	}
+	return bodies
+}
+
+func flag(isSet bool) byte {
+	if isSet {
+		return 1
+	}
+	return 0
+}
+
 // note takes the outcome at a node.
 func (w *levelWait) note(id uint64, from ring.NodeID, ok bool) {
 	w.mu.Lock()
-	pos := w.v.ReplicaPosition(0, from)
-	if pos < 0 || id != w.id {
+	if id != w.id {
 		w.mu.Unlock()
 		return
 	}
-	if bit := uint64(1) << uint(pos); ok {
-		w.tally.OK |= bit
-	} else {
-		w.tally.Bad |= bit &^ w.tally.OK
+	isMet, isHopeless := true, false
+	for i := range w.tallies {
+		t := &w.tallies[i]
+		if pos := w.v.ReplicaPosition(t.partition, from); pos >= 0 && ok {
+			t.OK |= 1 << uint(pos)
+		} else if pos >= 0 {
+			t.Bad |= 1 << uint(pos) &^ t.OK
+		}
+		isMet, isHopeless = isMet && t.Met(), isHopeless || t.Hopeless()
 	}
-	isMet, isHopeless := w.tally.Met(), w.tally.Hopeless()
 	w.mu.Unlock()
 	switch {
 	case !isMet && !isHopeless, !w.c.node.Waiters.Remove(id):
@@ -156,27 +221,39 @@ func (w *levelWait) Lost(id uint64, node ring.NodeID) { w.note(id, node, false) 
 func (w *levelWait) Wake(id uint64, _ inflight.Reason) {
 	node, now := w.c.node, time.Now()
 	v := node.View()
-	usable, _ := v.Reachable(0)
 	w.mu.Lock()
-	if v.Changed(0, w.v) {
+	if slices.ContainsFunc(w.tallies, func(t partitionTally) bool { return v.Changed(t.partition, w.v) }) {
 		w.mu.Unlock()
 		w.askAgain(id)
 		return
 	}
-	late := usable & v.Placements[0].Writers() &^ w.tally.OK
-	if w.tally.MetBy(w.tally.OK | late&^w.tally.Bad) {
+	late, mayBeMet := w.late(v)
+	if mayBeMet {
 		w.deadline.AwaitHeard(now)
 	}
 	left := w.deadline.Left(now)
 	w.mu.Unlock()
-	for ; late != 0; late &= late - 1 {
-		if to := v.IDAt(0, bits.TrailingZeros64(late)); to != v.Self {
-			node.NoteOverdue(to)
-		}
+	for _, to := range late {
+		node.NoteOverdue(to)
 	}
 	if waits := left > inflight.Tick && node.Timers.Set(id, inflight.WakeDeadline, left); !waits && node.Waiters.Remove(id) {
 		w.end(op.ErrTimeout)
 	}
+}
+
+// late returns the other nodes that may still answer, and whether these suffice. The caller holds mu.
+func (w *levelWait) late(v *quorum.View) (ids []ring.NodeID, mayBeMet bool) {
+	mayBeMet = true
+	for _, t := range w.tallies {
+		usable, _ := v.Reachable(t.partition)
+		late := usable & v.Placements[t.partition].Writers() &^ t.OK
+		for mayBeMet = mayBeMet && t.MetBy(t.OK|late&^t.Bad); late != 0; late &= late - 1 {
+			if id := v.IDAt(t.partition, bits.TrailingZeros64(late)); id != v.Self && !slices.Contains(ids, id) {
+				ids = append(ids, id)
+			}
+		}
+	}
+	return ids, mayBeMet
 }
 
 // askAgain follows a change of the replicas.
@@ -202,7 +279,7 @@ func (w *levelWait) end(err error) {
 // AcceptCatchUp takes a message with CatchUpMethod.
 func (c *Coordinator) AcceptCatchUp(v *quorum.View, from ring.NodeID, m *wire.Message) {
 	reply := wire.Message{Kind: wire.WriteReply, ID: m.ID, Needs: flush.None}
-	c.catchUp(m, func(ok bool) {
+	c.catchUp(v, m, func(ok bool) {
 		if !ok {
 			reply.Status = wire.Timeout
 		}
@@ -211,21 +288,23 @@ func (c *Coordinator) AcceptCatchUp(v *quorum.View, from ring.NodeID, m *wire.Me
 }
 
 // catchUp does what a message with CatchUpMethod asks for. It does not block.
-func (c *Coordinator) catchUp(m *wire.Message, then func(ok bool)) {
-	timeout, flusher := m.Timeout, c.node.Options.Flusher
-	flushes, isPartner := !bytes.Equal(m.Body, []byte{forRead}), bytes.Equal(m.Body, []byte{forPartner})
+func (c *Coordinator) catchUp(v *quorum.View, m *wire.Message, then func(ok bool)) {
+	if len(m.Body)%askedPartitionSize != 1 {
+		then(false)
+		return
+	}
+	timeout, flusher, body := m.Timeout, c.node.Options.Flusher, slices.Clone(m.Body)
 	hasBegun := c.node.Tasks.Go(0, func() {
 		ctx, cancel := context.WithTimeout(c.node.Tasks.Context(), timeout)
 		defer cancel()
-		err := c.catchUpOnce(ctx)
-		if isPartner && err == raft.ErrHole {
-			then(true)
-			return
-		}
-		for ; err == raft.ErrHole && ctx.Err() == nil; err = c.catchUpOnce(ctx) {
+		err := c.catchUpOnce(ctx, body[1:])
+		for ; err == raft.ErrHole && ctx.Err() == nil; err = c.catchUpOnce(ctx, body[1:]) {
 			time.Sleep(lagsAfter)
 		}
-		if err == nil && flushes {
+		if err == nil && v.Ring.Q > 1 { // a transaction on several partitions is answered after its votes
+			c.node.AwaitEffects()
+		}
+		if err == nil && body[0] == 1 {
 			err = flusher.Wait(flusher.Resolve(flush.All))
 		}
 		then(err == nil)
@@ -235,10 +314,21 @@ func (c *Coordinator) catchUp(m *wire.Message, then func(ok bool)) {
 	}
 }
 
-// catchUpOnce is replog.Log.CatchUp. A node that has yet to get the sender's ring has only a hole.
-func (c *Coordinator) catchUpOnce(ctx context.Context) error {
-	if log := c.node.Options.Logs.Of(0); log != nil {
-		return log.CatchUp(ctx)
+// catchUpOnce is replog.CatchUpAll for the partitions of a question. A node that has yet to get the sender's ring has only holes.
+func (c *Coordinator) catchUpOnce(ctx context.Context, asked []byte) error {
+	var logs []*replog.Log
+	var isPartner []bool
+	for p := range slices.Chunk(asked, askedPartitionSize) {
+		if log := c.node.Options.Logs.Of(ring.Partition(binary.BigEndian.Uint16(p))); log != nil {
+			logs, isPartner = append(logs, log), append(isPartner, p[2] == 1)
+		} else if p[2] != 1 {
+			return raft.ErrHole
+		}
 	}
-	return raft.ErrHole
+	for i, err := range replog.CatchUpAll(ctx, logs) {
+		if err != nil && (err != raft.ErrHole || !isPartner[i]) {
+			return err
+		}
+	}
+	return nil
 }

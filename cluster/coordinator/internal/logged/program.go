@@ -31,12 +31,13 @@ func (c *Coordinator) RunProgram(v *quorum.View, r *op.Request) (hasRun bool) {
 	if programs == nil || r.Key == nil || r.Rerun != nil || inflight.SizeOf(r.Key, r.Args) > op.Large || vary.AtOnce.IsSkipped() {
 		return false
 	}
-	b := c.beginBurst(v, r.DB)
+	token := ring.TokenOf(r.DB, r.Key)
+	b := c.beginBurst(v, r.DB, token)
 	if b == nil {
 		return false
 	}
 	defer b.free()
-	if !b.admit(v, r, ring.TokenOf(r.DB, r.Key)) || !b.runProgram(programs, r) {
+	if !b.admit(v, r, token) || !b.runProgram(programs, r) {
 		return false
 	}
 	c.node.CountWrite(r)

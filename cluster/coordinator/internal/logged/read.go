@@ -1,6 +1,7 @@
 package logged
 
 import (
+	"sync/atomic"
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
@@ -24,7 +25,7 @@ func Lag(v *quorum.View) time.Duration { return lagsAfter + 3*v.RoundTrip() }
 // goroutine that removes that id owns it.
 type followerRead struct {
 	c       *Coordinator
-	log     *replog.Log
+	log     atomic.Pointer[replog.Log]
 	request *op.Request
 	key     replica.Key
 	args    [][]byte
@@ -36,13 +37,14 @@ type followerRead struct {
 
 // ReadAtFollower begins a read of this node's store, and reports whether it could. The turn has to end afterwards.
 func (c *Coordinator) ReadAtFollower(v *quorum.View, r *op.Request) (hasBegun bool) {
-	log, key := c.LogOf(v, r.DB), replica.Key{Token: ring.TokenOf(r.DB, r.Key), DB: r.DB, Name: r.Key}
-	size := inflight.SizeOf(r.Key, r.Args)
+	key := replica.Key{Token: ring.TokenOf(r.DB, r.Key), DB: r.DB, Name: r.Key}
+	log, size := c.LogOf(v, r.DB, key.Token), inflight.SizeOf(r.Key, r.Args)
 	if log == nil || size > inflight.MaxKept {
 		return false
 	}
 	f := c.followerReads.Get().(*followerRead)
-	if f.log, f.request, f.key, f.hasStored = log, r, key, false; r.Sight != nil {
+	f.log.Store(log)
+	if f.request, f.key, f.hasStored = r, key, false; r.Sight != nil {
 		f.peek()
 	}
 	mark, err := log.BeginKeyRead(key.Token)
@@ -82,9 +84,9 @@ func (f *followerRead) Decided(id uint64, o replog.Outcome) {
 	if !c.node.Waiters.Remove(id) {
 		return
 	}
-	r := f.request
-	if o != replog.Done || !c.reads.ReadStore(c.node.View(), r, f.key, f.args) || f.log.Status().HasHole {
-		f.query(o == replog.Done)
+	r, isCurrent := f.request, o == replog.Done && !c.node.HasPendingEffect(f.key.Token)
+	if !isCurrent || !c.reads.ReadStore(c.node.View(), r, f.key, f.args) || f.log.Load().Status().HasHole {
+		f.query(isCurrent)
 		return
 	}
 	if r.Err, r.Needs = nil, flush.None; f.hasStored {
@@ -97,14 +99,14 @@ func (f *followerRead) Decided(id uint64, o replog.Outcome) {
 // Wake implements inflight.Waiter: this follower lags, or its leader is silent.
 func (f *followerRead) Wake(id uint64, _ inflight.Reason) {
 	if f.c.node.Waiters.Remove(id) {
-		f.log.Abandon(f, id)
+		f.log.Load().Abandon(f, id)
 		f.query(false)
 	}
 }
 
-// Lost implements inflight.Waiter.
+// Lost implements inflight.Waiter. The read may be free by now.
 func (f *followerRead) Lost(id uint64, node ring.NodeID) {
-	if f.c.node.Options.Logs.Of(0).Status().Leader == node {
+	if f.log.Load().Status().Leader == node {
 		f.Wake(id, inflight.WakeDeadline)
 	}
 }

@@ -22,9 +22,10 @@ type storesRead struct {
 // waits until the local store has those of its key, and a client finds its own. After lagsAfter it goes on without them.
 func (c *Coordinator) ReadStores(v *quorum.View, r *op.Request) {
 	var mark replog.Mark
-	log := c.LogOf(v, r.DB)
+	token := ring.TokenOf(r.DB, r.Key)
+	log := c.LogOf(v, r.DB, token)
 	if log != nil {
-		mark = log.KnownWrites(ring.TokenOf(r.DB, r.Key))
+		mark = log.KnownWrites(token)
 	}
 	if mark.IsZero() {
 		c.reads.Submit(v, r)

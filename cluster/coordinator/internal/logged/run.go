@@ -50,6 +50,12 @@ func (r *Run) Admit(t *term.Tenure) bool {
 	return err == nil
 }
 
+// IsAdmitted reports whether Admit has succeeded under a tenure, which may be nil.
+func (r *Run) IsAdmitted(t *term.Tenure) bool { return t != nil && r.term == t.Term }
+
+// HasEntry reports whether the run has proposed one.
+func (r *Run) HasEntry() bool { return r.written != 0 }
+
 // See notes an entry that the run has read: a replica.Scratch.Pending or replica.Group.Pending.
 func (r *Run) See(index uint64) { r.seen = max(r.seen, index) }
 

@@ -21,6 +21,12 @@ type Waiter interface {
 	Committed(err error)
 }
 
+// WaiterFunc is a Waiter.
+type WaiterFunc func(error)
+
+// Committed calls the function.
+func (f WaiterFunc) Committed(err error) { f(err) }
+
 // wait is a run between its last command and its outcome. It is registered under an id, and the goroutine that removes that
 // id owns it.
 type wait struct {

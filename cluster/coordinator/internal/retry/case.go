@@ -132,7 +132,7 @@ func (k *keyCase) inquire() {
 
 // inquireLog is the rest of inquire for a key with a replicated log.
 func (k *keyCase) inquireLog(asked []*write, names []lineage.Name, l op.Levels) {
-	q := logged.NewInquiry(k.c.logs.LogOf(k.c.node.View(), k.key.DB), names)
+	q := logged.NewInquiry(k.c.logs.LogOf(k.c.node.View(), k.key.DB, ring.TokenOf(k.key.DB, k.key.Name)), names)
 	r := &op.Request{Op: lineage.Inquire, DB: k.key.DB, Key: k.key.Name, Args: q.Args, Levels: l, IsCounted: true}
 	if q.Args != nil {
 		k.c.do(r)

@@ -29,7 +29,6 @@ import (
 type branch struct {
 	c      *Coordinator
 	group  *replica.Group
-	entry  logged.Run
 	pass   reads.BarrierPass // from storing the effects to sending them
 	stored replica.Scratch   // memory for workingCopy.check
 	branchUse
@@ -71,6 +70,7 @@ type branchUse struct {
 	trust         trust
 	replies       []replicate.ReplyList // of a batch, if they may travel with the effects
 	rider         inflight.Rider        // answers the present request of another node
+	isLogged      bool                  // its keys have replicated logs
 	reclaimed     bool                  // its first claim has ended, so other writes may have run
 	isShared      bool                  // other clients wait for its steps, so these must be brief; see errLeaves
 	isHalfMoved   bool                  // the destination of the run's move is committed, and the commit of its source has failed
@@ -102,8 +102,8 @@ func (b *branch) begin(v *quorum.View, l op.Levels, client ring.NodeID, now time
 	b.branchUse = branchUse{v: v, levels: l, client: client, now: now}
 	b.keys, b.partitions = b.keys[:0], b.partitions[:0]
 	if b.c.logs.IsOn(v) {
-		b.entry.Begin(b.c.logs.LogOfProgram(v, l))
-		b.group.SetProposer(&b.entry)
+		b.isLogged = b.c.logs.CoversProgram(v, l)
+		b.group.SetProposer(nil)
 	}
 	if lease > 0 {
 		b.roundTrip = v.RoundTripAt(l.W)
@@ -276,7 +276,7 @@ func (b *branch) copyOf(s *op.Step) (*workingCopy, error) {
 	if k := b.find(s.DB, s.Key); k != nil {
 		return k, nil
 	}
-	if b.c.logs.Covers(b.v, s.DB) != b.c.logs.CoversProgram(b.v, b.levels) {
+	if b.c.logs.Covers(b.v, s.DB) != b.isLogged {
 		return nil, logged.ErrMixed
 	}
 	token := ring.TokenOf(s.DB, s.Key)

@@ -44,9 +44,15 @@ func (b *branch) refusal() error {
 	case b.c.node.Options.Replica.IsFrozen():
 		return message.ErrMoved
 	}
-	return b.c.node.Options.Replica.WriteError(func() bool {
-		return !slices.ContainsFunc(b.keys, func(k *workingCopy) bool { return k.wrote() && !replica.Frees(k.s.Stored(), &k.s.Object) })
-	})
+	if b.isLogged {
+		return b.refusalOfLogs()
+	}
+	return b.c.node.Options.Replica.WriteError(func() bool { return frees(b.keys) })
+}
+
+// frees reports whether a full disk takes the effects on some keys.
+func frees(keys []*workingCopy) bool {
+	return !slices.ContainsFunc(keys, func(k *workingCopy) bool { return k.wrote() && !replica.Frees(k.s.Stored(), &k.s.Object) })
 }
 
 // renew gives the claim time for a commit, after the last step. If the claim has ended, it takes the keys
@@ -146,7 +152,7 @@ func (b *branch) validate(force bool) error {
 	}
 	for _, k := range b.keys {
 		same, err := k.check()
-		mergesEffect := k.isPurged() && !b.entry.IsLogged() // a log takes no merged record
+		mergesEffect := k.isPurged() && !b.isLogged // a log takes no merged record
 		baseIsGone := k.changed && k.wrote() && !mergesEffect
 		if k.changed && (k.isChangedFromAfar() || k.precedesFlush()) {
 			same, baseIsGone = true, false
@@ -183,21 +189,10 @@ func (b *branch) storeEffects(d deadline.Deadline) (err error) {
 	for _, p := range b.partitions {
 		p.to.Deadline, p.proofs, p.isProving = d, p.proofs[:0], p.sendsEffects() && p.rep.WantsProofs()
 	}
-	b.group.Expect(min(len(b.keys), b.writingSteps))
-	for _, k := range b.keys {
-		if err == nil && k.wrote() {
-			err = k.stage()
-		}
-	}
-	if err == nil {
-		b.noteExpired()
-		for _, k := range b.keys { // only now, because staging may wait for the disk
-			k.s.InOrder = k.wrote() && !b.entry.IsLogged() && b.c.reads.EnterBarrier(&k.s, k.p.to.View, k.p.to.Partition, &b.pass)
-		}
-		err = b.group.Store()
-	}
-	if err == nil && b.runs != batchOfWrites { // a script may only have published
-		err = b.entry.ProposeSignatures()
+	if b.group.Expect(min(len(b.keys), b.writingSteps)); b.isLogged {
+		err = b.propose()
+	} else {
+		err = b.storeBatch()
 	}
 	if err != nil {
 		for _, p := range b.partitions {
@@ -210,7 +205,7 @@ func (b *branch) storeEffects(d deadline.Deadline) (err error) {
 	if b.holdCollections(); b.state != voted {
 		b.enter(stored)
 		for _, k := range b.keys {
-			if !k.wrote() || b.entry.IsLogged() {
+			if !k.wrote() || b.isLogged {
 				continue
 			}
 			if k.p.rep.OfferLink(k.key.Token, k.wholeLink); k.strict {
@@ -227,10 +222,34 @@ func (b *branch) storeEffects(d deadline.Deadline) (err error) {
 	return nil
 }
 
+// storeBatch stores the effects of a branch without a log.
+func (b *branch) storeBatch() error {
+	if err := stageAll(b.keys); err != nil {
+		return err
+	}
+	b.noteExpired()
+	for _, k := range b.keys { // only now, because staging may wait for the disk
+		k.s.InOrder = k.wrote() && b.c.reads.EnterBarrier(&k.s, k.p.to.View, k.p.to.Partition, &b.pass)
+	}
+	return b.group.Store()
+}
+
+func stageAll(keys []*workingCopy) error {
+	for _, k := range keys {
+		if !k.wrote() {
+			continue
+		}
+		if err := k.stage(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // replicate sends the stored effects to the other replicas, and releases the keys. then gets the outcome.
 // shortcut is nil, or the request whose reply travels with the effects.
 func (b *branch) replicate(shortcut *writes.Job, then committer) {
-	if b.expectAll(then); b.entry.IsLogged() {
+	if b.expectAll(then); b.isLogged {
 		b.awaitCommit()
 		return
 	}

@@ -1,21 +1,43 @@
 package txn
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/owner"
 )
 
-// In a cluster with a replicated log, a strict transaction has one branch with keys, at the leader. That branch reads the
-// newest state, and stores its effects by proposing one entry. So it commits directly, with neither a journal nor a group,
-// and keeps its locks or its claim only until it has its index; see package logged.
+// With replicated logs, a strict transaction reads the newest state at the leaders of its partitions, and stores its effects
+// by proposing entries; see package logged. One that only reads, or uses one partition, commits directly. It keeps its locks or
+// its claim only until it has its index. Any other one votes first (journal_logged.go).
 
-// isLogged reports whether the keys of the transaction have a replicated log.
+// isLogged reports whether the keys of the transaction have replicated logs.
 func (t *txn) isLogged() bool { return t.c.logs.CoversProgram(t.job.To.View, t.job.To.Levels) }
 
+// hasOneLog is isLogged in a cluster with one partition.
+func (t *txn) hasOneLog() bool { return t.isLogged() && t.job.To.View.Ring.Q == 1 }
+
+// hasOneLog is that of the branch's transaction.
+func (b *branch) hasOneLog() bool { return b.isLogged && b.v.Ring.Q == 1 }
+
 // sendsEffects reports whether the branch itself brings its effects to other replicas.
-func (p *partitionWrite) sendsEffects() bool { return !p.to.IsAlone() && !p.b.entry.IsLogged() }
+func (p *partitionWrite) sendsEffects() bool { return !p.to.IsAlone() && !p.b.isLogged }
+
+// beginInLog is a part of begin. The loads of a group see the overlays of all logs, whichever is its proposer.
+func (p *partitionWrite) beginInLog() error {
+	b := p.b
+	if !b.isLogged {
+		p.inLog.Begin(nil)
+		return nil
+	}
+	if p.inLog.Begin(b.c.logs.Of(b.v, p.partition)); !p.inLog.IsLogged() {
+		return message.ErrMoved
+	}
+	b.group.SetProposer(&p.inLog)
+	return nil
+}
 
 // admitToLog returns what a logged step needs, after package owner has answered. A log that serves has all committed
 // effects. So only a run that has to confirm each key as it reads it needs a probe.
@@ -23,7 +45,7 @@ func (p *partitionWrite) admitToLog(need owner.Need, i owner.Intent) owner.Need 
 	switch {
 	case need == owner.GetLead, need == owner.GetTerm:
 		return need
-	case !p.b.entry.Admit(p.to.Grant.Tenure):
+	case !p.inLog.Admit(p.to.Grant.Tenure):
 		return owner.GetTerm // a probe waits for the log
 	case !i.Wary:
 		return owner.Nothing
@@ -31,15 +53,47 @@ func (p *partitionWrite) admitToLog(need owner.Need, i owner.Intent) owner.Need 
 	return need
 }
 
-// awaitCommit is replicate for a logged branch.
+// refusalOfLogs is the end of refusal.
+func (b *branch) refusalOfLogs() error {
+	for _, p := range b.partitions {
+		if err := p.inLog.Log().Refusal(func() bool { return frees(p.keys) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// propose makes an entry for each partition that has effects. Only after a vote can these be several, so that an error leaves some.
+func (b *branch) propose() error {
+	b.noteExpired()
+	for _, p := range b.partitions {
+		b.group.SetProposer(&p.inLog)
+		err := stageAll(p.keys)
+		if err == nil {
+			err = b.group.Store()
+		}
+		if err == nil && b.runs != batchOfWrites { // a script may only have published
+			err = p.inLog.ProposeSignatures()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitCommit is replicate for a logged branch. Beside one with an entry, other partitions were only probed.
 func (b *branch) awaitCommit() {
-	if b.openGate(); len(b.partitions) > 0 {
-		p := b.partitions[0]
+	b.openGate()
+	hasEntry := slices.ContainsFunc(b.partitions, func(p *partitionWrite) bool { return p.inLog.HasEntry() })
+	for _, p := range b.partitions {
+		if hasEntry && !p.inLog.HasEntry() {
+			continue
+		}
 		p.sent = true
 		p.to.AllowTransfer(b.written)
-		b.entry.See(b.group.Pending())
 		b.expect()
-		b.c.logs.Await(&b.entry, &p.to, 0, p)
+		b.c.logs.Await(&p.inLog, &p.to, 0, p)
 	}
 	b.end()
 	b.arrive(nil)
@@ -47,8 +101,8 @@ func (b *branch) awaitCommit() {
 
 // awaitSeen ends a logged branch whose program was aborted. then gets nil once all that it has read is committed.
 func (b *branch) awaitSeen(then committer) {
-	b.entry.Abort()
 	for _, p := range b.partitions {
+		p.inLog.Abort()
 		p.to.Deadline = b.c.node.Deadline(time.Now(), b.timeout(), b.levels.Limit)
 	}
 	b.isDropped = true
@@ -64,20 +118,16 @@ func (d *detached) awaitSeen() error {
 	for _, r := range asked {
 		r.send(branchAbort, nil)
 	}
-	if len(asked) > 0 {
-		d.c.node.Options.EndTurn()
-		return awaitAll(asked)
-	}
-	if !d.local.entry.IsLogged() {
-		return nil
-	}
-	return d.c.await(d.local.awaitSeen)
+	return cmp.Or(d.c.await(d.local.awaitSeen), awaitAll(asked))
 }
 
 // Committed implements logged.Waiter. A run is repeated if its term has ended without it.
 func (p *partitionWrite) Committed(err error) {
+	b := p.b
 	if p.c.node.Owner.Release(&p.to.Grant); err == message.ErrMoved {
-		err, p.b.isDropped = message.ErrConflict, true
+		b.mu.Lock()
+		err, b.isDropped = message.ErrConflict, true
+		b.mu.Unlock()
 	}
-	p.b.arrive(err)
+	b.arrive(err)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/internal/logged"
 	"kvstore/cluster/coordinator/internal/replicate"
 	"kvstore/cluster/coordinator/internal/writes"
 	"kvstore/cluster/coordinator/lineage"
@@ -27,6 +28,7 @@ type partitionWrite struct {
 	call   op.Run
 	runner replicate.Runner
 	rep    replicate.Replication
+	inLog  logged.Run
 	enc    []byte // the entries
 	links  []byte // of the effects, unless a journal has taken them
 	proofs []byte // of the effects
@@ -66,6 +68,9 @@ func (p *partitionWrite) begin(b *branch, token ring.Token) error {
 	p.asksStrict = b.trust != trustAnyCopy && b.c.node.MakesStrict(b.v, p.partition, b.levels)
 	p.to.Strict = p.asksStrict
 	if err := b.checkPlace(b.v, p.partition); err != nil {
+		return err
+	}
+	if err := p.beginInLog(); err != nil {
 		return err
 	}
 	err := p.rep.Choose()

@@ -255,7 +255,7 @@ func (s *served) commitAsTold(r *branchRequest) error {
 			s.reportsTo = s.id.from
 		}
 		return s.awaitWork(s.apply)
-	case s.entry.IsLogged() && s.wrote():
+	case s.hasOneLog() && s.wrote():
 		if !s.passGate() {
 			return message.ErrConflict
 		}

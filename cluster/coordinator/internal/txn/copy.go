@@ -126,7 +126,7 @@ func (k *workingCopy) getGrant(i owner.Intent) (owner.Need, error) {
 	if otherLead || p.tenure != nil && p.to.Grant.Tenure != p.tenure {
 		return need, message.ErrConflict
 	}
-	if p.b.entry.IsLogged() {
+	if p.b.isLogged {
 		return p.admitToLog(need, i), nil
 	}
 	return need, nil
@@ -157,6 +157,9 @@ func (k *workingCopy) isAgreed() bool { return k.probed && k.agreed == k.base }
 func (k *workingCopy) load(s *replica.Scratch, whole bool) error {
 	b := k.p.b
 	ready, err := b.group.LoadFor(s, k.key, b.claim != nil, whole)
+	if b.isLogged && ready {
+		k.p.inLog.See(s.Pending())
+	}
 	switch k.isCold = !ready; {
 	case !ready, message.IsDamage(err) && !k.probed && !k.loaded:
 		return errUnprepared
@@ -391,7 +394,7 @@ func (k *workingCopy) stage() (err error) {
 	if b.written += len(k.key.Name) + len(k.effect) + message.EntryOverhead - k.size; b.written > op.MaxTxnBytes {
 		return op.ErrTxnTooLarge
 	}
-	if p.to.Key = k.key; !b.entry.IsLogged() {
+	if p.to.Key = k.key; !b.isLogged {
 		err = p.rep.AddHints(&k.s, len(k.effect))
 	}
 	if k.s.Reported, k.s.ProofTo = true, nil; p.isProving {

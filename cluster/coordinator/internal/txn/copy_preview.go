@@ -48,7 +48,7 @@ func (k *workingCopy) mayHave(version uint64) bool {
 // isLed reports whether an earlier step has run under a tenure, and the records of its term need no probe. A preview
 // does not see the overlay of a log.
 func (p *partitionWrite) isLed() bool {
-	return p.tenure != nil && !p.b.probesFirst() && !p.b.entry.IsLogged()
+	return p.tenure != nil && !p.b.probesFirst() && !p.b.isLogged
 }
 
 func (c *Coordinator) checksPreviews() bool {

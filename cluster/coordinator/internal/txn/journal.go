@@ -16,6 +16,7 @@ import (
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 )
 
@@ -45,6 +46,7 @@ type openJournal struct {
 	key       replica.Key
 	tenure    *term.Tenure
 	held      atomic.Int32 // Book.Held
+	log       *replog.Log  // nil without replicated logs
 	overflow  *openJournal // see journal_overflow.go; nil in that record itself
 	// exists says that a majority has the record. Only then may it get entries: a leader that finds no record
 	// does not write one, so that partitions without such transactions never have a journal.
@@ -76,6 +78,9 @@ func (c *Coordinator) journalOf(v *quorum.View, p ring.Partition, t *term.Tenure
 // JournalAdmits reports whether a strict operation may use a key under its grant: the journal is taken over,
 // and no entry holds the key.
 func (c *Coordinator) JournalAdmits(to *replicate.Target, k replica.Key) bool {
+	if c.logs.HasOneLog(to.View) {
+		return true
+	}
 	j := c.journalOf(to.View, to.Partition, to.Grant.Tenure)
 	return k.DB == replica.Journals || j != nil && !j.bookSays((*journal.Book).Bars, k.Token)
 }
@@ -232,9 +237,10 @@ func (c *Coordinator) openJournal(v *quorum.View, p ring.Partition, tenure *term
 		before.close()
 	}
 	j := &openJournal{c: c, partition: p, of: v.Ring.Q, key: c.node.JournalKey(v, p), tenure: tenure}
+	j.log = c.logs.LogOf(v, j.key.DB, j.key.Token)
 	j.parked, j.busy = make(map[ring.Token][]uint64), make(map[journal.ID]time.Time)
 	j.exists.Store(len(reply) > 0)
-	j.overflow = &openJournal{c: c, partition: p, of: v.Ring.Q, key: c.node.OverflowKey(v, p), tenure: tenure}
+	j.overflow = &openJournal{c: c, partition: p, of: v.Ring.Q, key: c.node.OverflowKey(v, p), tenure: tenure, log: j.log}
 	j.change(func() {
 		for _, e := range entries {
 			if !c.node.KeepsRule(term.Inherit) {
@@ -254,7 +260,8 @@ func (c *Coordinator) openJournal(v *quorum.View, p ring.Partition, tenure *term
 			c.FinishLater(e.Run)
 		}
 	}
-	if isCarried := j.exists.Load() && c.node.KeepsRule(term.CarryJournal); isCarried && c.mustFlush(term.FlushCarry, v.Ring.Q > 1) {
+	isCarried := j.exists.Load() && j.log == nil && c.node.KeepsRule(term.CarryJournal) // a log has flushed the first entry of the term
+	if isCarried && c.mustFlush(term.FlushCarry, v.Ring.Q > 1) {
 		j.confirm(confirmation{isDurable: true, then: open})
 	} else {
 		open(nil)

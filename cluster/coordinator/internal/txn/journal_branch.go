@@ -163,11 +163,12 @@ func (p *partitionWrite) makeEntry() (err error) {
 	p.effects = make([]byte, 0, size)
 	for _, k := range p.keys {
 		if k.wrote() {
-			p.effects = message.AppendEntry(p.effects, 0, k.key, k.effect)
+			p.effects = message.AppendEntry(p.effects, k.entryFlags(), k.key, k.effect)
 		}
 	}
+	p.effects, err = p.appendSignatures(p.effects)
 	p.entry.Effects = p.effects
-	return nil
+	return err
 }
 
 // isSlow reports whether other nodes may take the commit of the branch for a failed one.
@@ -258,6 +259,9 @@ func (b *branch) storeDecided(mayWait bool) error {
 	if slices.ContainsFunc(b.partitions, func(p *partitionWrite) bool { return v.Changed(p.to.Partition, p.to.View) || !p.journal.leads() }) {
 		return message.ErrConflict
 	}
+	if err := b.admitDecided(); err != nil {
+		return err
+	}
 	for _, k := range b.keys {
 		if !k.wrote() || k.isUntouched() {
 			continue
@@ -269,7 +273,7 @@ func (b *branch) storeDecided(mayWait bool) error {
 		case err != nil:
 			return err
 		case b.group.Stamp(&b.stored, k.key) == k.stamp:
-		case b.stored.Object.Empty():
+		case b.stored.Object.Empty() && !b.isLogged:
 			k.changed = true // a flush has followed the vote, or a dead base was removed in the background
 		default:
 			return message.ErrConflict

@@ -16,7 +16,8 @@ import (
 // a whole object needs no base. The key is held, so no write of it begins meanwhile.
 func (k *workingCopy) isDoubtful() bool {
 	needsBase := k.read && (!k.wrote() || k.s.Object.Paged())
-	if !needsBase || k.isAgreed() || !k.p.c.node.KeepsRule(term.Base) {
+	isDecided := k.isAgreed() || k.p.b.isLogged // the vote follows that record in the log
+	if !needsBase || isDecided || !k.p.c.node.KeepsRule(term.Base) {
 		return false
 	}
 	return k.p.c.replicas.MayBeUnacked(k.key.Token) || k.p.hasFailedWrite()

@@ -63,11 +63,15 @@ func (b *branch) spreadEffects(then committer) {
 // spread sends the effects of one partition.
 func (p *partitionWrite) spread(a *appliedBranch) {
 	b, isDurable := p.b, p.journal.mustFlushEffects(p.entry)
-	if !journal.HasEffects(p.entry) || p.to.IsAlone() && !isDurable {
+	if !journal.HasEffects(p.entry) || p.to.IsAlone() && !isDurable && !b.isLogged {
 		return
 	}
 	w, _ := p.journal.newWrite(p.to.View, p.to.Levels.W) // if the replicas are too few, some may still take it
-	w.setEffects(p.effects, p.proofs)
+	if b.isLogged {
+		w.inLog, w.logged = p.inLog.Proposed(), len(p.effects)
+	} else {
+		w.setEffects(p.effects, p.proofs)
+	}
 	w.to.Deadline, w.isDurable, w.isShared = p.to.Deadline, isDurable, b.isShared
 	isAwaited := p.awaitsEffects()
 	if a.missing.Add(1); isAwaited {

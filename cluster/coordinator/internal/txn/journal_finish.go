@@ -262,7 +262,11 @@ func (j *openJournal) apply(id journal.ID) error {
 	if err != nil {
 		return err
 	}
-	err = j.spread(e, func() { j.change(func() { j.book.Release(id) }) })
+	if j.log != nil {
+		err = j.applyInLog(id, e)
+	} else {
+		err = j.spread(e, func() { j.change(func() { j.book.Release(id) }) })
+	}
 	if j.c.node.Notifies()&op.EventChange != 0 {
 		for key := range message.ObjectsIn(j.key, e.Effects, true) {
 			j.c.node.Options.Changed(&nodestate.Change{Key: key})

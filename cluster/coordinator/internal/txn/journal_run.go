@@ -49,12 +49,17 @@ func (d *detached) voters() []*remote {
 	return slices.DeleteFunc(slices.Clone(d.remotes), func(r *remote) bool { return r.rounds == 0 })
 }
 
-// commitByJournal commits the run at all its partitions or at none.
-func (d *detached) commitByJournal(plan commitPlan) (err error) {
-	for _, p := range d.local.partitions { // also those of keys that were only probed
+// partitions returns those that the run has used, also for keys that were only probed.
+func (d *detached) partitions() map[ring.Partition]bool {
+	for _, p := range d.local.partitions {
 		d.used[p.partition] = true
 	}
-	run, voters := journal.Run{ID: d.id, Partitions: slices.Sorted(maps.Keys(d.used))}, d.voters()
+	return d.used
+}
+
+// commitByJournal commits the run at all its partitions or at none.
+func (d *detached) commitByJournal(plan commitPlan) (err error) {
+	run, voters := journal.Run{ID: d.id, Partitions: slices.Sorted(maps.Keys(d.partitions()))}, d.voters()
 	if slices.ContainsFunc(voters, func(r *remote) bool { return r.call.IsBroken() }) {
 		return message.ErrPeerLost
 	}

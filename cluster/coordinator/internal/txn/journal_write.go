@@ -5,6 +5,7 @@ import (
 
 	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/internal/logged"
 	"kvstore/cluster/coordinator/internal/reads"
 	"kvstore/cluster/coordinator/internal/replicate"
 	"kvstore/cluster/coordinator/internal/writes"
@@ -20,7 +21,7 @@ import (
 	"kvstore/storage/vary"
 )
 
-// A message of a journal is a wire.ReplicateMany whose first entry has the journal's key. That entry is either
+// Without a replicated log, a message of a journal is a wire.ReplicateMany whose first entry has the journal's key. That entry is either
 //
 //	the record      Nothing follows it.
 //	only the term   The effects behind it are decided, and may be of an earlier term.
@@ -48,11 +49,13 @@ type journalWrite struct {
 	c         *Coordinator
 	to        replicate.Target
 	rep       replicate.Replication
+	inLog     logged.Run
 	enc       []byte // the entries of the message
 	proofs    []byte // of those; they lie behind them in the memory of enc
 	links     []byte // of the effects in the journal that are sent for the first time
 	j         *openJournal
 	size      int // of an overflow record, until it is stored
+	logged    int // the bytes that a replicated log has to carry
 	waiting   []confirmation
 	replies   []replicate.ReplyList
 	version   journal.Version
@@ -121,6 +124,7 @@ func (j *openJournal) newWrite(v *quorum.View, level op.Level) (*journalWrite, e
 	w.to.Aim(v, j.key, op.Levels{R: op.Quorum, W: level, Mode: op.Strict})
 	w.to.Deadline, w.to.Strict = j.c.node.Deadline(time.Now(), j.c.journalTimeout(), j.c.node.Limit(true)), true
 	w.rep.Init(j.c.replicas, w, &w.to)
+	w.inLog.Begin(j.log)
 	return w, w.rep.FindMajority()
 }
 
@@ -147,9 +151,13 @@ func (w *journalWrite) Apply(s *replica.Scratch) ([]byte, error) {
 	size, closed := j.book.Size(), j.closed
 	w.isDurable = w.isDurable || c.mustFlush(term.FlushVote, j.book.AwaitsSpreadVote())
 	w.links, j.links = append(j.links, w.links...), nil
+	votes := j.book.Unconfirmed()
 	c.journals.mu.Unlock()
 	if closed || !j.leads() {
 		return nil, term.ErrSuperseded
+	}
+	if err := w.admitToLog(entries[len(entries)-votes:]); err != nil {
+		return nil, err
 	}
 	at, err := c.node.Options.Clock.After(max(s.Object.Time(), c.node.Options.Replica.Collected(w.to.Key.Token)))
 	if err != nil {
@@ -165,8 +173,11 @@ func (w *journalWrite) Apply(s *replica.Scratch) ([]byte, error) {
 	o.Siblings, o.Term = append(o.Siblings, vclock.Sibling{Dot: dot, Kind: vclock.String, Value: value}), j.tenure.Term
 	s.Buf = o.Append(value)
 	record := s.Buf[len(value):]
+	if w.version, w.logged = current, len(record); j.log != nil {
+		return record, nil
+	}
 	w.enc = recycle.Grow(nil, len(w.to.Key.Name)+len(record)+2*message.EntryOverhead+replica.MaxProof)
-	w.enc, w.version = message.AppendEntry(w.enc, 0, w.to.Key, record), current
+	w.enc = message.AppendEntry(w.enc, 0, w.to.Key, record)
 	if w.proofs = w.enc[len(w.enc):]; w.rep.WantsProofs() {
 		s.ProofTo = &w.proofs
 	}
@@ -179,14 +190,17 @@ func (w *journalWrite) Done(err error) {
 	defer w.c.reads.LeaveBarrier(w.pass)
 	if w.size = 0; err != nil {
 		w.rep.UndoHints()
-		w.confirmed(message.StoreError(err))
+		w.confirmed(w.noteRefusal(message.StoreError(err)))
 		return
 	}
 	w.begin()
 }
 
 func (w *journalWrite) begin() {
-	w.to.Key.Name = nil
+	if w.to.Key.Name = nil; w.j.log != nil {
+		w.awaitCommit()
+		return
+	}
 	w.to.AllowTransfer(len(w.enc))
 	w.replies = w.listReplies()
 	w.rep.Start(&replicate.Payload{
@@ -210,7 +224,7 @@ func (w *journalWrite) confirmed(err error) {
 		}
 	})
 	for _, c := range w.waiting {
-		if err == nil { // otherwise a node may hold its replies back for ever
+		if err == nil && j.log == nil { // otherwise a node may hold its replies back for ever
 			w.noteDelivered(c.riding)
 		}
 		c.then(err)

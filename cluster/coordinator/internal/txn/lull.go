@@ -60,7 +60,7 @@ func (l *lulls) isOn() bool {
 // commitUnlessLull commits a run, unless a backup could tear it.
 func (d *detached) commitUnlessLull(s shape) error {
 	l, plan := &d.c.lulls, planCommit(s)
-	if s.effect != strictEffect || !s.severalKeys || d.isLogged() { // a checkpoint has each entry whole, or not at all
+	if s.effect != strictEffect || !s.severalKeys || d.isOneEntry() { // a checkpoint has each entry whole, or not at all
 		return d.commit(plan)
 	}
 	l.committing.Add(1)
@@ -99,6 +99,9 @@ func (c *Coordinator) startLull(id uint64) {
 // AwaitJournals is the second step of a lull.
 func (c *Coordinator) AwaitJournals(id uint64) error {
 	return c.duringLull(id, func(l *lull) bool {
+		if c.applyVotes() != nil {
+			return false
+		}
 		v, commits, isQuiet := c.node.View(), c.commits(), true
 		for p := range ring.Partition(v.Ring.Q) {
 			if j := c.journalStates.At(v, p).open.Load(); j != nil {
@@ -135,6 +138,9 @@ func (c *Coordinator) EndLull(id uint64) {
 
 // CheckLull returns op.ErrNoLull if this node has run or stored a commit since AwaitJournals.
 func (c *Coordinator) CheckLull(id uint64) error {
+	if c.applyVotes() != nil {
+		return op.ErrNoLull
+	}
 	if l := c.lulls.present.Load(); l == nil || l.id != id || l.since.Load() != 1+c.commits() {
 		return op.ErrNoLull
 	}

@@ -3,6 +3,7 @@ package txn
 import (
 	"time"
 
+	"kvstore/cluster/coordinator/internal/logged"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/hold"
@@ -11,7 +12,7 @@ import (
 // Claims protect the keys that a run has used, but not its knowledge that no other key exists. So a run that lists keys
 // and writes pauses all other strict writes, from its first listing to the end of its commit; see hold.Pause. Most
 // programs that list keys only read. So the first run goes without a pause, unless its program asks for one.
-// pause_seal.go has the commit of such a run, and pause_logged.go what differs with a replicated log.
+// pause_seal.go has the commit of such a run, and pause_logged.go what differs with one replicated log.
 
 var errPaused = op.Internal("the transaction has met the pause of another one")
 
@@ -35,7 +36,9 @@ func (t *txn) List(writes bool, take op.TakeSnapshot) (op.Snapshot, error) {
 		return nil, t.err
 	}
 	d := t.slow
-	if d.flushWatch.dbs = hold.All; t.c.logs.IsOn(t.job.To.View) {
+	if d.flushWatch.dbs = hold.All; t.c.logs.IsOn(t.job.To.View) && !t.isLogged() {
+		t.err = logged.ErrMixed
+	} else if t.hasOneLog() {
 		t.err = d.listLogged(writes, take)
 	} else {
 		t.err = d.list(writes, take)

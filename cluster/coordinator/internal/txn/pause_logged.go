@@ -13,7 +13,7 @@ import (
 	"kvstore/cluster/replica/hold"
 )
 
-// With a replicated log, a program that lists keys takes one of two ways:
+// With one replicated log, a program that lists keys takes one of two ways:
 //
 //	on an image      It reads all its keys from an image of the local copy. It claims nothing, and commits nothing.
 //	behind the gate  It runs at the leader, which alone pauses its other writes until the run has its index.
@@ -37,8 +37,6 @@ type moment interface {
 // listLogged is list for the keys of a log.
 func (d *detached) listLogged(writes bool, take op.TakeSnapshot) error {
 	switch {
-	case !d.isLogged():
-		return logged.ErrMixed
 	case d.image != nil && writes:
 		return d.learnOfPause()
 	case d.image != nil, d.pause != nil:
@@ -113,9 +111,11 @@ func (d *detached) readImage(steps []op.Step) error {
 	return nil
 }
 
+func (d *detached) hasGate() bool { return d.pause != nil && d.hasOneLog() }
+
 // openGate lets other writes go on once a logged branch has its index.
 func (b *branch) openGate() {
-	if t := b.txn; t != nil && t.slow != nil && t.slow.pause != nil {
+	if t := b.txn; t != nil && t.slow != nil && t.slow.hasGate() {
 		t.slow.pause.Close()
 	}
 }
@@ -123,7 +123,7 @@ func (b *branch) openGate() {
 // confirmGate follows a plain flush, which has no entry. The writes of a later leader would have passed the gate, and be
 // flushed although no list has had them.
 func (d *detached) confirmGate() error {
-	if d.pause != nil && d.isLogged() && d.pause.(moment).Confirm(d.Context()) != nil {
+	if d.hasGate() && d.pause.(moment).Confirm(d.Context()) != nil {
 		return op.ErrTimeout
 	}
 	return nil

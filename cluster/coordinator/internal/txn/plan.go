@@ -88,17 +88,21 @@ func (s *shape) mayTear() bool {
 
 // shape describes a run as far as one branch knows it.
 func (b *branch) shape(place runPlace) shape {
+	isOneEntry := b.isLogged && len(b.partitions) <= 1
 	return shape{
-		place: place, effect: b.effect, severalKeys: len(b.keys) > 1, mayJournal: b.c.usesJournals() && !b.entry.IsLogged(),
+		place: place, effect: b.effect, severalKeys: len(b.keys) > 1, mayJournal: b.c.usesJournals() && !isOneEntry,
 		hasKeys: len(b.keys) > 0, hasStrict: b.hasStrict(), allStrict: b.isAllStrict(), voted: b.state == voted,
 	}
 }
+
+// isOneEntry reports whether one entry of a replicated log can have all of the run.
+func (d *detached) isOneEntry() bool { return d.isLogged() && len(d.partitions()) <= 1 }
 
 // shape describes the run with all its branches.
 func (d *detached) shape() shape {
 	s := d.local.shape(underClaims)
 	s.discarded, s.severalKeys, s.strictRun, s.remotes = d.discarded, d.several, d.isStrict, len(d.remotes)
-	s.mayJournal = (d.isStrict || d.c.usesJournals() && !d.flushed) && !d.isLogged()
+	s.mayJournal = (d.isStrict || d.c.usesJournals() && !d.flushed) && !d.isOneEntry()
 	for _, r := range d.remotes {
 		s.effect, s.voters = max(s.effect, r.effect), s.voters+min(r.rounds, 1)
 	}

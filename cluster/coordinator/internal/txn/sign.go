@@ -15,7 +15,8 @@ import (
 
 // A transaction stores its name with one key that it writes, its home, so that a retry can tell whether it has run;
 // see package retry. The home is the key of the request, or its lineage.Marker if the program has not written that
-// key. Without a request's key, it is that of the first write.
+// key. Without a request's key, it is that of the first write. With replicated logs the name goes into the log of the home, whose
+// record it leaves alone.
 
 // sign follows a run of the program that has had effects. It returns false if the retry has to be waived.
 func (t *txn) sign() bool {
@@ -30,10 +31,10 @@ func (t *txn) sign() bool {
 	switch {
 	case mayTear, t.rest != 0:
 		return false
-	case t.local.entry.IsLogged() && t.local.wrote():
-		j.SignIn(&t.local.entry, len(t.after) == 0)
+	case t.local.hasOneLog() && t.local.wrote():
+		j.SignIn(&t.local.partitions[0].inLog, len(t.after) == 0)
 		return true
-	case k != nil && k.wrote():
+	case k != nil && (k.wrote() || k.loaded && t.local.isLogged && t.local.wrote()):
 		t.err = k.signFor(j)
 		return true
 	case j.HasLocalClient() && !isSpread: // no other node runs a part of it, which spares the write
@@ -66,8 +67,8 @@ func (t *txn) noteFirst(steps []op.Step) {
 
 // signFor adds the signature of a job to the key's link.
 func (k *workingCopy) signFor(j *writes.Job) error {
-	if b := k.p.b; b.entry.IsLogged() {
-		j.SignIn(&b.entry, len(b.txn.after) == 0)
+	if b := k.p.b; b.isLogged {
+		j.SignIn(&k.p.inLog, len(b.txn.after) == 0)
 	} else if name := j.Cmd.Attempt.Name; name.IsSet() {
 		k.signatures = j.AppendSignature(k.signatures)
 		return k.checkBar(name)
@@ -85,9 +86,11 @@ func (k *workingCopy) sign(s *op.Step, inherited int64) error {
 		return wire.ErrMalformed
 	}
 	b := k.p.b
-	if b.entry.IsLogged() {
+	if b.isLogged {
 		name, reply := lineage.ReadSignature(s.Args[0])
-		b.entry.Sign(name, reply, 0)
+		if k.p.inLog.Sign(name, reply, 0); !b.hasOneLog() { // its entry must not count without the other partitions
+			b.effect = strictEffect
+		}
 		return nil
 	}
 	if err := k.checkBar(lineage.SignedBy(s.Args[0])); err != nil {

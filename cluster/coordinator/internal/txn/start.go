@@ -143,7 +143,7 @@ func (t *txn) fitsGroup() bool {
 	j := t.job
 	hasQuorum := !j.To.IsAlone() && j.To.IsQuorum() && !j.To.DependsOnOrigin()
 	isPlain := j.Size() <= inflight.MaxKept && !j.Cmd.Attempt.Rerun.Hides()
-	return hasQuorum && isPlain && t.c.usesJournals() && !t.isLogged()
+	return hasQuorum && isPlain && t.c.usesJournals() && !t.hasOneLog()
 }
 
 // runAtOnce runs and commits the transaction under the locks of its keys. It returns false if it would have to wait.
@@ -158,7 +158,7 @@ func (t *txn) runAtOnce(from writes.Arrival) bool {
 	case t.err == errDetach:
 		b.end()
 		return false
-	case t.err == nil && t.aborted && b.entry.IsLogged():
+	case t.err == nil && t.aborted && b.isLogged:
 		j.Keep()
 		b.awaitSeen(t)
 	case t.err != nil || t.discarded:
@@ -169,7 +169,7 @@ func (t *txn) runAtOnce(from writes.Arrival) bool {
 		b.ride(t.shortcut())
 		b.commitAlone(t)
 	default:
-		mayRetry := j.HasLocalClient() && j.Cmd.Attempt.Name.IsSet() || b.entry.IsLogged()
+		mayRetry := j.HasLocalClient() && j.Cmd.Attempt.Name.IsSet() || b.isLogged
 		if mayRetry || !b.wrote() && len(j.To.View.Peers) > 1 {
 			j.Keep() // it also runs again if what it has read is not confirmed
 		}

@@ -19,7 +19,7 @@ func (k *workingCopy) checkStrict() error {
 	}
 	isKnown := need == owner.Nothing || need == owner.ReadQuorum && k.isProbed()
 	isKnown = isKnown && !k.needsProbe(p.to.Grant.Tenure.Term)
-	if !isKnown || !p.b.entry.IsLogged() && !p.c.JournalAdmits(&p.to, k.key) {
+	if !isKnown || !p.c.JournalAdmits(&p.to, k.key) {
 		p.b.metUnknownKey = p.b.metUnknownKey || !isKnown
 		k.read, k.loaded = false, false
 		return errUnprepared
@@ -77,7 +77,7 @@ func (k *workingCopy) mayWriteStrict() bool {
 // hasStrict reports whether the branch has used a strict key that other nodes replicate, or that a log has.
 func (b *branch) hasStrict() bool {
 	return slices.ContainsFunc(b.partitions, func(p *partitionWrite) bool {
-		return p.tenure != nil && (!p.to.IsAlone() || b.entry.IsLogged())
+		return p.tenure != nil && (!p.to.IsAlone() || b.isLogged)
 	})
 }
 

@@ -158,7 +158,7 @@ func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message, ou
 	case v.Local[v.Ring.PartitionOf(q.Token)] < 0:
 		return a, op.ErrChanging
 	}
-	log := c.logs.LogOf(v, key.DB)
+	log := c.logs.LogOf(v, key.DB, key.Token)
 	switch {
 	case log == nil, q.Flags&queryPending == 0:
 		err = c.openView(v, r, key, q)
@@ -209,7 +209,7 @@ func (c *Coordinator) openView(v *quorum.View, r *reply, key replica.Key, q *wir
 		if q.Flags&queryIfAgreed != 0 {
 			return reads.ErrHeadsDiffer
 		}
-		if log := c.logs.LogOf(v, key.DB); log != nil {
+		if log := c.logs.LogOf(v, key.DB, key.Token); log != nil {
 			return c.openLoggedView(log, r, key, q)
 		}
 		err = c.confirmView(v, r, key, q)
@@ -223,7 +223,7 @@ func (c *Coordinator) openFollowerView(v *quorum.View, log *replog.Log, r *reply
 	ctx, cancel := context.WithTimeout(c.node.Tasks.Context(), logged.Lag(v))
 	defer cancel()
 	mark, err := log.BeginKeyRead(key.Token)
-	if err != nil || log.Wait(ctx, mark) != replog.Done {
+	if err != nil || log.Wait(ctx, mark) != replog.Done || c.node.HasPendingEffect(key.Token) {
 		return op.ErrChanging
 	}
 	r.view, r.now = c.node.Options.Replica.NewView(key), c.node.Millis(time.Now())

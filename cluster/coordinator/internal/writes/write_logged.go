@@ -2,6 +2,7 @@ package writes
 
 import (
 	"kvstore/cluster/coordinator/internal/logged"
+	"kvstore/cluster/coordinator/internal/replicate"
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
@@ -20,10 +21,15 @@ func (w *writeOp) Propose(payload []byte) (index uint64, err error) { return w.e
 
 // admitToLog is the end of getGrant. A log that serves has all committed effects, so no quorum is read.
 func (w *writeOp) admitToLog() error {
-	if !w.entry.Admit(w.To.Grant.Tenure) {
+	if !w.entry.Admit(w.To.Grant.Tenure) || !w.c.txns.JournalAdmits(&w.To, w.To.Key) {
 		return errNeedsTerm
 	}
 	return nil
+}
+
+// JournalAdmits implements logged.Writes.
+func (c *Coordinator) JournalAdmits(to *replicate.Target, k replica.Key) bool {
+	return c.txns.JournalAdmits(to, k)
 }
 
 // applyLogged is Apply for such a write.

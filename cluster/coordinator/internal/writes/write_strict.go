@@ -43,6 +43,8 @@ func (w *writeOp) awaitTerm() {
 		return
 	}
 	v, key, grant := w.To.View, w.To.Key, c.node.Owner.Share(&w.To.Grant)
+	log, hasTerm := c.logs.LogOf(v, key.DB, key.Token), grant.Tenure != nil
+	awaitsJournal := hasTerm && (log == nil || w.entry.IsAdmitted(grant.Tenure))
 	id, ok := w.park()
 	if !ok {
 		c.node.Owner.Release(&grant)
@@ -50,8 +52,7 @@ func (w *writeOp) awaitTerm() {
 		return
 	}
 	c.node.Timers.Set(id, inflight.WakeDeadline, left)
-	log, hasTerm := c.logs.LogOf(v, key.DB), grant.Tenure != nil
-	if hasTerm && log == nil {
+	if awaitsJournal {
 		c.txns.AwaitJournal(v, partition, key.Token, grant, id)
 		return
 	}
