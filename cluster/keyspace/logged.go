@@ -52,7 +52,8 @@ func (k *Keyspace) needsLog(r *ring.Ring, db uint8, l op.Level) bool {
 type localLogs struct {
 	logs []*replog.Log
 	// lacksSome says that some of the keys have a log of which this node is no replica.
-	lacksSome bool
+	lacksSome  bool
+	partitions int // of the ring by which they were chosen; 0 if the keys have no logs
 }
 
 // logsOf returns the logs of some runs of slots in a database.
@@ -61,6 +62,7 @@ func (k *Keyspace) logsOf(db uint8, runs ...ring.SlotRange) (own localLogs) {
 	if v == nil || !k.isLogged(v.Ring, db) {
 		return own
 	}
+	own.partitions = v.Ring.Q
 	for _, piece := range piecesOf(v.Ring, runs) {
 		if log := k.o.Requests.Options.Logs.OfReplica(v.Ring.OfSlot(piece.First)); log == nil {
 			own.lacksSome = true
@@ -86,6 +88,9 @@ func (k *Keyspace) awaitLogs(ctx context.Context, l localLogs) error {
 	}
 	if err := cmp.Or(k.applyLogs(ctx, l.logs)...); err != nil {
 		return err
+	}
+	if l.partitions != 0 && l.partitions != k.o.Requests.View().Ring.Q { // the logs have only halves of the keys now
+		return errUnfilled
 	}
 	k.o.Requests.AwaitEffects() // a transaction on several partitions is answered after its votes
 	return nil
@@ -267,7 +272,7 @@ func (k *Keyspace) imageOfLog(ctx context.Context, take func() *replica.Image) (
 			return nil, err
 		}
 		image := take()
-		if sumOfHorizons(k.o.Replica.Horizon) == flushes && !own.hasHole() {
+		if sumOfHorizons(k.o.Replica.Horizon) == flushes && !own.hasHole() && len(own.logs) == 1 {
 			return image, nil
 		}
 		image.Close()

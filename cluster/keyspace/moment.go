@@ -123,7 +123,7 @@ func (s *Snapshot) Pauses() bool { return s.isPaused.Load() || s.own != nil && s
 
 // checkGate is Check for a moment. The entry of the transaction confirms the term, and so did the moment.
 func (s *Snapshot) checkGate() error {
-	if status := s.own.log.Status(); !status.IsServing || status.Term != s.own.term {
+	if !s.own.log.Status().ServesIn(s.own.term) {
 		return errDisturbed
 	}
 	return nil

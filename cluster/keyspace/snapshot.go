@@ -75,8 +75,10 @@ type copies struct {
 
 // Snapshot takes a snapshot. Strict writes wait for a few round trips, unless they have one log. It needs a majority of each partition.
 func (k *Keyspace) Snapshot(ctx context.Context) (*Snapshot, error) {
-	if k.HasOneLog(0) {
-		return k.snapshotLogged(ctx, k.o.Ring())
+	if r := k.o.Ring(); k.HasOneLog(0) {
+		if s, err := k.snapshotLogged(ctx, r); err == nil || k.HasOneLog(0) {
+			return s, err
+		}
 	}
 	return k.shareSnapshot(ctx)
 }

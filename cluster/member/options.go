@@ -40,8 +40,6 @@ type Options struct {
 	Founding func() error
 	// CatchUp comes before a member of a ring gets its vote. It gives the members what a majority has stored.
 	CatchUp func(*ring.Ring) error
-	// Permit may refuse the ring that this node is about to propose. It may be nil.
-	Permit func(before, next *ring.Ring) error
 	// Grow doubles the partitions until there are q; see ring.Outgrown.
 	Grow func(ctx context.Context, q int) error
 

@@ -98,9 +98,6 @@ func (g *register) change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, e
 	r, err := g.proposer.Change(ctx, func(r *ring.Ring) (*ring.Ring, error) {
 		next, err := f(r)
 		if err == nil {
-			err = g.permit(r, next)
-		}
-		if err == nil {
 			err = g.catchUp(r, next)
 		}
 		return next, err
@@ -109,13 +106,6 @@ func (g *register) change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, e
 		err = fmt.Errorf("%w; %s is the only voter, and its directory is a copy or has lost a file: make sure that the original stays stopped, then run kvstore cluster recover --force", err, g.o.Self.Name)
 	}
 	return r, err
-}
-
-func (g *register) permit(r, next *ring.Ring) error {
-	if g.o.Permit == nil || next == nil {
-		return nil
-	}
-	return g.o.Permit(r, next)
 }
 
 // catchUp precedes the proposal of the next ring. It brings the members up to date that get their vote by it.
@@ -144,9 +134,6 @@ func (g *register) recover(ctx context.Context) error {
 	}
 	r, err := g.proposer.Force(ctx, left, func(r *ring.Ring) (*ring.Ring, error) {
 		next, _, err := ring.Recover(r, left)
-		if err == nil {
-			err = g.permit(r, next)
-		}
 		for _, id := range left {
 			if incarnation, known := g.incarnation(id); known && err == nil {
 				next, err = ring.Incarnate(next, id, incarnation, g.addresses.of(*next.Member(id)))

@@ -82,6 +82,14 @@ func (k *Keeper) hasUpTo(p ring.Partition) uint64 {
 	return 0
 }
 
+// reflects returns stamp.reflects for records that were read by a ring. After a doubling, another log may have changed some of them.
+func (k *Keeper) reflects(log Log, r *ring.Ring) (uint64, error) {
+	if err := k.checkSize(r); err != nil {
+		return 0, err
+	}
+	return log.Reflects()
+}
+
 // takesStamped reports whether a copy takes logged records. They must not be ahead of its log. Nor may they be from before the
 // index least, because a record replaces one that cannot be read, however old it is.
 func takesStamped(ctx context.Context, log Log, s stamp, least uint64) (bool, error) {
@@ -103,7 +111,7 @@ func (c *pair) askRecords(ctx context.Context, body []byte, pushes bool) (m *rea
 	}
 	own, least := stamp{has: c.has}, c.k.hasUpTo(c.p)
 	if pushes {
-		if own.reflects, err = log.Reflects(); err != nil {
+		if own.reflects, err = c.k.reflects(log, c.k.ringFor(ctx)); err != nil {
 			return new(reader), false, err
 		}
 	}
@@ -197,14 +205,15 @@ func (k *Keeper) serveLogged(ctx context.Context, r *ring.Ring, from ring.NodeID
 		err = k.servePush(ctx, r, &reader{codec.NewReader(request[1:])}, true)
 	}
 	if err == nil && !pushes {
-		own.reflects, err = log.Reflects()
+		own.reflects, err = k.reflects(log, r)
 	}
 	return append(own.append([]byte{flag(!takes, 1)}), answer...), err
 }
 
-// Pull gives this copy of a partition what another one has of a key. This one need not be whole.
-func (k *Keeper) Pull(ctx context.Context, n ring.Partition, of replica.Key, from ring.NodeID) error {
-	ctx = pace.Urgent(byRing(ctx, k.o.Ring()))
+// Pull gives this node's copy what another one has of a key. This one need not be whole.
+func (k *Keeper) Pull(ctx context.Context, of replica.Key, from ring.NodeID) error {
+	r := k.o.Ring()
+	ctx, n := pace.Urgent(byRing(ctx, r)), r.PartitionOf(of.Token)
 	states, err := k.states(ctx, from, []ring.Partition{n}, new(Tally))
 	if err != nil {
 		return err

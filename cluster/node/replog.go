@@ -50,27 +50,19 @@ func (n *Node) hasLog(r *ring.Ring) bool {
 }
 
 // followWithLogs gives the logs a ring, before requests go by that ring. It opens those that the ring or the store has.
-func (n *Node) followWithLogs(r *ring.Ring) error {
+//
+// A cluster without data changes its replicas without a move. So a log that has begun counts as data, and so does one that waits for that.
+func (n *Node) followWithLogs(before, r *ring.Ring) error {
 	if n.Logs == nil {
 		return nil
 	}
-	exists := func(ring.Partition) bool { return false }
-	if n.logs.openedAt.Load() == 0 {
-		exists = replog.Existing(n.Storage)
+	if r.Preparing || r.Doublings > 0 && (before == nil || before.Q != r.Q) { // no journal gets an entry by an earlier ring
+		n.Logs.Fence(quorum.EpochOf(r))
 	}
-	var opening []replog.Options
-	targetOf, hasLog := targetsOf(r), n.hasLog(r)
-	for p := range ring.Partition(r.Q) {
-		if l := n.Logs.Of(p); l != nil {
-			l.SetTarget(targetOf(p))
-		} else if hasLog && transfer.Concerns(r, p, n.id.Node) || exists(p) {
-			opening = append(opening, n.logOptions(r, p, targetOf(p)))
-		}
-	}
-	if err := n.Logs.Open(opening...); err != nil || len(opening) == 0 {
+	if err := n.Logs.Follow(r.Q, n.logOptions(r)); err != nil || len(n.Logs.All()) == 0 {
 		return err
 	}
-	if slices.ContainsFunc(n.Logs.All(), func(l *replog.Log) bool { return l.Status().Term != 0 }) {
+	if slices.ContainsFunc(n.Logs.All(), func(l *replog.Log) bool { return l.Status().Term != 0 || l.Status().AwaitsOrigin }) {
 		n.Replica.MarkHoldsData()
 	}
 	n.Replica.LeaveToLog()
@@ -78,19 +70,31 @@ func (n *Node) followWithLogs(r *ring.Ring) error {
 	return nil
 }
 
-func (n *Node) logOptions(r *ring.Ring, p ring.Partition, target raft.Target) replog.Options {
-	move, isMoving := r.TransferOf(p)
-	return replog.Options{
-		Partition: p, Self: n.id.Node, Target: target, IsEntrant: isMoving && move.To == n.id.Node,
-		DB: n.Storage, Replica: n.Replica, Flusher: n.commits.logFlusher,
-		Cluster: uint64(r.ClusterID), Incarnation: n.id.Incarnation, IsOriginal: n.logs.isOriginal, Transport: &n.logs, Stores: &n.logs, Tenures: &n.logs, Clock: n.clock,
-		EndTurn: n.commits.EndTurn, Replied: n.logs.replied, Limits: n.o.Testing.LogLimits, Stopped: n.o.Testing.Stopped, Work: n.work, Logger: n.log,
+// adoptWithLogs follows followWithLogs, once all other parts go by the ring.
+func (n *Node) adoptWithLogs(r *ring.Ring) {
+	if n.Logs != nil {
+		n.Logs.Adopted(r.Q)
+		n.work.TryGo(n.commits.EndTurn)
+	}
+}
+
+// logOptions returns the options of each partition in a ring.
+func (n *Node) logOptions(r *ring.Ring) func(ring.Partition) replog.Options {
+	targetOf, hasLog := targetsOf(r), n.hasLog(r)
+	return func(p ring.Partition) replog.Options {
+		move, isMoving := r.TransferOf(p)
+		return replog.Options{
+			Partition: p, Self: n.id.Node, Target: targetOf(p), IsDue: hasLog && transfer.Concerns(r, p, n.id.Node), IsEntrant: isMoving && move.To == n.id.Node,
+			DB: n.Storage, Replica: n.Replica, Flusher: n.commits.logFlusher,
+			Cluster: uint64(r.ClusterID), Incarnation: n.id.Incarnation, IsOriginal: n.logs.isOriginal, Transport: &n.logs, Stores: &n.logs, Tenures: &n.logs, Clock: n.clock,
+			EndTurn: n.commits.EndTurn, Replied: n.logs.replied, Limits: n.o.Testing.LogLimits, Stopped: n.o.Testing.Stopped, Work: n.work, Logger: n.log,
+		}
 	}
 }
 
 // targetsOf returns what a ring says of each partition.
 func targetsOf(r *ring.Ring) func(ring.Partition) raft.Target {
-	common := raft.Target{Epoch: quorum.EpochOf(r)}
+	common := raft.Target{Epoch: quorum.EpochOf(r), Partitions: r.Q}
 	common.IsInCluster = func(id ring.NodeID) bool {
 		m := r.Member(id)
 		return m != nil && m.State != ring.Removed
@@ -121,12 +125,18 @@ func (s *replicatedLogs) Send(to ring.NodeID, m *wire.Message) error {
 	return s.n.send(to, rpc.Foreground, m)
 }
 
+// isKnown reports whether requests go by a ring that has a partition. Its log opens before that.
+func (s *replicatedLogs) isKnown(p ring.Partition) bool {
+	v := s.n.Coordination.View()
+	return v != nil && int(p) < v.Ring.Q
+}
+
 // Tenure outlasts the lead for as long as the operations that it has admitted run.
 //
-// A cluster without data changes its replicas without a move. So a log counts as data, and none begins during such a change.
+// No log begins while a cluster without data changes its replicas.
 func (s *replicatedLogs) Tenure(p ring.Partition) vclock.Term {
 	l := s.n.Logs.Of(p)
-	if l == nil || s.n.Coordination.View() == nil { // the log opens first
+	if l == nil || !s.isKnown(p) {
 		return 0
 	}
 	owner := s.n.Coordination.Owner
@@ -152,13 +162,13 @@ func (s *replicatedLogs) EndTenure(p ring.Partition, term vclock.Term) {
 }
 
 func (s *replicatedLogs) WantLeader(p ring.Partition) {
-	if s.n.Coordination.View() != nil && s.n.wired.isOpen.Load() {
+	if s.isKnown(p) && s.n.wired.isOpen.Load() {
 		s.n.Coordination.Leaders.Want(p, 0)
 	}
 }
 
 func (s *replicatedLogs) Promise(p ring.Partition, term vclock.Term) error {
-	if s.n.Coordination.View() == nil { // the log opens first, and hears of no new term until then
+	if !s.isKnown(p) { // the log hears of no new term until then
 		return nil
 	}
 	if term != 0 {

@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -20,17 +19,6 @@ import (
 )
 
 // This file connects a replicated log with the other ways of changing a copy. replicatedLogs implements replog.Stores.
-
-// ErrHasLog refuses a doubling.
-var ErrHasLog = errors.New("the partition has a replicated log, so it cannot be doubled")
-
-// permitRing implements member.Options.Permit.
-func (n *Node) permitRing(before, next *ring.Ring) error {
-	if n.hasLog(before) && (next.Preparing || next.Q != before.Q) {
-		return ErrHasLog
-	}
-	return nil
-}
 
 // comparedLog implements merkle.Options.LogOf.
 func (n *Node) comparedLog(p ring.Partition) merkle.Log {
@@ -59,8 +47,8 @@ func (s *replicatedLogs) Compare(ctx context.Context, p ring.Partition, with rin
 	return s.n.Repair.Compare(pace.Urgent(ctx), p, with)
 }
 
-func (s *replicatedLogs) Pull(ctx context.Context, p ring.Partition, k replica.Key, from ring.NodeID) error {
-	return s.n.Repair.Pull(ctx, p, k, from)
+func (s *replicatedLogs) Pull(ctx context.Context, k replica.Key, from ring.NodeID) error {
+	return s.n.Repair.Pull(ctx, k, from)
 }
 
 // noteDamage opens a hole in each log if damage has cost the store the state of one. A log stores its state again then.
@@ -80,7 +68,7 @@ func hasLostLogStates(db *storage.DB) bool {
 // hasSoundLog reports whether the log of a partition, if there is one, could elect a leader and serve as it.
 func (n *Node) hasSoundLog(p ring.Partition) bool {
 	l := n.Logs.OfReplica(p)
-	return l == nil || !l.Status().HasHole && l.Progress().Votes
+	return l == nil || !l.Status().HasHole && !l.Status().AwaitsOrigin && l.Progress().Votes
 }
 
 // catchUp implements job.Options.CatchUp.

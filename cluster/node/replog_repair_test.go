@@ -1,12 +1,13 @@
 package node
 
 import (
-	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 	"kvstore/config/profile"
@@ -26,14 +27,17 @@ func openGrownLogFleet(t *testing.T) *logFleet {
 	return f
 }
 
-func TestPartitionWithALogIsNotDoubled(t *testing.T) {
+func TestDoublingGivesEachLogAnHeir(t *testing.T) {
 	t.Parallel()
 	f := openGrownLogFleet(t)
 	f.setMany("key", 10)
 	f.expectEqual(10)
-	n := f.nodes[0]
-	if err := n.Doubling.Grow(t.Context(), 2); !errors.Is(err, ErrHasLog) {
-		t.Errorf("a doubling ends with %v", err)
+	if err := f.nodes[0].Doubling.Grow(t.Context(), 4); err != nil {
+		t.Fatal(err)
+	}
+	hasNotBegun := func(l *replog.Log) bool { return l.Status().AwaitsOrigin || l.Status().HasHole }
+	for _, n := range f.nodes {
+		soon(t, "four whole logs", func() bool { return len(n.Logs.All()) == 4 && !slices.ContainsFunc(n.Logs.All(), hasNotBegun) })
 	}
 }
 

@@ -104,7 +104,7 @@ func (f *logFleet) set(name, value string) {
 		l := n.Logs.Of(0)
 		w := &loggedSet{n: n, term: l.Status().Term, key: keyOf(name), value: value, done: make(chan error, 1)}
 		var err error
-		if w.Run, err = l.Admit(w.term); err != nil {
+		if w.Run, err = l.Admit(w.term, 1); err != nil {
 			return false
 		}
 		n.Replica.Do(w)

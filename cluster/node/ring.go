@@ -29,7 +29,6 @@ func (n *Node) openMember(store engine.Store, found opened) (err error) {
 			// With a fixed number of partitions, the preference follows in a later ring.
 			Follows: o.AutoPartitions, OnePrimary: o.AutoPartitions && o.PreferPrimary, Profile: o.Profile.Own},
 		AdmitProfile: o.Profile.Admit,
-		Permit:       n.permitRing,
 		CatchUp:      n.spreadRegistries,
 		Grow:         func(ctx context.Context, q int) error { return n.Doubling.Grow(ctx, q) },
 		Gossip:       gossip.Options{Bind: o.Gossip, Transport: o.Testing.GossipTransport, Stretch: o.Testing.GossipStretch, Lookup: o.Lookup, Starved: n.isStarved},
@@ -59,7 +58,8 @@ type ringData struct {
 	transition       *transition.Keeper
 	adoptProfile     func(before, r *ring.Ring)
 	followStrictKeys func()
-	followWithLogs   func(*ring.Ring) error
+	followWithLogs   func(before, r *ring.Ring) error
+	adoptWithLogs    func(*ring.Ring)
 }
 
 // Appoint implements member.Data.
@@ -85,7 +85,7 @@ func (d *ringData) Follow(before, r *ring.Ring) error {
 	} else {
 		d.hub.MeetOnly(r.Members)
 	}
-	if err := d.followWithLogs(r); err != nil {
+	if err := d.followWithLogs(before, r); err != nil {
 		return err
 	}
 	// A node that founds a ring alone has missed no write. A node that is in a ring with others may
@@ -96,6 +96,7 @@ func (d *ringData) Follow(before, r *ring.Ring) error {
 		return err
 	}
 	d.ring.Store(r)
+	d.adoptWithLogs(r)
 	d.followStrictKeys()
 	if err := d.keeper.Load(lost); err != nil {
 		return err
@@ -112,11 +113,12 @@ func (d *ringData) resume(known *ring.Ring) error {
 		return nil
 	}
 	d.adoptProfile(nil, known)
-	if err := d.followWithLogs(known); err != nil {
+	if err := d.followWithLogs(nil, known); err != nil {
 		return err
 	}
 	d.ring.Store(known)
 	d.requests.SetRing(known, false)
+	d.adoptWithLogs(known)
 	d.cleared.Follow(known)
 	if d.owner.emptied {
 		d.replica.MarkHoldsData()

@@ -35,7 +35,7 @@ func BenchmarkEntry(b *testing.B) {
 	settle()
 	b.ReportAllocs()
 	for b.Loop() {
-		run, err := leader.Admit(leader.Term())
+		run, err := leader.Admit(leader.Term(), 0)
 		if err != nil {
 			b.Fatal(err)
 		}

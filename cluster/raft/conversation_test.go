@@ -194,6 +194,11 @@ func (c *conversation) act(m *machine, verb string, args []string) {
 	case "ring":
 		c.changeRing(args)
 		m.adopt()
+	case "double":
+		c.double()
+		m.adopt()
+	case "adopt":
+		m.adopt()
 	case "leave":
 		m.leave()
 	case "compare":
@@ -295,7 +300,7 @@ func (c *conversation) direct(verb string, args []string) {
 
 // changeRing makes a ring with the named replicas. A name with + is the partner, and one with - is dead.
 func (c *conversation) changeRing(names []string) {
-	next := placement{dead: slices.Clip(c.ring.dead)}
+	next := placement{dead: slices.Clip(c.ring.dead), doublings: c.ring.doublings}
 	for _, name := range names {
 		switch id := c.named(strings.TrimLeft(name, "+-")).id; name[0] {
 		case '+':

@@ -37,6 +37,7 @@
 //     leader's word, and its reads need no third replica (follower.go, read.go).
 //   - No operator changes the members. The leader leads them to the replicas that the ring names. A change waits for the
 //     stores, and not only for the logs (membership.go, leave.go).
+//   - A doubling of the partitions is one entry, behind which the upper half has a new log (division.go).
 //
 // # Invariants
 //
@@ -76,6 +77,8 @@
 //     The leader adds or removes one at a time. It first commits an entry of its term. Each majority of the
 //     next members needs a store without a hole that has applied the last change. If most members have left the cluster, all that
 //     remain elect a leader, whose first entry names new ones.
+//  19. Division. No run or read by an older ring follows the entry that divides the partition. The log of the upper half
+//     begins at a replica once that has applied the entry. It has a hole if the whole has one.
 //
 // # What the host must provide
 //
@@ -85,6 +88,8 @@
 // A target gains or loses replicas only by moves, or because they are dead. Other changes need a partition whose log has not
 // begun anywhere. A move ends after its new replica has become a member. One that only takes a replica away ends after the
 // log is on its target, and all other replicas have applied an entry.
+//
+// No comparison ends while an heir of the log waits, because it may have left out the upper half.
 //
 // The disk keeps a prefix of all that the host has written: the batches of Ready.Write, the applied entries, and the
 // records of repair. A new process flushes what it finds before it calls New.

@@ -29,7 +29,7 @@ func (n *Node) Campaign() { n.CampaignIn(n.state.Term + 1) }
 // CampaignIn is Campaign for a host that numbers the terms itself. It reports whether the election has begun, which takes
 // a term above the promised one.
 func (n *Node) CampaignIn(term vclock.Term) bool {
-	if n.state.Standing == Abstains || !n.raise(term) {
+	if n.state.Standing == Abstains || n.state.AwaitsOrigin || !n.raise(term) {
 		return false
 	}
 	n.votedFor, n.candidacy = n.config.Self, &candidacy{votes: map[ring.NodeID]Standing{}, promisedBy: n.out.writes + 1}

@@ -35,6 +35,9 @@ func (c Copy) has(i Index) bool { return c.Hole == 0 && c.Applied >= i }
 // HasAll reports whether the store has the effects of all entries up to an index. Lists, counts and backups need such a
 // store: a majority has each acknowledged write in its logs, but perhaps none in its store.
 func (n *Node) HasAll(i Index) bool {
+	if n.state.AwaitsOrigin {
+		return false
+	}
 	if !n.Copy().has(i) && (n.keeps(ListApplied) || n.log.last() < i) {
 		return false
 	}
@@ -59,6 +62,8 @@ func (n *Node) Agreed() hlc.Timestamp {
 // TakesRepair reports whether the store may take records of another copy now. If so, the host writes the next Ready first.
 func (n *Node) TakesRepair(from Copy) bool {
 	switch {
+	case n.state.AwaitsOrigin && n.state.Hole == 0: // they may be ahead of the origin
+		return false
 	case from.Reflects <= n.applied:
 	case n.state.Hole == 0 && n.keeps(NeverAhead):
 		return false
@@ -102,7 +107,7 @@ type Comparison struct {
 // suffice yet, or if there is nothing to compare.
 func (n *Node) BeginComparison(copies []Copy) (Comparison, bool) {
 	hole, members := n.state.Hole, n.Membership()
-	if hole <= n.compared {
+	if hole <= n.compared || n.state.AwaitsOrigin {
 		return Comparison{}, false
 	}
 	usable := slices.DeleteFunc(slices.Clone(copies), func(c Copy) bool { return c.Applied < hole && n.keeps(SourceApplied) })

@@ -17,6 +17,9 @@ const keys = 3
 // collection is the key whose effects are parts, which need their base.
 const collection = 0
 
+// upperKey goes to the heir of a doubling.
+const upperKey = 2
+
 type keySet uint8
 
 const allKeys keySet = 1<<keys - 1
@@ -182,6 +185,9 @@ func (m *machine) observe() {
 	if m.observed < m.log.base {
 		m.w.checkDecided(m.log.position(m.log.base))
 	}
+	if i := slices.IndexFunc(m.log.memberships, func(m Membership) bool { return m.Partitions > 0 }); i >= 0 && m.log.memberships[i].Index <= m.commit {
+		m.w.division = m.log.memberships[i].Index
+	}
 	for _, e := range m.log.entries(min(max(m.observed, m.log.base), m.commit), m.commit) {
 		m.w.decide(e)
 	}
@@ -337,7 +343,10 @@ func (m *machine) begin(wr write) {
 	if slices.ContainsFunc(m.runs, func(r run) bool { return r.keys&wr.keys != 0 }) {
 		return
 	}
-	admitted, err := m.Admit(wr.term)
+	if wr.keys&^m.ring.keys() != 0 {
+		return
+	}
+	admitted, err := m.Admit(wr.term, m.ring.doublings)
 	tail, areAll := m.Since(wr.since)
 	earlier := slices.IndexFunc(tail, func(e Entry) bool { return wr.isRetry && m.w.effectOf(e).value == wr.value })
 	switch {
@@ -377,7 +386,8 @@ type read struct {
 }
 
 func (m *machine) beginRead(s keySet) {
-	begun, err := m.BeginRead()
+	s &= m.ring.keys()
+	begun, err := m.BeginRead(m.ring.doublings)
 	if err != nil {
 		m.w.tell(m, "refuses a read: %v", err)
 		return
@@ -400,7 +410,9 @@ func (m *machine) endReads() {
 			m.w.tell(m, "gives up a read: %v", err)
 		} else if isDone {
 			m.w.tell(m, "reads %s", showValues(r.values, r.keys))
-			m.w.counts.reads++
+			if m.w.counts.reads++; r.keys.has(upperKey) && m.w.isDividedAt(r.began) {
+				fail("a read misses the writes of the heir")
+			}
 			m.w.checkMoment(r.began, r.keys, r.values, "a read is stale, torn or undecided")
 		}
 		return isDone || err != nil
@@ -421,5 +433,10 @@ func (m *machine) list() {
 func (m *machine) checkStore() {
 	if m.disk.state.Hole == 0 && m.Node.state.Hole == 0 && !m.w.matches(m.disk.applied, allKeys, m.values()) {
 		fail(fmt.Sprintf("the store of %s has no hole, and is not the state at its applied index", m.name()))
+	}
+	if heir, isDue := m.Bequeath(1); isDue && heir.Hole == 0 && !m.w.hasForked {
+		if m.observe(); m.w.division == 0 || !m.w.matches(m.w.division, 1<<upperKey, m.values()) {
+			fail(fmt.Sprintf("the heir of %s has no hole, and lacks a write", m.name()))
+		}
 	}
 }

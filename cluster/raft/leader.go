@@ -60,6 +60,7 @@ func (n *Node) becomeLeader() {
 		n.appendMembership(n.foundingMembers())
 	} else {
 		n.propose(Entry{})
+		n.divide()
 	}
 	n.candidacy, n.leadership, n.voteAt = nil, l, l.first
 	n.trackFollowers()

@@ -13,7 +13,7 @@ type departure struct {
 
 // AskToLeave asks the leader once whether the log does without this node.
 func (n *Node) AskToLeave() {
-	if n.target.Has(n.config.Self) {
+	if n.target.Has(n.config.Self) || n.state.AwaitsOrigin {
 		return
 	}
 	for _, id := range n.target.Replicas {

@@ -19,6 +19,8 @@ import (
 type Target struct {
 	// Epoch is higher for each newer ring.
 	Epoch ring.Epoch
+	// Partitions is how many the ring has.
+	Partitions int
 	// Replicas become members as soon as they answer. The host lets no other node campaign.
 	Replicas []ring.NodeID
 	// Partner is 0, or the other node of a move. It becomes a member once it has no hole.
@@ -46,8 +48,10 @@ func (t *Target) Has(id ring.NodeID) bool { return id == t.Partner || slices.Con
 type Membership struct {
 	Index Index
 	// Epoch is that of the Target for which it was made.
-	Epoch   ring.Epoch
-	Members []ring.NodeID
+	Epoch ring.Epoch
+	// Partitions never falls; see division.go.
+	Partitions int
+	Members    []ring.NodeID
 }
 
 // Has reports whether a node is a member.
@@ -92,11 +96,13 @@ func (n *Node) SetTarget(t Target) {
 		n.departure = departure{since: t.Epoch}
 	}
 	switch n.target = t; {
+	case n.state.AwaitsOrigin:
 	case n.state.Standing == Abstains:
 		n.reviewRecall()
 	case n.candidacy != nil:
 		n.countVotes()
 	case n.leadership != nil:
+		n.divide()
 		n.trackFollowers()
 	}
 }
@@ -209,7 +215,7 @@ func (n *Node) progressAt(id ring.NodeID) (stored, whole Index) {
 // appendMembership appends an empty entry, from which on some members hold.
 func (n *Node) appendMembership(members []ring.NodeID) {
 	at := n.propose(Entry{})
-	n.noteMembership(Membership{at.Index, n.target.Epoch, members})
+	n.noteMembership(Membership{at.Index, n.target.Epoch, max(n.target.Partitions, n.Partitions()), members})
 }
 
 // noteMembership follows the entry of a membership.

@@ -16,11 +16,28 @@ type placement struct {
 	partner, from ring.NodeID
 	isSwitched    bool
 	dead          []ring.NodeID
+	doublings     int // stands for the number of partitions, of which only the order counts
+}
+
+// keys returns those of the log.
+func (p placement) keys() keySet {
+	if p.doublings > 0 {
+		return allKeys &^ (1 << upperKey)
+	}
+	return allKeys
+}
+
+// double makes a ring with more partitions, unless some move.
+func (w *world) double() {
+	if next := w.ring; next.partner == 0 {
+		next.doublings++
+		w.setRing(next)
+	}
 }
 
 func (p placement) target() Target {
 	isInCluster := func(id ring.NodeID) bool { return !slices.Contains(p.dead, id) }
-	return Target{Epoch: p.epoch, Replicas: p.replicas, Partner: p.partner, IsInCluster: isInCluster, HasLosses: len(p.dead) > 0}
+	return Target{Epoch: p.epoch, Partitions: p.doublings, Replicas: p.replicas, Partner: p.partner, IsInCluster: isInCluster, HasLosses: len(p.dead) > 0}
 }
 
 func without(ids []ring.NodeID, id ring.NodeID) []ring.NodeID {

@@ -14,7 +14,7 @@ import (
 	"kvstore/tests/need"
 )
 
-const invariants = 18
+const invariants = 19
 
 // allRules reads the rules from their declaration, so that no test forgets a new one.
 func allRules(t *testing.T) (rules []Rule) {
@@ -63,10 +63,12 @@ func TestSearchFindsMutants(t *testing.T) {
 		OnlyDecided, RefuseLowerTerms, StoreBeforeAck, StoreOwnCopy, AdoptLatestLog, LeaderApplied, LeaderWhole, JumpToDecided,
 		SourceApplied, SameHole, CountVoters, ReadCommitted, ReadConfirmed, ReadIndexIsLast, ReadApplied, ReadWhole,
 		RetryNeedsTail, RunAfterHorizon, AgreeApplied, NeverAhead, HoleUntilLast, ListApplied, NoLateRefusal,
+		RunBeforeDivision, ReadBeforeDivision, BequeathApplied, BequeathHole,
 	} {
+		doubles := strings.Contains(string(rule), "division") || strings.Contains(string(rule), "bequeath")
 		t.Run(fmt.Sprint(rule), func(t *testing.T) {
 			for seed := range uint64(most) {
-				if _, what := runSearch(setup{replicas: 3}, Testing{Without: rule, Unchecked: true}, seed); what != "" {
+				if _, what := runSearch(setup{replicas: 3, doubles: doubles}, Testing{Without: rule, Unchecked: true}, seed); what != "" {
 					return
 				}
 			}

@@ -36,6 +36,8 @@ type State struct {
 	Repaired Index
 	// Horizon is the latest one that the log has had.
 	Horizon hlc.Timestamp
+	// AwaitsOrigin says that the log is an heir that has not begun; see division.go.
+	AwaitsOrigin bool
 }
 
 // Node is one replica of a partition's log.
@@ -87,7 +89,7 @@ func New(c Config, t Target, s State, applied Index, tail []Entry) *Node {
 	n.assert(base <= applied && applied <= n.log.last(), "2: the tail on the disk does not continue the store")
 	n.state.Terms, n.state.Memberships, n.departure.since = nil, nil, t.Epoch
 	n.out = output{written: n.log.last(), stored: n.log.last(), handed: applied}
-	if s.Standing == Abstains {
+	if s.Standing == Abstains && !s.AwaitsOrigin {
 		n.beginRecall()
 	}
 	return n
@@ -113,6 +115,7 @@ func (n *Node) Commit() Index { return n.commit }
 // Step takes a message of another node. That need not be in the target, nor a member, because both may be old here.
 func (n *Node) Step(m *Message) {
 	switch {
+	case n.state.AwaitsOrigin:
 	case m.Type == MsgRecall:
 		n.serveRecall(m)
 	case m.Type == MsgRecallReply:
@@ -170,6 +173,7 @@ func (n *Node) raise(term vclock.Term) bool {
 // replicas have nothing to learn sends nothing.
 func (n *Node) Tick() {
 	switch {
+	case n.state.AwaitsOrigin:
 	case n.state.Standing == Abstains:
 		n.askRecall()
 	case n.candidacy != nil:

@@ -20,17 +20,25 @@ type Run struct {
 	// IsDurable is that of its entries.
 	IsDurable bool
 
-	term vclock.Term
+	term       vclock.Term
+	partitions int
 }
 
-// Admit comes before a write reads its keys. The term is the one for which the write is meant.
-func (n *Node) Admit(term vclock.Term) (Run, error) {
+// Partitions returns those of Admit.
+func (r Run) Partitions() int { return r.partitions }
+
+// Admit comes before a write reads its keys. The term is the one for which the write is meant. It has chosen this log by a
+// ring with so many partitions.
+func (n *Node) Admit(term vclock.Term, partitions int) (Run, error) {
 	if !n.IsServing() || term != n.state.Term && n.keeps(NamedTerm) {
+		return Run{}, ErrNotLeader
+	}
+	if partitions < n.Partitions() && n.keeps(RunBeforeDivision) {
 		return Run{}, ErrNotLeader
 	}
 	n.assert(n.applied >= n.leadership.first && n.state.Hole == 0, "5: a leader serves although its store lacks entries")
 	n.assert(term == n.state.Term, "11: a write runs in a term that it does not name")
-	return Run{term: n.state.Term}, nil
+	return Run{term: n.state.Term, partitions: partitions}, nil
 }
 
 // Since returns the entries of the tail after an index, and whether it reaches back that far. They never change. Before a retry,
@@ -43,12 +51,13 @@ func (n *Node) Since(i Index) (entries []Entry, areAll bool) {
 // holds the keys. After a success, only Outcome can say that the write has had no effect.
 func (n *Node) Propose(r Run, at hlc.Timestamp, effects []byte) (Position, error) {
 	switch {
-	case !n.IsServing(), r.term != n.state.Term && n.keeps(RunInItsTerm):
+	case !n.IsServing(), r.term != n.state.Term && n.keeps(RunInItsTerm), r.partitions < n.Partitions() && n.keeps(RunBeforeDivision):
 		return Position{}, ErrNotLeader
 	case at <= n.state.Horizon && n.keeps(RunAfterHorizon):
 		return Position{}, ErrBeforeHorizon
 	}
 	n.assert(r.term == n.state.Term, "1: a run builds on the state of an earlier term")
+	n.assert(r.partitions >= n.Partitions(), "19: a run follows a division that it does not know")
 	n.assert(at > n.state.Horizon, "12: an effect follows a later horizon")
 	return n.propose(Entry{IsDurable: r.IsDurable, Data: effects}), nil
 }

@@ -31,25 +31,33 @@ type Read struct {
 	// follower it reads the store after that.
 	IsAtLeader bool
 
-	term  vclock.Term
-	round uint64
-	index Index // at a follower: the leader's answer; 0 before that
+	partitions uint16 // at a follower
+	term       vclock.Term
+	round      uint64
+	index      Index // at a follower: the leader's answer; 0 before that
 }
 
 // IsAfter reports whether r waits for a later round than another read of its term.
 func (r Read) IsAfter(other Read) bool { return r.round > other.round }
 
-// BeginRead begins a read. A read before a write of the same client needs none: the commit of that write confirms both.
-func (n *Node) BeginRead() (Read, error) {
+// BeginRead begins a read, by a ring with so many partitions. A read before a write of the same client needs none: the commit of
+// that write confirms both.
+func (n *Node) BeginRead(partitions int) (Read, error) {
 	switch {
+	case n.isDividedFor(partitions):
 	case n.IsServing():
 		return Read{IsAtLeader: true, term: n.state.Term, round: n.leadership.rounds.want()}, nil
 	case n.state.Hole != 0 && n.keeps(ReadWhole):
 		return Read{}, ErrHole
 	case n.upstream != nil:
-		return Read{term: n.state.Term, round: n.upstream.reads.want()}, nil
+		return Read{partitions: uint16(partitions), term: n.state.Term, round: n.upstream.reads.want()}, nil
 	}
 	return Read{}, ErrNoLeader
+}
+
+// isDividedFor reports whether an heir may have the keys of a read by now.
+func (n *Node) isDividedFor(partitions int) bool {
+	return partitions < n.Partitions() && n.keeps(ReadBeforeDivision)
 }
 
 // CheckRead reports whether a read may be answered. touched is the last unapplied entry on its keys, or 0. At the leader
@@ -60,6 +68,8 @@ func (n *Node) CheckRead(r *Read, touched Index) (isDone bool, _ error) {
 		return false, ErrNoLeader
 	case r.IsAtLeader:
 		return n.checkLeaderRead(r, touched), nil
+	case n.isDividedFor(int(r.partitions)):
+		return false, ErrNoLeader
 	case n.state.Hole != 0 && n.keeps(ReadWhole):
 		return false, ErrHole
 	}

@@ -68,6 +68,11 @@ const (
 	ElectByLatestLog  Rule = "elect-by-latest-log"
 	ChangeWhenApplied Rule = "change-when-applied"
 	ChangeInOwnTerm   Rule = "change-in-own-term"
+
+	RunBeforeDivision  Rule = "run-before-division" // 19
+	ReadBeforeDivision Rule = "read-before-division"
+	BequeathApplied    Rule = "bequeath-applied"
+	BequeathHole       Rule = "bequeath-hole"
 )
 
 // Testing has switches for tests. They work only in the build with invariants.

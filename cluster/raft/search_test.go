@@ -20,20 +20,20 @@ var (
 type setup struct {
 	// With spare machines, the replicas move.
 	replicas, spares int
-	isLazy           bool
+	isLazy, doubles  bool
 	// forks lets any number of replicas lose their disks unnoticed. No history holds then, but no replica may panic.
 	forks bool
 }
 
 func (s setup) String() string {
-	return fmt.Sprintf("%d replicas, %d spares, lazy %v, forks %v", s.replicas, s.spares, s.isLazy, s.forks)
+	return fmt.Sprintf("%d replicas, %d spares, lazy %v, doubles %v, forks %v", s.replicas, s.spares, s.isLazy, s.doubles, s.forks)
 }
 
 // search is one seeded run: a storm of faults, then the death of a minority, then its return.
 type search struct {
 	*world
 	*rand.Rand
-	moves bool
+	moves, doubles bool
 	// late has packets that wait for long, perhaps for several terms.
 	late      []packet
 	lateOneIn int
@@ -91,6 +91,7 @@ func searchAll(t *testing.T, seeds uint64) map[setup]counts {
 		{replicas: 1}, {replicas: 2}, {replicas: 4},
 		{replicas: 3, spares: 2}, {replicas: 3, spares: 2, isLazy: true}, {replicas: 3, spares: 2, forks: true},
 		{replicas: 1, spares: 3}, {replicas: 5, spares: 2},
+		{replicas: 3, doubles: true}, {replicas: 3, doubles: true, isLazy: true}, {replicas: 3, spares: 2, doubles: true},
 	} {
 		for seed := *fromSeed; seed < *fromSeed+seeds; seed++ {
 			c, what := runSearch(s, Testing{}, seed)
@@ -112,7 +113,7 @@ func runSearch(s setup, switches Testing, seed uint64) (counts, string) {
 	r := rand.New(rand.NewPCG(seed, uint64(s.replicas)))
 	size := int64(1 + r.IntN(2)*r.IntN(8)*entryOverhead)
 	c := Config{FlushesLazily: s.isLazy, MessageSize: size, Window: size << r.IntN(6), Testing: switches}
-	run := &search{world: newWorld(s.replicas, s.spares, c), Rand: r, moves: s.spares > 0, lateOneIn: 8 << r.IntN(4)}
+	run := &search{world: newWorld(s.replicas, s.spares, c), Rand: r, moves: s.spares > 0, doubles: s.doubles, lateOneIn: 8 << r.IntN(4)}
 	what := caught(func() {
 		run.hasForked = s.forks
 		if run.storm(); s.forks {
@@ -360,6 +361,8 @@ func (s *search) take(m *machine, what step) {
 		}
 		m.leave()
 		s.continueMove()
+	case what == plansMove && s.doubles && s.IntN(64) == 0:
+		s.double()
 	case what == plansMove && s.moves && s.IntN(4) == 0:
 		s.planMove(m)
 	case what == repairs && peer != m && s.reaches(m, peer) && m.target.Has(m.id):
@@ -383,6 +386,7 @@ func (s *search) take(m *machine, what step) {
 func (s *search) submit(from *machine, isRetry bool) {
 	s.count++
 	wr := write{since: from.Commit(), effect: effect{keys: s.fewKeys() | 1<<s.IntN(keys), deletes: s.fewKeys(), value: s.count}}
+	wr.keys = max(wr.keys&from.ring.keys(), 1)
 	if isRetry && len(s.writes) > 0 {
 		i := max(len(s.writes)-1-s.IntN(4), 0)
 		if late := slices.DeleteFunc(s.lateWrites(), func(w *write) bool { return w == nil }); len(late) > 0 && s.IntN(2) == 0 {

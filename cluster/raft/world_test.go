@@ -70,6 +70,7 @@ type world struct {
 	// A replica has collected tombstones up to horizon, when it had applied collectedAt.
 	horizon     hlc.Timestamp
 	collectedAt Index
+	division    Index // the decided entry of the first doubling, or 0
 	// hasForked says that a majority has lost data unnoticed, so that no history is to be checked.
 	hasForked bool
 	counts    counts
@@ -200,7 +201,9 @@ func (w *world) blackOut(kept func(*machine) int) {
 			count++
 		}
 	}
-	w.history, w.states = w.history[:count], w.states[:count+1]
+	if w.history, w.states = w.history[:count], w.states[:count+1]; w.division > w.decided() {
+		w.division = 0
+	}
 }
 
 // wipe gives a machine an empty disk. Like a fill, it starts with a hole where the others have collected tombstones. It
@@ -247,6 +250,8 @@ func (w *world) collect() bool {
 
 func (w *world) decided() Index { return Index(len(w.history)) }
 
+func (w *world) isDividedAt(i Index) bool { return w.division != 0 && w.division <= i && !w.hasForked }
+
 func (w *world) effectOf(e Entry) effect {
 	if e.Data == nil {
 		return effect{}
@@ -269,6 +274,8 @@ func (w *world) decide(e Entry) {
 		fail("a write builds on a wrong value")
 	case did.keys != 0 && slices.ContainsFunc(w.history, func(d Entry) bool { return w.effectOf(d).value == did.value }):
 		fail("a write runs twice")
+	case did.keys.has(upperKey) && w.isDividedAt(e.Index):
+		fail("a write passes the heir")
 	case slices.Contains(w.refused, e.Position):
 		fail("a refused write takes effect")
 	}

@@ -78,6 +78,7 @@ func (l *Log) runApplier() {
 		case <-l.applier.wake:
 		}
 		err := l.apply(&step)
+		l.bequeath()
 		l.o.EndTurn()
 		if missing, ok := errors.AsType[*replica.MissingBase](err); ok {
 			if err = l.pullBase(l.o.Work.Context(), missing); err == nil {

@@ -55,7 +55,8 @@ func CatchUpAll(ctx context.Context, logs []*Log) []error {
 
 // knowsLeader reports whether Sync can begin. The caller holds mu.
 func (l *Log) knowsLeader() bool {
-	return l.node.IsServing() || l.node.Leader() != 0 && l.node.Leader() != l.o.Self
+	isLed := l.node.IsServing() || l.node.Leader() != 0 && l.node.Leader() != l.o.Self
+	return isLed && l.node.Partitions() <= int(l.set.adopted.Load())
 }
 
 // callForLeader has all replicas want a leader. The one that is elected may have ended its tenure, which only it knows.

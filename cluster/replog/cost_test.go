@@ -13,11 +13,11 @@ func TestRequestsAllocateNothingOfTheirOwn(t *testing.T) {
 		term := leader.Status().Term
 		var run replog.Run
 		allocations := testing.AllocsPerRun(10_000, func() {
-			run, _ = leader.Admit(term)
+			run, _ = leader.Admit(term, partitions)
 			if _, err := run.Propose(payload); err != nil {
 				c.Fatal(err)
 			}
-			read, _ := leader.BeginRead()
+			read, _ := leader.BeginRead(partitions)
 			both, _ := run.Mark(0).Join(read)
 			leader.Await(both, waiter, 0)
 		})

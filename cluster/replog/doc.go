@@ -5,7 +5,7 @@
 //
 // # The life of a write
 //
-//	run, err := log.Admit(term)                         // after an error: AwaitAdmission, or go to Leader
+//	run, err := log.Admit(term, partitions)             // after an error: AwaitAdmission, or go to Leader
 //	...                                                 // a replica.Task or Group runs, with &run as its Proposer
 //	mark := run.Mark(scratch.Pending())                 // also if the run has had no effect
 //	if log.Await(mark, session, id) == Pending {        // then session.Decided(id, outcome) follows
@@ -22,8 +22,8 @@
 //
 // # The life of a read
 //
-//	mark, err := log.BeginRead()       // one serves all commands that have arrived before it
-//	...                                // log.Store().TryRead, Read or NewView
+//	mark, err := log.BeginRead(partitions) // one serves all commands that have arrived before it
+//	...                                    // log.Store().TryRead, Read or NewView
 //	mark = mark.Seen(scratch.Pending())
 //
 // Its reply waits like that of a write. A session joins the marks of a packet (Mark.Join), and waits once for all.
@@ -60,6 +60,7 @@
 //
 // The logs of a node form a Set. Each has its own leader and indexes. They share turns, and so flushes and system calls. A
 // transaction on several of them votes and applies by entries (AdmitDecided); package journal has its rules.
+// A doubling gives each log an heir (division.go).
 //
 // # Concurrency
 //

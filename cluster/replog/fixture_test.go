@@ -33,7 +33,7 @@ import (
 )
 
 // partition is not 0, so that a test notices where the number is missing.
-const partition = 5
+const partition, partitions = 5, 8
 
 // cluster is some replicas with real engines, in a bubble of synctest. The test elects their leaders.
 type cluster struct {
@@ -105,6 +105,7 @@ func runCluster(t *testing.T, s settings, test func(c *cluster)) {
 			c.machines = append(c.machines, &machine{c: c, id: ring.NodeID(i + 1), disk: vfs.NewMem()})
 			c.target.Replicas = append(c.target.Replicas, ring.NodeID(i+1))
 		}
+		c.target.Partitions = partitions
 		c.target.IsInCluster = func(ring.NodeID) bool { return true }
 		for _, m := range c.machines {
 			m.start()
@@ -162,12 +163,16 @@ func (m *machine) start() {
 	p.later = make(map[ring.NodeID][]packet)
 	p.replica = replica.New(engine.Store{DB: db}, replica.Options{Workers: 1, Corrupt: engine.IsDamage})
 	p.flusher = flush.New(flushedLog{db}, !c.isLazy)
-	err = p.logs.Open(replog.Options{
-		Partition: partition, Self: m.id, Target: c.target, DB: db, Replica: p.replica, Flusher: p.flusher,
+	options := replog.Options{
+		Self: m.id, Target: c.target, DB: db, Replica: p.replica, Flusher: p.flusher,
 		Cluster: c.id, Incarnation: m.incarnation, IsOriginal: !m.isEmptied, Transport: p, Stores: p, Tenures: p, Clock: p.clock, Replied: func(replog.Signature) {}, EndTurn: p.endTurn,
 		Limits: c.limits, Work: p.work, Logger: zerolog.New(m).Level(zerolog.ErrorLevel),
-	})
-	c.must(err)
+	}
+	c.must(p.logs.Follow(partitions, func(n ring.Partition) replog.Options {
+		options.Partition, options.IsDue = n, n == partition
+		return options
+	}))
+	p.logs.Adopted(partitions)
 	m.isEmptied, p.Log = false, p.logs.Of(partition)
 	p.opened.Store(p.Log)
 	m.process.Store(p)
@@ -369,7 +374,7 @@ func (p *process) run(name, value string, signs ...replog.Signature) (saw string
 	for _, s := range signs {
 		w.signatures.Add(s)
 	}
-	if w.Run, err = p.Admit(w.term); err != nil {
+	if w.Run, err = p.Admit(w.term, partitions); err != nil {
 		return "", replog.Mark{}, err
 	}
 	p.replica.Do(w)

@@ -18,7 +18,7 @@ type Stores interface {
 	// Compare gives the local store all that another one had at the call.
 	Compare(ctx context.Context, p ring.Partition, with ring.NodeID) error
 	// Pull does that for one key. It also works while the local store is damaged, or being filled.
-	Pull(ctx context.Context, p ring.Partition, k replica.Key, from ring.NodeID) error
+	Pull(ctx context.Context, k replica.Key, from ring.NodeID) error
 }
 
 // longestPause bounds the pause between attempts to close a hole, which doubles.
@@ -56,7 +56,7 @@ func (l *Log) runMender() {
 // mends reports whether the store has a hole that is to be closed now.
 func (l *Log) mends() bool {
 	s := l.Status()
-	return s.HasHole && (s.IsReplica || l.entering.Load() > 0)
+	return s.HasHole && !s.AwaitsOrigin && (s.IsReplica || l.entering.Load() > 0)
 }
 
 // compare makes one attempt. After a success the hole may still last until the log has caught up with the store.
@@ -64,7 +64,7 @@ func (l *Log) compare(ctx context.Context) error {
 	copies := l.survey(ctx, 0)
 	l.mu.Lock()
 	comparison, ok := l.node.BeginComparison(copies)
-	if l.mu.Unlock(); !ok {
+	if l.mu.Unlock(); !ok || l.hasWaitingHeir() {
 		return errNoSources
 	}
 	var now []raft.Copy
@@ -73,6 +73,9 @@ func (l *Log) compare(ctx context.Context) error {
 			return err
 		}
 		now = append(now, l.ask(ctx, source.ID, 0))
+	}
+	if l.hasWaitingHeir() {
+		return errNoSources
 	}
 	l.mu.Lock()
 	l.node.EndComparison(comparison, now)
@@ -87,18 +90,19 @@ func (l *Log) pullBase(ctx context.Context, missing *replica.MissingBase) error 
 	if !l.Status().HasHole {
 		l.OpenHole()
 	}
+	l.openHoleOfHeirs()
 	copies, failure := l.survey(ctx, 0), error(nil)
 	for _, source := range copies {
 		if !l.maySkipPart(missing.Index, source) {
 			continue
 		}
-		if failure = l.o.Stores.Pull(ctx, l.o.Partition, missing.Key, source.ID); failure == nil && l.ask(ctx, source.ID, 0).Edition == source.Edition {
+		if failure = l.o.Stores.Pull(ctx, missing.Key, source.ID); failure == nil && l.ask(ctx, source.ID, 0).Edition == source.Edition {
 			l.store.LeaveOut(missing.Key, uint64(source.Applied)) // only an absent key still lacks a base up to there
 			return nil
 		}
 	}
 	for _, source := range copies {
-		failure = cmp.Or(l.o.Stores.Pull(ctx, l.o.Partition, missing.Key, source.ID), failure)
+		failure = cmp.Or(l.o.Stores.Pull(ctx, missing.Key, source.ID), failure)
 	}
 	return errors.Join(missing, failure)
 }

@@ -56,7 +56,7 @@ func (p *process) takesRepairOf(ctx context.Context, other *process) (bool, erro
 	return p.opened.Load().TakesRepair(ctx, reflects)
 }
 
-func (p *process) Pull(ctx context.Context, partition ring.Partition, _ replica.Key, from ring.NodeID) error {
+func (p *process) Pull(ctx context.Context, _ replica.Key, from ring.NodeID) error {
 	return p.Compare(ctx, partition, from)
 }
 
@@ -140,7 +140,7 @@ func TestOnlyAStoreWithAHoleTakesRecordsAheadOfItsLog(t *testing.T) {
 func TestReplicaAgreesToAHorizonOnceItHasAppliedIt(t *testing.T) {
 	runCluster(t, shortTail, func(c *cluster) {
 		leader, follower, withHole := c.at(0), c.at(1), c.jump(2)
-		run, err := leader.Admit(c.term)
+		run, err := leader.Admit(c.term, partitions)
 		c.must(err)
 		horizon, err := follower.clock.Now()
 		c.must(err)

@@ -45,6 +45,15 @@ type names struct {
 	barred hlc.Timestamp
 	// riders has the signatures that answer clients of this node. It belongs to the driver.
 	riders []Signature
+	// origin is nil, or the log whose heir this one has become in this process. It has no name after inherited.
+	origin    *Log
+	inherited hlc.Timestamp
+}
+
+// inherit follows the beginning of an heir. The caller holds the mutexes of both logs.
+func (n *names) inherit(origin *Log) {
+	n.passed, n.barred = append(n.passed[:0], passedNames{}), origin.waits.names.barred
+	n.origin, n.inherited = origin, origin.o.Clock.Last()
 }
 
 // passedNames says that no entry up to an index has a later name than a time.
@@ -80,7 +89,8 @@ func (l *Log) passNames() {
 		}
 	}
 	entries, areAll := l.node.Since(last.index)
-	if len(n.passed) == 0 || !areAll || last.index > commit {
+	mayHaveOrigin := last.index == 0 && n.origin == nil && l.node.Copy().Hole != 0
+	if hasMissed := !areAll || mayHaveOrigin; len(n.passed) == 0 || hasMissed || last.index > commit {
 		// This process has not seen some entries. Its clock has passed their names, because each message brings that of its sender.
 		now := l.o.Clock.Last()
 		n.passed, n.barred = append(n.passed[:0], passedNames{commit, now}), now
@@ -120,6 +130,7 @@ func (l *riders) Decided(uint64, Outcome) {
 // search is a part of the tail in which some names are looked up.
 type search struct {
 	entries []raft.Entry
+	earlier [][]raft.Entry // of the origins
 	// complete has, for each name, whether no entry before these has it.
 	complete []bool
 }
@@ -134,7 +145,21 @@ func (l *Log) beginSearch(asked []Name, cleared raft.Index) (s search) {
 		from, s.complete = min(from, since), append(s.complete, areAll && (isKnown || cleared > 0))
 	}
 	s.entries, _ = l.node.Since(from)
+	if n := &l.waits.names; n.origin != nil && cleared == 0 && slices.ContainsFunc(asked, func(a Name) bool { return a.Time <= n.inherited }) {
+		s.addOrigin(n, asked)
+	}
 	return s
+}
+
+// addOrigin extends a search to the log that had the keys before a doubling.
+func (s *search) addOrigin(n *names, asked []Name) {
+	n.origin.mu.Lock()
+	defer n.origin.mu.Unlock()
+	before := n.origin.beginSearch(asked, 0)
+	s.earlier = append(before.earlier, before.entries)
+	for i, name := range asked {
+		s.complete[i] = s.complete[i] && (before.complete[i] || name.Time > n.inherited)
+	}
 }
 
 // findings returns one for each name, and whether the entries bar any of them.
@@ -146,16 +171,27 @@ func (s search) findings(asked []Name) (found []Finding, hasBar bool) {
 			found[i].Fate = NotRun
 		}
 	}
-	for i := range s.entries {
-		for sign := range signaturesIn(signaturesOf(s.entries[i].Data)) {
-			if at, isAsked := places[sign.Name]; isAsked && sign.isBar {
-				hasBar = true
-			} else if isAsked {
-				found[at] = Finding{Ran, sign.Reply}
-			}
+	for sign := range s.signatures {
+		if at, isAsked := places[sign.Name]; isAsked && sign.isBar {
+			hasBar = true
+		} else if isAsked {
+			found[at] = Finding{Ran, sign.Reply}
 		}
 	}
 	return found, hasBar
+}
+
+// signatures yields those of all entries.
+func (s search) signatures(yield func(Signature) bool) {
+	for _, entries := range append(s.earlier, s.entries) {
+		for i := range entries {
+			for sign := range signaturesIn(signaturesOf(entries[i].Data)) {
+				if !yield(sign) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // Recall looks for some names in the committed entries of this replica. Only the fate Ran is final. No entry up to cleared has
@@ -172,7 +208,7 @@ func (l *Log) Recall(asked []Name) (found []Finding, cleared raft.Index) {
 }
 
 // Inquire bars some names, and returns their fates and the index of the bar. These hold once that entry is committed. cleared
-// is from Recall at any replica, or 0. The errors are those of Propose.
+// is from Recall at any replica of this log, or 0. The errors are those of Propose.
 func (r *Run) Inquire(asked []Name, cleared raft.Index) (found []Finding, index uint64, err error) {
 	l, bars := r.log, Signatures{}
 	for _, name := range asked {

@@ -22,7 +22,7 @@ func (p *process) newName() replog.Name {
 func (p *process) inquire(cleared raft.Index, names ...replog.Name) string {
 	p.c.Helper()
 	term := p.Status().Term
-	run, err := p.Admit(term)
+	run, err := p.Admit(term, partitions)
 	p.c.must(err)
 	found, _, err := run.Inquire(names, cleared)
 	p.c.must(err)

@@ -24,9 +24,10 @@ import (
 type Options struct {
 	Partition ring.Partition
 	Self      ring.NodeID
-	// Target is that of the present ring. IsEntrant says that this node has not been a replica since the partition was empty.
-	Target    raft.Target
-	IsEntrant bool
+	// Target is that of the present ring. IsDue says that this node needs the log by that ring. IsEntrant says that it has not been
+	// a replica since the partition was empty.
+	Target           raft.Target
+	IsDue, IsEntrant bool
 
 	DB      *storage.DB
 	Replica *replica.Replica
@@ -74,6 +75,8 @@ type Log struct {
 	store  *replica.Log
 	// edition names this process in messages.
 	edition uint64
+	// firstPartitions is how many the ring had when the log began here. Each later half of its keys is an heir; see division.go.
+	firstPartitions int
 
 	// These change under mu, and may be read without it.
 	roster   atomic.Pointer[roster]
@@ -117,16 +120,23 @@ type Status struct {
 	HasHole bool
 	// IsDamaged says that some keys cannot be read until they are repaired. A leader serves the others, and looks for a successor.
 	IsDamaged bool
+	// AwaitsOrigin says that the log of the partition before a doubling still has the keys.
+	AwaitsOrigin bool
+	// Partitions is raft.Node.Partitions.
+	Partitions int
 }
+
+// ServesIn is IsServing in a term.
+func (s Status) ServesIn(term vclock.Term) bool { return s.IsServing && s.Term == term }
 
 // tickEvery is the time after which a question without an answer is repeated.
 const tickEvery = 100 * time.Millisecond
 
 // newLog loads the log of a partition from its stream, or begins a new one.
-func (s *Set) newLog(o Options, stream storage.Stream) (*Log, error) {
+func (s *Set) newLog(o Options, stream storage.Stream, isHeir bool) (*Log, error) {
 	o.Limits.ensureDefaults()
 	l := &Log{o: o, set: s, logger: o.Logger.With().Uint16("partition", uint16(o.Partition)).Logger(), edition: max(rand.Uint64(), 1)}
-	state, applied, tail, err := l.load(stream)
+	state, applied, tail, err := l.load(stream, isHeir)
 	if err != nil {
 		return nil, err
 	}
@@ -186,6 +196,7 @@ func (l *Log) noteChange() {
 	n, was := l.node, l.Status()
 	now := Status{Term: n.Term(), Leader: n.Leader(), IsServing: n.IsServing(), HasHole: n.Copy().Hole != 0, IsDamaged: l.isDamaged}
 	now.IsReplica = slices.Contains(l.roster.Load().target.Replicas, l.o.Self)
+	now.AwaitsOrigin, now.Partitions = n.AwaitsOrigin(), n.Partitions()
 	l.waits.hasNews = true
 	l.markDue()
 	l.endAwaits()

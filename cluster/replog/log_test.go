@@ -137,7 +137,7 @@ func TestWaitsEndInOrderAfterAMajorityHasAnswered(t *testing.T) {
 		write := leader.propose("key", "value")
 		saw, readOfIt, err := leader.run("key", "")
 		c.must(err)
-		otherRead, err := leader.BeginRead()
+		otherRead, err := leader.BeginRead(partitions)
 		c.must(err)
 		for id, m := range []replog.Mark{write, readOfIt, otherRead} {
 			leader.Await(m, waiter, uint64(id))
@@ -163,11 +163,11 @@ func TestJoinedMarkWaitsForItsLatestRead(t *testing.T) {
 	runCluster(t, settings{}, func(c *cluster) {
 		leader := c.at(0)
 		write := leader.propose("key", "value")
-		early, _ := leader.BeginRead()
+		early, _ := leader.BeginRead(partitions)
 		leader.expect(write, replog.Done)
 		leader.expect(early, replog.Done)
 		leader.isCutOff.Store(true)
-		late, _ := leader.BeginRead()
+		late, _ := leader.BeginRead(partitions)
 		for _, pair := range [][2]replog.Mark{{write, late}, {early, late}, {late, early}, {late, write}} {
 			joined, _ := pair[0].Join(pair[1])
 			leader.expect(joined, replog.Pending)

@@ -74,23 +74,24 @@ func (m Mark) Join(later Mark) (_ Mark, ok bool) {
 	return m, true
 }
 
-// BeginRead comes before the leader reads the newest state, through Store. It fails with raft.ErrNotLeader.
-func (l *Log) BeginRead() (Mark, error) {
+// BeginRead comes before the leader reads the newest state, through Store. partitions is that of Admit. It fails with raft.ErrNotLeader, or
+// raft.ErrNoLeader.
+func (l *Log) BeginRead(partitions int) (Mark, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.node.IsServing() {
 		return Mark{}, raft.ErrNotLeader
 	}
-	return l.beginRead(readNewest)
+	return l.beginRead(readNewest, partitions)
 }
 
-// Sync returns a mark that is Done once this replica's store has all writes that were acknowledged before the call. It
-// works at followers too, and fails with raft.ErrNoLeader or raft.ErrHole.
+// Sync returns a mark that is Done once this replica's store has all writes that were acknowledged before the call, in its partition
+// of the adopted ring. It works at followers too, and fails with raft.ErrNoLeader or raft.ErrHole.
 func (l *Log) Sync() (Mark, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.applier.hurry()
-	m, err := l.beginRead(readStore)
+	m, err := l.beginRead(readStore, int(l.set.adopted.Load()))
 	if m.seen = raft.AnyIndex; m.read.IsAtLeader {
 		m.seen = l.lastProposed()
 	}
@@ -105,8 +106,8 @@ func (l *Log) lastProposed() raft.Index {
 	return l.proposed.Index
 }
 
-func (l *Log) beginRead(kind readKind) (Mark, error) {
-	read, err := l.node.BeginRead()
+func (l *Log) beginRead(kind readKind, partitions int) (Mark, error) {
+	read, err := l.node.BeginRead(partitions)
 	if err != nil {
 		return Mark{}, err
 	}

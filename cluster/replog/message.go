@@ -17,7 +17,7 @@ import (
 //	message      type (1) ‖ flags (1) ‖ standing (1) ‖ term ‖ prev ‖ last ‖ commit ‖ stored ‖ everywhere ‖ whole
 //	             ‖ round ‖ attempt ‖ horizon ‖ terms ‖ memberships ‖ entries ‖ the data of all entries
 //	terms        count ‖ a position for each
-//	memberships  count ‖ (index ‖ epoch ‖ count ‖ an id of 8 bytes, big endian, for each member) for each
+//	memberships  count ‖ (index ‖ epoch ‖ partitions ‖ count ‖ an id of 8 bytes, big endian, for each member) for each
 //	entries      count ‖ (term ‖ length of the data) for each; their indexes follow that of prev
 //
 // For example, the leader of term 2 sends entry 8:
@@ -111,7 +111,7 @@ func appendTerms(dst []byte, terms raft.Terms) []byte {
 func appendMemberships(dst []byte, all raft.Memberships) []byte {
 	dst = appendNumbers(dst, uint64(len(all)))
 	for _, m := range all {
-		dst = appendNumbers(dst, uint64(m.Index), uint64(m.Epoch), uint64(len(m.Members)))
+		dst = appendNumbers(dst, uint64(m.Index), uint64(m.Epoch), uint64(m.Partitions), uint64(len(m.Members)))
 		for _, id := range m.Members {
 			dst = binary.BigEndian.AppendUint64(dst, uint64(id))
 		}
@@ -153,7 +153,7 @@ func readTerms(in *codec.Reader) (terms raft.Terms) {
 
 func readMemberships(in *codec.Reader) (all raft.Memberships) {
 	for range readCount(in) {
-		m := raft.Membership{Index: raft.Index(in.Uvarint()), Epoch: ring.Epoch(in.Uvarint())}
+		m := raft.Membership{Index: raft.Index(in.Uvarint()), Epoch: ring.Epoch(in.Uvarint()), Partitions: int(readAtMost(in, ring.Slots))}
 		for range readCount(in) {
 			m.Members = append(m.Members, ring.NodeID(in.Uint64()))
 		}

@@ -29,7 +29,7 @@ var example = raft.Message{
 	Suffix: raft.Suffix{Prev: at(2, 7), Entries: []raft.Entry{{Position: at(2, 8), Data: []byte("\x01abc")}}},
 }
 
-var members = raft.Memberships{{Index: 1, Epoch: 2, Members: []ring.NodeID{1 << 60}}}
+var members = raft.Memberships{{Index: 1, Epoch: 2, Partitions: 256, Members: []ring.NodeID{1 << 60}}}
 
 // complete has every field.
 var complete = raft.Message{
@@ -97,7 +97,7 @@ func FuzzFragments(f *testing.F) {
 }
 
 func FuzzRecord(f *testing.F) {
-	f.Add((&record{raft.State{Term: 3, Standing: raft.Votes, Terms: complete.Terms, Hole: 4, Repaired: 5, Horizon: 6}, 9, 7, true}).append(nil))
+	f.Add((&record{raft.State{Term: 3, Standing: raft.Votes, Terms: complete.Terms, Hole: 4, Repaired: 5, Horizon: 6}, 9, 7, true, 8}).append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := parseRecord(b)
 		if err != nil {
@@ -110,9 +110,9 @@ func FuzzRecord(f *testing.F) {
 }
 
 func TestLayoutOfTheState(t *testing.T) {
-	want := record{raft.State{Term: 3, Standing: raft.Votes, Terms: complete.Terms, Memberships: members, Hole: 4, Repaired: 5, Horizon: 6}, 9, 7, true}
+	want := record{raft.State{Term: 3, Standing: raft.Votes, Terms: complete.Terms, Memberships: members, Hole: 4, Repaired: 5, Horizon: 6}, 9, 7, true, 8}
 	b := want.append(nil)
-	if got, err := parseRecord(b); err != nil || !reflect.DeepEqual(got, want) || hex.EncodeToString(b) != "0000000000000009"+"0000000000000007"+"0102"+"03040506"+"0201010205"+"010102011000000000000000" {
+	if got, err := parseRecord(b); err != nil || !reflect.DeepEqual(got, want) || hex.EncodeToString(b) != "0000000000000009"+"0000000000000007"+"010002"+"0803040506"+"0201010205"+"0101028002011000000000000000" {
 		t.Errorf("%x comes back as %+v, with %v", b, got, err)
 	}
 }

@@ -31,6 +31,7 @@ func (l *Log) SetTarget(t raft.Target) {
 	defer l.mu.Unlock()
 	l.node.SetTarget(t)
 	l.setRoster(t)
+	l.pace.isHurried = true
 	l.noteChange()
 }
 
@@ -71,8 +72,8 @@ func (l *Log) HandOver(ctx context.Context, to ring.NodeID) error {
 
 // Leave waits until the log does without this node. The store then has a hole, so the caller may drop it.
 func (l *Log) Leave(ctx context.Context) error {
-	if !l.hasBegun() {
-		return nil
+	if err := l.await(ctx, func() bool { return !l.node.AwaitsOrigin() }); err != nil || !l.hasBegun() {
+		return err
 	}
 	if err := l.awaitWithLeader(ctx, l.node.MayLeave, l.node.AskToLeave); err != nil {
 		return fmt.Errorf("%w: %w", errIsMember, err)
@@ -83,7 +84,10 @@ func (l *Log) Leave(ctx context.Context) error {
 }
 
 // MustLeave reports whether the ring does without this node, whose store still counts for the log.
-func (l *Log) MustLeave() bool { return l.hasBegun() && !l.isNamed() && !l.Status().HasHole }
+func (l *Log) MustLeave() bool {
+	s := l.Status()
+	return !l.isNamed() && (s.AwaitsOrigin || l.hasBegun() && !s.HasHole)
+}
 
 func (l *Log) hasBegun() bool { return l.Status().Term != 0 }
 

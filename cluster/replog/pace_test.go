@@ -94,7 +94,7 @@ func TestBusyLeaderHoldsEntriesButNoReads(t *testing.T) {
 			c.Errorf("the leader sends %d messages while its first trip is under way", sent)
 		}
 		began := time.Now()
-		read, err := leader.BeginRead()
+		read, err := leader.BeginRead(partitions)
 		c.must(err)
 		if leader.expect(read, replog.Done); time.Since(began) > 0 {
 			c.Errorf("a read waits for %v", time.Since(began))
@@ -108,7 +108,7 @@ func TestBusyLeaderGathersWhileItsLoopHasInput(t *testing.T) {
 	for name, end := range map[string]func(*process){
 		"the input ends": func(p *process) { p.endTurn() },
 		"the time is up": func(p *process) { time.Sleep(3 * time.Millisecond); synctest.Wait(); p.EndTurn(true) },
-		"a read arrives": func(p *process) { _, _ = p.BeginRead(); p.EndTurn(true) },
+		"a read arrives": func(p *process) { _, _ = p.BeginRead(partitions); p.EndTurn(true) },
 	} {
 		runCluster(t, settings{}, func(c *cluster) {
 			leader := c.becomeBusy(flush)

@@ -34,6 +34,7 @@ type peer struct {
 	incoming incoming
 	stored   raft.Index // by its last acknowledgement
 	flags    wire.Flags // of its last message
+	epoch    ring.Epoch // likewise
 	briskFor int        // the ticks for which its last flagBrisk still counts
 
 	// These belong to the driver. seen is the contact at the beginning of the round.
@@ -123,7 +124,7 @@ func (l *Log) Receive(from ring.NodeID, m *wire.Message) error {
 	switch {
 	case in.Failed(), m.Method > methodReceipt:
 		return errMessage
-	case !l.o.Transport.Reaches(from):
+	case !l.o.Transport.Reaches(from), l.Status().AwaitsOrigin:
 		return nil
 	case p == nil:
 		l.mu.Lock()
@@ -140,7 +141,7 @@ func (l *Log) Receive(from ring.NodeID, m *wire.Message) error {
 	if l.disk.refusesWrite {
 		return nil
 	}
-	p.flags = m.Flags
+	p.flags, p.epoch = m.Flags, m.Epoch
 	if l.markDue(); sender != p.edition {
 		p.edition = sender
 		l.forget(p)
@@ -163,7 +164,7 @@ func (l *Log) Receive(from ring.NodeID, m *wire.Message) error {
 func (l *Log) step(from *peer, encoded []byte) error {
 	m := &l.received
 	err := decode(m, encoded)
-	if err == nil && !l.ignores(m, from) {
+	if err == nil && !l.ignores(m, from) && !l.set.isFenced(m, from.epoch) {
 		m.From, m.To = from.id, l.o.Self
 		if m.Type == raft.MsgAppendReply {
 			l.noteStored(from, m.Stored)

@@ -35,10 +35,10 @@ type Run struct {
 	isDecided bool   // see AdmitDecided
 }
 
-// Admit comes before a write reads its keys. The term is that of the tenure, which the records get too. The errors are
-// raft.ErrNotLeader and ErrOverlayFull.
-func (l *Log) Admit(term vclock.Term) (Run, error) {
-	run, err := l.admit(term)
+// Admit comes before a write reads its keys. The term is that of the tenure, which the records get too. The write has chosen the log
+// by a ring with so many partitions. The errors are raft.ErrNotLeader and ErrOverlayFull.
+func (l *Log) Admit(term vclock.Term, partitions int) (Run, error) {
+	run, err := l.admit(term, partitions)
 	if err == nil && l.isOverlayFull() {
 		return Run{}, ErrOverlayFull
 	}
@@ -47,15 +47,15 @@ func (l *Log) Admit(term vclock.Term) (Run, error) {
 
 // AdmitDecided is Admit for a later step of a transaction on several partitions, which others may have decided. So neither a
 // full overlay nor a bar refuses it. Nor does a horizon: no replica agrees to one while its journal has earlier effects.
-func (l *Log) AdmitDecided(term vclock.Term) (Run, error) {
-	run, err := l.admit(term)
+func (l *Log) AdmitDecided(term vclock.Term, partitions int) (Run, error) {
+	run, err := l.admit(term, partitions)
 	run.isDecided = true
 	return run, err
 }
 
-func (l *Log) admit(term vclock.Term) (Run, error) {
+func (l *Log) admit(term vclock.Term, partitions int) (Run, error) {
 	l.mu.Lock()
-	admitted, err := l.node.Admit(term)
+	admitted, err := l.node.Admit(term, partitions)
 	if l.mu.Unlock(); err != nil {
 		return Run{}, err
 	}
@@ -145,7 +145,7 @@ func (r *Run) Mark(seen uint64) Mark {
 		r.written = 0
 		return MarkOf(raft.Position{Term: r.term, Index: written})
 	}
-	if m, err := r.log.BeginRead(); err == nil && m.term == r.term {
+	if m, err := r.log.BeginRead(r.run.Partitions()); err == nil && m.term == r.term {
 		return m.Seen(seen)
 	}
 	return Mark{term: r.term, reads: readLost}

@@ -22,14 +22,15 @@ type touches struct {
 }
 
 // BeginKeyRead returns a mark that is Done once a follower's store has all writes of a key that were acknowledged before the call.
-// The caller then reads that store, and drops the result if Status shows a hole afterwards. The errors are those of Sync.
-func (l *Log) BeginKeyRead(t ring.Token) (Mark, error) {
+// The caller then reads that store, and drops the result if Status shows a hole afterwards. partitions is that of Admit, and the
+// errors are those of Sync.
+func (l *Log) BeginKeyRead(t ring.Token, partitions int) (Mark, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.node.IsServing() { // the leader reads its overlay
 		return Mark{}, raft.ErrNoLeader
 	}
-	m, err := l.beginRead(readKey)
+	m, err := l.beginRead(readKey, partitions)
 	m.class = classOf(t)
 	return m, err
 }
@@ -46,7 +47,7 @@ func (l *Log) KnownWrites(t ring.Token) Mark {
 		case touch <= last:
 			last = touch
 		case !l.node.IsServing(): // the leader's reply may overtake the news of its commit, which a read index hurries
-			if _, err := l.beginRead(readKey); err == nil {
+			if _, err := l.beginRead(readKey, l.node.Partitions()); err == nil {
 				last = touch
 			}
 		}

@@ -115,7 +115,7 @@ func TestEntryOfAResignedLeaderMayStillCommit(t *testing.T) {
 		old := c.at(0)
 		old.isCutOff.Store(true)
 		write := old.propose("key", "value")
-		read, _ := old.BeginRead()
+		read, _ := old.BeginRead(partitions)
 		old.tenure.Store(0)
 		old.expect(read, replog.Void)
 		old.expect(write, replog.Pending)
@@ -133,7 +133,7 @@ func TestEntryOfAResignedLeaderMayStillCommit(t *testing.T) {
 func TestRunWithoutAnEffectIsVoidInALaterTerm(t *testing.T) {
 	runCluster(t, settings{}, func(c *cluster) {
 		old := c.at(0)
-		run, err := old.Admit(c.term)
+		run, err := old.Admit(c.term, partitions)
 		c.must(err)
 		c.elect(1).set("key", "which the run has not seen")
 		c.elect(0)

@@ -17,7 +17,7 @@ const applyWithin = 3 * time.Second
 // Applied returns the index up to which the store has applied entries.
 func (l *Log) Applied() (index uint64, hasHole bool) {
 	own := l.describe()
-	return uint64(own.Applied), own.Hole != 0
+	return uint64(own.Applied), own.Hole != 0 || l.Status().AwaitsOrigin
 }
 
 // AwaitApplied waits a moment until the store has the effects of all entries up to an index that is committed.

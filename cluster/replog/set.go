@@ -16,12 +16,28 @@ type Set struct {
 	// due has a bit for each partition whose log has something to do in the next turn.
 	due       [ring.Slots / 64]atomic.Uint64
 	tailBytes atomic.Int64 // of all logs
+	// adopted is the number of partitions by which the whole node goes, and fence the epoch of Fence.
+	adopted atomic.Int32
+	fence   atomic.Uint64
 }
 
 // logs is never changed in place.
 type logs struct{ all, byPartition []*Log }
 
 var noLogs logs
+
+func (ls *logs) of(p ring.Partition) *Log {
+	if int(p) < len(ls.byPartition) {
+		return ls.byPartition[p]
+	}
+	return nil
+}
+
+// add is for logs that nobody reads yet.
+func (ls *logs) add(l *Log) {
+	ls.byPartition = append(ls.byPartition, make([]*Log, max(int(l.o.Partition)+1-len(ls.byPartition), 0))...)
+	ls.all, ls.byPartition[l.o.Partition] = append(ls.all, l), l
+}
 
 func (s *Set) load() *logs {
 	if s != nil {
@@ -42,12 +58,7 @@ func (s *Set) Replicas() []*Log {
 
 // Of returns the log of a partition, or nil if this node has none. It takes no lock. A partition gets its log before
 // requests go by the ring that has it. The node keeps it when it is no replica any more.
-func (s *Set) Of(p ring.Partition) *Log {
-	if byPartition := s.load().byPartition; int(p) < len(byPartition) {
-		return byPartition[p]
-	}
-	return nil
-}
+func (s *Set) Of(p ring.Partition) *Log { return s.load().of(p) }
 
 // OfReplica is Of for a caller that needs the store of a replica.
 func (s *Set) OfReplica(p ring.Partition) *Log {
@@ -57,32 +68,53 @@ func (s *Set) OfReplica(p ring.Partition) *Log {
 	return nil
 }
 
-// Open loads the logs of some partitions, or begins new ones. They differ only in Partition, Target and IsEntrant. Their goroutines run
-// until Options.Work is cancelled. Only one goroutine may call Open at a time. After an error the set is unchanged.
-func (s *Set) Open(options ...Options) error {
-	if len(options) == 0 {
+// Follow gives the logs a ring with some partitions, before requests go by it. optionsOf returns the same for each of them, but for
+// Partition, Target, IsDue and IsEntrant. Follow opens each log that is due, that the store has, or that is the heir of another. Their
+// goroutines run until Options.Work is cancelled. Only one goroutine may call Follow at a time. Adopted has to follow.
+func (s *Set) Follow(partitions int, optionsOf func(ring.Partition) Options) error {
+	was := s.load()
+	next, streams := &logs{slices.Clone(was.all), slices.Clone(was.byPartition)}, optionsOf(0).DB.Streams()
+	for p := range ring.Partition(partitions) {
+		if was.of(p) != nil {
+			continue
+		}
+		o, isHeir := optionsOf(p), next.isHeir(p)
+		stream, isStored := streams[uint16(p)]
+		if isNeeded := o.IsDue || isHeir || isStored; !isNeeded && !exists(o.DB, p) {
+			continue
+		}
+		l, err := s.newLog(o, stream, isHeir)
+		if err != nil {
+			return fmt.Errorf("load the replicated log of partition %d: %w", p, err)
+		}
+		next.add(l)
+	}
+	if err := s.start(next); err != nil {
+		return err
+	}
+	for _, l := range was.all {
+		l.SetTarget(optionsOf(l.o.Partition).Target)
+	}
+	return nil
+}
+
+// start replaces the logs by some that have further ones.
+func (s *Set) start(next *logs) error {
+	before := len(s.All())
+	if len(next.all) == before {
 		return nil
 	}
-	was, o := s.load(), &options[0]
-	next, streams := &logs{slices.Clone(was.all), slices.Clone(was.byPartition)}, o.DB.Streams()
-	for _, o := range options {
-		l, err := s.newLog(o, streams[uint16(o.Partition)])
-		if err != nil {
-			return fmt.Errorf("load the replicated log of partition %d: %w", o.Partition, err)
-		}
-		next.byPartition = append(next.byPartition, make([]*Log, max(int(o.Partition)+1-len(next.byPartition), 0))...)
-		next.all, next.byPartition[o.Partition] = append(next.all, l), l
-	}
+	o := &next.all[before].o
 	if err := o.DB.Sync(); err != nil { // a replica counts all that it has found as stored
 		return fmt.Errorf("flush the replicated logs: %w", err)
 	}
 	s.logs.Store(next)
-	for _, l := range next.all[len(was.all):] {
+	for _, l := range next.all[before:] {
 		o.Work.TryGo(l.runApplier)
 		o.Work.TryGo(l.runDriver)
 		o.Work.TryGo(l.runMender)
 	}
-	if len(was.all) == 0 {
+	if before == 0 {
 		o.Work.TryGo(func() { s.runTicks(o) })
 	}
 	return nil
@@ -117,11 +149,11 @@ func (s *Set) Review(p ring.Partition) {
 
 // EndTurn is Log.EndTurn for all logs that have something to do.
 func (s *Set) EndTurn(mayGather bool) (all Ending) {
-	byPartition := s.load().byPartition
-	for first := 0; first < len(byPartition); first += 64 {
+	present := s.load()
+	for first := 0; first < len(present.byPartition); first += 64 {
 		for word := s.due[first/64].Load(); word != 0; word &= word - 1 {
-			if p := first + bits.TrailingZeros64(word); p < len(byPartition) && byPartition[p] != nil {
-				end := byPartition[p].EndTurn(mayGather)
+			if l := present.of(ring.Partition(first + bits.TrailingZeros64(word))); l != nil {
+				end := l.EndTurn(mayGather)
 				all.HasEndedWaits, all.IsGathering = all.HasEndedWaits || end.HasEndedWaits, all.IsGathering || end.IsGathering
 			}
 		}

@@ -17,8 +17,8 @@ import (
 
 // Space is the space of the system keys that hold, for each partition (2 bytes, big endian), the state of its log:
 //
-//	cluster ‖ incarnation (8 each, big endian) ‖ flushes always (1) ‖ standing (1) ‖ term ‖ hole ‖ repaired ‖ horizon ‖ terms
-//	‖ memberships
+//	cluster ‖ incarnation (8 each, big endian) ‖ flushes always (1) ‖ awaits its origin (1) ‖ standing (1) ‖ first partitions
+//	‖ term ‖ hole ‖ repaired ‖ horizon ‖ terms ‖ memberships
 //
 // The other numbers are uvarints. The two lists have the form that they have in a message.
 const Space = 0x4c
@@ -28,20 +28,22 @@ type record struct {
 	raft.State
 	cluster, incarnation uint64
 	flushesAlways        bool
+	firstPartitions      int // see Log.firstPartitions
 }
 
 var errRecord = errors.New("the record of its state is malformed")
 
 func (r *record) append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, r.cluster), r.incarnation)
-	dst = append(dst, bit(r.flushesAlways, 1), byte(r.Standing))
-	dst = appendNumbers(dst, uint64(r.Term), uint64(r.Hole), uint64(r.Repaired), uint64(r.Horizon))
+	dst = append(dst, bit(r.flushesAlways, 1), bit(r.AwaitsOrigin, 1), byte(r.Standing))
+	dst = appendNumbers(dst, uint64(r.firstPartitions), uint64(r.Term), uint64(r.Hole), uint64(r.Repaired), uint64(r.Horizon))
 	return appendMemberships(appendTerms(dst, r.Terms), r.Memberships)
 }
 
 func parseRecord(b []byte) (r record, _ error) {
 	in := codec.NewReader(b)
-	r.cluster, r.incarnation, r.flushesAlways, r.Standing = in.Uint64(), in.Uint64(), in.Byte() != 0, readStanding(&in)
+	r.cluster, r.incarnation, r.flushesAlways = in.Uint64(), in.Uint64(), in.Byte() != 0
+	r.AwaitsOrigin, r.Standing, r.firstPartitions = in.Byte() != 0, readStanding(&in), int(readAtMost(&in, ring.Slots))
 	r.Term, r.Hole, r.Repaired = readTerm(&in), raft.Index(in.Uvarint()), raft.Index(in.Uvarint())
 	r.Horizon, r.Terms, r.Memberships = hlc.Timestamp(in.Uvarint()), readTerms(&in), readMemberships(&in)
 	if in.Failed() || in.More() {
@@ -54,31 +56,33 @@ func stateKey(p ring.Partition) []byte {
 	return key.AppendSystem(nil, Space, binary.BigEndian.AppendUint16(nil, uint16(p)))
 }
 
-// Existing returns a function that reports whether a store has the log of a partition, or may have had it.
-func Existing(db *storage.DB) func(ring.Partition) bool {
-	streams := db.Streams()
-	return func(p ring.Partition) bool {
-		_, hasState, err := db.Get(nil, stateKey(p))
-		_, hasStream := streams[uint16(p)]
-		return hasState || hasStream || err != nil
-	}
+// exists reports whether a store has the state of a partition's log, or may have had it.
+func exists(db *storage.DB, p ring.Partition) bool {
+	_, hasState, err := db.Get(nil, stateKey(p))
+	return hasState || err != nil
 }
 
 // setState adds the state of this process to a batch.
 func (l *Log) setState(b *storage.Batch, s raft.State) {
-	r := record{s, l.o.Cluster, l.o.Incarnation, l.o.Flusher.IsAlways()}
+	r := record{s, l.o.Cluster, l.o.Incarnation, l.o.Flusher.IsAlways(), l.firstPartitions}
 	b.Set(stateKey(l.o.Partition), r.append(nil))
 }
 
 // load returns what the disk has of the log. The caller flushes it. A replica that may have lost writes abstains.
-func (l *Log) load(stream storage.Stream) (_ raft.State, applied raft.Index, tail []raft.Entry, _ error) {
+func (l *Log) load(stream storage.Stream, isHeir bool) (_ raft.State, applied raft.Index, tail []raft.Entry, _ error) {
 	stored, found, err := l.o.DB.Get(nil, stateKey(l.o.Partition))
 	if err != nil && !storage.IsCorrupt(err) {
 		return raft.State{}, 0, nil, err
 	}
 	b := storage.Batch{Urgent: true}
 	was, malformed := parseRecord(stored)
-	switch isNew := !found && err == nil && stream.Applied == 0 && len(stream.Entries) == 0; {
+	isNew := !found && err == nil && stream.Applied == 0 && len(stream.Entries) == 0
+	if l.firstPartitions = max(was.firstPartitions, 1); isNew && isHeir {
+		l.firstPartitions, was.AwaitsOrigin = partitionsAtBirth(l.o.Partition), true
+	} else if isNew {
+		l.firstPartitions = l.o.Target.Partitions
+	}
+	switch {
 	case isNew && !l.o.IsOriginal:
 		was.Standing, was.Hole = raft.Abstains, 1
 	case isNew && l.o.IsEntrant: // a single node has stored data before the first entry

@@ -16,7 +16,7 @@ import (
 // A replica asks the others to describe their stores when it waits for something that only a leader brings about. So the
 // question also makes them want one.
 //
-//	question  partition (2) ‖ a horizon for the leader to append, or 0 (8); big endian
+//	question  partition (2) ‖ a horizon for the leader to append, or 0 (8) ‖ the partitions by the asker's store (2); big endian
 //	answer    standing (1) ‖ edition ‖ applied ‖ hole; uvarints
 
 // surveyWithin bounds the wait for replicas that hang.
@@ -26,15 +26,19 @@ const surveyWithin = time.Second
 func (s *Set) Serve(_ context.Context, _ ring.NodeID, question []byte) (answer []byte, err error) {
 	in := codec.NewReader(question)
 	l, horizon := s.Of(ring.Partition(in.Uint16())), hlc.Timestamp(in.Uint64())
-	if in.Failed() || in.More() || l == nil {
+	partitions := int(in.Uint16())
+	switch {
+	case in.Failed() || in.More() || l == nil:
 		return nil, errMessage
+	case l.Status().AwaitsOrigin:
+		return nil, errNoSources
 	}
 	if horizon != 0 {
 		l.proposeHorizon(horizon)
 	} else if s := l.Status(); s.IsReplica && !s.IsServing {
 		l.o.Tenures.WantLeader(l.o.Partition)
 	}
-	c := l.describe()
+	c := l.describeUndivided(partitions)
 	return appendNumbers([]byte{byte(c.Standing)}, c.Edition, uint64(c.Applied), uint64(c.Hole)), nil
 }
 
@@ -66,7 +70,7 @@ func (l *Log) ask(ctx context.Context, id ring.NodeID, horizon hlc.Timestamp) ra
 	ctx, cancel := context.WithTimeout(ctx, surveyWithin)
 	defer cancel()
 	question := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(nil, uint16(l.o.Partition)), uint64(horizon))
-	answer, err := l.o.Stores.Ask(ctx, id, question)
+	answer, err := l.o.Stores.Ask(ctx, id, binary.BigEndian.AppendUint16(question, uint16(l.appliedPartitions())))
 	in := codec.NewReader(answer)
 	c := raft.Copy{ID: id, Standing: readStanding(&in), Edition: in.Uvarint(), Applied: raft.Index(in.Uvarint()), Hole: raft.Index(in.Uvarint())}
 	if err != nil || in.Failed() {

@@ -239,6 +239,8 @@ func (l *Log) tick() {
 	s := l.Status()
 	needsSuccessor, lacksVote := s.IsDamaged && s.IsServing, own.Standing == raft.Accepts && !s.HasHole
 	switch {
+	case s.AwaitsOrigin:
+		l.awaitOrigin()
 	case awaitsLeader, lacksVote && l.isNamed():
 		l.callForLeader()
 	case s.IsReplica && (s.HasHole || needsSuccessor), s.IsReplica && !isOnTarget:

@@ -86,7 +86,11 @@ func (w *World) noteLogs() {
 	for _, m := range w.machines {
 		if node := m.up(); node != nil {
 			for _, l := range node.Logs.All() {
-				w.note("the log of %s has %+v and %+v", m.name(), l.Status(), l.Progress())
+				w.note("log %d of %s has %+v and %+v", l.Partition(), m.name(), l.Status(), l.Progress())
+				entries, _ := node.Coordination.StoredEntries(node.Coordination.View(), l.Partition()) // a damaged journal tells nothing
+				for _, e := range entries {
+					w.note("its journal has %+v, with %d bytes of effects", e.Run, len(e.Effects))
+				}
 			}
 		}
 	}
@@ -97,7 +101,8 @@ func (w *World) noteLogs() {
 func (w *World) awaitLogs() bool {
 	isBehind := func(l *replog.Log) bool {
 		s, at := l.Status(), l.Progress()
-		return l.MustLeave() || s.IsReplica && (s.HasHole || !at.Votes || !at.IsOnTarget)
+		isWhole := !s.HasHole && !s.AwaitsOrigin
+		return l.MustLeave() || s.IsReplica && (!isWhole || !at.Votes || !at.IsOnTarget)
 	}
 	hasLogBehind := func(m *machine) bool { return m.up() != nil && slices.ContainsFunc(m.up().Logs.All(), isBehind) }
 	if !w.c.ReplicatedLog || w.await(time.Minute, "the logs to recover", func() bool { return !slices.ContainsFunc(w.machines, hasLogBehind) }) {

@@ -310,6 +310,7 @@ func (b *bank) awaitEmptyJournals() bool {
 	}
 	for end := time.Now().Add(20 * time.Second); slices.ContainsFunc(b.machines, hasEntries); b.runFor(time.Second) {
 		if time.Now().After(end) {
+			b.noteLogs()
 			b.fail("finished", "journals keep their entries")
 			return false
 		}

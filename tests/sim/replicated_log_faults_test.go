@@ -26,7 +26,7 @@ var (
 )
 
 // withLog gives a configuration the replicated log. In half of the seeds the tail has only a few entries, so most faults leave
-// a hole. A third have damage, and half have changes of the members.
+// a hole. A third have damage, half have changes of the members, and a quarter doublings.
 func withLog(c Config) Config {
 	c.ReplicatedLog, c.StrictOnly, c.Mode = true, true, op.Strict
 	r := rand.New(rand.NewPCG(c.Seed, 50))
@@ -42,6 +42,7 @@ func withLog(c Config) Config {
 	if len(c.Plan.Strikes) > 0 && r.IntN(2) == 0 {
 		addMoves(&c, r)
 	}
+	c.mayDouble(*doubles)
 	return c
 }
 

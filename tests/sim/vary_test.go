@@ -16,11 +16,11 @@ var overflowsAll = flag.Bool("overflows", false, "vary them so that each transac
 
 // randomFamilies matches the tests that draw their commands and faults. Scenes count round trips, or steer single
 // messages, and so need the real thresholds.
-var randomFamilies = regexp.MustCompile(`^Test(Sim|Bank|BlackoutLosesNothing|Order|Strict|Failover|Elements|Streams|Evictions|Resets|Documents|Centres|PipelineRaces|Replay)(/|$)`)
+var randomFamilies = regexp.MustCompile(`^Test(Sim|Bank|BlackoutLosesNothing|Order|Strict|LogUnderFaults|Failover|Elements|Streams|Evictions|Resets|Documents|Centres|PipelineRaces|Replay)(/|$)`)
 
 // varyThresholds lets the seed of a run choose the thresholds, and returns the function that ends that.
 func varyThresholds(t *testing.T, seed uint64) (end func()) {
-	overflows := *overflowsAll || seed%3 == 2 && strings.HasPrefix(t.Name(), "TestB") // the bank, and its blackouts
+	overflows := *overflowsAll || seed%3 == 2 && (strings.HasPrefix(t.Name(), "TestB") || strings.HasSuffix(t.Name(), "_bank")) // the bank, and its blackouts
 	isChosen := *variesAll || overflows || bits.OnesCount64(seed)%2 == 1              // other properties of a run go by remainders
 	if !isChosen || !randomFamilies.MatchString(t.Name()) {
 		return func() {}
@@ -43,8 +43,5 @@ func varyLog(t *testing.T, c *Config) {
 	}
 }
 
-// fitsLog reports whether a cluster has the profile redis, and keeps its one partition.
-func (c *Config) fitsLog() bool {
-	keepsPartition := c.Partitions == 1 && len(c.Doublings)+len(c.Joins) == 0
-	return c.StrictOnly && keepsPartition && c.Without == 0 && len(c.Earlier) == 0
-}
+// fitsLog reports whether a cluster has a strict profile, and only nodes of this release.
+func (c *Config) fitsLog() bool { return c.StrictOnly && c.Without == 0 && len(c.Earlier) == 0 }

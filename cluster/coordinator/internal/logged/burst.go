@@ -102,7 +102,7 @@ func (c *Coordinator) beginBurst(v *quorum.View, db uint8, t ring.Token) *burst 
 		return nil
 	}
 	b := c.bursts.Get().(*burst)
-	b.run.Begin(log)
+	b.run.Begin(log, v.Ring.Q)
 	b.group.SetProposer(&b.run)
 	return b
 }

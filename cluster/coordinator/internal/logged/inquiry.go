@@ -8,12 +8,13 @@ import (
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/raft"
 	"kvstore/cluster/replog"
+	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
 )
 
 // Inquiry asks what has become of some named writes; see package replog. It travels to the leader as lineage.Inquire.
 //
-//	argument   cleared index (uvarint) ‖ time (8) and node (4) of each name, big endian
+//	argument   a partition, and the index up to which its log is cleared (uvarints) ‖ time (8) and node (4) of each name, big endian
 //	reply      for each name: its fate (1) ‖ 1 if the reply is kept, else 0 ‖ size (uvarint) ‖ reply
 type Inquiry struct {
 	found []replog.Finding // by the local log
@@ -23,14 +24,15 @@ type Inquiry struct {
 
 // NewInquiry asks the local log first, which may be nil.
 func NewInquiry(log *replog.Log, names []lineage.Name) (q Inquiry) {
-	asked, cleared := make([]replog.Name, len(names)), raft.Index(0)
+	asked, partition, cleared := make([]replog.Name, len(names)), ring.Partition(0), raft.Index(0)
 	for i, name := range names {
 		asked[i] = replog.Name(name)
 	}
 	if q.found = make([]replog.Finding, len(names)); log != nil {
 		q.found, cleared = log.Recall(asked)
+		partition = log.Partition()
 	}
-	arg := binary.AppendUvarint(nil, uint64(cleared))
+	arg := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(partition)), uint64(cleared))
 	for i, name := range asked {
 		if q.found[i].Fate != replog.Ran {
 			arg = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(arg, uint64(name.Time)), name.By)
@@ -68,7 +70,10 @@ func (r *Run) Inquire(args [][]byte, out []byte) ([]byte, error) {
 	if len(args) > 0 {
 		in = codec.NewReader(args[0])
 	}
-	cleared := raft.Index(in.Uvarint())
+	partition, cleared := ring.Partition(in.Uvarint()), raft.Index(in.Uvarint())
+	if partition != r.log.Partition() { // a doubling has come between
+		cleared = 0
+	}
 	for in.More() {
 		asked = append(asked, replog.Name{Time: hlc.Timestamp(in.Uint64()), By: in.Uint32()})
 	}

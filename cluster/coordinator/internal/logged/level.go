@@ -301,6 +301,9 @@ func (c *Coordinator) catchUp(v *quorum.View, m *wire.Message, then func(ok bool
 		for ; err == raft.ErrHole && ctx.Err() == nil; err = c.catchUpOnce(ctx, body[1:]) {
 			time.Sleep(lagsAfter)
 		}
+		if c.node.View().Ring.Q != v.Ring.Q { // the logs have only halves of the partitions now
+			return // the newer ring wakes the wait
+		}
 		if err == nil && v.Ring.Q > 1 { // a transaction on several partitions is answered after its votes
 			c.node.AwaitEffects()
 		}

@@ -58,7 +58,7 @@ func (b *burst) runProgram(programs op.Programs, r *op.Request) bool {
 		return false
 	}
 	if p.steps == 0 { // its reply tells of no key, so it waits for nothing
-		b.run.Begin(b.run.log)
+		b.run.Begin(b.run.log, b.run.partitions)
 	}
 	return true
 }

@@ -47,7 +47,7 @@ func (c *Coordinator) ReadAtFollower(v *quorum.View, r *op.Request) (hasBegun bo
 	if f.request, f.key, f.hasStored = r, key, false; r.Sight != nil {
 		f.peek()
 	}
-	mark, err := log.BeginKeyRead(key.Token)
+	mark, err := log.BeginKeyRead(key.Token, v.Ring.Q)
 	if err != nil {
 		f.free()
 		return false

@@ -16,20 +16,21 @@ import (
 // Run is the place of a write, a transaction or a burst in a log. *Run is a replica.Proposer. The zero Run is not logged,
 // so its owner stores and replicates its effects itself. One goroutine at a time uses a Run.
 type Run struct {
-	log       *replog.Log
-	admitted  replog.Run
-	term      vclock.Term // of admitted, or 0
-	written   uint64      // the index of the last entry that the run has proposed, or 0
-	seen      uint64      // the highest index of an entry in the overlay that it has read, or 0
-	signs     replog.Signatures
-	isAborted bool
+	log        *replog.Log
+	partitions int // of the ring by which the log was chosen
+	admitted   replog.Run
+	term       vclock.Term // of admitted, or 0
+	written    uint64      // the index of the last entry that the run has proposed, or 0
+	seen       uint64      // the highest index of an entry in the overlay that it has read, or 0
+	signs      replog.Signatures
+	isAborted  bool
 }
 
-// Begin starts a run on a log, which may be nil.
-func (r *Run) Begin(log *replog.Log) {
+// Begin starts a run on a log, which may be nil. It was chosen by a ring with so many partitions.
+func (r *Run) Begin(log *replog.Log, partitions int) {
 	if r.log != nil || log != nil {
 		r.signs.Reset()
-		*r = Run{log: log, signs: r.signs}
+		*r = Run{log: log, partitions: partitions, signs: r.signs}
 	}
 }
 
@@ -43,7 +44,7 @@ func (r *Run) Admit(t *term.Tenure) bool {
 		return true
 	}
 	invariant.Check(r.written == 0, "logged: a run with an entry moves to another term")
-	admitted, err := r.log.Admit(t.Term)
+	admitted, err := r.log.Admit(t.Term, r.partitions)
 	if err == nil {
 		r.admitted, r.term, r.seen = admitted, t.Term, 0
 	}

@@ -34,7 +34,7 @@ func (r *Run) AdmitDecided(t *term.Tenure, isDurable bool) error {
 	if r.log == nil {
 		return message.ErrMoved
 	}
-	admitted, err := r.log.AdmitDecided(t.Term)
+	admitted, err := r.log.AdmitDecided(t.Term, r.partitions)
 	if err != nil {
 		return message.ErrMoved
 	}

@@ -16,10 +16,7 @@ import (
 // isLogged reports whether the keys of the transaction have replicated logs.
 func (t *txn) isLogged() bool { return t.c.logs.CoversProgram(t.job.To.View, t.job.To.Levels) }
 
-// hasOneLog is isLogged in a cluster with one partition.
-func (t *txn) hasOneLog() bool { return t.isLogged() && t.job.To.View.Ring.Q == 1 }
-
-// hasOneLog is that of the branch's transaction.
+// hasOneLog reports whether one log has all keys that the branch may use.
 func (b *branch) hasOneLog() bool { return b.isLogged && b.v.Ring.Q == 1 }
 
 // sendsEffects reports whether the branch itself brings its effects to other replicas.
@@ -29,10 +26,10 @@ func (p *partitionWrite) sendsEffects() bool { return !p.to.IsAlone() && !p.b.is
 func (p *partitionWrite) beginInLog() error {
 	b := p.b
 	if !b.isLogged {
-		p.inLog.Begin(nil)
+		p.inLog.Begin(nil, 0)
 		return nil
 	}
-	if p.inLog.Begin(b.c.logs.Of(b.v, p.partition)); !p.inLog.IsLogged() {
+	if p.inLog.Begin(b.c.logs.Of(b.v, p.partition), b.v.Ring.Q); !p.inLog.IsLogged() {
 		return message.ErrMoved
 	}
 	b.group.SetProposer(&p.inLog)

@@ -222,7 +222,7 @@ func (d *detached) refusedBy(node ring.NodeID, err error) {
 
 // attempt claims the keys, runs the program once and commits it.
 func (d *detached) attempt(v *quorum.View) error {
-	if d.takeImage != nil && !d.needsPause {
+	if d.takeImage != nil && !d.needsPause && d.c.logs.HasOneLog(v) {
 		return d.attemptOnImage(v)
 	}
 	began := time.Now()

@@ -104,7 +104,11 @@ func (j *openJournal) bookSays(isHeld func(*journal.Book, ring.Token) bool, t ri
 	return isHeld(&j.book, t)
 }
 
+// leads reports whether the journal can be written. A log resigns when the lead goes, although the tenure lasts.
 func (j *openJournal) leads() bool {
+	if j.log != nil && !j.log.Status().ServesIn(j.tenure.Term) {
+		return false
+	}
 	return j.c.node.Options.Terms.At(j.partition).Holds(j.tenure) && j.c.node.View().Ring.Q == j.of
 }
 

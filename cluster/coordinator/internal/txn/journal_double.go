@@ -41,6 +41,12 @@ func (c *Coordinator) Journaled() (ps []ring.Partition) {
 		if v.Local[p] < 0 {
 			continue
 		}
+		if c.logs.IsOn(v) { // a vote may be in the log alone
+			if !c.logs.HasOneLog(v) {
+				ps = append(ps, p)
+			}
+			continue
+		}
 		record, err := c.node.Options.Replica.Load(c.node.JournalKey(v, p))
 		if mayLack := err != nil || !c.node.Votes(p); mayLack || len(record) > 0 {
 			ps = append(ps, p)

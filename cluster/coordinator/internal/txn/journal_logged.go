@@ -95,7 +95,9 @@ func (b *branch) admitDecided() error {
 		return nil
 	}
 	b.c.journals.mu.Lock()
-	isTaken := slices.ContainsFunc(b.partitions, func(p *partitionWrite) bool { return !p.journal.book.IsLeftToBranch(b.run.ID) })
+	isTaken := slices.ContainsFunc(b.partitions, func(p *partitionWrite) bool {
+		return p.journal.closed || !p.journal.book.IsLeftToBranch(b.run.ID)
+	})
 	if b.c.journals.mu.Unlock(); isTaken {
 		return message.ErrConflict
 	}

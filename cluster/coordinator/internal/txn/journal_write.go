@@ -124,7 +124,7 @@ func (j *openJournal) newWrite(v *quorum.View, level op.Level) (*journalWrite, e
 	w.to.Aim(v, j.key, op.Levels{R: op.Quorum, W: level, Mode: op.Strict})
 	w.to.Deadline, w.to.Strict = j.c.node.Deadline(time.Now(), j.c.journalTimeout(), j.c.node.Limit(true)), true
 	w.rep.Init(j.c.replicas, w, &w.to)
-	w.inLog.Begin(j.log)
+	w.inLog.Begin(j.log, j.of)
 	return w, w.rep.FindMajority()
 }
 

@@ -38,7 +38,7 @@ func (t *txn) List(writes bool, take op.TakeSnapshot) (op.Snapshot, error) {
 	d := t.slow
 	if d.flushWatch.dbs = hold.All; t.c.logs.IsOn(t.job.To.View) && !t.isLogged() {
 		t.err = logged.ErrMixed
-	} else if t.hasOneLog() {
+	} else if t.local.hasOneLog() {
 		t.err = d.listLogged(writes, take)
 	} else {
 		t.err = d.list(writes, take)

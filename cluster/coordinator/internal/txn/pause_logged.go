@@ -111,7 +111,7 @@ func (d *detached) readImage(steps []op.Step) error {
 	return nil
 }
 
-func (d *detached) hasGate() bool { return d.pause != nil && d.hasOneLog() }
+func (d *detached) hasGate() bool { return d.pause != nil && d.local.hasOneLog() }
 
 // openGate lets other writes go on once a logged branch has its index.
 func (b *branch) openGate() {

@@ -42,7 +42,7 @@ func (d *detached) prepareSeals() error {
 		return nil
 	}
 	writes := d.shape().effect == strictEffect && !d.discarded
-	if !writes || d.flushed || d.hasOneLog() {
+	if !writes || d.flushed || d.local.hasOneLog() {
 		return nil
 	}
 	steps := make([]op.Step, v.Ring.Q)

@@ -143,7 +143,8 @@ func (t *txn) fitsGroup() bool {
 	j := t.job
 	hasQuorum := !j.To.IsAlone() && j.To.IsQuorum() && !j.To.DependsOnOrigin()
 	isPlain := j.Size() <= inflight.MaxKept && !j.Cmd.Attempt.Rerun.Hides()
-	return hasQuorum && isPlain && t.c.usesJournals() && !t.hasOneLog()
+	hasOneLog := t.isLogged() && j.To.View.Ring.Q == 1
+	return hasQuorum && isPlain && t.c.usesJournals() && !hasOneLog
 }
 
 // runAtOnce runs and commits the transaction under the locks of its keys. It returns false if it would have to wait.

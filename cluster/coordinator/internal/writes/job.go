@@ -75,7 +75,7 @@ func (j *Job) set(v *quorum.View, key replica.Key, o *op.Op, args [][]byte, l op
 	j.To.Aim(v, key, l)
 	j.Cmd.Op, j.Cmd.Args = o, append(j.Cmd.Args[:0], args...)
 	if j.write != nil {
-		j.write.entry.Begin(j.c.logs.LogOf(v, key.DB, key.Token))
+		j.write.entry.Begin(j.c.logs.LogOf(v, key.DB, key.Token), v.Ring.Q)
 	}
 }
 

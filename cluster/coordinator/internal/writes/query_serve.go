@@ -222,7 +222,7 @@ func (c *Coordinator) openView(v *quorum.View, r *reply, key replica.Key, q *wir
 func (c *Coordinator) openFollowerView(v *quorum.View, log *replog.Log, r *reply, key replica.Key) error {
 	ctx, cancel := context.WithTimeout(c.node.Tasks.Context(), logged.Lag(v))
 	defer cancel()
-	mark, err := log.BeginKeyRead(key.Token)
+	mark, err := log.BeginKeyRead(key.Token, v.Ring.Q)
 	if err != nil || log.Wait(ctx, mark) != replog.Done || c.node.HasPendingEffect(key.Token) {
 		return op.ErrChanging
 	}
