@@ -111,6 +111,7 @@ func (n *Node) jump(s *Suffix) bool {
 	n.saveState()
 	n.out.forgetAfter(min(common, target))
 	n.out.next.Restart, n.out.written, n.out.handed = true, target, target
+	n.closeHole() // a comparison may have covered the target
 	return true
 }
 

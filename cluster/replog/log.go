@@ -170,6 +170,8 @@ func (l *Log) Status() Status { return *l.status.Load() }
 // Progress says how far a replica is, and what memory its log holds.
 type Progress struct {
 	Commit, Applied raft.Index
+	// Hole and Reflects are those of raft.Copy.
+	Hole, Reflects raft.Index
 	// Votes says that the replica's log counts in elections.
 	Votes bool
 	// IsOnTarget says that the members of the log are those of the ring.
@@ -186,7 +188,7 @@ func (l *Log) Progress() Progress {
 	defer l.mu.Unlock()
 	own := l.node.Copy()
 	return Progress{
-		Commit: l.node.Commit(), Applied: own.Applied, Votes: own.Standing == raft.Votes, IsOnTarget: l.node.IsOnTarget(),
+		Commit: l.node.Commit(), Applied: own.Applied, Hole: own.Hole, Reflects: own.Reflects, Votes: own.Standing == raft.Votes, IsOnTarget: l.node.IsOnTarget(),
 		TailBytes: l.tailBytes, OverlayBytes: l.store.OverlayBytes(), Waits: len(l.waits.marks),
 	}
 }

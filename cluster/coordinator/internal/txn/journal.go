@@ -69,11 +69,14 @@ var journalLevels = op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Strict}
 
 // journalOf returns the journal that a tenure has taken over, or nil.
 func (c *Coordinator) journalOf(v *quorum.View, p ring.Partition, t *term.Tenure) *openJournal {
-	if j := c.journalStates.At(v, p).open.Load(); j != nil && j.tenure == t {
+	if j := c.journalStates.At(v, p).open.Load(); j != nil && j.tenure == t && j.fits(v) {
 		return j
 	}
 	return nil
 }
+
+// fits is false for the journal of a single node once that has got logs.
+func (j *openJournal) fits(v *quorum.View) bool { return j.log != nil || !j.c.logs.IsOn(v) }
 
 // JournalAdmits reports whether a strict operation may use a key under its grant: the journal is taken over,
 // and no entry holds the key.
@@ -109,7 +112,8 @@ func (j *openJournal) leads() bool {
 	if j.log != nil && !j.log.Status().ServesIn(j.tenure.Term) {
 		return false
 	}
-	return j.c.node.Options.Terms.At(j.partition).Holds(j.tenure) && j.c.node.View().Ring.Q == j.of
+	v := j.c.node.View()
+	return j.c.node.Options.Terms.At(j.partition).Holds(j.tenure) && v.Ring.Q == j.of && j.fits(v)
 }
 
 // change runs fn under journals.mu, and wakes the writes whose keys are free afterwards. The caller holds no
