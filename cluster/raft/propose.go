@@ -24,9 +24,6 @@ type Run struct {
 	partitions int
 }
 
-// Partitions returns those of Admit.
-func (r Run) Partitions() int { return r.partitions }
-
 // Admit comes before a write reads its keys. The term is the one for which the write is meant. It has chosen this log by a
 // ring with so many partitions.
 func (n *Node) Admit(term vclock.Term, partitions int) (Run, error) {

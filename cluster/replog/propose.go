@@ -139,13 +139,14 @@ func (l *Log) reserve(size int) error {
 }
 
 // Mark returns what the reply of the last write waits for. That is its entry, if it has had an effect. Otherwise it is a
-// read, and seen is its Scratch.Pending or Group.Pending.
+// read, and seen is its Scratch.Pending or Group.Pending. A division since Admit does not void that: the caller has checked under the
+// locks of its keys that the node still goes by the ring of the run, so no heir has changed them here.
 func (r *Run) Mark(seen uint64) Mark {
 	if written := r.written; written != 0 {
 		r.written = 0
 		return MarkOf(raft.Position{Term: r.term, Index: written})
 	}
-	if m, err := r.log.BeginRead(r.run.Partitions()); err == nil && m.term == r.term {
+	if m, err := r.log.BeginRead(ring.MaxPartitions); err == nil && m.term == r.term {
 		return m.Seen(seen)
 	}
 	return Mark{term: r.term, reads: readLost}

@@ -53,7 +53,9 @@ var journalScenes = map[term.Rule]func(s *journalScene){
 	term.ConfirmYes: func(s *journalScene) { // a leader dies with its entry
 		r := s.machines[s.a].up().Ring()
 		p := r.PartitionOf(ring.TokenOf(0, []byte(s.y)))
-		s.hold(func(_ int, m *wire.Message) bool { return m.Kind.Replicates() && r.PartitionOf(m.Token) == p })
+		s.hold(func(_ int, m *wire.Message) bool {
+			return m.Kind.Replicates() && r.PartitionOf(m.Token) == p || m.Kind == wire.Log && m.ID == uint64(p)
+		})
 		s.add(s.a, s.x, s.y)
 		s.runFor(noticed)
 		s.hold(nil)
@@ -237,12 +239,19 @@ func TestJournalRules(t *testing.T) {
 	const maxSeeds = 10
 	limitGC(t)
 	for rule := term.Journal; rule < term.Force; rule++ {
+		scene := journalScenes[rule]
+		switch {
+		case isOnLogs(t) && slices.Contains(rulesWithoutSceneOnLogs, rule):
+			continue
+		case isOnLogs(t) && rule == term.Journal: // one partition needs none
+			scene = journalScenes[term.Recover]
+		}
 		t.Run(rule.String(), func(t *testing.T) {
 			var s *journalScene
 			for seed := *fromSeed; seed < *fromSeed+maxSeeds; seed++ {
-				if s = playJournalScene(t, seed, rule, journalScenes[rule]); s.failed() && s.failures[0].Invariant == "atomic" {
+				if s = playJournalScene(t, seed, rule, scene); s.failed() && s.failures[0].Invariant == "atomic" {
 					t.Logf("without it, seed %d: %v", seed, s.failures[0])
-					playJournalScene(t, seed, 0, journalScenes[rule]).report(t)
+					playJournalScene(t, seed, 0, scene).report(t)
 					return
 				}
 			}

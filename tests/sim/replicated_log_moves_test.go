@@ -22,7 +22,7 @@ type movingLog struct {
 }
 
 // playMovingLog runs a scene on some machines, of which the first ones form the cluster.
-func playMovingLog(t *testing.T, seed uint64, members, machines int, play func(s *movingLog)) {
+func playMovingLog(t *testing.T, seed uint64, members, machines int, play func(s *movingLog), changes ...func(*Config)) {
 	c := sceneConfig(seed)
 	c.Machines, c.Members, c.MinReplicas, c.Partitions, c.Timeout, c.Unrecorded = machines, members, 1, 1, time.Second, true
 	c.ReplicatedLog, c.StrictOnly, c.Mode = true, true, op.Strict
@@ -31,6 +31,9 @@ func playMovingLog(t *testing.T, seed uint64, members, machines int, play func(s
 	}
 	if seed/2%2 == 0 {
 		c.LogTail = 1 << 10
+	}
+	for _, change := range changes {
+		change(&c)
 	}
 	s := &movingLog{failover: new(failover), wasReady: map[ring.NodeID]bool{}}
 	inBubble(t, c, func(t *testing.T, c Config) {
@@ -117,7 +120,9 @@ func (s *movingLog) change(what string, changes ...ring.Change) {
 
 func (s *movingLog) leader() *machine {
 	s.serve()
-	at := slices.IndexFunc(s.machines, func(m *machine) bool { return m.up() != nil && m.up().Requests.LeadsLog(0) })
+	at := slices.IndexFunc(s.machines, func(m *machine) bool {
+		return m.up() != nil && m.up().Logs.Of(0) != nil && m.up().Logs.Of(0).Status().IsServing
+	})
 	return s.machines[max(at, 0)]
 }
 
@@ -150,6 +155,33 @@ func TestLogGrowsFromOneNodeAndShrinksAgain(t *testing.T) {
 			s.awaitWhole("to restart")
 		})
 	}
+}
+
+// The partitions follow the nodes, so they double several times.
+func TestLogsGrowToNineNodesAndShrinkAgain(t *testing.T) {
+	need.Long(t)
+	playMovingLog(t, *fromSeed, 1, 9, func(s *movingLog) {
+		for _, size := range []int{3, 5, 9} {
+			for s.clusterSize() < size {
+				s.anyOut().join()
+			}
+			for s.serveUntilQuiet(3); slices.ContainsFunc(s.newest.Members, func(m ring.Member) bool { return m.State != ring.Active }); {
+				s.change("commit", s.useStandbys())
+				s.serveUntilQuiet(3)
+			}
+		}
+		if s.newest.Q < 16 {
+			s.fail("ring", "nine nodes have %d partitions", s.newest.Q)
+		}
+		for _, size := range []int{5, 3} {
+			var leaving []ring.Change
+			for _, m := range s.stayers()[size:] {
+				leaving = append(leaving, ring.Decommission{ID: m.nodeID})
+			}
+			s.change("decommission", leaving...)
+			s.serveUntilQuiet(3)
+		}
+	}, func(c *Config) { c.Redis = true })
 }
 
 func TestLogOutlastsAllItsFirstReplicas(t *testing.T) {

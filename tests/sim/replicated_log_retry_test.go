@@ -13,14 +13,14 @@ import (
 	"kvstore/storage"
 )
 
-// TestLogFailover is TestFailover on the replicated log. In a quarter of the seeds two machines have no copy.
+// TestLogFailover is TestFailover on the replicated log. A third of the seeds have several partitions.
 func TestLogFailover(t *testing.T) {
 	limitGC(t)
 	for i := range max(*failoverSeeds, 8) {
 		seed := *fromSeed + i**stride
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			playFailoverWith(t, seed, (*failover).random, func(c *Config) {
-				c.ReplicatedLog, c.StrictOnly, c.Partitions, c.Ordered = true, true, 1, seed/4%2 == 0
+				c.ReplicatedLog, c.StrictOnly, c.Partitions, c.Ordered = true, true, []int{1, 1, 8}[seed%3], seed/4%2 == 0
 				c.Mode, c.Storage.Fsync = onLog(*c).Mode, storage.SyncAlways
 			}).report(t)
 		})

@@ -35,8 +35,14 @@ func varyThresholds(t *testing.T, seed uint64) (end func()) {
 // strictCheckers matches the tests that check strict databases under random faults.
 var strictCheckers = regexp.MustCompile(`^Test(Bank|BlackoutLosesNothing|Order|Strict)/`)
 
+// isOnLogs reports whether a test repeats another one with replicated logs.
+func isOnLogs(t *testing.T) bool { return strings.Contains(t.Name(), "OnLogs/") }
+
 // varyLog lets the seed of a run choose the replicated log, if its cluster can have one.
 func varyLog(t *testing.T, c *Config) {
+	if isOnLogs(t) {
+		c.ReplicatedLog, c.StrictOnly = true, true
+	}
 	if strictCheckers.MatchString(t.Name()) && c.fitsLog() && vary.ChoosesLog(c.Seed) {
 		c.ReplicatedLog = true
 		t.Log("with the replicated log")

@@ -86,7 +86,9 @@ func (c *Coordinator) runBurst(v *quorum.View, r *op.Request, commands []op.Plai
 		return 0
 	}
 	r.Found, r.Examined, r.More = commands[0].Found, commands[0].Examined, nil
-	c.node.CountPlain(r, commands[:n])
+	if !isServed(r) {
+		c.node.CountPlain(r, commands[:n])
+	}
 	w := b.leaveReplies(r, n)
 	if keepsRequest {
 		w.kept.keep(r)

@@ -136,7 +136,7 @@ func (b *burst) runOn(k *workingCopy, isLast bool) error {
 	if k.hasEffect {
 		return b.runCommand(k, isLast)
 	}
-	if r := b.to.View.Ring; r.Q > 1 && (r.PartitionOf(k.key.Token) != b.to.Partition || !b.c.writes.JournalAdmits(&b.to, k.key)) {
+	if !b.mayUse(k.key) {
 		return errHeldUp
 	}
 	for whole := !b.cmd.Op.Write || !b.cmd.Op.MayReplace(b.cmd.Args); ; whole = true {
@@ -148,6 +148,15 @@ func (b *burst) runOn(k *workingCopy, isLast bool) error {
 			return err
 		}
 	}
+}
+
+// mayUse reports whether a locked key is still one of the burst's log, and no journal holds it.
+func (b *burst) mayUse(k replica.Key) bool {
+	r := b.to.View.Ring
+	if r.Q != b.c.node.View().Ring.Q {
+		return false
+	}
+	return r.Q == 1 || r.PartitionOf(k.Token) == b.to.Partition && b.c.writes.JournalAdmits(&b.to, k)
 }
 
 // runCommand leaves the reply in b.call, and gives the working copy the effect. isLast says that no later command has its key.

@@ -25,7 +25,7 @@ type Coordinator struct {
 	reads    *reads.Coordinator
 	writes   Writes
 
-	bursts, replies, waits, followerReads sync.Pool
+	bursts, replies, waits, followerReads, remoteReads, servedReads sync.Pool
 }
 
 // Writes is all that this package needs of package writes.
@@ -46,6 +46,8 @@ type Writes interface {
 func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordinator) *Coordinator {
 	c := &Coordinator{node: node, replicas: replicas, reads: r}
 	c.followerReads.New = func() any { return &followerRead{c: c} }
+	c.remoteReads.New = func() any { return &remoteRead{c: c} }
+	c.servedReads.New = func() any { return &servedRead{c: c} }
 	c.bursts.New = func() any { return newBurst(c) }
 	c.replies.New = func() any { return &replies{c: c} }
 	c.waits.New = func() any { return &wait{c: c} }
@@ -131,6 +133,9 @@ func (c *Coordinator) Forward(v *quorum.View, r *op.Request) {
 	if r.Op.Write {
 		r.Track.Begin()
 		c.writes.Submit(v, r)
+		return
+	}
+	if declines(r) {
 		return
 	}
 	r.More = nil

@@ -11,8 +11,8 @@
 //	a transaction  of package txn may wait too, and has the keys of a partition in one entry
 //
 // Each of them has a Run (run.go), makes its versions with a replicate.Runner, and ends with Coordinator.Await (wait.go).
-// A read is a burst of one command at the leader. A follower reads its store after a read index (read.go). If neither can run at
-// once, the read becomes a query. A request that asks for more than a majority waits for that afterwards (level.go). A read that
+// A read is a burst of one command at the leader. A follower reads its store after a read index (read.go). A node without a copy
+// asks one of them (read_remote.go). If none can run at once, the read becomes a query. A request that asks for more than a majority waits for that afterwards (level.go). A read that
 // asks for less waits only for the local applier (read_stores.go).
 //
 // A transaction that writes, and uses several partitions, votes by their journals first (run_journal.go). All other runs wait for the

@@ -3,6 +3,7 @@ package logged
 import (
 	"context"
 	"encoding/binary"
+	"maps"
 	"math/bits"
 	"slices"
 	"sync"
@@ -28,10 +29,12 @@ import (
 
 // CatchUpMethod is the method of the wire.Branch that asks a node for that. Its body is
 //
-//	1 if the node has to flush, else 0 ‖ for each partition: its number (2, big endian) ‖ 1 if the node is its partner, else 0
+//	the number of partitions (2) ‖ 1 if the node has to flush, else 0 ‖ for each partition: its number (2) ‖ 1 if the node is its partner, else 0
+//
+// Numbers are big endian.
 const CatchUpMethod = 34
 
-const askedPartitionSize = 3
+const questionHead, askedPartitionSize = 3, 3
 
 // levelWait is a request on its way to a level above the majority.
 type levelWait struct {
@@ -140,21 +143,19 @@ func (w *levelWait) ask() {
 		return
 	}
 	node.Timers.Set(id, inflight.WakeDeadline, left)
-	for i, body := range questions {
-		m, to := wire.Message{Kind: wire.Branch, Method: CatchUpMethod, ID: id, Timeout: patience, Body: body}, v.Ring.Members[i].ID
-		switch {
-		case body == nil:
-		case to == v.Self:
-			w.c.catchUp(v, &m, func(ok bool) { w.note(id, to, ok) })
-		case node.Send(to, v, &m) != nil:
+	for _, to := range slices.Sorted(maps.Keys(questions)) {
+		m := wire.Message{Kind: wire.Branch, Method: CatchUpMethod, ID: id, Timeout: patience, Body: questions[to]}
+		if to == v.Self {
+			w.c.catchUp(&m, func(ok bool) { w.note(id, to, ok) })
+		} else if node.Send(to, v, &m) != nil {
 			w.note(id, to, false)
 		}
 	}
 }
 
-// questions returns the body of the message for each member, or nil. The caller owns the wait.
-func (w *levelWait) questions() [][]byte {
-	bodies, flushes := make([][]byte, len(w.v.Ring.Members)), writes(w.request)
+// questions returns the body of the message for each node. The caller owns the wait.
+func (w *levelWait) questions() map[ring.NodeID][]byte {
+	bodies, flushes := make(map[ring.NodeID][]byte), writes(w.request)
 	for _, t := range w.tallies {
 		place := &w.v.Placements[t.partition]
 		asked := place.All()
@@ -163,11 +164,11 @@ func (w *levelWait) questions() [][]byte {
 		}
 		for ; asked != 0; asked &= asked - 1 {
 			pos := bits.TrailingZeros64(asked)
-			body := &bodies[w.v.MemberAt(t.partition, pos)]
-			if *body == nil {
-				*body = []byte{flag(flushes)}
+			id := w.v.IDAt(t.partition, pos)
+			if bodies[id] == nil {
+				bodies[id] = append(binary.BigEndian.AppendUint16(nil, uint16(w.v.Ring.Q)), flag(flushes))
 			}
-			*body = append(binary.BigEndian.AppendUint16(*body, uint16(t.partition)), flag(pos == place.N))
+			bodies[id] = append(binary.BigEndian.AppendUint16(bodies[id], uint16(t.partition)), flag(pos == place.N))
 		}
 	}
 	return bodies
@@ -279,7 +280,7 @@ func (w *levelWait) end(err error) {
 // AcceptCatchUp takes a message with CatchUpMethod.
 func (c *Coordinator) AcceptCatchUp(v *quorum.View, from ring.NodeID, m *wire.Message) {
 	reply := wire.Message{Kind: wire.WriteReply, ID: m.ID, Needs: flush.None}
-	c.catchUp(v, m, func(ok bool) {
+	c.catchUp(m, func(ok bool) {
 		if !ok {
 			reply.Status = wire.Timeout
 		}
@@ -288,26 +289,27 @@ func (c *Coordinator) AcceptCatchUp(v *quorum.View, from ring.NodeID, m *wire.Me
 }
 
 // catchUp does what a message with CatchUpMethod asks for. It does not block.
-func (c *Coordinator) catchUp(v *quorum.View, m *wire.Message, then func(ok bool)) {
-	if len(m.Body)%askedPartitionSize != 1 {
+func (c *Coordinator) catchUp(m *wire.Message, then func(ok bool)) {
+	if len(m.Body) < questionHead || (len(m.Body)-questionHead)%askedPartitionSize != 0 {
 		then(false)
 		return
 	}
-	timeout, flusher, body := m.Timeout, c.node.Options.Flusher, slices.Clone(m.Body)
+	timeout, flusher := m.Timeout, c.node.Options.Flusher
+	partitions, flushes, asked := int(binary.BigEndian.Uint16(m.Body)), m.Body[2] == 1, slices.Clone(m.Body[questionHead:])
 	hasBegun := c.node.Tasks.Go(0, func() {
 		ctx, cancel := context.WithTimeout(c.node.Tasks.Context(), timeout)
 		defer cancel()
-		err := c.catchUpOnce(ctx, body[1:])
-		for ; err == raft.ErrHole && ctx.Err() == nil; err = c.catchUpOnce(ctx, body[1:]) {
+		err := c.catchUpOnce(ctx, asked)
+		for ; err == raft.ErrHole && ctx.Err() == nil; err = c.catchUpOnce(ctx, asked) {
 			time.Sleep(lagsAfter)
 		}
-		if c.node.View().Ring.Q != v.Ring.Q { // the logs have only halves of the partitions now
+		if c.node.View().Ring.Q > partitions { // the logs have only halves of the partitions now
 			return // the newer ring wakes the wait
 		}
-		if err == nil && v.Ring.Q > 1 { // a transaction on several partitions is answered after its votes
+		if err == nil && partitions > 1 { // a transaction on several partitions is answered after its votes
 			c.node.AwaitEffects()
 		}
-		if err == nil && body[0] == 1 {
+		if err == nil && flushes {
 			err = flusher.Wait(flusher.Resolve(flush.All))
 		}
 		then(err == nil)

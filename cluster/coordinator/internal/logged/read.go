@@ -53,8 +53,9 @@ func (c *Coordinator) ReadAtFollower(v *quorum.View, r *op.Request) (hasBegun bo
 		return false
 	}
 	f.mem, f.key.Name, f.args = inflight.Keep(f.mem, r.Key, append(f.args[:0], r.Args...))
-	r.More, r.NeedsQuery = nil, false
-	c.node.CountRead(r)
+	if r.More, r.NeedsQuery = nil, false; !isServed(r) {
+		c.node.CountRead(r)
+	}
 	id, ok := c.node.Waiters.Add(f, size)
 	if !ok {
 		f.free()
@@ -120,7 +121,9 @@ func (f *followerRead) query(isCurrent bool) {
 	if isCurrent {
 		agreed = 1 // the log needs no digest
 	}
-	f.c.writes.StartQuery(f.request, queryOf(f.key, f.args, agreed))
+	if !declines(f.request) {
+		f.c.writes.StartQuery(f.request, queryOf(f.key, f.args, agreed))
+	}
 	f.free()
 }
 

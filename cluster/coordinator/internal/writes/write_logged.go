@@ -94,13 +94,18 @@ func (w *writeOp) awaitCommit() {
 // Committed implements logged.Waiter: it is the step of the state committing. A write without an effect does not run
 // again here, because later ones of its client may have run.
 func (w *writeOp) Committed(err error) {
-	if err != nil {
-		w.wrote = w.wrote && err != message.ErrMoved
-		w.enter(w.end(op.ErrTimeout))
+	switch {
+	case err == nil:
+		w.NoteQuorum()
+	case err == message.ErrMoved && w.onlyReads: // a query asks again
+	case err == message.ErrMoved && w.isRetried(): // whether or not this node has heard of a later term
+		w.wrote, w.err = false, op.ErrTimeout
+		w.enter(writeDone)
 		return
+	default:
+		w.wrote, err = w.wrote && err != message.ErrMoved, op.ErrTimeout
 	}
-	w.NoteQuorum()
-	w.enter(w.end(nil))
+	w.enter(w.end(err))
 }
 
 // SignIn signs the entry of a named job that has its reply. A local client finds that of a transaction in Lost.Reply. mayRide says

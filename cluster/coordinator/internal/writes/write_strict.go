@@ -231,11 +231,15 @@ func (w *writeOp) strictError(err error) error {
 // that is because another node has ended the tenure, a majority may well be there. The job then ends like one that has
 // had an effect, so that package retry brings it to the next leader.
 func (j *Job) Unconfirmed(t *term.Tenure) error {
-	isRetried := j.Cmd.Attempt.Name.IsSet() && j.To.Levels.Mode == op.Strict && j.To.Deadline.MayBegin(time.Now())
-	if isRetried && t != nil && t.Term < j.c.node.Options.Terms.Of(j.To.Key.Token).Promised() {
+	if j.isRetried() && t != nil && t.Term < j.c.node.Options.Terms.Of(j.To.Key.Token).Promised() {
 		return op.ErrTimeout
 	}
 	return op.ErrNoQuorum
+}
+
+// isRetried reports whether package retry would take a strict job after op.ErrTimeout.
+func (j *Job) isRetried() bool {
+	return j.Cmd.Attempt.Name.IsSet() && j.To.Levels.Mode == op.Strict && j.To.Deadline.MayBegin(time.Now())
 }
 
 // hasUnknownOutcome reports whether a write may have had an effect, here or at the node that has the lead.
