@@ -143,6 +143,7 @@ func (s *replicatedLogs) Tenure(p ring.Partition) vclock.Term {
 	_, isHeld := owner.Lead(p)
 	if !isHeld && l.Status().Leader == s.n.id.Node {
 		_, isHeld = owner.LeadForTerm(p)
+		isHeld = isHeld || owner.HasGrantsOfWhole(p)
 	}
 	t := s.n.strict.table.At(p).LastTenure()
 	if !isHeld || t == nil {

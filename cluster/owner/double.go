@@ -1,6 +1,10 @@
 package owner
 
-import "time"
+import (
+	"time"
+
+	"kvstore/cluster/ring"
+)
 
 // When the partitions are doubled, both halves get new states. The state of the whole remains for the grants
 // that operations still hold, and the next holder of either half waits for those.
@@ -37,6 +41,16 @@ func (t *Table) of(g *Grant) *partition {
 
 // Predates reports whether a grant relies on a lead from before a doubling.
 func (t *Table) Predates(g *Grant) bool { return g.led && t.at(g.part).size != g.size }
+
+// HasGrantsOfWhole reports whether operations still hold grants on a partition from before a doubling.
+func (t *Table) HasGrantsOfWhole(p ring.Partition) bool {
+	for s := t.at(p).whole; s != nil; s = s.whole {
+		if uint32(s.holds.Load()) > 0 {
+			return true
+		}
+	}
+	return false
+}
 
 // oldest returns the state that the partition had when the process began. Its parts share one count of arriving
 // objects, because an object may arrive before a doubling and be stored after it.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math/bits"
 	"slices"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/flush"
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/storage/budget"
@@ -145,6 +147,9 @@ func (c *Coordinator) query(ctx context.Context, r *op.Request, q *wire.Message)
 			return nil
 		}
 	}
+	if c.logs.Covers(v, q.DB) {
+		c.awaitReach(ctx, v, partition)
+	}
 	usable, prompt := v.Reachable(partition)
 	place := &v.Placements[partition]
 	for usable &= place.All() & place.Scope(op.Level(q.R)); usable != 0; {
@@ -158,6 +163,21 @@ func (c *Coordinator) query(ctx context.Context, r *op.Request, q *wire.Message)
 		}
 	}
 	return cmp.Or(err, op.ErrNoQuorum)
+}
+
+// awaitReach waits while a node that has just started knows too little to tell whether a partition has a majority.
+func (c *Coordinator) awaitReach(ctx context.Context, v *quorum.View, p ring.Partition) {
+	for {
+		changed, all := c.node.ReachChanged(), v.Placements[p].All()
+		if usable, _, unknown := v.Survey(p); unknown&all == 0 || 2*bits.OnesCount64(usable&all) > v.Placements[p].N {
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // queryAt lets one node answer a request.

@@ -98,10 +98,6 @@ func (w *writeOp) Committed(err error) {
 	case err == nil:
 		w.NoteQuorum()
 	case err == message.ErrMoved && w.onlyReads: // a query asks again
-	case err == message.ErrMoved && w.isRetried(): // whether or not this node has heard of a later term
-		w.wrote, w.err = false, op.ErrTimeout
-		w.enter(writeDone)
-		return
 	default:
 		w.wrote, err = w.wrote && err != message.ErrMoved, op.ErrTimeout
 	}

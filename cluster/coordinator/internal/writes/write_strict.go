@@ -231,15 +231,17 @@ func (w *writeOp) strictError(err error) error {
 // that is because another node has ended the tenure, a majority may well be there. The job then ends like one that has
 // had an effect, so that package retry brings it to the next leader.
 func (j *Job) Unconfirmed(t *term.Tenure) error {
-	if j.isRetried() && t != nil && t.Term < j.c.node.Options.Terms.Of(j.To.Key.Token).Promised() {
+	isRetried := j.Cmd.Attempt.Name.IsSet() && j.To.Levels.Mode == op.Strict && j.To.Deadline.MayBegin(time.Now())
+	if isRetried && t != nil && j.isDeposed(t) {
 		return op.ErrTimeout
 	}
 	return op.ErrNoQuorum
 }
 
-// isRetried reports whether package retry would take a strict job after op.ErrTimeout.
-func (j *Job) isRetried() bool {
-	return j.Cmd.Attempt.Name.IsSet() && j.To.Levels.Mode == op.Strict && j.To.Deadline.MayBegin(time.Now())
+// isDeposed reports whether a tenure of the job's key is over. A replicated log may resign before it hears of a later term.
+func (j *Job) isDeposed(t *term.Tenure) bool {
+	log := j.c.logs.LogOf(j.To.View, j.To.Key.DB, j.To.Key.Token)
+	return t.Term < j.c.node.Options.Terms.Of(j.To.Key.Token).Promised() || log != nil && !log.Status().ServesIn(t.Term)
 }
 
 // hasUnknownOutcome reports whether a write may have had an effect, here or at the node that has the lead.
