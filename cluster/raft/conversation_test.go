@@ -181,6 +181,8 @@ func (c *conversation) act(m *machine, verb string, args []string) {
 		c.send(m, packet{Message: Message{To: m.Leader()}, write: new(c.forwarded)})
 	case "read":
 		m.beginRead(keysOf(args))
+	case "vouch":
+		m.vouch(strings.Index(keyNames, args[0]))
 	case "list":
 		m.list()
 	case "horizon":

@@ -79,6 +79,8 @@
 //     remain elect a leader, whose first entry names new ones.
 //  19. Division. No run or read by an older ring follows the entry that divides the partition. The log of the upper half
 //     begins at a replica once that has applied the entry. It has a hole if the whole has one.
+//  20. Quorum reads. A record is current if a majority of voters without a hole has it, and no unapplied entry on its key. All of
+//     them go by one ring, whose replicas are the members of their logs.
 //
 // # What the host must provide
 //

@@ -419,6 +419,39 @@ func (m *machine) endReads() {
 	})
 }
 
+// quorumRead is a read that asks the replicas of a ring one after the other.
+type quorumRead struct {
+	ring    placement
+	key     int
+	began   Index
+	record  record
+	vouched []ring.NodeID
+}
+
+// vouch answers the quorum read that is under way, or begins one.
+func (m *machine) vouch(key int) {
+	m.observe()
+	r := m.w.quorumRead
+	if r == nil {
+		r = &quorumRead{ring: m.ring, key: key, began: m.w.decided(), record: m.records[key]}
+	}
+	_, touched := m.newest(1 << r.key)
+	if isKept := r.ring.keys().has(r.key); !isKept || !m.Vouches(r.ring.epoch) || touched != 0 || m.records[r.key] != r.record {
+		m.w.tell(m, "does not vouch")
+		m.w.quorumRead = nil
+		return
+	}
+	if m.w.quorumRead, r.vouched = r, append(without(r.vouched, m.id), m.id); 2*len(r.vouched) <= len(r.ring.replicas) {
+		return
+	}
+	var v values
+	v[r.key], m.w.quorumRead = r.record.value, nil
+	m.w.tell(m, "completes a read of %s", showValues(v, 1<<r.key))
+	if m.w.checkMoment(r.began, 1<<r.key, v, "a quorum read is stale"); r.key == upperKey && m.w.isDividedAt(r.began) {
+		fail("a read misses the writes of the heir")
+	}
+}
+
 // list reads all keys, as a backup of all that is acknowledged does.
 func (m *machine) list() {
 	if !m.HasAll(m.w.decided()) {

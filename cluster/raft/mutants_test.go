@@ -14,7 +14,7 @@ import (
 	"kvstore/tests/need"
 )
 
-const invariants = 19
+const invariants = 20
 
 // allRules reads the rules from their declaration, so that no test forgets a new one.
 func allRules(t *testing.T) (rules []Rule) {

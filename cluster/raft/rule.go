@@ -73,6 +73,9 @@ const (
 	ReadBeforeDivision Rule = "read-before-division"
 	BequeathApplied    Rule = "bequeath-applied"
 	BequeathHole       Rule = "bequeath-hole"
+
+	VouchWhenSound  Rule = "vouch-when-sound" // 20
+	VouchForMembers Rule = "vouch-for-members"
 )
 
 // Testing has switches for tests. They work only in the build with invariants.

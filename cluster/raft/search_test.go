@@ -62,6 +62,7 @@ const (
 	submits
 	retries
 	reads
+	vouches
 	lists
 	trims
 	proposesHorizon
@@ -371,6 +372,8 @@ func (s *search) take(m *machine, what step) {
 		s.submit(m, what == retries)
 	case what == reads:
 		m.beginRead(s.anyKeys())
+	case what == vouches:
+		m.vouch(s.IntN(keys))
 	case what == lists:
 		m.list()
 	case what == trims:

@@ -70,6 +70,7 @@ type world struct {
 	// A replica has collected tombstones up to horizon, when it had applied collectedAt.
 	horizon     hlc.Timestamp
 	collectedAt Index
+	quorumRead  *quorumRead
 	division    Index // the decided entry of the first doubling, or 0
 	// hasForked says that a majority has lost data unnoticed, so that no history is to be checked.
 	hasForked bool
@@ -192,7 +193,7 @@ func (w *world) blackOut(kept func(*machine) int) {
 			latest = m
 		}
 	}
-	if w.packets = nil; !w.config.FlushesLazily {
+	if w.packets, w.quorumRead = nil, nil; !w.config.FlushesLazily {
 		return
 	}
 	count := 0

@@ -28,7 +28,8 @@
 //
 // Its reply waits like that of a write. A session joins the marks of a packet (Mark.Join), and waits once for all.
 //
-// A follower reads its store, after the mark of BeginKeyRead is Done (read_follower.go).
+// A follower reads its store, after the mark of BeginKeyRead is Done (read_follower.go). A majority of replicas that Vouches
+// needs no leader.
 //
 // # Retries
 //

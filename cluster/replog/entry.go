@@ -21,7 +21,7 @@ import (
 // The payload is that of package replica. Of the last form, the engine gets only the inner run. So no disk logs a long
 // value that a write has only read, and a replica that restarts lacks those replies.
 //
-// The first byte of a run may have flags. With flagHolds, a size (uvarint) and the low 2 bytes of some tokens, little endian, come
+// The first byte of a run may have flags. With flagHolds, a size (uvarint) and the low 4 bytes of some tokens, little endian, come
 // before the payload.
 const (
 	formRun       = 1
@@ -34,6 +34,7 @@ const (
 	flagUnseen  = 0x20 // see replica.Entry.IsUnseen
 	runFlags    = flagDurable | flagHolds | flagUnseen
 
+	heldSize     = 4
 	maxEntryHead = 3 * (1 + binary.MaxVarintLen64)
 )
 
@@ -108,7 +109,7 @@ func parseEntry(e *raft.Entry, data []byte) (run runEntry, _ error) {
 	if form&flagHolds != 0 {
 		run.held = in.Bytes()
 	}
-	if in.Failed() || len(run.held)%2 != 0 {
+	if in.Failed() || len(run.held)%heldSize != 0 {
 		return runEntry{}, errEntry
 	}
 	run.payload, e.IsDurable = in.Rest(), form&flagDurable != 0

@@ -10,7 +10,7 @@ import (
 type Mark struct {
 	term  vclock.Term
 	reads readKind
-	class uint16 // of the key of BeginKeyRead
+	key   uint32 // the low bits of the token of BeginKeyRead
 	// written is the last entry that has to be committed, and seen the last one that a read has seen. Both may be 0.
 	written, seen raft.Index
 	read          raft.Read

@@ -66,7 +66,7 @@ func (l *Log) admit(term vclock.Term, partitions int) (Run, error) {
 func (r *Run) Flush() { r.run.IsDurable = true }
 
 // Hold lets the entries of the run count as writes of a key for the reads of followers, although they leave its record alone.
-func (r *Run) Hold(t ring.Token) { r.held = binary.LittleEndian.AppendUint16(r.held, uint16(t)) }
+func (r *Run) Hold(t ring.Token) { r.held = binary.LittleEndian.AppendUint32(r.held, uint32(t)) }
 
 // Log implements replica.Proposer. The zero Run returns nil, so its task stores its effects itself.
 func (r *Run) Log() *replica.Log {

@@ -10,15 +10,28 @@ import (
 	"kvstore/cluster/vclock"
 )
 
-// tokenClasses is so many that few reads wait for an entry on another key, among some hundred unapplied effects.
-const tokenClasses = 1 << 12
+// tokenClasses is so many that few classes have two keys, among some hundred unapplied effects.
+const tokenClasses = 1 << 11
 
-// touches has, for each class of tokens, the last entry of the log that changes or holds it. Only reads bring it up to date, so
+// touches has, for each class of tokens, the last entry of the log that changes or holds one of them. Only reads bring it up to date, so
 // it costs other replicas nothing. Log.mu guards it.
 type touches struct {
 	term    vclock.Term
 	scanned raft.Index
-	last    *[tokenClasses]raft.Index
+	last    *[tokenClasses]touch
+}
+
+// touch is the last entry on a class of tokens.
+type touch struct {
+	index raft.Index
+	// Unless isMixed is set, all unapplied entries on the class have a token with these low bits.
+	low     uint32
+	isMixed bool
+}
+
+func (t *touches) note(low uint32, index, applied raft.Index) {
+	last := &t.last[low%tokenClasses]
+	*last = touch{index, low, last.index > applied && (last.isMixed || last.low != low)}
 }
 
 // BeginKeyRead returns a mark that is Done once a follower's store has all writes of a key that were acknowledged before the call.
@@ -31,7 +44,7 @@ func (l *Log) BeginKeyRead(t ring.Token, partitions int) (Mark, error) {
 		return Mark{}, raft.ErrNoLeader
 	}
 	m, err := l.beginRead(readKey, partitions)
-	m.class = classOf(t)
+	m.key = uint32(t)
 	return m, err
 }
 
@@ -42,8 +55,8 @@ func (l *Log) KnownWrites(t ring.Token) Mark {
 	defer l.mu.Unlock()
 	l.applier.hurry()
 	applied, last := l.node.Copy().Applied, l.node.Commit()
-	if entries, _ := l.node.Since(applied); len(entries) > 0 && entries[len(entries)-1].Term == l.node.Term() {
-		switch touch := l.lastTouch(classOf(t)); {
+	if entries, isFinal := l.node.Unapplied(); len(entries) > 0 && isFinal {
+		switch touch := l.lastTouch(uint32(t)); {
 		case touch <= last:
 			last = touch
 		case !l.node.IsServing(): // the leader's reply may overtake the news of its commit, which a read index hurries
@@ -58,34 +71,46 @@ func (l *Log) KnownWrites(t ring.Token) Mark {
 	return Mark{reads: readKnown, seen: last}
 }
 
-func classOf(t ring.Token) uint16 { return uint16(t % tokenClasses) }
+// Vouches is raft.Node.Vouches, and reports whether the store has all entries on a key. The caller reads that store afterwards.
+func (l *Log) Vouches(epoch ring.Epoch, t ring.Token) (vouches, isApplied bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	entries, isFinal := l.node.Unapplied()
+	if isApplied = len(entries) == 0 || isFinal && l.lastTouch(uint32(t)) < entries[0].Index; !isApplied {
+		l.applier.hurry()
+	}
+	return l.node.Vouches(epoch), isApplied
+}
 
 // checkKeyRead follows the arrival of the entries up to the read index. The caller holds mu.
 func (l *Log) checkKeyRead(m *Mark) Outcome {
-	if isDone, _ := l.node.CheckRead(&m.read, l.lastTouch(m.class)); isDone {
+	if isDone, _ := l.node.CheckRead(&m.read, l.lastTouch(m.key)); isDone {
 		return Done
 	}
 	l.applier.hurry()
 	return Pending
 }
 
-// lastTouch returns the last unapplied entry on a class of tokens, or an applied index. The log has an entry of its term, so none
+// lastTouch returns an index behind which no entry has a token with some low bits. The log has an entry of its term, so none
 // is cut any more. The caller holds mu.
-func (l *Log) lastTouch(class uint16) raft.Index {
-	t := &l.waits.touches
-	if t.term != l.node.Term() {
-		*t = touches{term: l.node.Term(), last: new([tokenClasses]raft.Index)}
+func (l *Log) lastTouch(low uint32) raft.Index {
+	t, applied := &l.waits.touches, l.node.Copy().Applied
+	if t.last == nil || t.term != l.node.Term() {
+		*t = touches{term: l.node.Term(), last: new([tokenClasses]touch)}
 	}
-	entries, _ := l.node.Since(max(t.scanned, l.node.Copy().Applied))
+	entries, _ := l.node.Since(max(t.scanned, applied))
 	for _, e := range entries {
 		run, _ := parseEntry(&e, e.Data) // it was checked when it came
 		for token := range replica.TokensOf(run.payload) {
-			t.last[classOf(token)] = e.Index
+			t.note(uint32(token), e.Index, applied)
 		}
-		for low := range slices.Chunk(run.held, 2) {
-			t.last[classOf(ring.Token(binary.LittleEndian.Uint16(low)))] = e.Index
+		for held := range slices.Chunk(run.held, heldSize) {
+			t.note(binary.LittleEndian.Uint32(held), e.Index, applied)
 		}
 		t.scanned = e.Index
 	}
-	return t.last[class]
+	if last := t.last[low%tokenClasses]; last.isMixed || last.low == low {
+		return last.index
+	}
+	return 0
 }

@@ -85,6 +85,17 @@ func BeforeLoad(n *nodestate.Node, v *quorum.View, t ring.Token) Doubts {
 	return ofCopy | PendingEffect.If(n.HasPendingEffect(t))
 }
 
+// OfLog returns the further doubts about a key with a replicated log. It comes before BeforeLoad, because the applier notes the votes
+// of transactions. The store of a log has only decided records, so AfterLoad has nothing to add.
+func OfLog(n *nodestate.Node, v *quorum.View, t ring.Token) Doubts {
+	log := n.Options.Logs.Of(v.Ring.PartitionOf(t))
+	if log == nil {
+		return NoVote
+	}
+	vouches, isApplied := log.Vouches(v.Epoch, t)
+	return NoVote.If(!vouches) | PendingEffect.If(!isApplied)
+}
+
 // AfterLoad returns the doubts about a record that was just read from the local copy.
 func AfterLoad(n *nodestate.Node, t ring.Token, o *vclock.Object) Doubts {
 	return Unvouched.If(!n.Vouches(t, o))

@@ -130,9 +130,9 @@ func (r *run) finish(isConfirmed bool) {
 
 // needs returns the position behind the last write of the keys that the run has read.
 func (r *run) needs() flush.Position {
-	at := flush.None
+	at, hasLogs := flush.None, r.c.hasLogs(r.c.node.View())
 	for i := range r.keys {
-		at = max(at, r.c.node.Options.Flusher.Of(uint64(r.keys[i].Token)))
+		at = max(at, r.c.needs(hasLogs, &r.keys[i].Key))
 	}
 	return at
 }

@@ -6,6 +6,7 @@ import (
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/internal/judge"
 	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/flush"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
@@ -49,7 +50,11 @@ type query struct {
 	// keys in one batch.
 	inOneBatch bool
 	isAnyCopy  bool // one replica is the quorum
+	hasLogs    bool // the view has replicated logs
 }
+
+// isLogged reports whether a database has replicated logs.
+func (q *query) isLogged(db uint8) bool { return q.hasLogs && replica.IsLogged(db) }
 
 // promise returns what a copy has to be good for. Strict keys are linearizable at any majority.
 func (q *query) promise() judge.Promise {
@@ -60,6 +65,19 @@ func (q *query) promise() judge.Promise {
 		return judge.SomeValue
 	}
 	return judge.Committed
+}
+
+func (c *Coordinator) hasLogs(v *quorum.View) bool {
+	return c.node.Options.Logs != nil && c.node.Options.HasLog(v.Ring)
+}
+
+// needs returns the position behind the last write of a key, as far as a reply has to wait for that. The store of a log
+// has only what is committed.
+func (c *Coordinator) needs(hasLogs bool, k *replica.Key) flush.Position {
+	if hasLogs && replica.IsLogged(k.DB) {
+		return flush.None
+	}
+	return c.node.Options.Flusher.Of(uint64(k.Token))
 }
 
 // copyReader reads keys of the local copy, one after another. It is the op.Opener of their steps.
@@ -87,7 +105,7 @@ type copyReader struct {
 func (c *Coordinator) readerFor(q query) *copyReader {
 	r := c.readers.Get().(*copyReader)
 	r.query, r.loaded, r.replied, r.keepsLocks = q, 0, 0, !q.mayBlock
-	r.metDisk, r.warmed = false, 0
+	r.metDisk, r.warmed, r.hasLogs = false, 0, c.hasLogs(q.v)
 	return r
 }
 
@@ -116,7 +134,7 @@ func (r *copyReader) position(t ring.Token) int {
 // load reads a key, and returns a hash of its version; 0 if it has no record. It fails if this copy cannot confirm
 // that. Unless whole is set, it may read only the outline of a long string.
 func (r *copyReader) load(k replica.Key, whole bool) (version uint64, err error) {
-	doubts, ok := r.beforeLoad(k.Token)
+	doubts, ok := r.beforeLoad(k)
 	if !ok {
 		return 0, errNeedsClaims
 	}
@@ -156,19 +174,24 @@ func (r *copyReader) version() uint64 {
 
 // beforeLoad is judge.BeforeLoad under the lock of the key, so that no batch is half stored. The effects under a claim
 // are pending too. ok is false if long work holds the key.
-func (r *copyReader) beforeLoad(t ring.Token) (_ judge.Doubts, ok bool) {
+func (r *copyReader) beforeLoad(k replica.Key) (doubts judge.Doubts, ok bool) {
+	t := k.Token
 	if r.keepsLocks = r.keepsLocks && r.inOneBatch && r.group.TryLock(t); !r.keepsLocks {
 		r.group.Unlock()
 		defer r.group.Unlock()
 	}
-	ok = r.keepsLocks || r.group.TryLock(t)
-	return judge.PendingEffect.If(r.c.writes.HasUnstoredEffects(t)) | judge.BeforeLoad(r.c.node, r.v, t), ok
+	if ok = r.keepsLocks || r.group.TryLock(t); r.isLogged(k.DB) {
+		doubts = judge.OfLog(r.c.node, r.v, t)
+	}
+	return doubts | judge.PendingEffect.If(r.c.writes.HasUnstoredEffects(t)) | judge.BeforeLoad(r.c.node, r.v, t), ok
 }
 
 // afterLoad returns the doubts about the loaded record.
-func (r *copyReader) afterLoad() judge.Doubts {
+func (r *copyReader) afterLoad() (doubts judge.Doubts) {
 	node, o := r.c.node, &r.s.Object
-	doubts := judge.AfterLoad(node, r.key.Token, o)
+	if !r.isLogged(r.key.DB) {
+		doubts = judge.AfterLoad(node, r.key.Token, o)
+	}
 	if _, deadline := o.Shown(); deadline != 0 || o.Collection.Summary.Deadlines.Count > 0 { // other records need no look at the clock
 		doubts |= judge.AtTime(node, o, max(r.now, node.Millis(time.Now())))
 	}

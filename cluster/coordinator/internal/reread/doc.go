@@ -27,6 +27,8 @@
 // which it knows of either. So if the first round has confirmed one effect, the second one finds each other one, stored
 // or waiting. Only strict keys have journals, so the rounds of other keys include the soft primary.
 //
+// With replicated logs, a replica also confirms no key on which its log has an unapplied entry; see raft.Node.Vouches.
+//
 // If no key has changed lately, the first round does for both (moment.go).
 //
 // All methods of Coordinator may be called concurrently.

@@ -10,7 +10,7 @@ const maxSharedReads = 64
 func (d *detached) reread(readOnly bool) bool {
 	j := d.job
 	readsLikeWrite := d.readsMany && j.To.IsQuorum()
-	if !readOnly && !readsLikeWrite || j.To.DependsOnOrigin() || d.isLogged() {
+	if hasOneLog := d.isLogged() && j.To.View.Ring.Q == 1; !readOnly && !readsLikeWrite || j.To.DependsOnOrigin() || hasOneLog {
 		return false
 	}
 	began := time.Now()
