@@ -96,6 +96,9 @@ type Lulls interface {
 	EndLull(id uint64)
 }
 
+// HasUnacked reports whether a strict record that this node has stored is still on its way to a majority.
+func (c *Coordinator) HasUnacked() bool { return c.replicas.HasUnacked() }
+
 // Journals are the journals of strict transactions, as package doubling needs them.
 type Journals interface {
 	Journaled() []ring.Partition

@@ -170,9 +170,10 @@ type Testing struct {
 	// TrustsPreviews is coordinator.Options.TrustsPreviews.
 	TrustsPreviews bool
 	// ReplicatedLog gives each partition of a cluster with a strict profile a replicated log; see package replog. The log
-	// begins with the second member. From then on the partition cannot double. All nodes must have the option from their
-	// first start.
+	// begins with the second member. A cluster without logs switches once all members have the option; see package transition.
 	ReplicatedLog bool
+	// HoldsSwitch, if set, lets a new cluster begin without logs. It does not switch while that returns true.
+	HoldsSwitch func() bool
 	// LogLimits replace the defaults of that log.
 	LogLimits replog.Limits
 }

@@ -68,7 +68,7 @@ func (n *Node) openTransition(store engine.Store) {
 		Ask: func(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
 			return n.calls.Ask(ctx, id, call.Profile, body)
 		},
-		Named: n.o.Profile.Named, CheckStrict: n.o.Profile.CheckStrict, Compare: n.Repair.Compare, Work: n.work,
+		Named: n.o.Profile.Named, CheckStrict: n.o.Profile.CheckStrict, Compare: n.Repair.Compare, Logs: n.switchToLogs(), Work: n.work,
 		Drain: func(ctx context.Context, r *ring.Ring) error { return n.drainSloppyWrites(ctx, store, r, firstDrain()) },
 	})
 	n.calls.Handle(call.Profile, n.Transition.Serve)

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -42,7 +43,7 @@ func (n *Node) openLogs(isEmptied bool) {
 // hasLog reports whether the partitions of a ring have replicated logs. A single node stores directly until it gets a second
 // member. It keeps its logs when that leaves.
 func (n *Node) hasLog(r *ring.Ring) bool {
-	if n.Logs == nil || !r.Profile.IsStrict() {
+	if r.Agreement != ring.ByLogs {
 		return false
 	}
 	openedAt := ring.Epoch(n.logs.openedAt.Load())
@@ -53,8 +54,16 @@ func (n *Node) hasLog(r *ring.Ring) bool {
 //
 // A cluster without data changes its replicas without a move. So a log that has begun counts as data, and so does one that waits for that.
 func (n *Node) followWithLogs(before, r *ring.Ring) error {
-	if n.Logs == nil {
+	switch {
+	case n.Logs == nil && r.Agreement != ring.ByRegisters:
+		return errors.New("the cluster has replicated logs, and this program has none")
+	case n.Logs == nil:
 		return nil
+	case before == nil && r.Agreement == ring.Switching: // an earlier process may have closed them
+		n.closeRegisters(r)
+	}
+	if before != nil && before.Agreement != r.Agreement {
+		n.log.Info().Stringer("by", r.Agreement).Msg("strict writes are decided in another way")
 	}
 	if r.Preparing || r.Doublings > 0 && (before == nil || before.Q != r.Q) { // no journal gets an entry by an earlier ring
 		n.Logs.Fence(quorum.EpochOf(r))
@@ -73,6 +82,7 @@ func (n *Node) followWithLogs(before, r *ring.Ring) error {
 // adoptWithLogs follows followWithLogs, once all other parts go by the ring.
 func (n *Node) adoptWithLogs(r *ring.Ring) {
 	if n.Logs != nil {
+		n.Replica.PassRing(quorum.EpochOf(r))
 		n.Logs.Adopted(r.Q)
 		n.work.TryGo(n.commits.EndTurn)
 	}
@@ -125,10 +135,10 @@ func (s *replicatedLogs) Send(to ring.NodeID, m *wire.Message) error {
 	return s.n.send(to, rpc.Foreground, m)
 }
 
-// isKnown reports whether requests go by a ring that has a partition. Its log opens before that.
+// isKnown reports whether requests go by a ring that has the log of a partition. That opens before.
 func (s *replicatedLogs) isKnown(p ring.Partition) bool {
 	v := s.n.Coordination.View()
-	return v != nil && int(p) < v.Ring.Q
+	return v != nil && v.Ring.Agreement == ring.ByLogs && int(p) < v.Ring.Q
 }
 
 // Tenure outlasts the lead for as long as the operations that it has admitted run.

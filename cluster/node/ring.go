@@ -27,7 +27,7 @@ func (n *Node) openMember(store engine.Store, found opened) (err error) {
 		Self: gossip.Meta{Name: o.Name, DC: o.DC, Rack: o.Rack, Weight: o.Weight, Client: o.Client, Gossip: o.AnnounceGossip},
 		Ring: ring.Options{ClusterName: o.ClusterName, Partitions: o.Partitions, N: o.Replication.N, PerDC: o.Replication.PerDC,
 			// With a fixed number of partitions, the preference follows in a later ring.
-			Follows: o.AutoPartitions, OnePrimary: o.AutoPartitions && o.PreferPrimary, Profile: o.Profile.Own},
+			Follows: o.AutoPartitions, OnePrimary: o.AutoPartitions && o.PreferPrimary, Profile: o.Profile.Own, Agreement: n.firstAgreement()},
 		AdmitProfile: o.Profile.Admit,
 		CatchUp:      n.spreadRegistries,
 		Grow:         func(ctx context.Context, q int) error { return n.Doubling.Grow(ctx, q) },

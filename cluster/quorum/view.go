@@ -133,11 +133,12 @@ func (v *View) compareWith(before *View) {
 }
 
 // fences reports whether a ring changes all partitions of the one before, although it may keep their replicas. Both
-// steps of a doubling do, and so does the choice of other leads. The second member ends a single node's direct stores.
+// steps of a doubling or of the switch to logs do, and so does the choice of other leads. The second member ends a single
+// node's direct stores.
 func fences(r, before *ring.Ring) bool {
 	endsSolitude := len(before.Members) == 1 && len(r.Members) > 1
-	isDoubling := r.Q != before.Q || r.Preparing
-	return isDoubling || r.LocalPrimaries != before.LocalPrimaries || endsSolitude
+	isStep := r.Preparing || r.Q != before.Q || r.BeginsLogs(before)
+	return isStep || r.LocalPrimaries != before.LocalPrimaries || endsSolitude
 }
 
 func sameSet(a, b []ring.NodeID) bool {

@@ -82,6 +82,8 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock, wh
 		return true, ErrFrozen
 	case log != nil:
 		return true, log.proposeWrite(t.(Proposer), s, k, write, takeBack)
+	case touched && r.isClosed(k.DB) && !isOfComparison(t):
+		return true, ErrFrozen
 	case touched && r.stripeOf(k.Token).putsOff(k.Token, s.key):
 		return true, ErrPending
 	}

@@ -97,6 +97,7 @@ type awaitedTask struct {
 	key     Key
 	apply   func(*Scratch) ([]byte, error)
 	repairs func(error) bool
+	isWhole bool // see MergeRule.Whole
 	done    chan error
 }
 
@@ -108,7 +109,7 @@ func (t *awaitedTask) Done(err error)                   { t.done <- err }
 
 // await runs apply as a task, waits for it, and ends the turn. With repairs it is a Repairer.
 func (r *Replica) await(k Key, repairs bool, apply func(*Scratch) ([]byte, error)) error {
-	t := &awaitedTask{k, apply, func(err error) bool { return repairs && r.corrupt(err) }, make(chan error, 1)}
+	t := &awaitedTask{k, apply, func(err error) bool { return repairs && r.corrupt(err) }, repairs, make(chan error, 1)}
 	r.Do(t)
 	defer r.endTurn()
 	return <-t.done

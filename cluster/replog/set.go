@@ -24,9 +24,7 @@ type Set struct {
 // logs is never changed in place.
 type logs struct{ all, byPartition []*Log }
 
-var noLogs logs
-
-func (ls *logs) of(p ring.Partition) *Log {
+func (ls logs) of(p ring.Partition) *Log {
 	if int(p) < len(ls.byPartition) {
 		return ls.byPartition[p]
 	}
@@ -39,13 +37,13 @@ func (ls *logs) add(l *Log) {
 	ls.all, ls.byPartition[l.o.Partition] = append(ls.all, l), l
 }
 
-func (s *Set) load() *logs {
+func (s *Set) load() logs {
 	if s != nil {
 		if present := s.logs.Load(); present != nil {
-			return present
+			return *present
 		}
 	}
-	return &noLogs
+	return logs{}
 }
 
 // All returns the logs. The caller must not change the slice.

@@ -88,7 +88,9 @@ func (l *Log) load(stream storage.Stream, isHeir bool) (_ raft.State, applied ra
 	case isNew && l.o.IsEntrant: // a single node has stored data before the first entry
 		was.Standing, was.Hole = raft.Accepts, 1
 	case isNew: // a replica flushes its state before it promises anything
-		was.Standing = raft.Votes
+		if was.Standing = raft.Votes; !isHeir { // writes that have waited for this log may have earlier names, and it bars none
+			l.waits.names.passed = []passedNames{{latest: l.o.Clock.Last()}}
+		}
 	case malformed != nil: // nobody knows the terms of the applied entries any more
 		end := raft.Index(max(stream.Applied, 1))
 		was.State, stream = raft.State{Standing: raft.Abstains, Hole: end, Repaired: end}, storage.Stream{}

@@ -19,6 +19,7 @@ type Options struct {
 	// Only for a new cluster, as in Ring. Follows needs Partitions to be 0.
 	Protected, Follows, OnePrimary bool
 	Profile                        profile.Profile
+	Agreement                      Agreement
 }
 
 // DefaultN is the default number of replicas.
@@ -63,7 +64,7 @@ func Build(prev *Ring, members []Member, o Options) (*Ring, *Plan, error) {
 // successor returns the ring after prev with everything but members and table.
 func successor(prev *Ring, o Options) (*Ring, error) {
 	r := &Ring{ClusterID: o.ClusterID, ClusterName: o.ClusterName, Epoch: 1, Q: o.Partitions, N: o.N, PerDC: sortPerDC(o.PerDC),
-		Protected: o.Protected, Follows: o.Follows, OnePrimary: o.OnePrimary, Profile: o.Profile}
+		Protected: o.Protected, Follows: o.Follows, OnePrimary: o.OnePrimary, Profile: o.Profile, Agreement: o.Agreement}
 	if prev != nil {
 		if o.Partitions != 0 && o.Partitions != prev.Q {
 			return nil, fmt.Errorf("%d partitions: the cluster has %d, and keeps them", o.Partitions, prev.Q)
@@ -73,7 +74,7 @@ func successor(prev *Ring, o Options) (*Ring, error) {
 		}
 		r.ClusterID, r.Epoch, r.Q, r.Doublings = prev.ClusterID, prev.Epoch+1, prev.Q, prev.Doublings
 		r.Generation, r.Paused, r.Protected = prev.Generation, prev.Paused, prev.Protected
-		r.Follows, r.OnePrimary, r.Profile = prev.Follows, prev.OnePrimary, prev.Profile
+		r.Follows, r.OnePrimary, r.Profile, r.Agreement = prev.Follows, prev.OnePrimary, prev.Profile, prev.Agreement.inNextRing()
 		r.Prev, r.Gone = prev.Voters(), slices.Clone(prev.Gone)
 		if r.ClusterName == "" {
 			r.ClusterName = prev.ClusterName

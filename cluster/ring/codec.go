@@ -13,11 +13,11 @@ import (
 
 // A ring is encoded with big-endian integers. A text is a length byte and its bytes.
 //
-//	"kvring" | version 2 to 12, 1 byte | cluster id 8 | cluster name |
+//	"kvring" | version 2 to 13, 1 byte | cluster id 8 | cluster name |
 //	generation 8 | epoch 8 | planned 8 | paused 1 | Q 2 | N 1 |
 //	DC count 1 | DCs | member count 2 | members | voter count 2 | former voters |
 //	gone count 2 | gone | Q lists | transfer count 4 | transfers | relieved | former | flags |
-//	preferred | doubled | choices | standbys | profile | xxhash64 8
+//	preferred | doubled | choices | standbys | profile | agreement | xxhash64 8
 //	DC        name, replicas 1
 //	member    id 8 | incarnation 8 | weight 8 (IEEE 754) | state 1 |
 //	          name, DC, rack, RPC, gossip, client
@@ -34,6 +34,7 @@ import (
 //	choices   absent before version 10; then LocalPrimaries 1 | Follows 1 | OnePrimary 1
 //	standbys  absent before version 11; then Standby 1 of each member
 //	profile   absent before version 12; then Profile 1
+//	agreement absent before version 13; then Agreement 1
 //
 // Append writes the lowest version that can hold the ring:
 //
@@ -48,17 +49,18 @@ import (
 //	10 if the partitions follow the nodes, or a primary is preferred without a name
 //	11 if a member is a standby
 //	12 if the profile is stored
+//	13 if the partitions have logs, or switch to them
 //
 // Members are sorted by id, so equal rings have equal encodings.
 const (
 	codecMagic   = "kvring"
-	codecVersion = 12
+	codecVersion = 13
 	noMember     = 0xffff
 
 	// MaxEncoded is the size of the largest possible encoding.
 	MaxEncoded = 128 + MaxText + MaxReplicas*(2+MaxText) + MaxMembers*(25+6*(1+MaxText)) + MaxMembers*8 + MaxGone*(10+MaxText) +
 		MaxPartitions*(1+MaxReplicas*2) + MaxPartitions*(1+MaxReplicas)*transferSize + 2 + MaxMembers*relievedSize +
-		2 + MaxReplicas*(2+MaxText) + 1 + MaxMembers + MaxGone + 2 + MaxMembers*8 + 2 + 3 + MaxMembers + 1
+		2 + MaxReplicas*(2+MaxText) + 1 + MaxMembers + MaxGone + 2 + MaxMembers*8 + 2 + 3 + MaxMembers + 2
 	transferSize = 7
 	relievedSize = 10
 )
@@ -99,6 +101,8 @@ func (r *Ring) append(dst []byte, refs naming) []byte {
 	relieved := r.relieved()
 	version := byte(2)
 	switch {
+	case r.Agreement != ByRegisters:
+		version = 13
 	case r.Profile != profile.None:
 		version = 12
 	case r.hasStandby():
@@ -177,6 +181,9 @@ func (r *Ring) append(dst []byte, refs naming) []byte {
 	}
 	if version > 11 {
 		dst = append(dst, byte(r.Profile))
+	}
+	if version > 12 {
+		dst = append(dst, byte(r.Agreement))
 	}
 	return binary.BigEndian.AppendUint64(dst, xxhash.Sum64(dst[start:]))
 }

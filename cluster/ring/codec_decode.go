@@ -81,6 +81,11 @@ func decode(b []byte, refs naming) (*Ring, error) {
 			d.Fail()
 		}
 	}
+	if version > 12 {
+		if r.Agreement = Agreement(d.Byte()); r.Agreement == ByRegisters {
+			d.Fail()
+		}
+	}
 	if d.Failed() || d.More() {
 		return nil, fmt.Errorf("%w: wrong length", ErrCorrupt)
 	}

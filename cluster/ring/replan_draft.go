@@ -21,7 +21,7 @@ func (r *Ring) draft() *draft {
 			Q: r.Q, N: r.N, PerDC: slices.Clone(r.PerDC), FormerN: r.FormerN, FormerPerDC: slices.Clone(r.FormerPerDC), Paused: r.Paused, Protected: r.Protected,
 			Members: slices.Clone(r.Members), Prev: r.Voters(), Gone: slices.Clone(r.Gone), Transfers: slices.Clone(r.Transfers),
 			Preferred: slices.Clone(r.Preferred), LocalPrimaries: r.LocalPrimaries, OnePrimary: r.OnePrimary, Doublings: r.Doublings, Follows: r.Follows,
-			Profile: r.Profile,
+			Profile: r.Profile, Agreement: r.Agreement.inNextRing(),
 		},
 	}
 	ids := slices.Clone(r.ids)

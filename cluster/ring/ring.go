@@ -39,7 +39,7 @@ type Ring struct {
 	Q           int   // partitions, a power of two
 	Doublings   int   // how often Q was doubled; see Double
 	Follows     bool  // Q follows the nodes; see ErrOutgrown
-	Preparing   bool  // for a doubling, so no journal gets an entry; the next ring ends that
+	Preparing   bool  // for a doubling or the switch to logs, so no journal gets an entry; the next ring ends that
 	N           int   // replicas per partition as configured; with PerDC their sum
 	PerDC       []DCReplicas
 	// FormerN and FormerPerDC are the configured replica counts before a change of N or PerDC that
@@ -51,8 +51,9 @@ type Ring struct {
 	// Releases before this field created only unprotected clusters.
 	Protected bool
 	Profile   profile.Profile // None in a ring of 0.9.0, until package transition stores one
-	Members   []Member        // sorted by id
-	Preferred []NodeID        // members that come first in their lists, in this order; see Prefer
+	Agreement Agreement
+	Members   []Member // sorted by id
+	Preferred []NodeID // members that come first in their lists, in this order; see Prefer
 	// OnePrimary prefers a primary although Preferred names none; see PrimaryOrder.
 	OnePrimary bool
 	// LocalPrimaries gives each data centre a primary of its own for requests at local levels; see Prefer.
@@ -143,7 +144,7 @@ func (r *Ring) assemble() error {
 		return err
 	}
 	r.Members = sorted
-	if err := cmp.Or(r.checkPast(), r.checkPreferred(), r.checkDoublings()); err != nil {
+	if err := cmp.Or(r.checkPast(), r.checkPreferred(), r.checkDoublings(), r.checkAgreement()); err != nil {
 		return err
 	}
 	r.shift = slotBits - uint(bits.TrailingZeros(uint(r.Q)))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/owner/term"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
@@ -85,6 +86,9 @@ func (w *World) checkPromises() {
 func (w *World) noteLogs() {
 	for _, m := range w.machines {
 		if node := m.up(); node != nil {
+			if status := node.Transition.Status(); status != "" {
+				w.note("%s says: %s", m.name(), status)
+			}
 			for _, l := range node.Logs.All() {
 				w.note("log %d of %s has %+v and %+v", l.Partition(), m.name(), l.Status(), l.Progress())
 				entries, _ := node.Coordination.StoredEntries(node.Coordination.View(), l.Partition()) // a damaged journal tells nothing
@@ -104,7 +108,11 @@ func (w *World) awaitLogs() bool {
 		isWhole := !s.HasHole && !s.AwaitsOrigin
 		return l.MustLeave() || s.IsReplica && (!isWhole || !at.Votes || !at.IsOnTarget)
 	}
-	hasLogBehind := func(m *machine) bool { return m.up() != nil && slices.ContainsFunc(m.up().Logs.All(), isBehind) }
+	lacksLogs := func(v *quorum.View) bool { return v != nil && v.Ring.Agreement != ring.ByLogs }
+	hasLogBehind := func(m *machine) bool {
+		node := m.up()
+		return node != nil && (w.maySwitch.Load() && lacksLogs(node.Coordination.View()) || slices.ContainsFunc(node.Logs.All(), isBehind))
+	}
 	if !w.c.ReplicatedLog || w.await(time.Minute, "the logs to recover", func() bool { return !slices.ContainsFunc(w.machines, hasLogBehind) }) {
 		return true
 	}

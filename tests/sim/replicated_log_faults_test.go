@@ -23,10 +23,14 @@ import (
 var (
 	faultyLogSeeds = flag.Int("logs", 4, "how many seeds TestLogUnderFaults runs")
 	logPartitions  = flag.Int("log-partitions", 0, "the partitions of each seed of TestLogUnderFaults; 0 lets the seed choose")
+	switches       = flag.Bool("switch", false, "each seed of TestLogUnderFaults begins without logs")
 )
 
+// An attempt to switch to logs begins about switchBeginsAfter after Config.SwitchAt, and lasts about switchTakes.
+const switchBeginsAfter, switchTakes = 250 * time.Millisecond, 100 * time.Millisecond
+
 // withLog gives a configuration the replicated log. In half of the seeds the tail has only a few entries, so most faults leave
-// a hole. A third have damage, half have changes of the members, and a quarter doublings.
+// a hole. A third have damage, half have changes of the members, a quarter doublings, and a quarter begin without logs.
 func withLog(c Config) Config {
 	c.ReplicatedLog, c.StrictOnly, c.Mode = true, true, op.Strict
 	r := rand.New(rand.NewPCG(c.Seed, 50))
@@ -42,7 +46,9 @@ func withLog(c Config) Config {
 	if len(c.Plan.Strikes) > 0 && r.IntN(2) == 0 {
 		addMoves(&c, r)
 	}
-	c.mayDouble(*doubles)
+	if c.mayDouble(*doubles); r.IntN(4) == 0 || *switches {
+		c.SwitchAt = max(c.drawMoment(r)-switchBeginsAfter, 1)
+	}
 	return c
 }
 

@@ -21,7 +21,7 @@ var randomFamilies = regexp.MustCompile(`^Test(Sim|Bank|BlackoutLosesNothing|Ord
 // varyThresholds lets the seed of a run choose the thresholds, and returns the function that ends that.
 func varyThresholds(t *testing.T, seed uint64) (end func()) {
 	overflows := *overflowsAll || seed%3 == 2 && (strings.HasPrefix(t.Name(), "TestB") || strings.HasSuffix(t.Name(), "_bank")) // the bank, and its blackouts
-	isChosen := *variesAll || overflows || bits.OnesCount64(seed)%2 == 1              // other properties of a run go by remainders
+	isChosen := *variesAll || overflows || bits.OnesCount64(seed)%2 == 1                                                        // other properties of a run go by remainders
 	if !isChosen || !randomFamilies.MatchString(t.Name()) {
 		return func() {}
 	}
@@ -49,5 +49,5 @@ func varyLog(t *testing.T, c *Config) {
 	}
 }
 
-// fitsLog reports whether a cluster has a strict profile, and only nodes of this release.
-func (c *Config) fitsLog() bool { return c.StrictOnly && c.Without == 0 && len(c.Earlier) == 0 }
+// fitsLog reports whether a cluster has a strict profile, and keeps all rules.
+func (c *Config) fitsLog() bool { return c.StrictOnly && c.Without == 0 }

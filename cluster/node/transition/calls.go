@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -29,6 +30,12 @@ const (
 	stepSurvey = iota
 	stepDrain
 	stepCompare
+	// The others are those of the switch to logs, in protocol 18.
+	stepCheck
+	stepAwaitWrites
+	stepClose
+	stepFlush
+	stepAdopt
 )
 
 func request(step byte, r *ring.Ring, p ring.Partition) []byte {
@@ -56,12 +63,17 @@ func (k *Keeper) Serve(ctx context.Context, from ring.NodeID, body []byte) ([]by
 		return nil, k.o.Drain(ctx, r)
 	case step == stepCompare && int(p) < r.Q:
 		return nil, k.compareHere(ctx, r, p)
+	case step >= stepCheck:
+		return nil, k.serveSwitch(ctx, step, r, epoch)
 	}
 	return nil, call.ErrMalformed
 }
 
 // compareHere compares this node with the later replicas of a partition. A comparison works in both directions.
 func (k *Keeper) compareHere(ctx context.Context, r *ring.Ring, p ring.Partition) error {
+	if r.Agreement == ring.Switching { // clients wait
+		ctx = pace.Urgent(ctx)
+	}
 	replicas := r.Replicas(p)
 	for _, id := range replicas[slices.Index(replicas, k.o.Self)+1:] {
 		if err := k.o.Compare(ctx, p, id); err != nil {
@@ -115,22 +127,25 @@ func (k *Keeper) survey(ctx context.Context, r *ring.Ring) (reports, error) {
 	})
 }
 
-// drain returns nil once Options.Drain has at all members.
-func (k *Keeper) drain(ctx context.Context, r *ring.Ring) error {
+// askAll returns nil once all members have taken a step.
+func (k *Keeper) askAll(ctx context.Context, r *ring.Ring, step byte) error {
 	return eachMember(r, func(_ int, m ring.Member) error {
-		_, err := k.o.Ask(ctx, m.ID, request(stepDrain, r, 0))
+		_, err := k.o.Ask(ctx, m.ID, request(step, r, 0))
 		return err
 	})
 }
 
 // maxCompared is how many partitions a member compares at a time. Equal replicas cost a round trip, and little work.
-const maxCompared = 8
+// maxUrgent holds while clients wait.
+const maxCompared, maxUrgent = 8, 64
 
 // compare has each member compare its partitions with their other replicas.
 func (k *Keeper) compare(ctx context.Context, r *ring.Ring) error {
 	return eachMember(r, func(_ int, m ring.Member) error {
 		group, ctx := errgroup.WithContext(ctx)
-		group.SetLimit(maxCompared)
+		if group.SetLimit(maxCompared); r.Agreement == ring.Switching {
+			group.SetLimit(maxUrgent)
+		}
 		for p := range ring.Partition(r.Q) {
 			if r.Holds(p, m.ID) {
 				group.Go(func() error {

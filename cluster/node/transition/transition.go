@@ -1,4 +1,5 @@
-// Package transition changes the profile that the ring stores, while the cluster serves.
+// Package transition changes the profile that the ring stores, while the cluster serves. It also switches a cluster with a
+// strict profile to replicated logs (switch.go).
 //
 // # After an upgrade
 //
@@ -38,7 +39,9 @@ import (
 // member, or a setting that nobody corrects.
 const retrySoon, retrySeldom = 250 * time.Millisecond, 5 * time.Second
 
-// Options is what a Keeper needs of its node. All fields are required.
+var errMoving = errors.New("partitions are moving")
+
+// Options is what a Keeper needs of its node. All fields but Logs are required.
 type Options struct {
 	Self ring.NodeID
 	Ring func() *ring.Ring // nil until the node has one
@@ -58,6 +61,8 @@ type Options struct {
 	Drain func(context.Context, *ring.Ring) error
 	// Compare has this node and another replica of a partition exchange what they lack.
 	Compare func(ctx context.Context, p ring.Partition, with ring.NodeID) error
+	// Logs is nil unless the node can have replicated logs.
+	Logs *Logs
 
 	Work *work.Group
 }
@@ -67,16 +72,21 @@ type Keeper struct {
 	o        Options
 	adopted  chan struct{}          // holds a token when the node has a new ring
 	obstacle atomic.Pointer[string] // why the last step of this node has failed; nil if it has not
+	switcher switcher
 }
 
 // New returns the Keeper of a node.
-func New(o Options) *Keeper { return &Keeper{o: o, adopted: make(chan struct{}, 1)} }
+func New(o Options) *Keeper {
+	return &Keeper{o: o, adopted: make(chan struct{}, 1), switcher: switcher{adopted: make(chan struct{}, 1)}}
+}
 
 // Adopted says that the node has a new ring.
 func (k *Keeper) Adopted() {
-	select {
-	case k.adopted <- struct{}{}:
-	default:
+	for _, adopted := range []chan struct{}{k.adopted, k.switcher.adopted} {
+		select {
+		case adopted <- struct{}{}:
+		default:
+		}
 	}
 }
 
@@ -104,6 +114,10 @@ func (k *Keeper) isDriver(r *ring.Ring) bool {
 	if r == nil || r.Profile != profile.None && r.Profile != profile.MovingToRedis {
 		return false
 	}
+	return k.isFirstVoter(r)
+}
+
+func (k *Keeper) isFirstVoter(r *ring.Ring) bool {
 	voters := r.Voters()
 	return len(voters) > 0 && voters[0] == k.o.Self
 }
@@ -117,12 +131,17 @@ func (k *Keeper) Advance(ctx context.Context) (err error) {
 	case r.Profile == profile.MovingToRedis:
 		err = k.complete(ctx, r)
 	}
+	k.note(ctx, err)
+	return err
+}
+
+// note keeps the outcome of a step for Status.
+func (k *Keeper) note(ctx context.Context, err error) {
 	if err == nil {
 		k.obstacle.Store(nil)
 	} else if ctx.Err() == nil {
 		k.obstacle.Store(new(err.Error()))
 	}
-	return err
 }
 
 // store gives a ring without a profile the one by which all members go.
@@ -147,7 +166,7 @@ func (k *Keeper) store(ctx context.Context, r *ring.Ring) error {
 // complete makes the writes strict that a ring has raised to a majority.
 func (k *Keeper) complete(ctx context.Context, r *ring.Ring) error {
 	if len(r.Transfers) > 0 {
-		return errors.New("partitions are moving")
+		return errMoving
 	}
 	members, err := k.survey(ctx, r)
 	if err != nil {
@@ -156,7 +175,7 @@ func (k *Keeper) complete(ctx context.Context, r *ring.Ring) error {
 	if err := members.checkStrict(); err != nil {
 		return err
 	}
-	if err := k.drain(ctx, r); err != nil {
+	if err := k.askAll(ctx, r, stepDrain); err != nil {
 		return err
 	}
 	if err := k.compare(ctx, r); err != nil {
@@ -245,6 +264,8 @@ func (k *Keeper) Status() string {
 		return "the move to the profile redis goes on by itself: " + k.waitsFor(r, "fallbacks deliver their hints, and the replicas are compared")
 	case !r.Profile.Admits(k.o.Named):
 		return fmt.Sprintf("the configuration of this node names the profile %v: remove cluster.profile there, or its next start is refused", k.o.Named)
+	case k.isSwitchDue(r):
+		return k.switchStatus(r)
 	}
 	return ""
 }

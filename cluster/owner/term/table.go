@@ -190,6 +190,9 @@ func (t *Table) SetRing(r *ring.Ring, empty bool) {
 			// After an error the node abstains, or the next start demotes it.
 			_ = s.change(func(d *durable) { s.follow(d, before.ring, r, empty) })
 		}
+		if r.BeginsLogs(before.ring) { // a new log would also elect a leader that others have deposed
+			_ = s.change(func(*durable) { s.edition++; s.tenure.Store(nil) })
+		}
 	}
 	t.now.Store(&layout{r, states})
 }

@@ -96,6 +96,11 @@ func OfLog(n *nodestate.Node, v *quorum.View, t ring.Token) Doubts {
 	return NoVote.If(!vouches) | PendingEffect.If(!isApplied)
 }
 
+// AfterSync returns the doubts about a key at a follower whose log has applied all entries that a read needs.
+func AfterSync(n *nodestate.Node, t ring.Token) Doubts {
+	return PendingEffect.If(n.HasPendingEffect(t))
+}
+
 // AfterLoad returns the doubts about a record that was just read from the local copy.
 func AfterLoad(n *nodestate.Node, t ring.Token, o *vclock.Object) Doubts {
 	return Unvouched.If(!n.Vouches(t, o))

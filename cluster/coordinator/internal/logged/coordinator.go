@@ -109,11 +109,17 @@ func (c *Coordinator) Raise(v *quorum.View, r *op.Request) (l op.Levels, above o
 	if writes(r) {
 		asked = l.W
 	}
-	if !r.AwaitsLevel && (asked == op.EachQuorum || asked.Count(n, 0) > op.Quorum.Count(n, 0)) {
+	if !r.AwaitsLevel && IsAboveMajority(v, asked) {
 		above = asked
 	}
 	l.R, l.W, l.Timeout = op.Quorum, op.Quorum, r.Levels.Timeout
 	return l, above, nil
+}
+
+// IsAboveMajority reports whether a level asks for more than a commit.
+func IsAboveMajority(v *quorum.View, l op.Level) bool {
+	n := v.Ring.EffectiveN()
+	return l == op.EachQuorum || l.Count(n, 0) > op.Quorum.Count(n, 0)
 }
 
 func writes(r *op.Request) bool { return r.Op.Write && !r.OnlyReads }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/internal/judge"
 	"kvstore/cluster/flush"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
@@ -85,7 +86,7 @@ func (f *followerRead) Decided(id uint64, o replog.Outcome) {
 	if !c.node.Waiters.Remove(id) {
 		return
 	}
-	r, isCurrent := f.request, o == replog.Done && !c.node.HasPendingEffect(f.key.Token)
+	r, isCurrent := f.request, o == replog.Done && judge.AfterSync(c.node, f.key.Token) == 0
 	if !isCurrent || !c.reads.ReadStore(c.node.View(), r, f.key, f.args) || f.log.Load().Status().HasHole {
 		f.query(isCurrent)
 		return

@@ -58,6 +58,9 @@ func (o *readOp) restart() readState {
 	}
 	o.release()
 	v := o.c.node.View()
+	if o.c.isLogged(v, o.key.DB) && !o.c.isLogged(o.v, o.key.DB) { // a majority of the stores may lack a committed entry
+		return o.end(op.ErrChanging)
+	}
 	o.partition = v.Ring.PartitionOf(o.key.Token)
 	t, possible := quorum.Tally{}, true
 	if o.next != nil {

@@ -310,6 +310,9 @@ func (b *syncBatch) fallBack(r *syncRead, late uint64) {
 func (b *syncBatch) handOver(r *syncRead, legacy syncLegacy) {
 	c, req, v := b.c, r.req, b.c.node.View()
 	r.req, r.awaits, r.unflushed = nil, 0, 0
+	if c.isLogged(v, r.key.DB) { // see restart
+		v = b.v
+	}
 	partition := v.Ring.PartitionOf(r.key.Token)
 	levels, timeout := c.node.LevelsAndTimeout(req.Effective, false)
 	t, possible := quorum.NewReadTally(levels.R, &v.Placements[partition])

@@ -40,6 +40,16 @@ func (r *Replication) EndUnacked(failed bool) {
 // MayBeUnacked reports whether a write of a strict record with this token may be under way.
 func (c *Coordinator) MayBeUnacked(t ring.Token) bool { return c.unacked.of(t).Load() > 0 }
 
+// HasUnacked is MayBeUnacked for all tokens.
+func (c *Coordinator) HasUnacked() bool {
+	for i := range c.unacked {
+		if c.unacked[i].Load() > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // HasFailedIn reports whether a term of a partition has stored a strict record here that a majority may lack.
 func (c *Coordinator) HasFailedIn(v *quorum.View, p ring.Partition, t vclock.Term) bool {
 	for doubted := range c.doubted.Lineage(v, p) { // a term outlasts a doubling

@@ -223,7 +223,7 @@ func (c *Coordinator) openFollowerView(v *quorum.View, log *replog.Log, r *reply
 	ctx, cancel := context.WithTimeout(c.node.Tasks.Context(), logged.Lag(v))
 	defer cancel()
 	mark, err := log.BeginKeyRead(key.Token, v.Ring.Q)
-	if err != nil || log.Wait(ctx, mark) != replog.Done || c.node.HasPendingEffect(key.Token) {
+	if err != nil || log.Wait(ctx, mark) != replog.Done || judge.AfterSync(c.node, key.Token) != 0 {
 		return op.ErrChanging
 	}
 	r.view, r.now = c.node.Options.Replica.NewView(key), c.node.Millis(time.Now())

@@ -5,6 +5,7 @@ import (
 
 	"kvstore/cluster/coordinator/deadline"
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/internal/logged"
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
@@ -79,6 +80,12 @@ func (c *Coordinator) route(r *op.Request, key []byte, args [][]byte, way route,
 		return
 	}
 	v, partition := way.v, way.partition
+	if way.anew && c.logs.Covers(v, r.DB) && logged.IsAboveMajority(v, way.levels.W) { // it is from before the logs
+		if !c.repeat(r, key, args, v, op.ErrChanging) {
+			c.node.Refuse(r, op.ErrChanging)
+		}
+		return
+	}
 	t := quorum.Tally{Pair: v.Placements[partition].Pair} // quorum.NewWriteTally, without its copy
 	t.SetGroups(way.levels.W, &v.Placements[partition])
 	gone := way.refused

@@ -281,7 +281,7 @@ func (w *writeOp) moved() writeState {
 		return w.end(message.ErrMoved)
 	}
 	w.To.Follow(w.c.node.View())
-	if !w.To.View.Stores(w.To.Partition) {
+	if !w.To.View.Stores(w.To.Partition) || w.c.logs.Covers(w.To.View, w.To.Key.DB) { // the first run is in no log
 		return w.end(op.ErrTimeout)
 	}
 	w.rep.Reassign()

@@ -1,0 +1,54 @@
+package node
+
+import (
+	"context"
+
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/internal/work"
+	"kvstore/cluster/node/transition"
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+)
+
+// firstAgreement returns that of a cluster that this node founds.
+func (n *Node) firstAgreement() ring.Agreement {
+	if t := &n.o.Testing; t.Earlier || t.HoldsSwitch != nil {
+		return ring.ByRegisters
+	}
+	if n.Logs != nil && n.o.Profile.Own.IsStrict() {
+		return ring.ByLogs
+	}
+	return ring.ByRegisters
+}
+
+// switchToLogs returns transition.Options.Logs.
+func (n *Node) switchToLogs() *transition.Logs {
+	if n.Logs == nil {
+		return nil
+	}
+	return &transition.Logs{
+		Check: func() error {
+			if holds := n.o.Testing.HoldsSwitch; holds != nil && holds() {
+				return op.ErrOldMember
+			}
+			return n.Upgrade.Allows(logProtocol)
+		},
+		Pause: func(ctx context.Context) (resume func(), err error) {
+			s, err := n.Keyspace.Pause(ctx)
+			if err != nil {
+				return nil, err
+			}
+			return s.Close, nil
+		},
+		EmptyJournals: func(ctx context.Context, r *ring.Ring) error { return n.Doubling.EmptyJournals(ctx, r) },
+		AwaitWrites: func(ctx context.Context) error {
+			for n.coord.HasUnacked() && work.Sleep(ctx.Done(), inflight.Tick) {
+			}
+			return ctx.Err()
+		},
+		Close: n.closeRegisters, Flush: n.Storage.Sync,
+	}
+}
+
+func (n *Node) closeRegisters(r *ring.Ring) { n.Replica.CloseRegisters(quorum.EpochOf(r)) }

@@ -1,0 +1,39 @@
+package replica
+
+import (
+	"sync/atomic"
+
+	"kvstore/cluster/ring"
+)
+
+// A replicated log begins only from equal copies. So each member closes its registers while the copies are compared; see
+// package transition.
+
+// closure says whether the registers are closed. Its epochs only grow, so a late call changes nothing.
+type closure struct{ closedIn, latest atomic.Uint64 }
+
+// CloseRegisters refuses all writes of logged databases with ErrFrozen, but for those of logs and of anti-entropy. That lasts
+// until PassRing gets a later epoch. No such write is in progress when it returns.
+func (r *Replica) CloseRegisters(epoch ring.Epoch) {
+	r.Exclusively(func() { r.closure.closedIn.Store(max(r.closure.closedIn.Load(), uint64(epoch))) })
+}
+
+// PassRing says that requests go by the ring of an epoch.
+func (r *Replica) PassRing(epoch ring.Epoch) { r.closure.latest.Store(uint64(epoch)) }
+
+// isClosed reports whether CloseRegisters refuses the writes of a database.
+func (r *Replica) isClosed(db uint8) bool {
+	closedIn := r.closure.closedIn.Load()
+	return closedIn != 0 && closedIn >= r.closure.latest.Load() && IsLogged(db)
+}
+
+// isOfComparison reports whether a task brings a record by anti-entropy.
+func isOfComparison(t Applier) bool {
+	switch t := t.(type) {
+	case *repairTask:
+		return true
+	case *awaitedTask:
+		return t.isWhole
+	}
+	return false
+}

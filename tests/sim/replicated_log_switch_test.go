@@ -1,0 +1,80 @@
+//go:build invariants
+
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"kvstore/storage"
+	"kvstore/tests/linear"
+	"kvstore/tests/need"
+)
+
+var switchSeeds = flag.Int("switches", 6, "how many seeds TestSwitchOutlastsAFaultAtEachStep runs")
+
+// withSwitch lets a cluster without faults begin with registers, and switch to logs while its clients work.
+func withSwitch(c Config) Config {
+	r := rand.New(rand.NewPCG(c.Seed, 51))
+	c.Plan.Length, c.Skew, c.SwitchAt = 1500*time.Millisecond, 0, 300*time.Millisecond
+	c.Machines, c.Partitions = 3+2*r.IntN(2), 1<<r.IntN(4)
+	return c
+}
+
+// switchCheckers run the checkers of TestStrict, TestOrder and TestBank under steady load.
+var switchCheckers = []struct {
+	name   string
+	config func(seed uint64) Config
+	run    func(*testing.T, Config) *strictRun
+}{
+	{"strict", strictConfig, func(t *testing.T, c Config) *strictRun {
+		return simulateStrict(t, c, func(s *strictRun) []*linear.Op {
+			for at := 300 * time.Millisecond; at < s.c.Plan.Length; at += 10 * time.Millisecond {
+				s.allow(at, 5)
+			}
+			return s.run()
+		})
+	}},
+	{"order", orderConfig, func(t *testing.T, c Config) *strictRun { return runOrder(t, c, (*orderRun).draw).strictRun }},
+	{"bank", bankConfig, func(t *testing.T, c Config) *strictRun { return runBank(t, c).strictRun }},
+}
+
+func TestSwitchFailsNoRequest(t *testing.T) {
+	need.Long(t)
+	for _, checker := range switchCheckers {
+		t.Run(checker.name, func(t *testing.T) {
+			eachLogSeed(t, checker.config, func(t *testing.T, c Config) *strictRun {
+				s := checker.run(t, withSwitch(c))
+				if !s.maySwitch.Load() { // otherwise the run has waited for the logs
+					s.fail("ring", "the run has ended before the switch")
+				}
+				return s
+			})
+		})
+	}
+}
+
+// The fault strikes at a random moment of the first attempt, or right after it.
+func TestSwitchOutlastsAFaultAtEachStep(t *testing.T) {
+	need.Long(t)
+	need.MoreSeeds(t)
+	faults := []Fault{Kill, Kill, Power, KillMidWrite, Restart, Pause, Isolate, Cut}
+	for i := range uint64(*switchSeeds) {
+		seed := *fromSeed + i
+		checker, r := switchCheckers[seed%uint64(len(switchCheckers))], rand.New(rand.NewPCG(seed, 52))
+		t.Run(fmt.Sprint(seed, " ", checker.name), func(t *testing.T) {
+			repeatWith(t, fmt.Sprint("-switches=1 -seed=", seed))
+			c := withSwitch(onLog(checker.config(seed)))
+			if c.Plan.Length = 2 * time.Second; r.IntN(2) == 0 {
+				c.Storage.Fsync = storage.SyncAlways
+			}
+			at := c.SwitchAt + switchBeginsAfter + time.Duration(r.Int64N(int64(switchTakes)))
+			c.Plan.add(&c, r, at, time.Duration(1+r.IntN(400))*time.Millisecond).Fault = faults[r.IntN(len(faults))]
+			c.Plan.number()
+			checker.run(t, c).report(t)
+		})
+	}
+}
