@@ -13,6 +13,7 @@ import (
 
 	"kvstore/cluster/backup/repository"
 	"kvstore/cluster/keyspace/evict"
+	"kvstore/cluster/node/transition"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
@@ -172,8 +173,8 @@ type Testing struct {
 	// ReplicatedLog gives each partition of a cluster with a strict profile a replicated log; see package replog. The log
 	// begins with the second member. A cluster without logs switches once all members have the option; see package transition.
 	ReplicatedLog bool
-	// HoldsSwitch, if set, lets a new cluster begin without logs. It does not switch while that returns true.
-	HoldsSwitch func() bool
+	// WrapSwitch, if set, lets a new cluster begin without logs. It may replace the steps of the switch.
+	WrapSwitch func(*transition.Logs)
 	// LogLimits replace the defaults of that log.
 	LogLimits replog.Limits
 }

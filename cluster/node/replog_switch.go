@@ -6,14 +6,13 @@ import (
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/node/transition"
-	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 )
 
 // firstAgreement returns that of a cluster that this node founds.
 func (n *Node) firstAgreement() ring.Agreement {
-	if t := &n.o.Testing; t.Earlier || t.HoldsSwitch != nil {
+	if t := &n.o.Testing; t.Earlier || t.WrapSwitch != nil {
 		return ring.ByRegisters
 	}
 	if n.Logs != nil && n.o.Profile.Own.IsStrict() {
@@ -27,13 +26,8 @@ func (n *Node) switchToLogs() *transition.Logs {
 	if n.Logs == nil {
 		return nil
 	}
-	return &transition.Logs{
-		Check: func() error {
-			if holds := n.o.Testing.HoldsSwitch; holds != nil && holds() {
-				return op.ErrOldMember
-			}
-			return n.Upgrade.Allows(logProtocol)
-		},
+	logs := &transition.Logs{
+		Check: func() error { return n.Upgrade.Allows(logProtocol) },
 		Pause: func(ctx context.Context) (resume func(), err error) {
 			s, err := n.Keyspace.Pause(ctx)
 			if err != nil {
@@ -49,6 +43,10 @@ func (n *Node) switchToLogs() *transition.Logs {
 		},
 		Close: n.closeRegisters, Flush: n.Storage.Sync,
 	}
+	if wrap := n.o.Testing.WrapSwitch; wrap != nil {
+		wrap(logs)
+	}
+	return logs
 }
 
 func (n *Node) closeRegisters(r *ring.Ring) { n.Replica.CloseRegisters(quorum.EpochOf(r)) }

@@ -83,7 +83,7 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock, wh
 	case log != nil:
 		return true, log.proposeWrite(t.(Proposer), s, k, write, takeBack)
 	case touched && r.isClosed(k.DB) && !isOfComparison(t):
-		return true, ErrFrozen
+		return true, ErrRegistersClosed
 	case touched && r.stripeOf(k.Token).putsOff(k.Token, s.key):
 		return true, ErrPending
 	}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"sync/atomic"
 
 	"kvstore/cluster/ring"
@@ -9,11 +10,14 @@ import (
 // A replicated log begins only from equal copies. So each member closes its registers while the copies are compared; see
 // package transition.
 
+// ErrRegistersClosed refuses a write until the next ring.
+var ErrRegistersClosed = errors.New("the cluster switches to replicated logs")
+
 // closure says whether the registers are closed. Its epochs only grow, so a late call changes nothing.
 type closure struct{ closedIn, latest atomic.Uint64 }
 
-// CloseRegisters refuses all writes of logged databases with ErrFrozen, but for those of logs and of anti-entropy. That lasts
-// until PassRing gets a later epoch. No such write is in progress when it returns.
+// CloseRegisters refuses all writes of logged databases with ErrRegistersClosed, but for those of logs and of
+// anti-entropy. That lasts until PassRing gets a later epoch. No such write is in progress when it returns.
 func (r *Replica) CloseRegisters(epoch ring.Epoch) {
 	r.Exclusively(func() { r.closure.closedIn.Store(max(r.closure.closedIn.Load(), uint64(epoch))) })
 }

@@ -69,8 +69,7 @@ type Config struct {
 	// ReplicatedLog is node.Testing.ReplicatedLog. It needs StrictOnly.
 	ReplicatedLog bool
 	LogTail       int64 // replog.Limits.Tail
-	// SwitchAt is 0, or when a cluster that has begun without those logs may switch to them.
-	SwitchAt time.Duration
+	Switch        Switch
 	// StrictPrefixes is the setting of that name.
 	StrictPrefixes []string
 }

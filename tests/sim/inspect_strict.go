@@ -111,7 +111,7 @@ func (w *World) awaitLogs() bool {
 	lacksLogs := func(v *quorum.View) bool { return v != nil && v.Ring.Agreement != ring.ByLogs }
 	hasLogBehind := func(m *machine) bool {
 		node := m.up()
-		return node != nil && (w.maySwitch.Load() && lacksLogs(node.Coordination.View()) || slices.ContainsFunc(node.Logs.All(), isBehind))
+		return node != nil && (w.switching.isAllowed.Load() && lacksLogs(node.Coordination.View()) || slices.ContainsFunc(node.Logs.All(), isBehind))
 	}
 	if !w.c.ReplicatedLog || w.await(time.Minute, "the logs to recover", func() bool { return !slices.ContainsFunc(w.machines, hasLogBehind) }) {
 		return true

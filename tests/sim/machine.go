@@ -158,8 +158,8 @@ func (m *machine) options(p *process) node.Options {
 	if w.c.Redis {
 		o.Partitions, o.AutoPartitions, o.PreferPrimary = 0, true, true
 	}
-	if w.c.SwitchAt > 0 {
-		o.Testing.HoldsSwitch = func() bool { return !w.maySwitch.Load() }
+	if w.c.Switch.At > 0 {
+		o.Testing.WrapSwitch = w.wrapSwitch
 	}
 	o.Testing.Earlier = m.index < len(w.c.Earlier) && p.number <= w.c.Earlier[m.index]
 	if m.upgraded = !o.Testing.Earlier; w.isUpgraded() {

@@ -67,10 +67,10 @@ func (k KeySpec) mayBeSloppy() bool {
 	return k.Mode != Strictly || slices.ContainsFunc(k.W, func(l op.Level) bool { return !l.IsMajority(ring.DefaultN) })
 }
 
-// planGrowth schedules Config.SwitchAt, Config.Doublings and Config.Joins.
+// planGrowth schedules Config.Switch, Config.Doublings and Config.Joins.
 func (w *World) planGrowth() {
-	if w.c.SwitchAt > 0 {
-		w.loop.after(w.c.SwitchAt, w.allowSwitch)
+	if w.c.Switch.At > 0 {
+		w.loop.after(w.c.Switch.At, w.allowSwitch)
 	}
 	for _, at := range w.c.Doublings {
 		w.loop.after(at, func() { w.double(w.rand.Uint64(), 0) })
@@ -81,16 +81,6 @@ func (w *World) planGrowth() {
 				spare.join()
 			}
 		})
-	}
-}
-
-// allowSwitch lets the cluster switch to replicated logs.
-func (w *World) allowSwitch() {
-	w.maySwitch.Store(true)
-	for _, m := range w.machines {
-		if node := m.up(); node != nil {
-			node.Transition.Adopted()
-		}
 	}
 }
 

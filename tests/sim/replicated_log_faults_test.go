@@ -26,9 +26,6 @@ var (
 	switches       = flag.Bool("switch", false, "each seed of TestLogUnderFaults begins without logs")
 )
 
-// An attempt to switch to logs begins about switchBeginsAfter after Config.SwitchAt, and lasts about switchTakes.
-const switchBeginsAfter, switchTakes = 250 * time.Millisecond, 100 * time.Millisecond
-
 // withLog gives a configuration the replicated log. In half of the seeds the tail has only a few entries, so most faults leave
 // a hole. A third have damage, half have changes of the members, a quarter doublings, and a quarter begin without logs.
 func withLog(c Config) Config {
@@ -47,7 +44,7 @@ func withLog(c Config) Config {
 		addMoves(&c, r)
 	}
 	if c.mayDouble(*doubles); r.IntN(4) == 0 || *switches {
-		c.SwitchAt = max(c.drawMoment(r)-switchBeginsAfter, 1)
+		c.Switch.At = max(c.drawMoment(r)-250*time.Millisecond, 1) // the first attempt comes that much later
 	}
 	return c
 }

@@ -14,12 +14,12 @@ import (
 	"kvstore/tests/need"
 )
 
-var switchSeeds = flag.Int("switches", 6, "how many seeds TestSwitchOutlastsAFaultAtEachStep runs")
+var switchSeeds = flag.Int("switches", 15, "how many seeds TestSwitchOutlastsAFaultAtEachStep runs")
 
 // withSwitch lets a cluster without faults begin with registers, and switch to logs while its clients work.
 func withSwitch(c Config) Config {
 	r := rand.New(rand.NewPCG(c.Seed, 51))
-	c.Plan.Length, c.Skew, c.SwitchAt = 1500*time.Millisecond, 0, 300*time.Millisecond
+	c.Plan.Length, c.Skew, c.Switch.At = 1500*time.Millisecond, 0, 300*time.Millisecond
 	c.Machines, c.Partitions = 3+2*r.IntN(2), 1<<r.IntN(4)
 	return c
 }
@@ -48,7 +48,7 @@ func TestSwitchFailsNoRequest(t *testing.T) {
 		t.Run(checker.name, func(t *testing.T) {
 			eachLogSeed(t, checker.config, func(t *testing.T, c Config) *strictRun {
 				s := checker.run(t, withSwitch(c))
-				if !s.maySwitch.Load() { // otherwise the run has waited for the logs
+				if !s.switching.isAllowed.Load() { // otherwise the run has waited for the logs
 					s.fail("ring", "the run has ended before the switch")
 				}
 				return s
@@ -57,10 +57,12 @@ func TestSwitchFailsNoRequest(t *testing.T) {
 	}
 }
 
-// The fault strikes at a random moment of the first attempt, or right after it.
+// A fault strikes soon after a step of the first attempt has begun. In a quarter of the seeds, all machines that may lose their
+// power then do.
 func TestSwitchOutlastsAFaultAtEachStep(t *testing.T) {
 	need.Long(t)
 	need.MoreSeeds(t)
+	limitGC(t)
 	faults := []Fault{Kill, Kill, Power, KillMidWrite, Restart, Pause, Isolate, Cut}
 	for i := range uint64(*switchSeeds) {
 		seed := *fromSeed + i
@@ -68,12 +70,19 @@ func TestSwitchOutlastsAFaultAtEachStep(t *testing.T) {
 		t.Run(fmt.Sprint(seed, " ", checker.name), func(t *testing.T) {
 			repeatWith(t, fmt.Sprint("-switches=1 -seed=", seed))
 			c := withSwitch(onLog(checker.config(seed)))
-			if c.Plan.Length = 2 * time.Second; r.IntN(2) == 0 {
+			c.Plan.Length, c.MaxDown, c.Switch.Step = 2*time.Second, c.Machines, SwitchStep(seed/3%uint64(switchSteps))
+			if r.IntN(2) == 0 {
 				c.Storage.Fsync = storage.SyncAlways
 			}
-			at := c.SwitchAt + switchBeginsAfter + time.Duration(r.Int64N(int64(switchTakes)))
-			c.Plan.add(&c, r, at, time.Duration(1+r.IntN(400))*time.Millisecond).Fault = faults[r.IntN(len(faults))]
-			c.Plan.number()
+			var plan Plan
+			after := time.Duration(r.Int64N(int64(time.Millisecond) << r.IntN(6)))
+			plan.add(&c, r, after, time.Duration(1+r.IntN(400))*time.Millisecond).Fault = faults[r.IntN(len(faults))]
+			if r.IntN(4) == 0 {
+				for machine := range c.Machines {
+					plan.Strikes = append(plan.Strikes, Strike{At: after, Machine: machine, Fault: Power, Length: 100 * time.Millisecond})
+				}
+			}
+			c.Switch.Strikes = plan.Strikes
 			checker.run(t, c).report(t)
 		})
 	}

@@ -64,41 +64,36 @@ func lacksLogs(r *ring.Ring) bool { return r.Profile.IsStrict() && r.Agreement !
 // RunSwitch makes attempts while this node is the first voter, and ends those of a node that has failed. It returns when
 // the node ends.
 func (k *Keeper) RunSwitch() {
-	pause := work.Backoff{Least: retrySoon, Most: retrySeldom}
-	for limit, notBefore := firstLimit, time.Now(); ; {
+	ctx, pause := k.o.Work.Context(), work.Backoff{Least: retrySoon, Most: retrySeldom}
+	for limit, notBefore := firstLimit, time.Now(); ctx.Err() == nil; {
 		var due <-chan time.Time
 		switch r := k.o.Ring(); {
 		case !k.isSwitchDue(r):
 		case r.Agreement == ring.Switching:
-			k.watchAttempt(r)
+			k.watchAttempt(ctx, r)
 			continue
 		case k.isFirstVoter(r):
 			due = time.After(max(pause.Next(), time.Until(notBefore)))
 		}
 		select {
-		case <-k.o.Work.Done():
-			return
+		case <-ctx.Done():
 		case <-k.switcher.adopted:
 			pause.Reset()
 		case <-due:
-			ctx := k.o.Work.Context()
 			held, err := k.attemptSwitch(ctx, limit)
 			if k.note(ctx, err); held > 0 {
 				limit, notBefore = min(2*limit, lastLimit), time.Now().Add(restFactor*held)
 			}
 		}
-		if k.o.Work.Context().Err() != nil {
-			return
-		}
 	}
 }
 
 // watchAttempt ends an attempt that this process does not make, unless it ends in time by itself.
-func (k *Keeper) watchAttempt(begun *ring.Ring) {
+func (k *Keeper) watchAttempt(ctx context.Context, begun *ring.Ring) {
 	overdue := time.Now().Add(lastLimit + rand.N(time.Second)) // so that few members propose at once
-	for work.Sleep(k.o.Work.Done(), retrySoon) && !k.o.Ring().NewerThan(begun) {
+	for work.Sleep(ctx.Done(), retrySoon) && !k.o.Ring().NewerThan(begun) {
 		if k.isFirstVoter(begun) || k.checkConnected(begun) != nil || time.Now().After(overdue) {
-			k.abortSwitch(k.o.Work.Context(), begun)
+			k.abortSwitch(ctx, begun)
 		}
 	}
 }
