@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -30,6 +31,7 @@ func TestWithAReplicatedLog(t *testing.T) {
 		t.Run("erasure of the tail", eraseTailOfLog)
 		t.Run("SAVE", saveLog)
 		t.Run("cache", evictAndExpireInLog)
+		t.Run("upgrade", upgradeToLogs)
 		return
 	}
 	program := filepath.Join(t.TempDir(), "kvstore")
@@ -41,6 +43,42 @@ func TestWithAReplicatedLog(t *testing.T) {
 	if out, err := tests.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
+}
+
+// A cluster of the previous release gets its logs once the upgrade is final, and the profile is strict.
+func upgradeToLogs(t *testing.T) {
+	need.Machine(t, "the git history")
+	t.Parallel()
+	eachProfile(t, func(t *testing.T, profile string) {
+		nodes := startReleased(t, previous, asReleased(previous, profile)...)
+		ledger, strict := startLedger(t, nodes), startRounds(t, nodes[1:], writeStrictKeys)
+		progress := func() { ledger.awaitWrites(50); strict.awaitWrites(10) }
+		for _, n := range nodes {
+			progress()
+			n.Stop()
+			n.Program, n.Settings = "", withoutProfile(n.Settings)
+			n.Start()
+			awaitLevel(t, nodes)
+		}
+		hasLogs := func(n *process.Node) bool { return strings.Contains(n.Log(), "replicated logs") }
+		if progress(); slices.ContainsFunc(nodes, hasLogs) {
+			t.Error("a node has logs while the cluster can go back")
+		}
+		if expectOutput(t, nodes[1], "cluster finalize", "finalize: done"); profile == "dynamo" {
+			expectOutput(t, nodes[1], "cluster profile redis --yes", "profile: done")
+		}
+		for _, n := range nodes {
+			process.Await(t, func() bool { return hasLogs(n) }, n.Log)
+		}
+		progress()
+		ledger.stopWithoutErrors()
+		strict.stopWithoutErrors()
+		nodes[0].Kill()
+		for _, n := range nodes[1:] {
+			awaitReply(t, process.Dial(t, n.Client), "GET left", fmt.Sprint(ledger.count()-1))
+			checkKeys(t, n, "QUORUM", ledger.count())
+		}
+	})
 }
 
 // logCluster starts three nodes with a replicated log.

@@ -21,6 +21,7 @@ func withSwitch(c Config) Config {
 	r := rand.New(rand.NewPCG(c.Seed, 51))
 	c.Plan.Length, c.Skew, c.Switch.At = 1500*time.Millisecond, 0, 300*time.Millisecond
 	c.Machines, c.Partitions = 3+2*r.IntN(2), 1<<r.IntN(4)
+	c.GossipStretch = 1 // each member has to know where to fetch a ring
 	return c
 }
 
@@ -83,7 +84,10 @@ func TestSwitchOutlastsAFaultAtEachStep(t *testing.T) {
 				}
 			}
 			c.Switch.Strikes = plan.Strikes
-			checker.run(t, c).report(t)
+			s := checker.run(t, c)
+			if s.report(t); s.struck[plan.Strikes[0].Fault] == 0 {
+				t.Error("the switch has not reached the step while the clients worked")
+			}
 		})
 	}
 }

@@ -31,7 +31,7 @@ const (
 	// An attempt has firstLimit. That doubles with each failure, up to lastLimit.
 	firstLimit, lastLimit = time.Second, 4 * time.Second
 	// restFactor is the time between two attempts, over the time for which the first has held clients up.
-	restFactor = 20
+	restFactor = 10
 )
 
 // Logs is what the switch needs of a node that can have replicated logs. All fields are required.
