@@ -24,10 +24,12 @@ var (
 	faultyLogSeeds = flag.Int("logs", 4, "how many seeds TestLogUnderFaults runs")
 	logPartitions  = flag.Int("log-partitions", 0, "the partitions of each seed of TestLogUnderFaults; 0 lets the seed choose")
 	switches       = flag.Bool("switch", false, "each seed of TestLogUnderFaults begins without logs")
+	wideLogs       = flag.Bool("wide", false, "each seed of TestLogUnderFaults has more replicas, or data centres")
 )
 
 // withLog gives a configuration the replicated log. In half of the seeds the tail has only a few entries, so most faults leave
-// a hole. A third have damage, half have changes of the members, a quarter doublings, and a quarter begin without logs.
+// a hole. A third have damage, half have changes of the members, a quarter doublings, a quarter begin without logs, and an
+// eighth have more replicas.
 func withLog(c Config) Config {
 	c.ReplicatedLog, c.StrictOnly, c.Mode = true, true, op.Strict
 	r := rand.New(rand.NewPCG(c.Seed, 50))
@@ -40,13 +42,27 @@ func withLog(c Config) Config {
 		c.Plan.number()
 		c.Storage.MemtableSize = 4 << 10 // so there are tables
 	}
-	if len(c.Plan.Strikes) > 0 && r.IntN(2) == 0 {
+	if widens := rand.New(rand.NewPCG(c.Seed, 53)); widens.IntN(8) == 0 || *wideLogs {
+		widen(&c, widens)
+	} else if len(c.Plan.Strikes) > 0 && r.IntN(2) == 0 {
 		addMoves(&c, r)
 	}
 	if c.mayDouble(*doubles); r.IntN(4) == 0 || *switches {
 		c.Switch.At = max(c.drawMoment(r)-250*time.Millisecond, 1) // the first attempt comes that much later
 	}
 	return c
+}
+
+// widen gives each partition five or seven replicas, or replicas in two or three data centres. Faults strike all machines.
+func widen(c *Config, r *rand.Rand) {
+	shape := [][2]int{{0, 5}, {0, 7}, {0, 7}, {2, 2}, {2, 3}, {3, 1}, {3, 2}}[r.IntN(7)]
+	if c.N = max(shape[0], 1) * shape[1]; shape[0] > 0 {
+		c.Centres, c.PerCentre = shape[0], shape[1]
+	}
+	c.Machines, c.Members, c.MaxDown, c.Preferred = max(c.Machines, c.N), 0, c.N/2+r.IntN(2), nil
+	for i := range c.Plan.Strikes {
+		c.Plan.Strikes[i].Machine = c.Spared + r.IntN(c.Machines-c.Spared)
+	}
 }
 
 // addMoves lets machines join and leave, and the number of replicas change. Unless a disk may lose writes, that number goes
@@ -83,7 +99,7 @@ var logCheckers = []struct {
 	{"bank", func(t *testing.T, seed uint64) *strictRun { return runBank(t, withLog(bankConfig(seed))).strictRun }},
 	{"blackout", func(t *testing.T, seed uint64) *strictRun {
 		c := withLog(blackoutConfig(seed))
-		if c.Machines = 3 + int(seed/4%2) + min(c.Partitions-1, 2); seed/8%2 == 0 {
+		if c.Machines = max(c.N, 3+int(seed/4%2)+min(c.Partitions-1, 2)); seed/8%2 == 0 {
 			c.Storage.Fsync, c.FlushTime = storage.SyncAlways, 4*time.Millisecond<<(seed/16%3)
 		}
 		return playBlackout(t, c).strictRun
