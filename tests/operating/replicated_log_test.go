@@ -60,7 +60,7 @@ func upgradeToLogs(t *testing.T) {
 			n.Start()
 			awaitLevel(t, nodes)
 		}
-		hasLogs := func(n *process.Node) bool { return strings.Contains(n.Log(), "replicated logs") }
+		hasLogs := func(n *process.Node) bool { return strings.Contains(n.Output(), "replicated logs") }
 		if progress(); slices.ContainsFunc(nodes, hasLogs) {
 			t.Error("a node has logs while the cluster can go back")
 		}
@@ -68,7 +68,7 @@ func upgradeToLogs(t *testing.T) {
 			expectOutput(t, nodes[1], "cluster profile redis --yes", "profile: done")
 		}
 		for _, n := range nodes {
-			process.Await(t, func() bool { return hasLogs(n) }, n.Log)
+			process.Await(t, func() bool { return hasLogs(n) }, n.Output)
 		}
 		progress()
 		ledger.stopWithoutErrors()
