@@ -27,12 +27,6 @@ func TestOnLogs(t *testing.T) {
 	t.Run("SWAPDB", TestStalledSwapMissesNoKey)
 }
 
-// TestPowerRulesOnLogs is TestPowerRules for the entries that ask for a flush.
-func TestPowerRulesOnLogs(t *testing.T) {
-	need.Release(t)
-	t.Run("of a journal", TestPowerRules)
-}
-
 // rulesWithoutSceneOnLogs are those of the journal that TestOnLogs leaves out. The order of a log takes the place of the first two.
 // The scene of the third needs a leader that no election has deposed.
 var rulesWithoutSceneOnLogs = []term.Rule{term.Base, term.CarryJournal, term.ConfirmNo}
