@@ -18,14 +18,15 @@ import (
 // partitions switch at once, while all members are up. That takes two rings:
 //
 //	check, drain, compare   while clients write, so that little is left to do
-//	ring.BeginSwitch        by this ring no journal gets an entry
-//	pause                   commands on strict keys wait, and those under way end; the journals are emptied
+//	pause                   commands on strict keys wait, and those under way end
+//	ring.BeginSwitch        by this ring no journal gets an entry; the journals are emptied
 //	close                   no member stores a strict record any more, unless a comparison brings it
 //	compare, flush          all copies are equal, and stay so after a power failure
 //	ring.EndSwitch          is chosen only as the next ring
 //
-// Safety rests on the last three steps. The pause only spares clients an error. Any other ring ends the attempt, and the
-// registers go on. A member that starts in the first ring is closed, because the second one may have been chosen.
+// Safety rests on the last three steps. The pause only spares clients an error. It comes before the first ring, for
+// which a transaction would otherwise wait with a pause of its own. Any other ring ends the attempt, and the registers
+// go on. A member that starts in the first ring is closed, because the second one may have been chosen.
 
 const (
 	// An attempt has firstLimit. That doubles with each failure, up to lastLimit.
@@ -105,26 +106,31 @@ func (k *Keeper) attemptSwitch(ctx context.Context, limit time.Duration) (held t
 		return 0, err
 	}
 	began := time.Now()
-	begun, err := k.o.Change(ctx, func(now *ring.Ring) (*ring.Ring, error) {
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	resume, err := k.o.Logs.Pause(limited)
+	if err == nil {
+		err = k.switchPaused(ctx, limited, r)
+		resume()
+	}
+	if err != nil && limited.Err() != nil {
+		err = fmt.Errorf("the last attempt was given up after %v: %w", limit, err)
+	}
+	return time.Since(began), err
+}
+
+// switchPaused takes the steps during the pause. limited bounds all but the last change of the ring.
+func (k *Keeper) switchPaused(ctx, limited context.Context, r *ring.Ring) error {
+	begun, err := k.o.Change(limited, func(now *ring.Ring) (*ring.Ring, error) {
 		if now.NewerThan(r) {
 			return nil, ring.ErrStale
 		}
 		return ring.BeginSwitch(now)
 	})
-	if err != nil {
-		return 0, err
+	if err != nil { // if that ring is chosen after all, watchAttempt ends it
+		return err
 	}
-	limited, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	resume, err := k.o.Logs.Pause(limited)
-	if err == nil {
-		defer resume()
-		err = k.makeEqual(limited, begun)
-	}
-	if err != nil && limited.Err() != nil {
-		err = fmt.Errorf("the last attempt was given up after %v: %w", limit, err)
-	}
-	if err == nil {
+	if err = k.makeEqual(limited, begun); err == nil {
 		_, err = k.o.Change(ctx, func(now *ring.Ring) (*ring.Ring, error) {
 			if now.Agreement == ring.ByLogs { // the register has completed this proposal
 				return now, nil
@@ -138,7 +144,7 @@ func (k *Keeper) attemptSwitch(ctx context.Context, limit time.Duration) (held t
 	spreading, stop := context.WithTimeout(ctx, retrySoon)
 	defer stop()
 	_ = k.askAll(spreading, k.o.Ring(), stepAdopt) // the clients of a member that is still closed would have to try again
-	return time.Since(began), err
+	return err
 }
 
 // approachSwitch takes the steps during which clients write.
@@ -160,7 +166,7 @@ func (k *Keeper) approachSwitch(ctx context.Context, r *ring.Ring) error {
 	return k.compare(ctx, r)
 }
 
-// makeEqual takes the steps between the pause and the second ring.
+// makeEqual takes the steps between the two rings.
 func (k *Keeper) makeEqual(ctx context.Context, begun *ring.Ring) error {
 	if err := k.o.Logs.EmptyJournals(ctx, begun); err != nil {
 		return err
