@@ -36,6 +36,7 @@ const (
 type switching struct {
 	isAllowed atomic.Bool
 	strike    sync.Once
+	struck    int // belongs to the loop
 }
 
 func (w *World) allowSwitch() {
@@ -66,6 +67,14 @@ func (w *World) wrapSwitch(logs *steps.Logs) {
 	logs.Flush = func() error { w.beginSwitchStep(FlushStep); return own.Flush() }
 }
 
+// awaitSwitchStrikes fails the run unless the switch reaches its step. The pauses of transactions may come before it.
+func (w *World) awaitSwitchStrikes() {
+	if count := len(w.c.Switch.Strikes); w.switching.struck < count {
+		w.await(time.Minute, "the step of the switch", func() bool { return w.switching.struck == count })
+		w.runFor(time.Second)
+	}
+}
+
 func (w *World) beginSwitchStep(step SwitchStep) {
 	if step != w.c.Switch.Step {
 		return
@@ -73,7 +82,7 @@ func (w *World) beginSwitchStep(step SwitchStep) {
 	w.switching.strike.Do(func() {
 		w.loop.after(0, func() { w.note("the switch to logs is at step %d", step) })
 		for _, s := range w.c.Switch.Strikes {
-			w.loop.after(s.At, func() { w.strike(s) })
+			w.loop.after(s.At, func() { w.strike(s); w.switching.struck++ })
 		}
 	})
 }

@@ -84,10 +84,7 @@ func TestSwitchOutlastsAFaultAtEachStep(t *testing.T) {
 				}
 			}
 			c.Switch.Strikes = plan.Strikes
-			s := checker.run(t, c)
-			if s.report(t); s.struck[plan.Strikes[0].Fault] == 0 {
-				t.Error("the switch has not reached the step while the clients worked")
-			}
+			checker.run(t, c).report(t)
 		})
 	}
 }

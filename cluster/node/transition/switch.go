@@ -29,7 +29,7 @@ import (
 // go on. A member that starts in the first ring is closed, because the second one may have been chosen.
 
 const (
-	// An attempt has firstLimit. That doubles with each failure, up to lastLimit.
+	// An attempt has firstLimit for its steps during the pause. That doubles with each failure, up to lastLimit.
 	firstLimit, lastLimit = time.Second, 4 * time.Second
 	// restFactor is the time between two attempts, over the time for which the first has held clients up.
 	restFactor = 10
@@ -106,14 +106,15 @@ func (k *Keeper) attemptSwitch(ctx context.Context, limit time.Duration) (held t
 		return 0, err
 	}
 	began := time.Now()
+	resume, err := k.o.Logs.Pause(ctx) // it may wait for its turn, and has limits of its own
+	if err != nil {
+		return time.Since(began), err
+	}
+	defer resume()
+	began = time.Now()
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	resume, err := k.o.Logs.Pause(limited)
-	if err == nil {
-		err = k.switchPaused(ctx, limited, r)
-		resume()
-	}
-	if err != nil && limited.Err() != nil {
+	if err = k.switchPaused(ctx, limited, r); err != nil && limited.Err() != nil {
 		err = fmt.Errorf("the last attempt was given up after %v: %w", limit, err)
 	}
 	return time.Since(began), err
