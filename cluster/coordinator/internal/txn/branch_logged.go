@@ -16,6 +16,9 @@ import (
 // isLogged reports whether the keys of the transaction have replicated logs.
 func (t *txn) isLogged() bool { return t.c.logs.CoversProgram(t.job.To.View, t.job.To.Levels) }
 
+// isInOneLog reports whether one log has all keys that the transaction may use.
+func (t *txn) isInOneLog() bool { return t.isLogged() && t.job.To.View.Ring.Q == 1 }
+
 // hasOneLog reports whether one log has all keys that the branch may use.
 func (b *branch) hasOneLog() bool { return b.isLogged && b.v.Ring.Q == 1 }
 

@@ -9,8 +9,8 @@ const maxSharedReads = 64
 // reread runs a script without claims if it is likely to only read, and reports whether it has the reply.
 func (d *detached) reread(readOnly bool) bool {
 	j := d.job
-	readsLikeWrite := d.readsMany && j.To.IsQuorum()
-	if hasOneLog := d.isLogged() && j.To.View.Ring.Q == 1; !readOnly && !readsLikeWrite || j.To.DependsOnOrigin() || hasOneLog {
+	likelyReads := readOnly || d.readsMany && j.To.IsQuorum()
+	if !likelyReads || j.To.DependsOnOrigin() || d.isInOneLog() {
 		return false
 	}
 	began := time.Now()

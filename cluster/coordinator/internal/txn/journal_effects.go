@@ -63,7 +63,8 @@ func (b *branch) spreadEffects(then committer) {
 // spread sends the effects of one partition.
 func (p *partitionWrite) spread(a *appliedBranch) {
 	b, isDurable := p.b, p.journal.mustFlushEffects(p.entry)
-	if !journal.HasEffects(p.entry) || p.to.IsAlone() && !isDurable && !b.isLogged {
+	isComplete := p.to.IsAlone() && !isDurable && !b.isLogged
+	if !journal.HasEffects(p.entry) || isComplete {
 		return
 	}
 	w, _ := p.journal.newWrite(p.to.View, p.to.Levels.W) // if the replicas are too few, some may still take it

@@ -28,13 +28,14 @@ func (t *txn) sign() bool {
 	}
 	k, isSpread := t.local.find(home.DB, home.Key), d != nil && len(d.remotes) > 0
 	mayTear := d != nil && j.To.Levels.Mode == op.Strict && !d.isStrict
+	wroteInLogs := t.local.isLogged && t.local.wrote()
 	switch {
 	case mayTear, t.rest != 0:
 		return false
 	case t.local.hasOneLog() && t.local.wrote():
 		j.SignIn(&t.local.partitions[0].inLog, len(t.after) == 0)
 		return true
-	case k != nil && (k.wrote() || k.loaded && t.local.isLogged && t.local.wrote()):
+	case k != nil && (k.wrote() || k.loaded && wroteInLogs):
 		t.err = k.signFor(j)
 		return true
 	case j.HasLocalClient() && !isSpread: // no other node runs a part of it, which spares the write

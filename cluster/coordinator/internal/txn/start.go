@@ -143,8 +143,7 @@ func (t *txn) fitsGroup() bool {
 	j := t.job
 	hasQuorum := !j.To.IsAlone() && j.To.IsQuorum() && !j.To.DependsOnOrigin()
 	isPlain := j.Size() <= inflight.MaxKept && !j.Cmd.Attempt.Rerun.Hides()
-	hasOneLog := t.isLogged() && j.To.View.Ring.Q == 1
-	return hasQuorum && isPlain && t.c.usesJournals() && !hasOneLog
+	return hasQuorum && isPlain && t.c.usesJournals() && !t.isInOneLog()
 }
 
 // runAtOnce runs and commits the transaction under the locks of its keys. It returns false if it would have to wait.
