@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/liveness"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/raft"
@@ -25,7 +26,7 @@ import (
 // A copy of a replicated log that has no hole is one moment of its partition. So one such copy answers alone, once it has applied
 // all that was acknowledged. No answers are merged. With one partition nobody pauses either.
 
-// catchUpTimeouts is how many timeouts of a write a copy waits: for an election, its first entry, and the applier.
+// catchUpTimeouts is how many timeouts of a write a copy waits for a majority. With one, only disks can be slow.
 const catchUpTimeouts = 3
 
 // errNoLeader refuses for a copy that cannot catch up. Other nodes match its text.
@@ -98,8 +99,14 @@ func (k *Keyspace) awaitLogs(ctx context.Context, l localLogs) error {
 
 // applyLogs waits until the local copies have applied all committed entries of some logs. It returns an error or nil for each.
 func (k *Keyspace) applyLogs(ctx context.Context, logs []*replog.Log) []error {
-	ctx, cancel := context.WithTimeout(ctx, catchUpTimeouts*k.o.Requests.WriteTimeout())
+	ctx, cancel := context.WithTimeout(ctx, liveness.Limit)
 	defer cancel()
+	lacksMajority := func(log *replog.Log) bool { return !k.o.Requests.View().ReachesMajority(log.Partition()) }
+	defer time.AfterFunc(catchUpTimeouts*k.o.Requests.WriteTimeout(), func() {
+		if slices.ContainsFunc(logs, lacksMajority) {
+			cancel()
+		}
+	}).Stop()
 	errs := replog.CatchUpAll(ctx, logs)
 	for i, err := range errs {
 		switch {

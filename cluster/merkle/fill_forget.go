@@ -41,13 +41,26 @@ func (k *Keeper) lostInAllCopies(r *ring.Ring, n ring.Partition, o *sources) boo
 var errMostCopiesDamaged = errors.New("most replicas are damaged, so acknowledged writes may be missing; " +
 	"kvstore repair --forget-lost goes on with what is left")
 
+// IsSalvaged reports whether damage may have cost this copy any record, and no operator has accepted that.
+func (k *Keeper) IsSalvaged(n ring.Partition) bool {
+	r := k.o.Ring()
+	return r == nil || int(n) >= r.Q || k.isSalvaged(r, n)
+}
+
+func (k *Keeper) isSalvaged(r *ring.Ring, n ring.Partition) bool {
+	return !k.partitionState(n).forgetLost && coversPartition(r, n, k.lost(r, n))
+}
+
+func coversPartition(r *ring.Ring, n ring.Partition, spans []span) bool {
+	return len(without([]span{leavesOf(r, n).tokens()}, spans)) == 0
+}
+
 // checkDamagedCopies returns an error while a damaged copy must not be filled. It is for a copy that may have lost any
 // record, by a damaged log or a missing table. If a majority has such a loss, no other replica may have a write that they
 // have acknowledged, so an operator has to decide. A fill clears the evidence. So it also waits for the absent replicas
 // that could complete that majority.
 func (k *Keeper) checkDamagedCopies(ctx context.Context, r *ring.Ring, n ring.Partition, o *sources) error {
-	isAll := func(lost []span) bool { return len(without([]span{leavesOf(r, n).tokens()}, lost)) == 0 }
-	if o.living == 0 || k.partitionState(n).forgetLost || !isAll(k.lost(r, n)) {
+	if o.living == 0 || !k.isSalvaged(r, n) {
 		return nil
 	}
 	damaged, absent, majority := 1, o.living-len(o.states), len(r.Replicas(n))/2+1
@@ -59,7 +72,7 @@ func (k *Keeper) checkDamagedCopies(ctx context.Context, r *ring.Ring, n ring.Pa
 		if err != nil {
 			return fmt.Errorf("node %s: %w", k.o.Peers.Name(id), err)
 		}
-		if isAll(lost) {
+		if coversPartition(r, n, lost) {
 			damaged++
 		}
 	}

@@ -51,6 +51,10 @@ func (s *replicatedLogs) Pull(ctx context.Context, k replica.Key, from ring.Node
 	return s.n.Repair.Pull(ctx, k, from)
 }
 
+func (s *replicatedLogs) IsSalvaged(p ring.Partition) bool {
+	return !s.n.wired.isOpen.Load() || s.n.Repair.IsSalvaged(p)
+}
+
 // noteDamage opens a hole in each log if damage has cost the store the state of one. A log stores its state again then.
 func (s *replicatedLogs) noteDamage() {
 	if logs := s.n.Logs.All(); len(logs) > 0 && hasLostLogStates(s.n.Storage) {

@@ -164,6 +164,8 @@ func (c *conversation) act(m *machine, verb string, args []string) {
 		for m.apply() {
 		}
 		m.reportApplied()
+	case "salvaged", "whole":
+		m.SetSalvaged(verb == "salvaged")
 	case "trim":
 		m.Trim(0)
 	case "write":

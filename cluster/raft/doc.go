@@ -56,7 +56,8 @@
 //  7. Closing. A comparison closes a hole if its sources had applied the hole's end, and have lost nothing since. They
 //     are a copy without a hole, or with this one a majority of voters, or all replicas. A newer hole stays open.
 //  8. Loss. A replica that may have lost writes first recalls its promises. It votes once it has no hole, and has
-//     applied all that the leader had at their first contact. Without a majority of voters, an election needs all replicas.
+//     applied all that the leader had at their first contact. Without a majority of voters, an election needs all replicas,
+//     and most of them must not be salvaged.
 //  9. Leader reads. A read waits until the entries that it has seen are committed, and a majority has confirmed the term
 //     after the read began. A run without an effect is a read.
 //  10. Follower reads. The leader names its last index, in the follower's term. The follower has that index, no hole, and

@@ -11,7 +11,9 @@ import (
 type candidacy struct {
 	// votes has the standing of each replica that has voted, also that of the candidate.
 	votes map[ring.NodeID]Standing
-	asked []ring.NodeID
+	// salvaged has what each of them has last said about that.
+	salvaged map[ring.NodeID]bool
+	asked    []ring.NodeID
 	// latest is the end of the latest log among those, source the replica that has it, and members its membership.
 	latest  Position
 	source  ring.NodeID
@@ -32,7 +34,7 @@ func (n *Node) CampaignIn(term vclock.Term) bool {
 	if n.state.Standing == Abstains || n.state.AwaitsOrigin || !n.raise(term) {
 		return false
 	}
-	n.votedFor, n.candidacy = n.config.Self, &candidacy{votes: map[ring.NodeID]Standing{}, promisedBy: n.out.writes + 1}
+	n.votedFor, n.candidacy = n.config.Self, &candidacy{votes: map[ring.NodeID]Standing{}, salvaged: map[ring.NodeID]bool{}, promisedBy: n.out.writes + 1}
 	own := n.ballot(n.config.Self)
 	own.From = n.config.Self
 	n.takeVote(&own)
@@ -66,7 +68,7 @@ func (n *Node) vote(candidate ring.NodeID, isNewTerm bool) {
 
 func (n *Node) ballot(candidate ring.NodeID) Message {
 	m := Message{Type: MsgVoteReply, To: candidate, Last: n.log.position(n.log.last()), Standing: n.state.Standing}
-	m.Memberships = n.log.memberships.onlyLast()
+	m.IsSalvaged, m.Memberships = n.isSalvaged, n.log.memberships.onlyLast()
 	return m
 }
 
@@ -94,7 +96,7 @@ func (n *Node) takeVote(m *Message) {
 	if c == nil || c.isElected {
 		return
 	}
-	if c.votes[m.From] = m.Standing; m.Last.After(c.latest) {
+	if c.votes[m.From], c.salvaged[m.From] = m.Standing, m.IsSalvaged; m.Last.After(c.latest) {
 		c.latest, c.source, c.members = m.Last, m.From, m.Memberships.last()
 	}
 	n.countVotes()
@@ -112,6 +114,7 @@ func (n *Node) countVotes() {
 		members = n.Membership()
 	}
 	missing := slices.DeleteFunc(n.everybody(members), func(id ring.NodeID) bool { _, hasVoted := c.votes[id]; return hasVoted })
+	missing = append(missing, n.salvagedMajority(members)...)
 	// Without a majority of voters, only all replicas together have each entry that is left.
 	hasAll, founds := len(missing) == 0, n.lacksMajority(members)
 	if members.Index == 0 && !n.target.HasLosses {
@@ -127,11 +130,23 @@ func (n *Node) countVotes() {
 		return
 	}
 	for _, id := range missing {
-		if !slices.Contains(c.asked, id) {
+		if id != n.config.Self && !slices.Contains(c.asked, id) {
 			c.asked = append(c.asked, id)
 			n.sendPromise(Message{Type: MsgVote, To: id})
 		}
 	}
+}
+
+// salvagedMajority returns the replicas whose votes do not count yet, because most of them are salvaged.
+func (n *Node) salvagedMajority(m Membership) []ring.NodeID {
+	c := n.candidacy
+	c.salvaged[n.config.Self] = n.isSalvaged
+	all := n.everybody(m)
+	salvaged := slices.DeleteFunc(slices.Clone(all), func(id ring.NodeID) bool { return !c.salvaged[id] })
+	if len(salvaged) <= len(all)/2 {
+		return nil
+	}
+	return salvaged
 }
 
 // count returns how many members have voted with at least a standing.

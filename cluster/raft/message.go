@@ -23,7 +23,7 @@ const (
 
 	// MsgVote asks for a vote.
 	MsgVote
-	// MsgVoteReply grants it, with the voter's Last and Standing, and the last of its Memberships.
+	// MsgVoteReply grants it, with the voter's Last, Standing and IsSalvaged, and the last of its Memberships.
 	MsgVoteReply
 	// MsgVoteRefusal says that the replica knew the term before, and so will never grant it.
 	MsgVoteRefusal
@@ -69,6 +69,7 @@ type Message struct {
 	Attempt    uint32
 	WantsReply bool
 	Standing   Standing
+	IsSalvaged bool
 }
 
 // Suffix is the Entries that follow Prev in the sender's log.

@@ -55,9 +55,10 @@ type Node struct {
 	// compared is the end of the last hole that a comparison has covered.
 	compared Index
 	// closedBy is the Write that has the end of the last hole.
-	closedBy  uint64
-	recall    recall
-	departure departure
+	closedBy   uint64
+	isSalvaged bool
+	recall     recall
+	departure  departure
 
 	inTerm
 	out output

@@ -31,6 +31,7 @@ type Read struct {
 	// follower it reads the store after that.
 	IsAtLeader bool
 
+	allowsHole bool
 	partitions uint16 // at a follower
 	term       vclock.Term
 	round      uint64
@@ -55,6 +56,15 @@ func (n *Node) BeginRead(partitions int) (Read, error) {
 	return Read{}, ErrNoLeader
 }
 
+// BeginReadIndex is BeginRead for a follower that reads nothing, and only wants to have applied all that is committed. So its
+// store may have a hole.
+func (n *Node) BeginReadIndex(partitions int) (Read, error) {
+	if n.isDividedFor(partitions) || n.upstream == nil {
+		return Read{}, ErrNoLeader
+	}
+	return Read{allowsHole: true, partitions: uint16(partitions), term: n.state.Term, round: n.upstream.reads.want()}, nil
+}
+
 // isDividedFor reports whether an heir may have the keys of a read by now.
 func (n *Node) isDividedFor(partitions int) bool {
 	return partitions < n.Partitions() && n.keeps(ReadBeforeDivision)
@@ -70,7 +80,7 @@ func (n *Node) CheckRead(r *Read, touched Index) (isDone bool, _ error) {
 		return n.checkLeaderRead(r, touched), nil
 	case n.isDividedFor(int(r.partitions)):
 		return false, ErrNoLeader
-	case n.state.Hole != 0 && n.keeps(ReadWhole):
+	case n.state.Hole != 0 && !r.allowsHole && n.keeps(ReadWhole):
 		return false, ErrHole
 	}
 	return n.checkFollowerRead(r, touched), nil
@@ -99,7 +109,7 @@ func (n *Node) checkFollowerRead(r *Read, touched Index) bool {
 	if r.index == 0 || u.match < r.index || !isApplied && n.keeps(ReadApplied) {
 		return false
 	}
-	n.assert(isApplied && n.state.Hole == 0, "10: a follower reads a store that lacks entries")
+	n.assert(isApplied && (n.state.Hole == 0 || r.allowsHole), "10: a follower reads a store that lacks entries")
 	return true
 }
 

@@ -101,6 +101,10 @@ func (n *Node) reviewRecall() {
 	}
 }
 
+// SetSalvaged says whether damage may have cost the replica any entry. Without a majority of voters, a majority of such replicas
+// elects no leader, because an operator may still bring their data back.
+func (n *Node) SetSalvaged(is bool) { n.isSalvaged = is }
+
 // regainVote gives a replica its vote once it has all that it may have acknowledged before its loss. A leader of its
 // recalled term, or of a later one, had all those entries when they first met.
 func (n *Node) regainVote() {

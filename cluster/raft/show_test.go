@@ -85,6 +85,7 @@ func showMessage(m *Message) string {
 	p.addIf(len(m.Entries) > 0, "%s", showEntries(m.Entries))
 	p.addIf(m.Type != MsgAppend && m.Last != Position{}, "last %s", show(m.Last))
 	p.addIf(m.Type == MsgVoteReply && m.Standing != Votes, "%s", showStanding(m.Standing))
+	p.addIf(m.IsSalvaged, "salvaged")
 	p.addIf(m.Stored != 0, "stored %d", m.Stored)
 	p.addIf(m.Type == MsgAppend && m.Commit.Index != 0, "commit %d", m.Commit.Index)
 	p.addIf(m.Round != 0, "round %d", m.Round)

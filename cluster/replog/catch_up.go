@@ -5,20 +5,50 @@ import (
 	"sync"
 
 	"kvstore/cluster/raft"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // CatchUp waits until the store has all writes that were acknowledged before the call. It starts an election if the leader
 // is lost. The error is raft.ErrHole, or that of the context.
 //
 // A store without a hole is the state at its applied index, so a snapshot of the engine then shows one moment.
-func (l *Log) CatchUp(ctx context.Context) (err error) {
+func (l *Log) CatchUp(ctx context.Context) error { return l.catchUp(ctx, l.Sync) }
+
+// CatchUpSince is CatchUp for the writes that have begun since a time. A store with a hole gets those too, unless it jumps.
+func (l *Log) CatchUpSince(ctx context.Context, began hlc.Timestamp) error {
+	if err := l.CatchUp(ctx); err != raft.ErrHole {
+		return err
+	}
+	err := l.catchUp(ctx, l.syncBesideHole)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err == nil && l.jumpedAt >= began {
+		return raft.ErrHole
+	}
+	return err
+}
+
+// syncBesideHole is Sync for a store that may have a hole.
+func (l *Log) syncBesideHole() (Mark, error) {
+	if !l.Status().HasHole { // it may lead by now
+		return l.Sync()
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	read, err := l.node.BeginReadIndex(int(l.set.adopted.Load()))
+	l.applier.hurry()
+	l.markDue()
+	return Mark{term: l.node.Term(), reads: readStore, read: read, seen: raft.AnyIndex}, err
+}
+
+func (l *Log) catchUp(ctx context.Context, begin func() (Mark, error)) (err error) {
 	var mark Mark
 	for outcome := Void; outcome != Done; {
 		if !l.Status().IsServing {
 			l.o.Tenures.WantLeader(l.o.Partition)
 		}
 		if outcome == Void {
-			mark, err = l.Sync()
+			mark, err = begin()
 		}
 		if err == raft.ErrHole {
 			return err
@@ -41,13 +71,18 @@ func (l *Log) CatchUp(ctx context.Context) (err error) {
 
 // CatchUpAll is CatchUp for some logs at the same time. It returns an error or nil for each.
 func CatchUpAll(ctx context.Context, logs []*Log) []error {
+	return AtOnce(logs, func(l *Log) error { return l.CatchUp(ctx) })
+}
+
+// AtOnce calls a function for some logs at the same time, and returns the errors in their order.
+func AtOnce(logs []*Log, wait func(*Log) error) []error {
 	if len(logs) == 1 {
-		return []error{logs[0].CatchUp(ctx)}
+		return []error{wait(logs[0])}
 	}
 	errs := make([]error, len(logs))
 	var catching sync.WaitGroup
 	for i, l := range logs {
-		catching.Go(func() { errs[i] = l.CatchUp(ctx) })
+		catching.Go(func() { errs[i] = wait(l) })
 	}
 	catching.Wait()
 	return errs

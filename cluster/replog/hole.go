@@ -19,6 +19,8 @@ type Stores interface {
 	Compare(ctx context.Context, p ring.Partition, with ring.NodeID) error
 	// Pull does that for one key. It also works while the local store is damaged, or being filled.
 	Pull(ctx context.Context, k replica.Key, from ring.NodeID) error
+	// IsSalvaged reports whether damage may have cost the local store any record, until it is filled or an operator accepts that.
+	IsSalvaged(p ring.Partition) bool
 }
 
 // longestPause bounds the pause between attempts to close a hole, which doubles.

@@ -56,6 +56,8 @@ func (p *process) takesRepairOf(ctx context.Context, other *process) (bool, erro
 	return p.opened.Load().TakesRepair(ctx, reflects)
 }
 
+func (*process) IsSalvaged(ring.Partition) bool { return false }
+
 func (p *process) Pull(ctx context.Context, _ replica.Key, from ring.NodeID) error {
 	return p.Compare(ctx, partition, from)
 }

@@ -93,6 +93,8 @@ type Log struct {
 	received raft.Message  // memory for the message that is being decoded
 	// ownCommit is the commit index when this replica last led. Its overlay has no replaced entry up to there.
 	ownCommit raft.Index
+	// jumpedAt is after the beginning of each write over which this replica may have jumped.
+	jumpedAt  hlc.Timestamp
 	tailBytes int64
 	isDamaged bool
 	disk      disk
@@ -144,11 +146,13 @@ func (s *Set) newLog(o Options, stream storage.Stream, isHeir bool) (*Log, error
 		Self: o.Self, Edition: l.edition, FlushesLazily: !o.Flusher.IsAlways(),
 		MessageSize: messageSize, Window: o.Limits.Window,
 	}, o.Target, state, applied, tail)
+	l.node.SetSalvaged(state.Standing != raft.Votes) // the first tick finds out
 	l.store = replica.NewLog(o.Replica, replica.LogOptions{Stream: l.stream(), Applied: uint64(applied), GrowthError: l.growthError})
 	l.setRoster(o.Target)
 	l.applier.wake, l.driver.wake, l.driver.handedOver = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
 	l.applier.endRest, l.wakeMender, l.disk.state = make(chan struct{}, 1), make(chan struct{}, 1), state
 	_ = o.Clock.Observe(state.Horizon) // a clock that is too far behind makes runs fail until it has passed the horizon
+	l.jumpedAt = o.Clock.Last()
 	l.pace.init()
 	l.status.Store(new(Status))
 	l.noteChange()

@@ -33,13 +33,14 @@ import (
 const (
 	flagWantsReply = 1 << iota
 	flagJump
+	flagSalvaged
 )
 
 var errMessage = errors.New("a message of the replicated log is malformed")
 
 // appendHead appends all of a message but the data of its entries.
 func appendHead(dst []byte, m *raft.Message) []byte {
-	dst = append(dst, byte(m.Type), bit(m.WantsReply, flagWantsReply)|bit(m.IsJump, flagJump), byte(m.Standing))
+	dst = append(dst, byte(m.Type), bit(m.WantsReply, flagWantsReply)|bit(m.IsJump, flagJump)|bit(m.IsSalvaged, flagSalvaged), byte(m.Standing))
 	dst = appendNumbers(dst, uint64(m.Term))
 	dst = appendPosition(appendPosition(appendPosition(dst, m.Prev), m.Last), m.Commit)
 	dst = appendNumbers(dst, uint64(m.Stored), uint64(m.Everywhere), uint64(m.Whole), m.Round, uint64(m.Attempt), uint64(m.Horizon))
@@ -56,7 +57,8 @@ func decode(m *raft.Message, b []byte) error {
 	entries := m.Entries[:0]
 	*m = raft.Message{Type: raft.MessageType(in.Byte())}
 	flags := in.Byte()
-	m.WantsReply, m.IsJump, m.Standing, m.Term = flags&flagWantsReply != 0, flags&flagJump != 0, readStanding(&in), readTerm(&in)
+	m.WantsReply, m.IsJump, m.IsSalvaged = flags&flagWantsReply != 0, flags&flagJump != 0, flags&flagSalvaged != 0
+	m.Standing, m.Term = readStanding(&in), readTerm(&in)
 	m.Prev, m.Last, m.Commit = readPosition(&in), readPosition(&in), readPosition(&in)
 	m.Stored, m.Everywhere, m.Whole = raft.Index(in.Uvarint()), raft.Index(in.Uvarint()), raft.Index(in.Uvarint())
 	m.Round, m.Attempt, m.Horizon = in.Uvarint(), readUint32(&in), hlc.Timestamp(in.Uvarint())
@@ -75,7 +77,7 @@ func decode(m *raft.Message, b []byte) error {
 		}
 		entries = append(entries, e)
 	}
-	isKnown := raft.MsgAppend <= m.Type && m.Type <= raft.MsgLeaveReply && flags <= flagWantsReply|flagJump
+	isKnown := raft.MsgAppend <= m.Type && m.Type <= raft.MsgLeaveReply && flags <= flagWantsReply|flagJump|flagSalvaged
 	if m.Entries = entries; !isKnown || in.Failed() || list.Failed() || in.More() {
 		return errMessage
 	}

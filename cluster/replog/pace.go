@@ -94,7 +94,8 @@ func (l *Log) holdsRound() bool {
 			p.isSaving, p.prompt = true, l.furthest()
 		}
 	}
-	return p.isSaving && !p.isHurried && p.last != 0
+	hasLaterEntries := p.last != 0 && l.lastProposed() > p.last // without them, the news of the leader's flush may leave
+	return p.isSaving && !p.isHurried && hasLaterEntries
 }
 
 // gathers reports whether the next trip waits for more input. It does not if a follower's client waits for the news of the last

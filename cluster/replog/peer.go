@@ -171,6 +171,9 @@ func (l *Log) step(from *peer, encoded []byte) error {
 		} else {
 			l.pace.isHurried = true
 		}
+		if m.IsJump {
+			l.jumpedAt = l.o.Clock.Last()
+		}
 		if len(m.Entries) > 0 {
 			l.o.Replica.Holds().Pause.NoteWriter(from.id)
 		}

@@ -213,8 +213,9 @@ func (l *Log) runDriver() {
 }
 
 func (l *Log) tick() {
-	tellsSpace := l.reviewSpace()
+	tellsSpace, isSalvaged := l.reviewSpace(), !l.Progress().Votes && l.o.Stores.IsSalvaged(l.o.Partition)
 	l.mu.Lock()
+	l.node.SetSalvaged(isSalvaged)
 	if l.node.NeedsNewTerm() { // so its tenure ends, and the next one has a new term
 		l.resign()
 	}

@@ -1,7 +1,7 @@
 // Package logged runs requests on the replicated log of a partition; see package replog.
 //
 // The leader runs an operation on the newest state of its key, and proposes the effect as an entry. The reply waits
-// until that entry is committed. No key has a replication, a hint or a link. Only tests turn the log on.
+// until that entry is committed. No key has a replication, a hint or a link.
 //
 // # Three ways to the log
 //

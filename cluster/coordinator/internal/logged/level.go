@@ -1,6 +1,7 @@
 package logged
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"maps"
@@ -13,28 +14,31 @@ import (
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/flush"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/raft"
 	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // The log gives each request a majority. One that asks for more runs like any other, and its client's node then has the replicas
-// of that level catch up: each applies all that is committed by then. A copy with a hole does not count. So a read at the level
-// one finds each write at the level all. The partner of a move has to answer a write too. With a hole it does so at once, because
-// it catches up before it becomes a replica.
+// of that level catch up: each applies all that is committed by then. So a read at the level one finds each write at the level
+// all. A copy with a hole counts for no read, and for a write only if it has not jumped over it. The partner of a move has to answer
+// a write too. With a hole it does so at once, because it catches up before it becomes a replica.
 //
 // A script may use any key, so it waits for all partitions.
 
 // CatchUpMethod is the method of the wire.Branch that asks a node for that. Its body is
 //
-//	the number of partitions (2) ‖ 1 if the node has to flush, else 0 ‖ for each partition: its number (2) ‖ 1 if the node is its partner, else 0
+//	the number of partitions (2) ‖ the time at which a write has begun, or 0 for a read (8)
+//	‖ for each partition: its number (2) ‖ 1 if the node is its partner, else 0
 //
 // Numbers are big endian.
 const CatchUpMethod = 34
 
-const questionHead, askedPartitionSize = 3, 3
+const questionHead, askedPartitionSize = 10, 3
 
 // levelWait is a request on its way to a level above the majority.
 type levelWait struct {
@@ -43,7 +47,8 @@ type levelWait struct {
 	done     op.Completer
 	deadline deadline.Deadline
 	request  *op.Request
-	tokens   []ring.Token // of its keys; nil if it may use any
+	tokens   []ring.Token  // of its keys; nil if it may use any
+	began    hlc.Timestamp // 0 for a read
 
 	mu      sync.Mutex
 	v       *quorum.View     // guarded by mu, once the request has succeeded
@@ -60,6 +65,9 @@ type partitionTally struct {
 // AwaitLevel comes before a request begins. It holds back the reply until a level has caught up, or returns why that cannot be.
 func (c *Coordinator) AwaitLevel(v *quorum.View, r *op.Request, level op.Level) error {
 	w := &levelWait{c: c, level: level, done: r.Done, request: r, tokens: c.tokensOf(r)}
+	if writes(r) {
+		w.began = c.node.Options.Clock.Present(time.Now())
+	}
 	if !w.countBy(v) {
 		return op.ErrLevel
 	}
@@ -155,18 +163,18 @@ func (w *levelWait) ask() {
 
 // questions returns the body of the message for each node. The caller owns the wait.
 func (w *levelWait) questions() map[ring.NodeID][]byte {
-	bodies, flushes := make(map[ring.NodeID][]byte), writes(w.request)
+	bodies := make(map[ring.NodeID][]byte)
 	for _, t := range w.tallies {
 		place := &w.v.Placements[t.partition]
 		asked := place.All()
-		if flushes {
+		if writes(w.request) {
 			asked = place.Writers()
 		}
 		for ; asked != 0; asked &= asked - 1 {
 			pos := bits.TrailingZeros64(asked)
 			id := w.v.IDAt(t.partition, pos)
 			if bodies[id] == nil {
-				bodies[id] = append(binary.BigEndian.AppendUint16(nil, uint16(w.v.Ring.Q)), flag(flushes))
+				bodies[id] = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(nil, uint16(w.v.Ring.Q)), uint64(w.began))
 			}
 			bodies[id] = append(binary.BigEndian.AppendUint16(bodies[id], uint16(t.partition)), flag(pos == place.N))
 		}
@@ -203,8 +211,10 @@ func (w *levelWait) note(id uint64, from ring.NodeID, ok bool) {
 	case !isMet && !isHopeless, !w.c.node.Waiters.Remove(id):
 	case isMet:
 		w.end(nil)
-	default:
+	case writes(w.request):
 		w.end(op.ErrTimeout)
+	default:
+		w.end(op.ErrNoQuorum)
 	}
 }
 
@@ -295,12 +305,13 @@ func (c *Coordinator) catchUp(m *wire.Message, then func(ok bool)) {
 		return
 	}
 	timeout, flusher := m.Timeout, c.node.Options.Flusher
-	partitions, flushes, asked := int(binary.BigEndian.Uint16(m.Body)), m.Body[2] == 1, slices.Clone(m.Body[questionHead:])
+	partitions, began := int(binary.BigEndian.Uint16(m.Body)), hlc.Timestamp(binary.BigEndian.Uint64(m.Body[2:]))
+	asked := slices.Clone(m.Body[questionHead:])
 	hasBegun := c.node.Tasks.Go(0, func() {
 		ctx, cancel := context.WithTimeout(c.node.Tasks.Context(), timeout)
 		defer cancel()
-		err := c.catchUpOnce(ctx, asked)
-		for ; err == raft.ErrHole && ctx.Err() == nil; err = c.catchUpOnce(ctx, asked) {
+		err := c.catchUpOnce(ctx, asked, began)
+		for ; err == raft.ErrHole && ctx.Err() == nil; err = c.catchUpOnce(ctx, asked, began) {
 			time.Sleep(lagsAfter)
 		}
 		if c.node.View().Ring.Q > partitions { // the logs have only halves of the partitions now
@@ -309,7 +320,7 @@ func (c *Coordinator) catchUp(m *wire.Message, then func(ok bool)) {
 		if err == nil && partitions > 1 { // a transaction on several partitions is answered after its votes
 			c.node.AwaitEffects()
 		}
-		if err == nil && flushes {
+		if err == nil && began != 0 {
 			err = flusher.Wait(flusher.Resolve(flush.All))
 		}
 		then(err == nil)
@@ -319,21 +330,33 @@ func (c *Coordinator) catchUp(m *wire.Message, then func(ok bool)) {
 	}
 }
 
-// catchUpOnce is replog.CatchUpAll for the partitions of a question. A node that has yet to get the sender's ring has only holes.
-func (c *Coordinator) catchUpOnce(ctx context.Context, asked []byte) error {
-	var logs []*replog.Log
-	var isPartner []bool
+// catchUpOnce lets the logs of a question catch up. A node that has yet to get the sender's ring has only holes.
+func (c *Coordinator) catchUpOnce(ctx context.Context, asked []byte, began hlc.Timestamp) error {
+	var logs, ofPartner []*replog.Log
 	for p := range slices.Chunk(asked, askedPartitionSize) {
-		if log := c.node.Options.Logs.Of(ring.Partition(binary.BigEndian.Uint16(p))); log != nil {
-			logs, isPartner = append(logs, log), append(isPartner, p[2] == 1)
-		} else if p[2] != 1 {
+		log, isPartner := c.node.Options.Logs.Of(ring.Partition(binary.BigEndian.Uint16(p))), p[2] == 1
+		switch {
+		case log != nil && isPartner:
+			logs, ofPartner = append(logs, log), append(ofPartner, log)
+		case log != nil:
+			logs = append(logs, log)
+		case !isPartner:
 			return raft.ErrHole
 		}
 	}
-	for i, err := range replog.CatchUpAll(ctx, logs) {
-		if err != nil && (err != raft.ErrHole || !isPartner[i]) {
-			return err
+	return cmp.Or(replog.AtOnce(logs, func(log *replog.Log) error {
+		isPartner := slices.Contains(ofPartner, log)
+		if began != 0 && !isPartner {
+			return log.CatchUpSince(ctx, began)
 		}
-	}
-	return nil
+		switch err := log.CatchUp(ctx); {
+		case err != raft.ErrHole:
+			return err
+		case isPartner:
+			return nil
+		case c.node.Owner.Lacks(log.Partition())&owner.LacksPast != 0: // a fill takes too long to wait for
+			return op.ErrNoQuorum
+		}
+		return raft.ErrHole
+	})...)
 }

@@ -118,12 +118,10 @@ func (*followerRead) Receive(uint64, ring.NodeID, *wire.Message) {}
 
 // query goes on with a read that may wait. isCurrent lets it try this node's store first.
 func (f *followerRead) query(isCurrent bool) {
-	var agreed uint64
-	if isCurrent {
-		agreed = 1 // the log needs no digest
-	}
 	if !declines(f.request) {
-		f.c.writes.StartQuery(f.request, queryOf(f.key, f.args, agreed))
+		q := queryOf(f.key, f.args)
+		q.IsCurrent = isCurrent
+		f.c.writes.StartQuery(f.request, q)
 	}
 	f.free()
 }

@@ -103,7 +103,7 @@ func (f *remoteRead) Lost(id uint64, node ring.NodeID) {
 }
 
 func (f *remoteRead) query() {
-	f.c.writes.StartQuery(f.request, queryOf(f.key, f.args, 0))
+	f.c.writes.StartQuery(f.request, queryOf(f.key, f.args))
 	f.free()
 }
 
@@ -129,10 +129,12 @@ func (c *Coordinator) AcceptRead(v *quorum.View, from ring.NodeID, m *wire.Messa
 	r := &s.request
 	s.from, s.id, r.Done, r.IsCounted = from, m.ID, s, true
 	r.Op, r.DB, r.Proto, r.Key, r.Args, r.Levels = operation, m.DB, m.Proto, m.Key, m.Args, op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Strict}
-	if isRead := operation != nil && !operation.Write; !isRead || !c.RunRead(v, r) && !c.ReadAtFollower(v, r) {
-		r.Err = errDeclined
-		s.Complete(r)
+	isRead := operation != nil && !operation.Write
+	if isRead && (c.RunRead(v, r) || c.ReadAtFollower(v, r)) {
+		return
 	}
+	r.Err = errDeclined
+	s.Complete(r)
 }
 
 // isServed reports whether a request is that of a servedRead.

@@ -148,6 +148,8 @@ type Query struct {
 	Strict  bool   // only the leader can answer
 	Pending bool   // a transaction may be about to make the key strict
 	Large   bool   // the value may take long to read
+	// IsCurrent says that the local store has had all that a replicated log had committed when the read began.
+	IsCurrent bool
 }
 
 // In returns the query with the key and the arguments of a request that repeats it.

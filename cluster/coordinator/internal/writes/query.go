@@ -43,6 +43,8 @@ const (
 	queryInsists
 	// queryPatient on a query: its sender waits for nodes that are heard.
 	queryPatient
+	// queryCurrent beside queryIfAgreed: see reads.Query.IsCurrent.
+	queryCurrent
 )
 
 const (
@@ -83,6 +85,9 @@ func (c *Coordinator) startQuery(r *op.Request, read reads.Query, lackedLead boo
 	if levels.Limit > 0 {
 		q.Flags |= queryPatient
 	}
+	if read.IsCurrent {
+		q.Flags |= queryCurrent
+	}
 	if read.Pending {
 		q.Flags |= queryPending
 	}
@@ -101,7 +106,7 @@ func (c *Coordinator) startQuery(r *op.Request, read reads.Query, lackedLead boo
 func (c *Coordinator) runQuery(ctx context.Context, r *op.Request, q *wire.Message, read reads.Query) {
 	defer c.node.Options.EndTurn()
 	epoch, strict := c.node.View().Epoch, read.Strict
-	if strict && q.ID == 0 {
+	if strict && !startsHere(q) {
 		c.node.Metrics.StrictLeaderReads.Add(1)
 	}
 	err := c.queryWithMemory(ctx, r, q)
@@ -142,7 +147,7 @@ func (c *Coordinator) insist(q *wire.Message) {
 func (c *Coordinator) query(ctx context.Context, r *op.Request, q *wire.Message) (err error) {
 	v := c.node.View()
 	partition := v.Ring.PartitionOf(q.Token)
-	if local := *q; q.ID != 0 && v.Local[partition] >= 0 {
+	if local := *q; startsHere(q) && v.Local[partition] >= 0 {
 		if local.Flags |= queryIfAgreed; c.queryAt(ctx, v.Self, r, &local) == nil {
 			return nil
 		}
@@ -164,6 +169,9 @@ func (c *Coordinator) query(ctx context.Context, r *op.Request, q *wire.Message)
 	}
 	return cmp.Or(err, op.ErrNoQuorum)
 }
+
+// startsHere reports whether the local copy may be able to answer a query without the leader.
+func startsHere(q *wire.Message) bool { return q.ID != 0 || q.Flags&queryCurrent != 0 }
 
 // awaitReach waits while a node that has just started knows too little to tell whether a partition has a majority.
 func (c *Coordinator) awaitReach(ctx context.Context, v *quorum.View, p ring.Partition) {

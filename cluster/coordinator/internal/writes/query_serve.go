@@ -163,7 +163,7 @@ func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message, ou
 	case log == nil, q.Flags&queryPending == 0:
 		err = c.openView(v, r, key, q)
 	case q.Flags&queryIfAgreed != 0:
-		err = c.openFollowerView(v, log, r, key)
+		err = c.openFollowerView(v, log, r, key, q)
 	default:
 		err = c.openLoggedView(log, r, key, q)
 	}
@@ -218,12 +218,18 @@ func (c *Coordinator) openView(v *quorum.View, r *reply, key replica.Key, q *wir
 	return err
 }
 
-// openFollowerView is openView for a follower of a replicated log. After an error the leader has to answer.
-func (c *Coordinator) openFollowerView(v *quorum.View, log *replog.Log, r *reply, key replica.Key) error {
+// awaitReadIndex reports whether the store of a follower has got all acknowledged writes of a key in time.
+func (c *Coordinator) awaitReadIndex(v *quorum.View, log *replog.Log, t ring.Token) bool {
 	ctx, cancel := context.WithTimeout(c.node.Tasks.Context(), logged.Lag(v))
 	defer cancel()
-	mark, err := log.BeginKeyRead(key.Token, v.Ring.Q)
-	if err != nil || log.Wait(ctx, mark) != replog.Done || judge.AfterSync(c.node, key.Token) != 0 {
+	mark, err := log.BeginKeyRead(t, v.Ring.Q)
+	return err == nil && log.Wait(ctx, mark) == replog.Done
+}
+
+// openFollowerView is openView for a follower of a replicated log. After an error the leader has to answer.
+func (c *Coordinator) openFollowerView(v *quorum.View, log *replog.Log, r *reply, key replica.Key, q *wire.Message) (err error) {
+	isCurrent := q.Flags&queryCurrent != 0 || c.awaitReadIndex(v, log, key.Token)
+	if !isCurrent || judge.AfterSync(c.node, key.Token) != 0 {
 		return op.ErrChanging
 	}
 	r.view, r.now = c.node.Options.Replica.NewView(key), c.node.Millis(time.Now())
