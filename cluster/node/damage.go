@@ -37,8 +37,7 @@ type damage struct {
 	log   zerolog.Logger
 	found chan struct{} // holds a token when the engine has lost records
 
-	hasLogs bool          // Testing.ReplicatedLog
-	data    *recordedData // nil while the node starts
+	data *recordedData // nil while the node starts
 }
 
 // recordedData is what the system records are about.
@@ -168,7 +167,7 @@ func (d *damage) keepSystem(lost []storage.Range) error {
 	if d.data != nil {
 		return d.data.save()
 	}
-	if d.hasLogs && hasLostLogStates(d.store.DB) {
+	if hasLostLogStates(d.store.DB) {
 		return d.owner.disown()
 	}
 	first, end := key.AppendSystem(nil, spaceMarks, nil), key.AppendSystem(nil, spaceTerms+1, nil)

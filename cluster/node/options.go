@@ -170,12 +170,11 @@ type Testing struct {
 	GatherFor time.Duration
 	// TrustsPreviews is coordinator.Options.TrustsPreviews.
 	TrustsPreviews bool
-	// ReplicatedLog gives each partition of a cluster with a strict profile a replicated log; see package replog. The log
-	// begins with the second member. A cluster without logs switches once all members have the option; see package transition.
-	ReplicatedLog bool
+	// Registers lets a new cluster do without replicated logs, like one whose upgrade is not final.
+	Registers bool
 	// WrapSwitch, if set, lets a new cluster begin without logs. It may replace the steps of the switch.
 	WrapSwitch func(*transition.Logs)
-	// LogLimits replace the defaults of that log.
+	// LogLimits replace the defaults of the logs.
 	LogLimits replog.Limits
 }
 

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -22,8 +21,7 @@ import (
 // logProtocol is the first protocol version that has wire.Log.
 const logProtocol = 18
 
-// replicatedLogs connects package replog to a node that has Testing.ReplicatedLog. It implements replog.Transport and
-// replog.Tenures.
+// replicatedLogs connects package replog to a node. It implements replog.Transport and replog.Tenures.
 type replicatedLogs struct {
 	n          *Node
 	openedAt   atomic.Uint64  // the epoch of the ring by which the first log was opened, or 0
@@ -33,11 +31,9 @@ type replicatedLogs struct {
 
 // openLogs comes before the parts that use Node.Logs.
 func (n *Node) openLogs(isEmptied bool) {
-	if n.logs.n = n; n.o.Testing.ReplicatedLog {
-		n.Logs = new(replog.Set)
-		n.logs.isOriginal, n.logs.refusals = !isEmptied, n.log.Sample(&zerolog.BurstSampler{Burst: 1, Period: time.Second})
-		n.commits.addLogs(n.Logs)
-	}
+	n.logs.n, n.Logs = n, new(replog.Set)
+	n.logs.isOriginal, n.logs.refusals = !isEmptied, n.log.Sample(&zerolog.BurstSampler{Burst: 1, Period: time.Second})
+	n.commits.addLogs(n.Logs)
 }
 
 // hasLog reports whether the partitions of a ring have replicated logs. A single node stores directly until it gets a second
@@ -54,18 +50,14 @@ func (n *Node) hasLog(r *ring.Ring) bool {
 //
 // A cluster without data changes its replicas without a move. So a log that has begun counts as data, and so does one that waits for that.
 func (n *Node) followWithLogs(before, r *ring.Ring) error {
-	switch {
-	case n.Logs == nil && r.Agreement != ring.ByRegisters:
-		return errors.New("the cluster has replicated logs, and this program has none")
-	case n.Logs == nil:
-		return nil
-	case before == nil && r.Agreement == ring.Switching: // an earlier process may have closed them
+	if before == nil && r.Agreement == ring.Switching { // an earlier process may have closed them
 		n.closeRegisters(r)
 	}
 	if before != nil && before.Agreement != r.Agreement {
 		n.log.Info().Stringer("by", r.Agreement).Msg("strict writes are decided in another way")
 	}
-	if r.Preparing || r.Doublings > 0 && (before == nil || before.Q != r.Q) { // no journal gets an entry by an earlier ring
+	mayHaveDoubled := r.Doublings > 0 && (before == nil || before.Q != r.Q)
+	if r.Preparing || mayHaveDoubled { // no journal gets an entry by an earlier ring
 		n.Logs.Fence(quorum.EpochOf(r))
 	}
 	if err := n.Logs.Follow(r.Q, n.logOptions(r)); err != nil || len(n.Logs.All()) == 0 {
@@ -81,11 +73,9 @@ func (n *Node) followWithLogs(before, r *ring.Ring) error {
 
 // adoptWithLogs follows followWithLogs, once all other parts go by the ring.
 func (n *Node) adoptWithLogs(r *ring.Ring) {
-	if n.Logs != nil {
-		n.Replica.PassRing(quorum.EpochOf(r))
-		n.Logs.Adopted(r.Q)
-		n.work.TryGo(n.commits.EndTurn)
-	}
+	n.Replica.PassRing(quorum.EpochOf(r))
+	n.Logs.Adopted(r.Q)
+	n.work.TryGo(n.commits.EndTurn)
 }
 
 // logOptions returns the options of each partition in a ring.

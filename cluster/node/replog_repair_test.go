@@ -19,7 +19,7 @@ import (
 // openGrownLogFleet is openLogFleet for nodes that join one after the other.
 func openGrownLogFleet(t *testing.T) *logFleet {
 	f := &logFleet{openFleet(t, 3, func(int) vfs.FS { return vfs.NewMem() }, func(o *Options) {
-		o.Partitions, o.Profile.Own, o.Testing.ReplicatedLog, o.Repair.Delay = 1, profile.Redis, true, time.Millisecond
+		o.Partitions, o.Profile.Own, o.Repair.Delay = 1, profile.Redis, time.Millisecond
 	}), t, make([]bool, 3)}
 	for _, n := range f.nodes {
 		soon(t, "a log", func() bool { return n.Logs.Of(0) != nil })

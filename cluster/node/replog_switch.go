@@ -12,18 +12,17 @@ import (
 
 // firstAgreement returns that of a cluster that this node founds.
 func (n *Node) firstAgreement() ring.Agreement {
-	if t := &n.o.Testing; t.Earlier || t.WrapSwitch != nil {
+	t := &n.o.Testing
+	beginsWithout := t.Earlier || t.Registers || t.WrapSwitch != nil
+	if beginsWithout || !n.o.Profile.Own.IsStrict() {
 		return ring.ByRegisters
 	}
-	if n.Logs != nil && n.o.Profile.Own.IsStrict() {
-		return ring.ByLogs
-	}
-	return ring.ByRegisters
+	return ring.ByLogs
 }
 
 // switchToLogs returns transition.Options.Logs.
 func (n *Node) switchToLogs() *transition.Logs {
-	if n.Logs == nil {
+	if n.o.Testing.Registers {
 		return nil
 	}
 	logs := &transition.Logs{

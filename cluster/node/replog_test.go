@@ -27,7 +27,7 @@ func openLogFleet(t *testing.T, size int, changes ...func(*Options)) *logFleet {
 	f := &logFleet{&fleet{t: t, nodes: make([]*Node, size), o: namedNodes(t, size)}, t, make([]bool, size)}
 	for i := range f.o {
 		o := &f.o[i]
-		o.Partitions, o.Profile.Own, o.Testing.ReplicatedLog, o.Storage.Fsync = 1, profile.Redis, true, storage.SyncAlways
+		o.Partitions, o.Profile.Own, o.Storage.Fsync = 1, profile.Redis, storage.SyncAlways
 		o.Replication.N = size
 		for _, change := range changes {
 			change(o)

@@ -120,9 +120,7 @@ func (h termHost) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte,
 type campaigns struct{ n *Node }
 
 func (c campaigns) Campaign(known map[ring.Partition]vclock.Term) {
-	if c.n.strict.Campaign(known); c.n.Logs == nil {
-		return
-	}
+	c.n.strict.Campaign(known)
 	for p := range known {
 		c.n.Logs.Review(p)
 	}

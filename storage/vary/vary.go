@@ -38,9 +38,9 @@ func choicesOf(seed uint64) choices {
 	return choices(half & random.Uint64())
 }
 
-// ChoosesLog reports whether a seed gives the replicated log to a cluster that could have one. Half of the seeds do. All nodes
-// have to agree on that, so no process asks here: the test that creates the cluster does.
-func ChoosesLog(seed uint64) bool { return seed != 0 && rand.NewPCG(seed, ^seed).Uint64()%2 == 0 }
+// ChoosesRegisters reports whether a seed leaves a cluster without replicated logs, as during an upgrade. A quarter of the
+// seeds do. All nodes have to agree on that, so no process asks here: the test that creates the cluster does.
+func ChoosesRegisters(seed uint64) bool { return seed != 0 && rand.NewPCG(seed, ^seed).Uint64()%4 == 1 }
 
 // Describe names the choices of a seed.
 func Describe(seed uint64) string {

@@ -3,7 +3,6 @@ package operating
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -15,34 +14,15 @@ import (
 	"kvstore/tests/process"
 )
 
-// logVariable is set in the process in which TestWithAReplicatedLog runs the tests.
-const logVariable = "KVTEST_LOG"
-
-// withLog matches those tests.
-const withLog = `^(TestWithAReplicatedLog|TestArchiveWithoutOneNode|TestUndoAFlush|TestErase(RightAfterTheDeletion|FlushedData|BesideWriters))$` +
-	`|^TestEraseEachKindOfDeadValue$/redis`
-
-// TestWithAReplicatedLog runs some tests of this package with a program that has the log.
-func TestWithAReplicatedLog(t *testing.T) {
+func TestReplicatedLog(t *testing.T) {
 	need.Long(t)
-	if t.Parallel(); os.Getenv(logVariable) != "" {
-		t.Run("restore of all nodes", restoreLogAsAWhole)
-		t.Run("restore of one node", restoreNodeOfLog)
-		t.Run("erasure of the tail", eraseTailOfLog)
-		t.Run("SAVE", saveLog)
-		t.Run("cache", evictAndExpireInLog)
-		t.Run("upgrade", upgradeToLogs)
-		return
-	}
-	program := filepath.Join(t.TempDir(), "kvstore")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-tags=replicatedlog", "-ldflags=-w", "-o", program, "kvstore").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	tests := exec.CommandContext(t.Context(), os.Args[0], "-test.run="+withLog)
-	tests.Env = append(os.Environ(), "KVTEST_BINARY="+program, logVariable+"=1")
-	if out, err := tests.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
-	}
+	t.Parallel()
+	t.Run("restore of all nodes", restoreLogAsAWhole)
+	t.Run("restore of one node", restoreNodeOfLog)
+	t.Run("erasure of the tail", eraseTailOfLog)
+	t.Run("SAVE", saveLog)
+	t.Run("cache", evictAndExpireInLog)
+	t.Run("upgrade", upgradeToLogs)
 }
 
 // A cluster of the previous release gets its logs once the upgrade is final, and the profile is strict.

@@ -66,10 +66,10 @@ type Config struct {
 	TableWrite  time.Duration
 	// FlushTime bounds the time of a flush of the log. Each machine has a speed of its own.
 	FlushTime time.Duration
-	// ReplicatedLog is node.Testing.ReplicatedLog. It needs StrictOnly.
-	ReplicatedLog bool
-	LogTail       int64 // replog.Limits.Tail
-	Switch        Switch
+	// Registers is node.Testing.Registers.
+	Registers bool
+	LogTail   int64 // replog.Limits.Tail
+	Switch    Switch
 	// StrictPrefixes is the setting of that name.
 	StrictPrefixes []string
 }

@@ -85,10 +85,10 @@ func TestCostsOfAnApplication(t *testing.T) {
 			draw    func(int) []string
 			most    webCosts
 		}{
-			{"the mix at the leader", leader, mix.command, webCosts{0.8, 10_000, 1.9}},
-			{"the mix at a follower", follower, mix.command, webCosts{1.1, 9000, 2.2}},
-			{"visits at the leader", leader, mix.visit, webCosts{0.05, 3000, 1.2}},
-			{"visits at a follower", follower, mix.visit, webCosts{0.1, 3000, 1.5}},
+			{"the mix at the leader", leader, mix.command, webCosts{0.5, 11_500, 1.2}},
+			{"the mix at a follower", follower, mix.command, webCosts{1, 11_000, 2.2}},
+			{"visits at the leader", leader, mix.visit, webCosts{0.05, 1500, 1.2}},
+			{"visits at a follower", follower, mix.visit, webCosts{0.1, 1500, 2}},
 		} {
 			got := s.measureMix(c.machine, c.draw)
 			t.Logf("%s: %+.3v", c.name, got)

@@ -43,7 +43,7 @@ type electorate struct {
 }
 
 // inElectorates runs a scene on three and five members, beside a spare machine. It gets the leader of the key "a".
-func inElectorates(t *testing.T, act func(e *electorate, leader *machine)) {
+func inElectorates(t *testing.T, act func(e *electorate, leader *machine), changes ...func(*Config)) {
 	for _, members := range []int{3, 5} {
 		t.Run(fmt.Sprint(members, " nodes"), func(t *testing.T) {
 			limitGC(t)
@@ -51,6 +51,9 @@ func inElectorates(t *testing.T, act func(e *electorate, leader *machine)) {
 			c.Machines, c.Members, c.Timeout, c.HintBytes, c.Unrecorded = members+1, members, 0, 0, true
 			c.Redis, c.StrictOnly, c.Storage.MemtableSize = true, true, 16<<20
 			c.Delay = time.Hour // the default; an inquiry can tell nothing of the time before the horizon
+			for _, change := range changes {
+				change(&c)
+			}
 			inBubble(t, c, func(t *testing.T, c Config) {
 				e := &electorate{scene: &scene{newWorld(c), t}}
 				defer e.close()
@@ -356,5 +359,5 @@ func TestWriteCrossesATransfer(t *testing.T) {
 		}
 		e.longest = time.Since(began)
 		e.expectGap(300 * time.Millisecond)
-	})
+	}, func(c *Config) { c.Period = time.Hour }) // a comparison of logs asks for their leaders too
 }

@@ -113,7 +113,7 @@ func (w *World) awaitLogs() bool {
 		node := m.up()
 		return node != nil && (w.switching.isAllowed.Load() && lacksLogs(node.Coordination.View()) || slices.ContainsFunc(node.Logs.All(), isBehind))
 	}
-	if !w.c.ReplicatedLog || w.await(time.Minute, "the logs to recover", func() bool { return !slices.ContainsFunc(w.machines, hasLogBehind) }) {
+	if !w.c.getsLogs() || w.await(time.Minute, "the logs to recover", func() bool { return !slices.ContainsFunc(w.machines, hasLogBehind) }) {
 		return true
 	}
 	w.noteLogs()

@@ -62,7 +62,8 @@ func (a *auditor) request() {
 			a.send([]string{"select", "2"}, []string{"eval", seatScript, "1", fmt.Sprint("seat", name, i), strconv.Itoa(seats)})
 		}
 	}
-	if hasLogs := a.c.ReplicatedLog && a.c.Switch.At == 0; hasLogs && a.c.Partitions == 1 && len(a.c.Doublings)+len(a.c.Joins) == 0 {
+	hasLogs := a.c.getsLogs() && a.c.Switch.At == 0 && len(a.c.Earlier) == 0
+	if hasLogs && a.c.Partitions == 1 && len(a.c.Doublings)+len(a.c.Joins) == 0 {
 		a.lists = append(a.lists, a.send([]string{"select", "1"}, []string{"eval", auditScript, "0", strconv.Itoa(reloaded)}))
 	}
 	a.exports = append(a.exports, a.send([]string{"replconf", "rdb-only", "1"}, []string{"sync"}))

@@ -55,7 +55,7 @@ func TestBackupsTearNoTransaction(t *testing.T) {
 			s.runFor(10 * noticed)
 			adds := []*Command{s.add(s.b, s.x, s.x2), s.add(s.a, s.y, s.z)}
 			s.runFor(3 * time.Second)
-			if isWhole := s.World.c.ReplicatedLog; adds[0].Done != 0 && !isWhole || adds[1].Done != 0 { // a backup tears no entry of a log
+			if isWhole := s.World.c.getsLogs(); adds[0].Done != 0 && !isWhole || adds[1].Done != 0 { // a backup tears no entry of a log
 				s.fail("atomic", "between two backups: %v", adds)
 			}
 			s.deliver()

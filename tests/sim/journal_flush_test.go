@@ -80,11 +80,16 @@ func (f *flushScene) checkIll(m *machine) (isFound bool) {
 	return isFound
 }
 
-// With everysec, only a run on several partitions causes flushes: one for each vote, and one for the effects. Its entries
-// go without one, and without a recovery.
+// With everysec, only a run on several partitions causes flushes: one for each vote, and one for the effects of all
+// registers, or of each log. Its entries go without one, and without a recovery.
 func TestOnlyRunsOfSeveralPartitionsFlush(t *testing.T) {
+	t.Run("logs", func(t *testing.T) { countFlushesOfRuns(t, 4) })
+	onRegisters(t, func(t *testing.T) { countFlushesOfRuns(t, 3) })
+}
+
+func countFlushesOfRuns(t *testing.T, withEverySecond int64) {
 	const runs, periodic = 20, 3
-	for fsync, ofRun := range map[storage.SyncPolicy]int64{storage.SyncEverySecond: 3, storage.SyncNever: 0} {
+	for fsync, ofRun := range map[storage.SyncPolicy]int64{storage.SyncEverySecond: withEverySecond, storage.SyncNever: 0} {
 		inFlushScene(t, fsync, func(f *flushScene) {
 			for command, each := range map[string]int64{"set x 1": 0, f.inOnePartition(): 0, f.spread(): ofRun} {
 				flushes := f.mostFlushes(func() {
@@ -111,8 +116,13 @@ func TestOnlyRunsOfSeveralPartitionsFlush(t *testing.T) {
 	}
 }
 
-// With everysec, only the runs that share a journal with a run on several partitions wait for its flush.
+// With everysec, only the runs that share a journal with a run on several partitions wait for its flush. In a log,
+// the writes behind it do too.
 func TestCommandsDoNotWaitForTheFlushesOfOthers(t *testing.T) {
+	onLogsAndRegisters(t, workBesideFlushes)
+}
+
+func workBesideFlushes(t *testing.T) {
 	const flush = 100 * time.Millisecond
 	inFlushScene(t, storage.SyncEverySecond, func(f *flushScene) {
 		for _, m := range f.machines {
@@ -124,10 +134,16 @@ func TestCommandsDoNotWaitForTheFlushesOfOthers(t *testing.T) {
 				f.loop.after(at*3*flush+time.Duration(i)*flush/4, func() { l.send(command, func(redcon.RESP) {}) })
 			}
 		}
-		for _, command := range []string{"incr {x}n", "get {x}n"} {
-			if slowest := f.slowest(command, time.Second); slowest > flush/4 {
-				t.Errorf("%q takes %v", command, slowest)
-			}
+		const prompt = flush / 4
+		ofWrite := prompt
+		if f.c.getsLogs() {
+			ofWrite += 2 * flush // the one under way, and the next
+		}
+		if slowest := f.slowest("incr {x}n", time.Second); slowest > ofWrite {
+			t.Errorf("a write takes %v", slowest)
+		}
+		if slowest := f.slowest("get {x}n", time.Second); slowest > prompt {
+			t.Errorf("a read takes %v", slowest)
 		}
 		if slowest := f.slowest(f.spread(), flush); slowest < flush {
 			t.Errorf("a run on two partitions takes only %v", slowest)

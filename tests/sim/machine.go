@@ -143,7 +143,7 @@ func (m *machine) options(p *process) node.Options {
 		Stopped:         func() bool { return w.net.IsPaused(m.index) },
 		LossyTransport:  w.c.MessageFaults.Drop+w.c.MessageFaults.Late > 0,
 		Without:         w.c.Without,
-		ReplicatedLog:   w.c.ReplicatedLog,
+		Registers:       w.c.Registers,
 		LogLimits:       replog.Limits{Tail: w.c.LogTail},
 		GatherFor:       w.c.GatherFor,
 		TrustsPreviews:  w.c.TrustsPreviews,

@@ -11,13 +11,16 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// Switch lets a cluster with Config.ReplicatedLog begin with registers, unless At is 0.
+// Switch lets a cluster with a strict profile begin with registers, unless At is 0.
 type Switch struct {
 	At time.Duration // from then on it may switch to logs
 	// The times of Strikes count from the moment at which a machine first begins Step.
 	Step    SwitchStep
 	Strikes []Strike
 }
+
+// getsLogs reports whether the cluster has replicated logs, or may switch to them.
+func (c *Config) getsLogs() bool { return c.StrictOnly && !c.Registers }
 
 // SwitchStep is a function of transition.Logs.
 type SwitchStep int

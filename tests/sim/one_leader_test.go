@@ -16,10 +16,13 @@ import (
 const oneWay = 5 * time.Millisecond
 
 // runWithOneLeader runs a scene on three strict nodes with one partition, which node 0 leads.
-func runWithOneLeader(t *testing.T, strictOnly bool, act func(*scene)) {
+func runWithOneLeader(t *testing.T, strictOnly bool, act func(*scene), changes ...func(*Config)) {
 	runScene(t, func(c *Config) {
 		c.Machines, c.Pipeliners, c.Loops, c.Mode, c.Unrecorded = 3, 1, 1, op.Strict, true
 		c.Partitions, c.Preferred, c.StrictOnly = 1, []int{0}, strictOnly
+		for _, change := range changes {
+			change(c)
+		}
 	}, func(s *scene) {
 		s.awaitSettled()
 		s.net.Steady(oneWay)

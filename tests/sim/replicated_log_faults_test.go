@@ -31,7 +31,7 @@ var (
 // a hole. A third have damage, half have changes of the members, a quarter doublings, a quarter begin without logs, and an
 // eighth have more replicas.
 func withLog(c Config) Config {
-	c.ReplicatedLog, c.StrictOnly, c.Mode = true, true, op.Strict
+	c.StrictOnly, c.Mode = true, op.Strict
 	r := rand.New(rand.NewPCG(c.Seed, 50))
 	c.Partitions = cmp.Or(*logPartitions, []int{1, 1, 2, 4, 8}[r.IntN(5)])
 	if r.IntN(2) == 0 {

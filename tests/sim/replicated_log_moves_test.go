@@ -25,7 +25,7 @@ type movingLog struct {
 func playMovingLog(t *testing.T, seed uint64, members, machines int, play func(s *movingLog), changes ...func(*Config)) {
 	c := sceneConfig(seed)
 	c.Machines, c.Members, c.MinReplicas, c.Partitions, c.Timeout, c.Unrecorded = machines, members, 1, 1, time.Second, true
-	c.ReplicatedLog, c.StrictOnly, c.Mode = true, true, op.Strict
+	c.StrictOnly, c.Mode = true, op.Strict
 	if seed%2 == 0 {
 		c.Storage.Fsync, c.FlushTime = storage.SyncAlways, 2*time.Millisecond
 	}

@@ -112,6 +112,28 @@ func TestLogServesEachLevel(t *testing.T) {
 	})
 }
 
+// A copy that is being filled counts for writes, and refuses reads at once.
+func TestLogServesTheLevelAllBesideAFill(t *testing.T) {
+	inLogScene(t, func(s logScene) {
+		for i := range 200 {
+			s.l.do(fmt.Sprint("set filler", i, " ", strings.Repeat("v", 2000)))
+		}
+		emptied := s.followers[1]
+		s.fillSlowly(emptied)
+		defer emptied.setMoveRate(0)
+		s.runFor(time.Second)
+		for n, m := range s.machines {
+			rows := []string{fmt.Sprint("quorum call - all incr n -> ", n+1), "quorum call all - get n -> NOQUORUM"}
+			if took := s.at(m).took(rows...); took > 200*time.Millisecond {
+				t.Errorf("the requests at %s take %v", m.name(), took)
+			}
+			if log := emptied.up().Logs.Of(0); !log.Status().HasHole || log.Progress().Applied < s.leader.up().Logs.Of(0).Progress().Commit {
+				t.Errorf("the emptied copy has %+v", log.Progress())
+			}
+		}
+	}, func(c *Config) { c.LogTail = 1 << 10 })
+}
+
 func TestLogShowsAReadOfOneReplicaTheWritesOfItsNode(t *testing.T) {
 	atLeaderAndFollower(t, func(s logScene, m *machine) {
 		writer, reader := s.at(m), s.at(m)

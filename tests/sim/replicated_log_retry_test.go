@@ -20,7 +20,7 @@ func TestLogFailover(t *testing.T) {
 		seed := *fromSeed + i**stride
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			playFailoverWith(t, seed, (*failover).random, func(c *Config) {
-				c.ReplicatedLog, c.StrictOnly, c.Partitions, c.Ordered = true, true, []int{1, 1, 8}[seed%3], seed/4%2 == 0
+				c.StrictOnly, c.Partitions, c.Ordered = true, []int{1, 1, 8}[seed%3], seed/4%2 == 0
 				c.Mode, c.Storage.Fsync = onLog(*c).Mode, storage.SyncAlways
 			}).report(t)
 		})

@@ -22,7 +22,7 @@ type logScene struct {
 // inLogScene runs act on a cluster whose log serves.
 func inLogScene(t *testing.T, act func(s logScene), changes ...func(*Config)) {
 	configure := func(c *Config) {
-		c.ReplicatedLog, c.StrictOnly = true, true
+		c.StrictOnly = true
 		c.Storage = storage.Options{MemtableSize: 8 << 20, CacheSize: 8 << 20, Fsync: storage.SyncAlways}
 		for _, change := range changes {
 			change(c)

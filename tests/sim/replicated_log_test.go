@@ -14,7 +14,7 @@ const logSeeds = 3
 
 // onLog turns a configuration into one for three machines with the replicated log, and without faults.
 func onLog(c Config) Config {
-	c.ReplicatedLog, c.StrictOnly, c.Mode = true, true, op.Strict
+	c.StrictOnly, c.Mode = true, op.Strict
 	c.Machines, c.Members, c.N, c.Partitions, c.Centres, c.PerCentre, c.Preferred = 3, 0, 3, 1, 0, 0, nil
 	c.Faults, c.Once, c.MessageFaults, c.ClockSteps, c.Joins = nil, nil, MessageFaults{}, nil, nil
 	c.Plan, c.Timeout, c.FlushTime = Plan{Length: 500 * time.Millisecond}, time.Second, time.Duration(c.Seed%2)*2*time.Millisecond

@@ -17,7 +17,15 @@ import (
 )
 
 // runWithSnapshots runs a scene with the profile redis. Node 0 leads, and the keys first and second exist.
-func runWithSnapshots(t *testing.T, act func(*scene)) { runWithOneLeader(t, true, act) }
+func runWithSnapshots(t *testing.T, act func(*scene)) {
+	onLogsAndRegisters(t, func(t *testing.T) { runWithOneLeader(t, true, act) })
+}
+
+// runWithPauses is runWithSnapshots for clusters in which a snapshot needs a pause. One log does not.
+func runWithPauses(t *testing.T, act func(*scene)) {
+	t.Run("logs", func(t *testing.T) { runWithOneLeader(t, true, act, func(c *Config) { c.Partitions = 2 }) })
+	onRegisters(t, func(t *testing.T) { runWithOneLeader(t, true, act) })
+}
 
 // takeSnapshot takes a snapshot at a machine. With pauses, writes wait until it is closed.
 func (s *scene) takeSnapshot(m int, pauses bool) (snapshot *keyspace.Snapshot) {
@@ -80,7 +88,9 @@ func TestSnapshotOutlastsWritesAFlushAndANode(t *testing.T) {
 		s.machines[2].kill()
 		s.machines[2].start()
 		s.runFor(5 * time.Second)
-		if got, err := s.stringsIn(snapshot); err == nil {
+		if s.c.getsLogs() { // one copy of a log has all keys
+			s.expectStrings(snapshot, "first=1 second=2")
+		} else if got, err := s.stringsIn(snapshot); err == nil {
 			t.Errorf("the image of one node passes for the snapshot: %v", got)
 		}
 	})
@@ -116,7 +126,7 @@ func (s *scene) beginSnapshot(ctx context.Context, m int, taken chan<- *keyspace
 }
 
 func TestCallersOfASnapshotShareAPause(t *testing.T) {
-	runWithSnapshots(t, func(s *scene) {
+	runWithPauses(t, func(s *scene) {
 		burst := func(callers int) time.Duration {
 			began, taken := time.Now(), make(chan *keyspace.Snapshot, callers)
 			for i := range callers {
@@ -136,7 +146,7 @@ func TestCallersOfASnapshotShareAPause(t *testing.T) {
 
 // Node 1 learns late that its snapshot has ended, and the others acknowledge a write meanwhile.
 func TestSharedSnapshotBeginsAfterItsCallers(t *testing.T) {
-	runWithSnapshots(t, func(s *scene) {
+	runWithPauses(t, func(s *scene) {
 		taken, writer := make(chan *keyspace.Snapshot, 2), s.listen(0)
 		for i := range 16 {
 			s.beginSnapshot(s.t.Context(), 1, taken)
@@ -163,7 +173,7 @@ func TestSharedSnapshotBeginsAfterItsCallers(t *testing.T) {
 }
 
 func TestSharedSnapshotOutlastsItsOtherCallers(t *testing.T) {
-	runWithSnapshots(t, func(s *scene) {
+	runWithPauses(t, func(s *scene) {
 		pause := s.takeSnapshot(1, true)
 		impatient, giveUp := context.WithCancel(s.t.Context())
 		taken := make(chan *keyspace.Snapshot, 4)
@@ -188,7 +198,7 @@ func TestSharedSnapshotOutlastsItsOtherCallers(t *testing.T) {
 }
 
 func TestReadsPassThePauseOfASnapshot(t *testing.T) {
-	runWithSnapshots(t, func(s *scene) {
+	runWithPauses(t, func(s *scene) {
 		var slowest time.Duration
 		var read func(l *listener, command string)
 		read = func(l *listener, command string) {
@@ -222,7 +232,7 @@ func TestReadsPassThePauseOfASnapshot(t *testing.T) {
 }
 
 func TestSilentHolderReleasesTheWrites(t *testing.T) {
-	runWithSnapshots(t, func(s *scene) {
+	runWithPauses(t, func(s *scene) {
 		snapshot := s.takeSnapshot(2, true)
 		defer snapshot.Close()
 		writer, isAnswered := s.listen(1), false

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"math/bits"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -32,22 +33,32 @@ func varyThresholds(t *testing.T, seed uint64) (end func()) {
 	return func() { vary.Set(0) }
 }
 
-// strictCheckers matches the tests that check strict databases under random faults.
-var strictCheckers = regexp.MustCompile(`^Test(Bank|BlackoutLosesNothing|Order|Strict)/`)
-
 // isOnLogs reports whether a test repeats another one with replicated logs.
 func isOnLogs(t *testing.T) bool { return strings.Contains(t.Name(), "OnLogs/") }
 
-// varyLog lets the seed of a run choose the replicated log, if its cluster can have one.
-func varyLog(t *testing.T, c *Config) {
-	if isOnLogs(t) {
-		c.ReplicatedLog, c.StrictOnly = true, true
-	}
-	if strictCheckers.MatchString(t.Name()) && c.fitsLog() && vary.ChoosesLog(c.Seed) {
-		c.ReplicatedLog = true
-		t.Log("with the replicated log")
-	}
+// onRegisters runs a test with clusters that have no replicated logs, as during an upgrade.
+func onRegisters(t *testing.T, test func(*testing.T)) { t.Run("registers", test) }
+
+func isOnRegisters(t *testing.T) bool {
+	return slices.Contains(strings.Split(t.Name(), "/"), "registers")
 }
 
-// fitsLog reports whether a cluster has a strict profile, and keeps all rules.
-func (c *Config) fitsLog() bool { return c.StrictOnly && c.Without == 0 }
+// onLogsAndRegisters runs a test in both ways.
+func onLogsAndRegisters(t *testing.T, test func(*testing.T)) {
+	t.Run("logs", test)
+	onRegisters(t, test)
+}
+
+// varyLog lets the seed of a run of random commands choose the registers.
+func varyLog(t *testing.T, c *Config) {
+	isRandom := randomFamilies.MatchString(t.Name()) && !strings.HasPrefix(t.Name(), "TestLogUnderFaults")
+	switch {
+	case isOnLogs(t):
+		c.StrictOnly = true
+	case c.Without != 0, isOnRegisters(t):
+		c.Registers = true
+	case isRandom && c.StrictOnly && vary.ChoosesRegisters(c.Seed):
+		c.Registers = true
+		t.Log("with registers")
+	}
+}

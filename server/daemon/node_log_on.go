@@ -1,5 +1,0 @@
-//go:build replicatedlog
-
-package daemon
-
-const hasReplicatedLog = true
