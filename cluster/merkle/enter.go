@@ -250,27 +250,35 @@ func (k *Keeper) Sweep(ctx context.Context, n ring.Partition, with ring.NodeID) 
 
 func (k *Keeper) compareBy(ctx context.Context, r *ring.Ring, n ring.Partition, with ring.NodeID) (lacksFrom hlc.Timestamp, err error) {
 	ctx = byRing(ctx, r)
-	l := leavesOf(r, n)
-	if err := k.makeExact(ctx, l); err != nil {
+	c, err := k.pairToCompare(ctx, r, n, with, unfitOrJumped)
+	if c == nil {
 		return 0, err
+	}
+	if err = c.repair(ctx, leavesOf(r, n)); c.skipped {
+		return 1, err
+	}
+	return c.sentFrom, err
+}
+
+// pairToCompare returns nil if the copies are equal, or with an error. check says why a copy cannot take part.
+func (k *Keeper) pairToCompare(ctx context.Context, r *ring.Ring, n ring.Partition, with ring.NodeID, check func(state) error) (*pair, error) {
+	if err := k.makeExact(ctx, leavesOf(r, n)); err != nil {
+		return nil, err
 	}
 	states, err := k.states(ctx, with, []ring.Partition{n}, new(Tally))
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	own, other := k.stateOf(r, n), states[0]
 	c := k.newPair(n, with, other)
 	c.own, c.deathHorizon, c.skipRecheck = own.edition, max(own.collected, other.collected), true
 	if min(own.clean, other.clean) < c.deathHorizon {
-		return 0, errBehind
+		return nil, errBehind
 	}
-	if err := errors.Join(unfit(own), unfit(other)); err != nil || own.sum == other.sum {
-		return 0, err
+	if err := errors.Join(check(own), check(other)); err != nil || own.sum == other.sum {
+		return nil, err
 	}
-	if err = c.repair(ctx, l); c.skipped {
-		return 1, err
-	}
-	return c.sentFrom, err
+	return &c, nil
 }
 
 // Appoint starts to fill the partitions in which a ring makes this node the replacement of a dead

@@ -66,8 +66,10 @@ func (k *Keeper) walkSums(s span, from []byte, below hlc.Timestamp, fn func(t ri
 		return false, nil
 	}
 	var unread error
+	var walked uint64
 	err = k.o.Store.Heads(&q, func(name []byte, h *replica.Head) bool {
 		t := h.Key.Token
+		walked++
 		if h.Oldest > k.o.Store.Horizon(h.Key.DB) && !mayBeDead(h, below) {
 			return fn(t, name, h.Sum)
 		}
@@ -79,6 +81,7 @@ func (k *Keeper) walkSums(s span, from []byte, below hlc.Timestamp, fn func(t ri
 		hidden = hidden || hid
 		return more && unread == nil
 	})
+	k.Metrics.Walked.Add(walked)
 	return hidden, cmp.Or(err, unread)
 }
 

@@ -27,6 +27,8 @@ type Log interface {
 	TakesRepair(ctx context.Context, reflects uint64) (bool, error)
 	// OpenHole makes TakesRepair true, until the log has had this copy compared. That needs a whole copy.
 	OpenHole()
+	// HasOnlyJumped reports whether the log has a hole that it can close by the keys of some entries.
+	HasOnlyJumped() bool
 	// SetDamaged says whether damage has cost this copy records that are not repaired yet.
 	SetDamaged(bool)
 	// HasAgreed reports whether this copy has all effects up to a horizon. Agree tries to bring that about.
@@ -208,6 +210,35 @@ func (k *Keeper) serveLogged(ctx context.Context, r *ring.Ring, from ring.NodeID
 		own.reflects, err = k.reflects(log, r)
 	}
 	return append(own.append([]byte{flag(!takes, 1)}), answer...), err
+}
+
+// CloseHole is Compare for a copy whose log has a hole.
+func (k *Keeper) CloseHole(ctx context.Context, n ring.Partition, with ring.NodeID) error {
+	r := k.o.Ring()
+	ctx = pace.Urgent(byRing(ctx, r))
+	c, err := k.pairToCompare(ctx, r, n, with, unfit)
+	if c == nil {
+		return err
+	}
+	return c.repair(ctx, leavesOf(r, n))
+}
+
+// CloseHoleAt is CloseHole for the ranges of some width that begin at some tokens, which are sorted. It reads no other records.
+func (k *Keeper) CloseHoleAt(ctx context.Context, n ring.Partition, with ring.NodeID, firsts []ring.Token, width ring.Token) error {
+	r := k.o.Ring()
+	ctx = pace.Urgent(byRing(ctx, r))
+	c, err := k.pairToCompare(ctx, r, n, with, unfit)
+	if c == nil {
+		return err
+	}
+	var spans []span
+	for _, first := range firsts {
+		if r.PartitionOf(first) == n { // the partition may have been doubled since
+			spans = append(spans, span{first, first + width})
+		}
+	}
+	c.differing = make(map[uint32]bool)
+	return c.exchange(ctx, spans)
 }
 
 // Pull gives this node's copy what another one has of a key. This one need not be whole.

@@ -109,6 +109,7 @@ const (
 	flagDamaged                     // damage has cost it records, so neither its records nor its sums are reliable
 	flagSound                       // it is being filled, and lacks only lost records: see state.sound
 	flagParted                      // its last agreement was made without some replicas; see partition.parted
+	flagJumped                      // its replicated log is fetching the keys that it has missed
 )
 
 // flagHidden in the answer to opList: some records were skipped.

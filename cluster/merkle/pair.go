@@ -41,6 +41,8 @@ type pair struct {
 	tally          *Tally
 	// skipRecheck skips the wait for writes in progress. Extra records are merged without harm.
 	skipRecheck bool
+	// confirm, unless nil, may end the comparison after that wait.
+	confirm func() error
 	// isCopy says that the records go to a new or emptied copy. It lacks them by design, so Metrics.Differing omits them.
 	isCopy bool
 	// has is stamp.has of this copy's records. restoresLogged says that the other copy is one of the restorers, so this one
@@ -140,6 +142,11 @@ func (c *pair) repair(ctx context.Context, l leafRange) error {
 			return ctx.Err()
 		}
 		if leaves, err = c.recheck(ctx, leaves); err != nil || len(leaves) == 0 {
+			return err
+		}
+	}
+	if c.confirm != nil {
+		if err := c.confirm(); err != nil {
 			return err
 		}
 	}

@@ -247,6 +247,9 @@ func (k *Keeper) stateOf(r *ring.Ring, n ring.Partition) state {
 	if k.lostRecoverable(r, n) {
 		s.flags |= flagDamaged
 	}
+	if log := k.logOf(n); log != nil && log.HasOnlyJumped() {
+		s.flags |= flagJumped
+	}
 	return s
 }
 

@@ -126,7 +126,7 @@ func (k *Keeper) runRounds() {
 // isFailure reports whether a round has ended for another reason than a state that operators see anyway. The errors of
 // other nodes arrive as text.
 func isFailure(reason string) bool {
-	states := []error{errUnreachable, errFilling, errInexact, errDamaged, errMoving}
+	states := []error{errUnreachable, errFilling, errInexact, errDamaged, errMoving, errJumped}
 	return reason != "" && !slices.ContainsFunc(states, func(state error) bool { return strings.Contains(reason, state.Error()) })
 }
 

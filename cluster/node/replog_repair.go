@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/liveness"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/replica"
@@ -44,7 +43,11 @@ func (s *replicatedLogs) Ask(ctx context.Context, id ring.NodeID, question []byt
 }
 
 func (s *replicatedLogs) Compare(ctx context.Context, p ring.Partition, with ring.NodeID) error {
-	return s.n.Repair.Compare(pace.Urgent(ctx), p, with)
+	return s.n.Repair.CloseHole(ctx, p, with)
+}
+
+func (s *replicatedLogs) CompareTokens(ctx context.Context, p ring.Partition, with ring.NodeID, firsts []ring.Token, width ring.Token) error {
+	return s.n.Repair.CloseHoleAt(ctx, p, with, firsts, width)
 }
 
 func (s *replicatedLogs) Pull(ctx context.Context, k replica.Key, from ring.NodeID) error {

@@ -55,6 +55,7 @@
 //     too, because it may be one of their two disks.
 //  7. Closing. A comparison closes a hole if its sources had applied the hole's end, and have lost nothing since. They
 //     are a copy without a hole, or with this one a majority of voters, or all replicas. A newer hole stays open.
+//     If only jumps have opened the hole, a copy without one need only give the keys of the skipped entries.
 //  8. Loss. A replica that may have lost writes first recalls its promises. It votes once it has no hole, and has
 //     applied all that the leader had at their first contact. Without a majority of voters, an election needs all replicas,
 //     and most of them must not be salvaged.

@@ -77,7 +77,7 @@ func (n *Node) TakesRepair(from Copy) bool {
 // OpenHole says that the store has lost records which it cannot tell. A leader stops serving. The replica also loses its vote: it may
 // have been the one voter of a majority that had those records.
 func (n *Node) OpenHole() {
-	n.state.Hole, n.compared = max(n.state.Hole, n.out.handed, 1), 0
+	n.state.Hole, n.compared, n.intact = max(n.state.Hole, n.out.handed, 1), 0, 0
 	if n.losses++; n.keeps(DamageCostsVote) {
 		n.state.Standing = min(n.state.Standing, Accepts)
 	}
@@ -95,11 +95,15 @@ func (n *Node) MaySkipPart(at Index, pulled Copy) bool {
 	return true
 }
 
+// HasOnlyJumped reports whether the store has a hole, and lacks only the effects of known entries.
+func (n *Node) HasOnlyJumped() bool { return n.intact != 0 }
+
 // Comparison is the fetching of all records of some other stores, to close a hole.
 type Comparison struct {
 	Sources []Copy
+	// Unless After is 0, it suffices to fetch the keys of the entries behind that index, up to Hole.
+	After, Hole Index
 
-	hole   Index
 	losses uint64
 }
 
@@ -115,10 +119,10 @@ func (n *Node) BeginComparison(copies []Copy) (Comparison, bool) {
 	isLeftOut := func(id ring.NodeID) bool {
 		return !slices.ContainsFunc(usable, func(c Copy) bool { return c.ID == id })
 	}
-	c := Comparison{hole: hole, losses: n.losses}
+	c := Comparison{Hole: hole, losses: n.losses}
 	switch whole := slices.IndexFunc(usable, func(c Copy) bool { return c.Hole == 0 || !n.keeps(EnoughSources) }); {
 	case whole >= 0:
-		c.Sources = usable[whole:][:1]
+		c.Sources, c.After = usable[whole:][:1], n.intact
 	case n.state.Standing == Votes && members.Has(n.config.Self) && len(voters)+1 >= members.majority():
 		// One of them had each committed entry in its log, and has applied it before any jump.
 		c.Sources = voters[:members.majority()-1]
@@ -138,7 +142,7 @@ func (n *Node) EndComparison(c Comparison, now []Copy) {
 		return
 	}
 	n.assert(isSame, "7: a source may have lost records during the comparison")
-	if n.compared = max(n.compared, c.hole); !n.keeps(SameHole) {
+	if n.compared = max(n.compared, c.Hole); !n.keeps(SameHole) {
 		n.compared = max(n.compared, n.state.Hole)
 	}
 	n.closeHole()
@@ -153,6 +157,6 @@ func (n *Node) closeHole() {
 		return
 	}
 	n.assert(isCaughtUp, "14: a hole closes while the store is ahead of its log")
-	s.Hole, n.compared, n.closedBy = 0, 0, n.out.writes+1
+	s.Hole, n.compared, n.intact, n.closedBy = 0, 0, 0, n.out.writes+1
 	n.saveState()
 }

@@ -146,7 +146,7 @@ func (n *Node) hasEntriesFor(f *progress) bool {
 func (n *Node) sendAppend(f *progress, s Suffix, now news) {
 	n.sendSuffix(Message{
 		Type: MsgAppend, To: f.id, Suffix: s, Last: n.log.position(n.log.last()), Commit: n.log.position(now.commit),
-		Stored: now.stored, Everywhere: n.Everywhere(), Round: now.round, Attempt: f.attempt, WantsReply: f.isProbeDue,
+		Stored: now.stored, Everywhere: n.storedByAll(), Round: now.round, Attempt: f.attempt, WantsReply: f.isProbeDue,
 	})
 	f.next, f.told, f.mustJump, f.isProbeDue = s.Prev.Index+Index(len(s.Entries))+1, now, false, false
 }
@@ -195,10 +195,20 @@ func (n *Node) ownCopy() Index {
 // Everywhere returns an index up to which all replicas have flushed the log. Only one that loses its disk can lack those entries,
 // so the host may trim them. With lazy flushes nobody knows such an index.
 func (n *Node) Everywhere() Index {
+	if n.config.FlushesLazily {
+		return 0
+	}
+	return n.storedByAll()
+}
+
+// IsLacked reports whether some replica may not have stored an entry.
+func (n *Node) IsLacked(i Index) bool { return n.storedByAll() < i }
+
+func (n *Node) storedByAll() Index {
 	switch {
 	case n.upstream != nil:
 		return n.upstream.everywhere
-	case n.leadership == nil, n.config.FlushesLazily:
+	case n.leadership == nil:
 		return 0
 	}
 	least := n.out.stored

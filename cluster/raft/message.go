@@ -59,7 +59,7 @@ type Message struct {
 	// Last and Commit are those of the sender's log. Its disk has the leader's log up to Stored.
 	Last, Commit Position
 	Stored       Index
-	// Everywhere is an index up to which all replicas have flushed the leader's log.
+	// Everywhere is an index up to which all replicas have stored the leader's log.
 	Everywhere Index
 	// Whole is the index up to which the sender's store has all effects, or 0.
 	Whole Index

@@ -52,6 +52,8 @@ type Node struct {
 	agreed hlc.Timestamp
 	// losses counts how often the store has lost records in this process.
 	losses uint64
+	// intact is 0, or the applied index before the jumps that have opened the hole. The store lacks only later effects.
+	intact Index
 	// compared is the end of the last hole that a comparison has covered.
 	compared Index
 	// closedBy is the Write that has the end of the last hole.

@@ -148,16 +148,24 @@ func (n *Node) Applied(i Index) {
 	n.regainVote()
 }
 
-// Trim drops the oldest applied entries until the tail has at most some bytes, and returns its size. A slow follower
+// Trim drops the oldest applied entries until the tail has at most some bytes, and returns them. A slow follower
 // holds no entry: it jumps.
-func (n *Node) Trim(most int64) (size int64) {
-	end := n.log.offset(n.log.last())
-	n.log.trim(min(n.log.reach(end-most), n.applied))
-	return end - n.log.offset(n.log.base)
+func (n *Node) Trim(most int64) []Entry {
+	return n.TrimUpTo(n.log.reach(n.log.offset(n.log.last()) - most))
 }
 
-// TrimUpTo drops the applied entries up to an index.
-func (n *Node) TrimUpTo(index Index) { n.log.trim(max(min(index, n.applied), n.log.base)) }
+// TrimUpTo drops the applied entries up to an index, and returns them.
+func (n *Node) TrimUpTo(index Index) []Entry {
+	base := max(min(index, n.applied), n.log.base)
+	dropped := n.log.entries(n.log.base, base)
+	n.log.trim(base)
+	return dropped
+}
+
+// Tail returns the index after which the replica retains the entries, and their size.
+func (n *Node) Tail() (base Index, size int64) {
+	return n.log.base, n.log.offset(n.log.last()) - n.log.offset(n.log.base)
+}
 
 // appendEntry adds the next entry to the log.
 func (n *Node) appendEntry(e Entry) {

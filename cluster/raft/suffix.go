@@ -99,8 +99,11 @@ func (n *Node) jump(s *Suffix) bool {
 		return false
 	}
 	n.assert(n.applied >= common, "6: a jump drops committed entries that the store lacks")
+	if n.state.Hole == 0 {
+		n.intact = n.applied
+	}
 	if hasDiverged { // what it knows of indexes is of another history
-		n.losses++
+		n.losses, n.intact = n.losses+1, 0
 		n.state.Hole, n.state.Repaired, n.compared, n.out.hasDiverged = 0, 0, 0, true
 		if n.upstream != nil {
 			n.upstream.match = 0

@@ -80,6 +80,7 @@ func (l *Log) runApplier() {
 		err := l.apply(&step)
 		l.bequeath()
 		l.o.EndTurn()
+		l.digestTrimmed()
 		if missing, ok := errors.AsType[*replica.MissingBase](err); ok {
 			if err = l.pullBase(l.o.Work.Context(), missing); err == nil {
 				continue // without a rest
@@ -145,7 +146,7 @@ func (l *Log) apply(s *applierStep) error {
 	if count > 0 {
 		l.node.Applied(raft.Index(l.store.Applied()))
 	}
-	l.node.TrimUpTo(min(l.node.Everywhere(), l.waits.names.unsigned()))
+	l.noteTrimmed(l.node.TrimUpTo(min(l.node.Everywhere(), l.waits.names.unsigned())))
 	l.trim(l.tailLimit())
 	l.reportStored()
 	l.noteChange()

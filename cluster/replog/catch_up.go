@@ -105,6 +105,6 @@ func (l *Log) callForLeader() {
 func (l *Log) Forget(upTo raft.Index) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.node.TrimUpTo(upTo)
+	l.noteTrimmed(l.node.TrimUpTo(upTo))
 	l.trim(l.tailLimit())
 }

@@ -49,7 +49,8 @@
 //
 // # Holes
 //
-// A replica that has jumped, or whose store has lost records, compares that store with others (hole.go). Meanwhile it
+// A replica that has jumped, or whose store has lost records, compares that store with others (hole.go). After a jump
+// it compares only the keys that it has missed (missed.go). Meanwhile it
 // acknowledges and applies new entries, and pulls each large collection whose base it lacks. If it gets the lead, it passes
 // that on to a replica without a hole. repair.go has the rules for all other repair, and for tombstones.
 //

@@ -17,6 +17,8 @@ type Stores interface {
 	Ask(ctx context.Context, id ring.NodeID, question []byte) (answer []byte, err error)
 	// Compare gives the local store all that another one had at the call.
 	Compare(ctx context.Context, p ring.Partition, with ring.NodeID) error
+	// CompareTokens does that for the ranges of some width that begin at some tokens, which are sorted.
+	CompareTokens(ctx context.Context, p ring.Partition, with ring.NodeID, firsts []ring.Token, width ring.Token) error
 	// Pull does that for one key. It also works while the local store is damaged, or being filled.
 	Pull(ctx context.Context, k replica.Key, from ring.NodeID) error
 	// IsSalvaged reports whether damage may have cost the local store any record, until it is filled or an operator accepts that.
@@ -28,7 +30,7 @@ const longestPause = 2 * time.Second
 
 var errNoSources = errors.New("too few replicas have applied what this one lacks")
 
-// runMender closes the holes of the store, and makes the surveys of callForLeader.
+// runMender closes the holes of the store, and makes the surveys of callForLeader and reviewMissed.
 func (l *Log) runMender() {
 	ctx := l.o.Work.Context()
 	for pause := tickEvery; ; {
@@ -36,6 +38,9 @@ func (l *Log) runMender() {
 		if isSurveyDue := l.isSurveyDue.Swap(false); !l.mends() {
 			if pause = tickEvery; isSurveyDue {
 				l.survey(ctx, 0)
+			}
+			if l.reviewMissed(ctx) {
+				again = time.After(longestPause)
 			}
 		} else {
 			if err := l.compare(ctx); err != nil {
@@ -64,23 +69,45 @@ func (l *Log) mends() bool {
 // compare makes one attempt. After a success the hole may still last until the log has caught up with the store.
 func (l *Log) compare(ctx context.Context) error {
 	copies := l.survey(ctx, 0)
-	l.mu.Lock()
-	comparison, ok := l.node.BeginComparison(copies)
-	if l.mu.Unlock(); !ok || l.hasWaitingHeir() {
+	for i := range copies {
+		if c, ok := l.beginComparison(copies[i : i+1]); ok && c.After != 0 {
+			switch err := l.fetchMissed(ctx, c); {
+			case err == nil:
+				return l.endComparison(ctx, c)
+			case err != errForgotten:
+				return err
+			}
+		}
+	}
+	c, ok := l.beginComparison(copies)
+	if !ok {
 		return errNoSources
 	}
-	var now []raft.Copy
-	for _, source := range comparison.Sources {
+	for _, source := range c.Sources {
 		if err := l.o.Stores.Compare(ctx, l.o.Partition, source.ID); err != nil {
 			return err
 		}
+	}
+	return l.endComparison(ctx, c)
+}
+
+func (l *Log) beginComparison(copies []raft.Copy) (_ raft.Comparison, ok bool) {
+	l.mu.Lock()
+	c, ok := l.node.BeginComparison(copies)
+	l.mu.Unlock()
+	return c, ok && !l.hasWaitingHeir()
+}
+
+func (l *Log) endComparison(ctx context.Context, c raft.Comparison) error {
+	var now []raft.Copy
+	for _, source := range c.Sources {
 		now = append(now, l.ask(ctx, source.ID, 0))
 	}
 	if l.hasWaitingHeir() {
 		return errNoSources
 	}
 	l.mu.Lock()
-	l.node.EndComparison(comparison, now)
+	l.node.EndComparison(c, now)
 	l.noteChange()
 	l.mu.Unlock()
 	l.o.EndTurn()

@@ -3,6 +3,7 @@ package replog_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"testing"
 
 	"kvstore/cluster/raft"
@@ -32,16 +33,24 @@ func (p *process) Ask(ctx context.Context, id ring.NodeID, question []byte) ([]b
 	return other.logs.Serve(ctx, p.id, question)
 }
 
-func (p *process) Compare(ctx context.Context, _ ring.Partition, with ring.NodeID) error {
+func (p *process) Compare(ctx context.Context, partition ring.Partition, with ring.NodeID) error {
+	p.c.wholeComparisons.Add(1)
+	return p.CompareTokens(ctx, partition, with, []ring.Token{0}, ring.TokenEnd)
+}
+
+func (p *process) CompareTokens(ctx context.Context, _ ring.Partition, with ring.NodeID, firsts []ring.Token, width ring.Token) error {
 	other, err := p.peer(with)
 	if err != nil || p.c.comparesNot.Load() {
 		return errUnreachable
 	}
 	var records []replica.Record
-	err = engine.Store{DB: other.db}.Scan(key.AppendToken(nil, 0), key.AppendToken(nil, uint64(ring.TokenEnd)), func(k, record []byte) bool {
-		records = append(records, replica.Record{Key: bytes.Clone(k), Value: bytes.Clone(record)})
-		return true
-	})
+	for _, first := range firsts {
+		err = errors.Join(err, engine.Store{DB: other.db}.Scan(key.AppendToken(nil, uint64(first)), key.AppendToken(nil, uint64(first+width)), func(k, record []byte) bool {
+			records = append(records, replica.Record{Key: bytes.Clone(k), Value: bytes.Clone(record)})
+			return true
+		}))
+	}
+	p.c.comparedRecords.Add(int64(len(records)))
 	if takes, _ := p.takesRepairOf(ctx, other); err != nil || !takes {
 		return errUnreachable
 	}

@@ -16,6 +16,8 @@ type Limits struct {
 	Window int64
 	// Backlog bounds the committed entries of one log that a follower has not applied. It acknowledges no further ones.
 	Backlog int64
+	// Missed bounds the keys that are remembered for absent replicas. Beyond it those compare their whole stores.
+	Missed int64
 }
 
 // ensureDefaults gives each limit a share of the memory budget, up to a size that suffices at any load.
@@ -29,6 +31,7 @@ func (l *Limits) ensureDefaults() {
 	share(&l.Tail, 16, 64<<20)    // about a second of writes at full load
 	share(&l.Window, 64, 8<<20)   // well below the queue of a connection
 	share(&l.Backlog, 64, 2<<20)  // about 20 ms of applying, for which a takeover waits
+	share(&l.Missed, 32, 128<<20) // some tens of millions of keys
 }
 
 // isOverlayFull reports whether admission waits. A log within its share never waits for the others.
@@ -54,7 +57,8 @@ func (l *Log) tailLimit() int64 {
 
 // trim drops the oldest applied entries until the tail has at most some bytes. The caller holds mu.
 func (l *Log) trim(most int64) {
-	if size := l.node.Trim(most); size != l.tailBytes {
+	l.noteTrimmed(l.node.Trim(most))
+	if _, size := l.node.Tail(); size != l.tailBytes {
 		l.set.tailBytes.Add(size - l.tailBytes)
 		l.tailBytes = size
 	}

@@ -102,7 +102,10 @@ type Log struct {
 	applier   applier
 	driver    driver
 	pace      pace
+	trimmed   trimmed
 	changed   chan struct{} // see await; nil unless somebody waits
+
+	missed missedKeys
 
 	wakeMender  chan struct{}
 	isSurveyDue atomic.Bool  // see callForLeader
@@ -120,6 +123,8 @@ type Status struct {
 	IsServing bool
 	// HasHole says that the store may lack committed entries. It must answer no read of a strict key, and cannot serve.
 	HasHole bool
+	// HasOnlyJumped says that the hole is of skipped entries, whose keys another replica may remember.
+	HasOnlyJumped bool
 	// IsDamaged says that some keys cannot be read until they are repaired. A leader serves the others, and looks for a successor.
 	IsDamaged bool
 	// AwaitsOrigin says that the log of the partition before a doubling still has the keys.
@@ -182,6 +187,8 @@ type Progress struct {
 	IsOnTarget bool
 	// TailBytes is the size of the retained entries after the last step of the applier.
 	TailBytes, OverlayBytes int64
+	// KeepsMissed says that the replica remembers keys for another one.
+	KeepsMissed bool
 	// Waits counts the marks that are awaited.
 	Waits int
 }
@@ -193,7 +200,7 @@ func (l *Log) Progress() Progress {
 	own := l.node.Copy()
 	return Progress{
 		Commit: l.node.Commit(), Applied: own.Applied, Hole: own.Hole, Reflects: own.Reflects, Votes: own.Standing == raft.Votes, IsOnTarget: l.node.IsOnTarget(),
-		TailBytes: l.tailBytes, OverlayBytes: l.store.OverlayBytes(), Waits: len(l.waits.marks),
+		TailBytes: l.tailBytes, OverlayBytes: l.store.OverlayBytes(), Waits: len(l.waits.marks), KeepsMissed: l.trimmed.isKept,
 	}
 }
 
@@ -202,7 +209,7 @@ func (l *Log) noteChange() {
 	n, was := l.node, l.Status()
 	now := Status{Term: n.Term(), Leader: n.Leader(), IsServing: n.IsServing(), HasHole: n.Copy().Hole != 0, IsDamaged: l.isDamaged}
 	now.IsReplica = slices.Contains(l.roster.Load().target.Replicas, l.o.Self)
-	now.AwaitsOrigin, now.Partitions = n.AwaitsOrigin(), n.Partitions()
+	now.HasOnlyJumped, now.AwaitsOrigin, now.Partitions = n.HasOnlyJumped(), n.AwaitsOrigin(), n.Partitions()
 	l.waits.hasNews = true
 	l.markDue()
 	l.endAwaits()

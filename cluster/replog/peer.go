@@ -173,6 +173,7 @@ func (l *Log) step(from *peer, encoded []byte) error {
 		}
 		if m.IsJump {
 			l.jumpedAt = l.o.Clock.Last()
+			l.forgetMissed()
 		}
 		if len(m.Entries) > 0 {
 			l.o.Replica.Holds().Pause.NoteWriter(from.id)

@@ -32,6 +32,9 @@ func (l *Log) AwaitApplied(ctx context.Context, index uint64) (hasAll bool) {
 	return hasAll
 }
 
+// HasOnlyJumped returns that of the Status.
+func (l *Log) HasOnlyJumped() bool { return l.Status().HasOnlyJumped }
+
 // SetDamaged sets Status.IsDamaged.
 func (l *Log) SetDamaged(isDamaged bool) {
 	l.mu.Lock()

@@ -14,8 +14,8 @@ import (
 type Set struct {
 	logs atomic.Pointer[logs]
 	// due has a bit for each partition whose log has something to do in the next turn.
-	due       [ring.Slots / 64]atomic.Uint64
-	tailBytes atomic.Int64 // of all logs
+	due                    [ring.Slots / 64]atomic.Uint64
+	tailBytes, missedBytes atomic.Int64 // of all logs
 	// adopted is the number of partitions by which the whole node goes, and fence the epoch of Fence.
 	adopted atomic.Int32
 	fence   atomic.Uint64

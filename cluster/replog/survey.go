@@ -16,8 +16,14 @@ import (
 // A replica asks the others to describe their stores when it waits for something that only a leader brings about. So the
 // question also makes them want one.
 //
-//	question  partition (2) ‖ a horizon for the leader to append, or 0 (8) ‖ the partitions by the asker's store (2); big endian
+//	question  askCopy ‖ partition (2) ‖ a horizon for the leader to append, or 0 (8) ‖ the partitions by the asker's store (2); big endian
 //	answer    standing (1) ‖ edition ‖ applied ‖ hole; uvarints
+
+// The kinds of questions.
+const (
+	askCopy   = iota
+	askMissed // see missed.go
+)
 
 // surveyWithin bounds the wait for replicas that hang.
 const surveyWithin = time.Second
@@ -25,13 +31,27 @@ const surveyWithin = time.Second
 // Serve answers the question of another replica's Stores.Ask.
 func (s *Set) Serve(_ context.Context, _ ring.NodeID, question []byte) (answer []byte, err error) {
 	in := codec.NewReader(question)
-	l, horizon := s.Of(ring.Partition(in.Uint16())), hlc.Timestamp(in.Uint64())
-	partitions := int(in.Uint16())
+	kind, l := in.Byte(), s.Of(ring.Partition(in.Uint16()))
 	switch {
-	case in.Failed() || in.More() || l == nil:
+	case in.Failed(), l == nil, kind > askMissed:
 		return nil, errMessage
 	case l.Status().AwaitsOrigin:
 		return nil, errNoSources
+	case kind == askMissed:
+		return l.serveMissed(&in)
+	}
+	return l.serveCopy(&in)
+}
+
+// question returns the beginning of one.
+func (l *Log) question(kind byte) []byte {
+	return binary.BigEndian.AppendUint16([]byte{kind}, uint16(l.o.Partition))
+}
+
+func (l *Log) serveCopy(in *codec.Reader) (answer []byte, err error) {
+	horizon, partitions := hlc.Timestamp(in.Uint64()), int(in.Uint16())
+	if in.Failed() || in.More() {
+		return nil, errMessage
 	}
 	if horizon != 0 {
 		l.proposeHorizon(horizon)
@@ -69,7 +89,7 @@ func (l *Log) ask(ctx context.Context, id ring.NodeID, horizon hlc.Timestamp) ra
 	}
 	ctx, cancel := context.WithTimeout(ctx, surveyWithin)
 	defer cancel()
-	question := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(nil, uint16(l.o.Partition)), uint64(horizon))
+	question := binary.BigEndian.AppendUint64(l.question(askCopy), uint64(horizon))
 	answer, err := l.o.Stores.Ask(ctx, id, binary.BigEndian.AppendUint16(question, uint16(l.appliedPartitions())))
 	in := codec.NewReader(answer)
 	c := raft.Copy{ID: id, Standing: readStanding(&in), Edition: in.Uvarint(), Applied: raft.Index(in.Uvarint()), Hole: raft.Index(in.Uvarint())}

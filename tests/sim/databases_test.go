@@ -62,7 +62,7 @@ func TestBothKindsOfDatabases(t *testing.T) {
 		carts.db = key.Sloppy
 		strict := newTellers(s, 0, always, low.String(), high.String())
 		sloppy := newTellers(s, key.SloppyNumber, never, low.String(), high.String())
-		s.runFor(2 * time.Second)
+		s.runFor(5 * time.Second) // the first elections across two regions take seconds
 		carts.strike(3)
 		strict.isClosed, sloppy.isClosed = true, true
 		carts.closeAndCheck()
