@@ -7,8 +7,8 @@
 // of a data centre is the age of the lowest mark of the members outside of it. The mark of a member that is down
 // does not move, because it may have writes that nobody else has.
 //
-// A node raises its own mark to the oldest write in its outbox. It does so only once the hints of that moment are
-// delivered, because older writes may have become hints.
+// A node raises its own mark to the oldest write in its outbox or its replicated logs. It does so only once the hints
+// of that moment are delivered, because older writes may have become hints.
 //
 // # Doubts
 //

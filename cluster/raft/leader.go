@@ -157,7 +157,7 @@ func (n *Node) probeFollowers() {
 	for i := range l.followers {
 		f := &l.followers[i]
 		lags := f.match < n.log.last() || f.commit < n.commit || f.round < l.rounds.asked
-		f.isProbeDue = lags || !l.isOnTarget // a change waits for the stores, of which no follower tells by itself
+		f.isProbeDue = lags || f.whole == 0 || !l.isOnTarget // no follower tells of its store by itself
 	}
 }
 

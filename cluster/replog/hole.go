@@ -37,7 +37,7 @@ func (l *Log) runMender() {
 		var again <-chan time.Time
 		if isSurveyDue := l.isSurveyDue.Swap(false); !l.mends() {
 			if pause = tickEvery; isSurveyDue {
-				l.survey(ctx, 0)
+				l.noteCopies(l.survey(ctx, 0))
 			}
 			if l.reviewMissed(ctx) {
 				again = time.After(longestPause)

@@ -33,6 +33,7 @@ type peer struct {
 	contact
 	incoming incoming
 	stored   raft.Index // by its last acknowledgement
+	holds    holding
 	flags    wire.Flags // of its last message
 	epoch    ring.Epoch // likewise
 	briskFor int        // the ticks for which its last flagBrisk still counts
@@ -179,6 +180,9 @@ func (l *Log) step(from *peer, encoded []byte) error {
 			l.o.Replica.Holds().Pause.NoteWriter(from.id)
 		}
 		l.node.Step(m)
+		if m.Type == raft.MsgAppendReply && m.Term == l.campaignTerm() {
+			from.holds.note(min(m.Stored, l.node.Commit()), m.Whole == 0)
+		}
 		l.noteChange()
 	}
 	clear(m.Entries)
