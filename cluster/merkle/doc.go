@@ -158,7 +158,8 @@
 //
 // A Log brings each copy the records of the strict databases, and keeps it at one state of their history. So each message
 // with records names the index that they reflect, and a copy whose log is not as far leaves the logged ones out
-// (logged.go). A copy with a hole takes all. A fill opens one first, and the log closes it by Compare. Damage is repaired
+// (logged.go). A copy with a hole takes all. A fill opens one first, and the log closes it by CloseHole. A copy
+// that has only jumped compares the keys that it has missed (CloseHoleAt), and takes no part in rounds until then. Damage is repaired
 // without a hole, from a copy that has applied as much. A horizon rises only after all replicas have applied it as an entry.
 //
 // # Data centres

@@ -197,7 +197,7 @@ func (k *Keeper) abortSwitch(ctx context.Context, begun *ring.Ring) {
 func (k *Keeper) serveSwitch(ctx context.Context, step byte, r *ring.Ring, epoch ring.Epoch) error {
 	switch logs := k.o.Logs; {
 	case logs == nil:
-		return errors.New("its program has no replicated log")
+		return errors.New("it keeps its registers")
 	case step == stepCheck:
 		return logs.Check()
 	case step == stepAdopt:
