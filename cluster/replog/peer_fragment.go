@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/rpc/wire"
 	"kvstore/storage"
 	"kvstore/storage/budget"
+	"kvstore/storage/pieces"
 )
 
 // A long message travels in fragments, and later messages of the log wait behind it. As one message of the transport it
@@ -80,8 +81,8 @@ func (o *outgoing) appendFragment(dst []byte) []byte {
 
 // sendQueued sends as much of the queue as the receipts allow.
 func (l *Log) sendQueued(p *peer) {
-	// An event loop copies that much in one turn.
-	const inFlight = maxWriteInTurn
+	// An event loop copies that much in one turn, and the transport keeps a buffer for it.
+	const inFlight = 3 * fragmentSize
 	o := &p.outgoing
 	if r := p.seen.receipt; r.serial == o.serial && r.bytes > o.arrived {
 		o.arrived, o.movedAt = min(r.bytes, o.sent), p.seen.ticks
@@ -142,7 +143,7 @@ func parseFragment(body []byte) (fragment, error) {
 // add returns the message once it is whole. A message is lost if one of its fragments is, or if memory is short.
 func (m *incoming) add(f fragment) (whole []byte) {
 	if f.offset == 0 && budget.Poll(int(f.size)) == nil {
-		*m = incoming{f.serial, make([]byte, 0, f.size)}
+		*m = incoming{f.serial, pieces.Grow(nil, int(f.size))[:0:f.size]}
 	}
 	if f.serial != m.serial || f.offset != uint64(len(m.arrived)) || f.size != uint64(cap(m.arrived)) {
 		*m = incoming{}
