@@ -31,12 +31,13 @@ import (
 // The order is: applier.mu, the stripes, their overlays, Log.mu, and then whatever Propose takes. So the callers of
 // Apply and Drop must hold no lock that Propose takes. All methods may be called concurrently.
 type Log struct {
-	r       *Replica
-	o       LogOptions
-	spare   sync.Pool    // of *pendingEntry
-	bytes   atomic.Int64 // see OverlayBytes
-	applied atomic.Uint64
-	applier applier
+	r          *Replica
+	o          LogOptions
+	spare      sync.Pool    // of *pendingEntry
+	bytes      atomic.Int64 // see OverlayBytes
+	firstBytes atomic.Int64
+	applied    atomic.Uint64
+	applier    applier
 
 	mu          sync.Mutex    // is held during Propose, so the queue has the order of the indexes
 	first, last *pendingEntry // guarded by mu: the queue of the entries in the overlay

@@ -17,12 +17,25 @@ func (l *Log) push(e *pendingEntry, p Proposer) (err error) {
 	}
 	if l.last == nil {
 		l.first = e
+		l.noteFirst()
 	} else {
 		l.last.next = e
 	}
 	l.last = e
 	l.bytes.Add(e.size())
 	return nil
+}
+
+// FirstBytes returns the part of OverlayBytes that the oldest entry holds.
+func (l *Log) FirstBytes() int64 { return l.firstBytes.Load() }
+
+// noteFirst follows each change of the first entry. The caller holds mu.
+func (l *Log) noteFirst() {
+	if l.first == nil {
+		l.firstBytes.Store(0)
+	} else {
+		l.firstBytes.Store(l.first.size())
+	}
 }
 
 // lastIndex returns the index of the last entry of the queue, or 0.
@@ -50,6 +63,7 @@ func (l *Log) cutUpTo(index uint64) (cut *pendingEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	cut, _, l.first = l.split(index)
+	l.noteFirst()
 	if l.first == nil {
 		l.last = nil
 	}
@@ -61,6 +75,7 @@ func (l *Log) cutAbove(index uint64) (cut *pendingEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.first, l.last, cut = l.split(index)
+	l.noteFirst()
 	return cut
 }
 

@@ -37,6 +37,14 @@ func (a *applier) add(committed []raft.Entry, size int) {
 	}
 }
 
+// laterBacklog is the backlog behind the first entry, which may be a large one.
+func (a *applier) laterBacklog() int64 {
+	if len(a.queue) == 0 {
+		return 0
+	}
+	return a.backlog - int64(sizeOf(a.queue[0][:1]))
+}
+
 // dropAbove has the overlay of a deposed leader drop the entries that may be replaced.
 func (a *applier) dropAbove(commit raft.Index) {
 	if !a.first.drops {

@@ -105,7 +105,7 @@ func (w *flushWaiter) Flushed(number uint64, err error) {
 // acknowledges nothing, and the leader's window closes. The caller holds mu.
 func (l *Log) reportStored() {
 	d := &l.disk
-	isBehind := l.applier.backlog > l.o.Limits.Backlog && l.campaignTerm() == 0
+	isBehind := l.applier.laterBacklog() > l.o.Limits.Backlog && l.campaignTerm() == 0
 	if d.finished > d.reported && !isBehind {
 		d.reported = d.finished
 		l.node.Stored(d.finished)

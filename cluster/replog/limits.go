@@ -34,7 +34,8 @@ func (l *Limits) ensureDefaults() {
 	share(&l.Missed, 32, 128<<20) // some tens of millions of keys
 }
 
-// isOverlayFull reports whether admission waits. A log within its share never waits for the others.
+// isOverlayFull reports whether admission waits. A log within its share never waits for the others. The oldest entry does not count,
+// or all writes would wait until a large one is applied.
 func (l *Log) isOverlayFull() bool {
 	all, bytes := l.set.All(), l.store.OverlayBytes()
 	if bytes*int64(len(all)) < l.o.Limits.Overlay {
@@ -45,7 +46,7 @@ func (l *Log) isOverlayFull() bool {
 			bytes += other.store.OverlayBytes()
 		}
 	}
-	return bytes >= l.o.Limits.Overlay
+	return bytes-l.store.FirstBytes() >= l.o.Limits.Overlay
 }
 
 // tailLimit returns the bound of this tail. The only log has the whole limit. One among many has half of what the others leave, so the
