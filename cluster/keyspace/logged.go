@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/liveness"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
@@ -25,9 +26,6 @@ import (
 
 // A copy of a replicated log that has no hole is one moment of its partition. So one such copy answers alone, once it has applied
 // all that was acknowledged. No answers are merged. With one partition nobody pauses either.
-
-// catchUpTimeouts is how many timeouts of a write a copy waits for a majority. With one, only disks can be slow.
-const catchUpTimeouts = 3
 
 // errNoLeader refuses for a copy that cannot catch up. Other nodes match its text.
 var errNoLeader = errors.New("the replicated log has no leader")
@@ -101,12 +99,11 @@ func (k *Keyspace) awaitLogs(ctx context.Context, l localLogs) error {
 func (k *Keyspace) applyLogs(ctx context.Context, logs []*replog.Log) []error {
 	ctx, cancel := context.WithTimeout(ctx, liveness.Limit)
 	defer cancel()
-	lacksMajority := func(log *replog.Log) bool { return !k.o.Requests.View().ReachesMajority(log.Partition()) }
-	defer time.AfterFunc(catchUpTimeouts*k.o.Requests.WriteTimeout(), func() {
-		if slices.ContainsFunc(logs, lacksMajority) {
-			cancel()
+	k.o.Work.TryGo(func() { // only slow disks are worth a longer wait
+		for work.Sleep(ctx.Done(), k.o.Requests.WriteTimeout()) && !slices.ContainsFunc(logs, k.lacksVoters) {
 		}
-	}).Stop()
+		cancel()
+	})
 	errs := replog.CatchUpAll(ctx, logs)
 	for i, err := range errs {
 		switch {
@@ -117,6 +114,12 @@ func (k *Keyspace) applyLogs(ctx context.Context, logs []*replog.Log) []error {
 		}
 	}
 	return errs
+}
+
+// lacksVoters reports whether too few replicas of a log can be reached and may vote.
+func (k *Keyspace) lacksVoters(log *replog.Log) bool {
+	n := k.o.Requests
+	return !n.View().ReachesMajority(log.Partition()) || n.LacksVotes(log.Partition())
 }
 
 // awaitLogsBriefly is awaitLogs of all strict keys, for work that goes on without leaders.

@@ -14,15 +14,21 @@ import (
 // A store without a hole is the state at its applied index, so a snapshot of the engine then shows one moment.
 func (l *Log) CatchUp(ctx context.Context) error { return l.catchUp(ctx, l.Sync) }
 
-// CatchUpSince is CatchUp for the writes that have begun since a time. A store with a hole gets those too, unless it jumps.
-func (l *Log) CatchUpSince(ctx context.Context, began hlc.Timestamp) error {
+// Beginning is that of a write: its time, and an index that was committed by then, or 0. Its entry comes after both.
+type Beginning struct {
+	Time  hlc.Timestamp
+	After raft.Index
+}
+
+// CatchUpSince is CatchUp for one write. A store with a hole gets that too, unless it jumps over it.
+func (l *Log) CatchUpSince(ctx context.Context, began Beginning) error {
 	if err := l.CatchUp(ctx); err != raft.ErrHole {
 		return err
 	}
 	err := l.catchUp(ctx, l.syncBesideHole)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err == nil && l.jumpedAt >= began {
+	if err == nil && l.jumped.Time >= began.Time && l.jumped.After > began.After {
 		return raft.ErrHole
 	}
 	return err

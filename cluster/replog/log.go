@@ -95,8 +95,8 @@ type Log struct {
 	ownCommit raft.Index
 	// foundUpTo is the end of the log that an earlier process has left.
 	foundUpTo raft.Index
-	// jumpedAt is after the beginning of each write over which this replica may have jumped.
-	jumpedAt  hlc.Timestamp
+	// jumped is at or after each write over which this replica may have jumped.
+	jumped    Beginning
 	tailBytes int64
 	isDamaged bool
 	disk      disk
@@ -159,7 +159,7 @@ func (s *Set) newLog(o Options, stream storage.Stream, isHeir bool) (*Log, error
 	l.applier.wake, l.driver.wake, l.driver.handedOver = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
 	l.applier.endRest, l.wakeMender, l.disk.state = make(chan struct{}, 1), make(chan struct{}, 1), state
 	_ = o.Clock.Observe(state.Horizon) // a clock that is too far behind makes runs fail until it has passed the horizon
-	l.jumpedAt, l.foundUpTo = o.Clock.Last(), applied+raft.Index(len(stream.Entries))
+	l.jumped, l.foundUpTo = Beginning{o.Clock.Last(), state.Hole}, applied+raft.Index(len(stream.Entries))
 	l.pace.init()
 	l.status.Store(new(Status))
 	l.noteChange()

@@ -173,7 +173,7 @@ func (l *Log) step(from *peer, encoded []byte) error {
 			l.pace.isHurried = true
 		}
 		if m.IsJump {
-			l.jumpedAt = l.o.Clock.Last()
+			l.jumped = Beginning{l.o.Clock.Last(), max(l.jumped.After, m.Prev.Index)}
 			l.forgetMissed()
 		}
 		if len(m.Entries) > 0 {

@@ -134,6 +134,42 @@ func TestLogServesTheLevelAllBesideAFill(t *testing.T) {
 	}, func(c *Config) { c.LogTail = 1 << 10 })
 }
 
+// Neither a write at the level all that has begun before the jump of an emptied copy, nor a count without voters, waits for the fill.
+func TestLogHoldsNoRequestForAFill(t *testing.T) {
+	inLogScene(t, func(s logScene) {
+		for i := range 200 {
+			s.l.do(fmt.Sprint("set filler", i, " ", strings.Repeat("v", 2000)))
+		}
+		emptied, other := s.followers[1], s.followers[0]
+		defer emptied.setMoveRate(0)
+		var write func()
+		acknowledged, isOver := 0, false
+		write = func() {
+			s.l.send("quorum call - all incr n", func(r redcon.RESP) {
+				if r.Type == redcon.Integer {
+					acknowledged++
+				}
+				if !isOver {
+					s.loop.after(time.Millisecond, write)
+				}
+			})
+		}
+		write()
+		s.fillSlowly(emptied)
+		acknowledged = 0
+		s.runFor(2 * time.Second)
+		if isOver = true; acknowledged == 0 {
+			t.Error("the writes wait for the fill")
+		}
+		s.runFor(time.Second)
+		s.leader.kill()
+		s.runFor(4 * time.Second)
+		if took := s.at(other).took("dbsize -> NOQUORUM"); took > 7*time.Second {
+			t.Errorf("DBSIZE takes %v", took)
+		}
+	}, func(c *Config) { c.LogTail = 1 << 10 })
+}
+
 func TestLogShowsAReadOfOneReplicaTheWritesOfItsNode(t *testing.T) {
 	atLeaderAndFollower(t, func(s logScene, m *machine) {
 		writer, reader := s.at(m), s.at(m)

@@ -33,12 +33,12 @@ import (
 // CatchUpMethod is the method of the wire.Branch that asks a node for that. Its body is
 //
 //	the number of partitions (2) ‖ the time at which a write has begun, or 0 for a read (8)
-//	‖ for each partition: its number (2) ‖ 1 if the node is its partner, else 0
+//	‖ for each partition: its number (2) ‖ 1 if the node is its partner, else 0 ‖ its commit index at that time, or 0 (8)
 //
 // Numbers are big endian.
 const CatchUpMethod = 34
 
-const questionHead, askedPartitionSize = 10, 3
+const questionHead, askedPartitionSize = 10, 11
 
 // levelWait is a request on its way to a level above the majority.
 type levelWait struct {
@@ -47,8 +47,9 @@ type levelWait struct {
 	done     op.Completer
 	deadline deadline.Deadline
 	request  *op.Request
-	tokens   []ring.Token  // of its keys; nil if it may use any
-	began    hlc.Timestamp // 0 for a read
+	tokens   []ring.Token                  // of its keys; nil if it may use any
+	began    hlc.Timestamp                 // 0 for a read
+	commits  map[ring.Partition]raft.Index // as this node knew them then
 
 	mu      sync.Mutex
 	v       *quorum.View     // guarded by mu, once the request has succeeded
@@ -65,11 +66,11 @@ type partitionTally struct {
 // AwaitLevel comes before a request begins. It holds back the reply until a level has caught up, or returns why that cannot be.
 func (c *Coordinator) AwaitLevel(v *quorum.View, r *op.Request, level op.Level) error {
 	w := &levelWait{c: c, level: level, done: r.Done, request: r, tokens: c.tokensOf(r)}
-	if writes(r) {
-		w.began = c.node.Options.Clock.Present(time.Now())
-	}
 	if !w.countBy(v) {
 		return op.ErrLevel
+	}
+	if writes(r) {
+		w.noteBeginning()
 	}
 	for _, t := range w.tallies {
 		if usable, _, unknown := v.Survey(t.partition); !t.MetBy(usable | unknown) {
@@ -78,6 +79,17 @@ func (c *Coordinator) AwaitLevel(v *quorum.View, r *op.Request, level op.Level) 
 	}
 	r.Done, r.AwaitsLevel = w, true
 	return nil
+}
+
+// noteBeginning comes before a write runs.
+func (w *levelWait) noteBeginning() {
+	o := &w.c.node.Options
+	w.began, w.commits = o.Clock.Present(time.Now()), make(map[ring.Partition]raft.Index)
+	for _, t := range w.tallies {
+		if log := o.Logs.Of(t.partition); log != nil {
+			w.commits[t.partition] = log.Progress().Commit
+		}
+	}
 }
 
 // tokensOf returns levelWait.tokens.
@@ -177,6 +189,7 @@ func (w *levelWait) questions() map[ring.NodeID][]byte {
 				bodies[id] = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(nil, uint16(w.v.Ring.Q)), uint64(w.began))
 			}
 			bodies[id] = append(binary.BigEndian.AppendUint16(bodies[id], uint16(t.partition)), flag(pos == place.N))
+			bodies[id] = binary.BigEndian.AppendUint64(bodies[id], uint64(w.commits[t.partition]))
 		}
 	}
 	return bodies
@@ -332,22 +345,19 @@ func (c *Coordinator) catchUp(m *wire.Message, then func(ok bool)) {
 
 // catchUpOnce lets the logs of a question catch up. A node that has yet to get the sender's ring has only holes.
 func (c *Coordinator) catchUpOnce(ctx context.Context, asked []byte, began hlc.Timestamp) error {
-	var logs, ofPartner []*replog.Log
+	var logs []*replog.Log
+	questions := make(map[*replog.Log][]byte)
 	for p := range slices.Chunk(asked, askedPartitionSize) {
-		log, isPartner := c.node.Options.Logs.Of(ring.Partition(binary.BigEndian.Uint16(p))), p[2] == 1
-		switch {
-		case log != nil && isPartner:
-			logs, ofPartner = append(logs, log), append(ofPartner, log)
-		case log != nil:
-			logs = append(logs, log)
-		case !isPartner:
+		if log := c.node.Options.Logs.Of(ring.Partition(binary.BigEndian.Uint16(p))); log != nil {
+			logs, questions[log] = append(logs, log), p
+		} else if p[2] != 1 {
 			return raft.ErrHole
 		}
 	}
 	return cmp.Or(replog.AtOnce(logs, func(log *replog.Log) error {
-		isPartner := slices.Contains(ofPartner, log)
+		isPartner, commit := questions[log][2] == 1, raft.Index(binary.BigEndian.Uint64(questions[log][3:]))
 		if began != 0 && !isPartner {
-			return log.CatchUpSince(ctx, began)
+			return log.CatchUpSince(ctx, replog.Beginning{Time: began, After: commit})
 		}
 		switch err := log.CatchUp(ctx); {
 		case err != raft.ErrHole:
