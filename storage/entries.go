@@ -54,6 +54,13 @@ func (b *Batch) AppendEntry(stream uint16, index, term uint64, payload []byte) {
 	b.entries.appended += int64(len(payload)) + wal.EntryOverhead
 }
 
+// JoinEntries is AppendEntry for a payload that the log has already: it is that of all unapplied entries of the stream from, in
+// their order. Those are dropped. So a long entry can be logged piece by piece before it has an index, between other writes.
+func (b *Batch) JoinEntries(stream uint16, index, term uint64, from uint16, payload []byte) {
+	b.addOnStream(wal.OpJoin, wal.Position{Stream: stream, Index: index, Term: term}, wal.Pieces{Stream: from, Length: len(payload)}.Append(nil))
+	b.entries.payloads = append(b.entries.payloads, payload)
+}
+
 // CutEntries adds an operation that drops the entries after the index last. That index must be the applied one, or
 // that of an unapplied entry.
 func (b *Batch) CutEntries(stream uint16, last uint64) {
@@ -135,9 +142,10 @@ func (d *DB) applyWithStreams(m *memoryTable, op wal.Op) (wal.Op, error) {
 		return d.streams.Resolve(op)
 	}
 	m.entryBytes += int64(len(op.Value)) + wal.EntryOverhead
-	if op.Kind != wal.OpEntry || len(d.admitted) == 0 {
+	if op.Kind != wal.OpEntry && op.Kind != wal.OpJoin || len(d.admitted) == 0 {
 		return op, d.streams.Apply(op)
 	}
-	op.Value, d.admitted = d.admitted[0], d.admitted[1:]
-	return op, d.streams.Adopt(op)
+	payload := d.admitted[0]
+	d.admitted = d.admitted[1:]
+	return op, d.streams.Adopt(op, payload)
 }

@@ -156,6 +156,34 @@ func TestSpanOutlastsTheLogOfItsEntry(t *testing.T) {
 	}
 }
 
+func TestJoinedEntryIsLoggedOnceAndOutlastsAKill(t *testing.T) {
+	const from = testStream + 1
+	for name, between := range map[string]func(s *streamed){
+		"nothing": func(*streamed) {}, "flush": func(s *streamed) { must(s.t, s.Flush()) }, "kill": (*streamed).kill,
+	} {
+		t.Run(name, func(t *testing.T) {
+			withStream(t, tinyUncompressed, func(s *streamed) {
+				s.do(func(b *Batch) { b.AppendEntry(from, 1, 0, []byte("<mark>")) })
+				s.append(1, "between")
+				between(s)
+				s.do(func(b *Batch) { b.AppendEntry(from, 2, 0, []byte("<end>")) })
+				between(s)
+				s.do(func(b *Batch) { b.JoinEntries(testStream, 2, 1, from, []byte("<mark><end>")) })
+				if n := bytes.Count(s.content(".log"), []byte("<mark>")); n != 1 {
+					s.t.Errorf("the logs have the first piece %d times", n)
+				}
+				s.kill()
+				if streams := s.Streams(); len(streams[from].Entries) > 0 || len(streams[testStream].Entries) != 2 {
+					s.t.Errorf("the streams are %v", streams)
+				}
+				s.applyTo("key", 2, 8)
+				s.kill()
+				compareAll(s.t, s.DB, map[string]string{"key": "<mark><e"})
+			})
+		})
+	}
+}
+
 func TestBatchThatDoesNotFitItsStreamDoesNothing(t *testing.T) {
 	set := func(b *Batch, index uint64, offset, length int) {
 		b.SetFromEntry([]byte("key"), EntrySpan{Stream: testStream, Index: index, Offset: offset, Length: length}, 0)
@@ -180,6 +208,12 @@ func TestBatchThatDoesNotFitItsStreamDoesNothing(t *testing.T) {
 			b.AppendEntry(testStream, 12, 2, nil)
 			set(b, 12, 0, 1)
 		},
+		"join of other bytes":     func(b *Batch) { b.JoinEntries(9, 1, 1, testStream, []byte("abcdefg")) },
+		"join of no entries":      func(b *Batch) { b.JoinEntries(testStream, 13, 1, 9, nil) },
+		"join with itself":        func(b *Batch) { b.JoinEntries(testStream, 13, 1, testStream, []byte("abcdefgh")) },
+		"join after a gap":        func(b *Batch) { b.JoinEntries(9, 2, 1, testStream, []byte("abcdefgh")) },
+		"join after a cut":        func(b *Batch) { b.CutEntries(testStream, 11); b.JoinEntries(9, 1, 1, testStream, []byte("abcdefgh")) },
+		"set from joined pieces":  func(b *Batch) { b.JoinEntries(9, 1, 1, testStream, []byte("abcdefgh")); set(b, 11, 0, 1) },
 		"span too long":           func(b *Batch) { set(b, 11, 2, 3) },
 		"span behind the payload": func(b *Batch) { set(b, 11, 5, 0) },
 		"negative span":           func(b *Batch) { set(b, 11, 2, -1) },

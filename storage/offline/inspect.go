@@ -245,6 +245,9 @@ func describeWithStreams(op wal.Op) string {
 		return "an operation whose stream and index do not decode"
 	case op.Kind == wal.OpEntry:
 		return fmt.Sprintf("entry %d of stream %d, term %d, %d bytes", at.Index, at.Stream, at.Term, len(op.Value))
+	case op.Kind == wal.OpJoin:
+		from, _ := op.Pieces()
+		return fmt.Sprintf("entry %d of stream %d, term %d, %d bytes from the entries of stream %d", at.Index, at.Stream, at.Term, from.Length, from.Stream)
 	case op.Kind == wal.OpCut:
 		return fmt.Sprintf("cut stream %d after %d", at.Stream, at.Index)
 	case op.Kind == wal.OpRestart:

@@ -37,9 +37,10 @@ func (s *streamRewriter) note(op wal.Op) {
 		return
 	}
 	switch at, ok := op.Position(); {
-	case ok && op.Kind == wal.OpEntry:
-		restart(s.read, at.Stream, at.Index-1)
-		_ = s.read.Apply(op) // it fits now
+	case ok && (op.Kind == wal.OpEntry || op.Kind == wal.OpJoin):
+		if restart(s.read, at.Stream, at.Index-1); s.read.Apply(op) != nil { // its pieces are lost
+			restart(s.read, at.Stream, at.Index)
+		}
 	case ok && op.Kind == wal.OpCut:
 		restart(s.read, at.Stream, at.Index)
 	}

@@ -25,6 +25,14 @@ func applyOf(index uint64) step {
 	}
 }
 
+func pieceOf(index uint64, payload string) step {
+	return func(b *storage.Batch) { b.AppendEntry(2, index, 0, []byte(payload)) }
+}
+
+func joinOf(index uint64, payload string) step {
+	return func(b *storage.Batch) { b.JoinEntries(1, index, 7, 2, []byte(payload)) }
+}
+
 func replaceOf(index uint64, payload string) step {
 	return func(b *storage.Batch) {
 		b.CutEntries(1, index-1)
@@ -132,6 +140,16 @@ func TestRepairOfEntries(t *testing.T) {
 			0, "lost 2 operations", "1=one applied 1 2:two",
 		},
 		{
+			"an entry is lost with one of its pieces",
+			[]step{pieceOf(1, "on"), pieceOf(2, "e"), joinOf(1, "one"), applyOf(1), entryOf(2, "two"), applyOf(2)},
+			0, "lost 4 operations", "2=two applied 2",
+		},
+		{
+			"intact pieces give their value although their entry follows a lost one",
+			[]step{entryOf(1, "one"), pieceOf(1, "tw"), pieceOf(2, "o"), joinOf(2, "two"), applyOf(1), applyOf(2)},
+			0, "lost 3 operations", "2=two applied 2",
+		},
+		{
 			"a lost carry",
 			[]step{entryOf(1, "one"), nil, entryOf(2, "two"), applyOf(1), applyOf(2)},
 			1, "lost 4 operations", "2=two applied 2",
@@ -203,7 +221,8 @@ func TestSetWithoutItsEntry(t *testing.T) {
 }
 
 func TestInspectEntries(t *testing.T) {
-	disk := buildStreams(t, entryOf(1, "old"), replaceOf(1, "newer"), applyOf(1), func(b *storage.Batch) { b.RestartStream(2, 40) })
+	disk := buildStreams(t, entryOf(1, "old"), replaceOf(1, "newer"), applyOf(1), func(b *storage.Batch) { b.RestartStream(2, 40) },
+		pieceOf(41, "two"), joinOf(2, "two"))
 	var text strings.Builder
 	must(t, Inspect(disk, files(t, disk, ".log")[0], Look{Keys: true}, &text))
 	describeStore(t, disk)
@@ -211,6 +230,7 @@ func TestInspectEntries(t *testing.T) {
 	for _, want := range []string{
 		"2 cut stream 1 after 0", "3 entry 1 of stream 1, term 7, 5 bytes", "= 3 bytes from offset 0 in entry 1 of stream 1",
 		"5 stream 1 is applied up to 1", "6 restart stream 2 after 40", "stream 2 is applied up to 40",
+		"8 entry 2 of stream 1, term 7, 3 bytes from the entries of stream 2",
 	} {
 		if !strings.Contains(text.String(), want) {
 			t.Errorf("%q is missing in:\n%s", want, &text)

@@ -42,8 +42,10 @@ const (
 	OpSetFromSum OpKind = 13
 	// OpCutAll drops the unapplied entries of all streams. Only a repair writes it, where a cut may be lost.
 	OpCutAll OpKind = 14
+	// OpJoin is OpEntry whose payload is that of all unapplied entries of another stream, which it drops.
+	OpJoin OpKind = 15
 
-	lastOp = OpCutAll
+	lastOp = OpJoin
 )
 
 // hasDelta reports whether the operation has the change of a sum.

@@ -5,11 +5,12 @@ import (
 	"math"
 )
 
-// The Key of OpEntry, OpCut, OpRestart and OpApplied is a Position. The Value of OpSetFrom and OpSetFromSum is a
-// Span. All their numbers are uvarints:
+// The Key of OpEntry, OpCut, OpRestart, OpApplied and OpJoin is a Position. The Value of OpSetFrom and OpSetFromSum is a
+// Span, and that of OpJoin is Pieces. All their numbers are uvarints:
 //
 //	position  stream | index | term, which is 0 except in OpEntry
 //	span      stream | index | offset | length
+//	pieces    stream | length
 //
 // For example, entry 5 of stream 1 with term 2 and the payload "abc" is 08 03 03 01 05 02 61 62 63. The operation
 // that sets "k" to the last two bytes of that payload is 0c 01 04 6b 01 05 01 02.
@@ -27,6 +28,24 @@ type Span struct {
 	Offset, Length int
 }
 
+// Pieces names the unapplied entries of a stream, whose payloads have Length bytes together.
+type Pieces struct {
+	Stream uint16
+	Length int
+}
+
+// Append appends the encoding of p to dst.
+func (p Pieces) Append(dst []byte) []byte {
+	return appendNumbers(dst, uint64(p.Stream), uint64(p.Length))
+}
+
+// Pieces decodes the Value of OpJoin.
+func (op *Op) Pieces() (_ Pieces, ok bool) {
+	var n [2]uint64
+	ok = decodeNumbers(n[:], op.Value) && n[0] <= math.MaxUint16 && n[1] <= MaxPayload
+	return Pieces{uint16(n[0]), int(n[1])}, ok
+}
+
 // MaxNumbers bounds the encoded size of a Position or a Span.
 const MaxNumbers = 4 * binary.MaxVarintLen64
 
@@ -40,7 +59,7 @@ func (s Span) Append(dst []byte) []byte {
 	return appendNumbers(dst, uint64(s.Stream), s.Index, uint64(s.Offset), uint64(s.Length))
 }
 
-// AppendStreamOp appends an operation whose Key is a position. Only OpEntry has a payload.
+// AppendStreamOp appends an operation whose Key is a position. Only OpEntry and OpJoin have a value.
 func AppendStreamOp(dst []byte, kind OpKind, at Position, payload []byte) []byte {
 	var key [MaxNumbers]byte
 	return AppendOp(dst, kind, at.Append(key[:0]), payload)
@@ -48,13 +67,13 @@ func AppendStreamOp(dst []byte, kind OpKind, at Position, payload []byte) []byte
 
 // IsOnStream reports whether the operation changes streams, and no key.
 func (op *Op) IsOnStream() bool {
-	return op.Kind >= OpEntry && op.Kind <= OpApplied || op.Kind == OpCutAll
+	return op.Kind >= OpEntry && op.Kind <= OpApplied || op.Kind >= OpCutAll
 }
 
 // IsSetFrom reports whether Value is a Span.
 func (op *Op) IsSetFrom() bool { return op.Kind == OpSetFrom || op.Kind == OpSetFromSum }
 
-// Position decodes the Key of OpEntry, OpCut, OpRestart or OpApplied.
+// Position decodes the Key of OpEntry, OpCut, OpRestart, OpApplied or OpJoin.
 func (op *Op) Position() (_ Position, ok bool) {
 	var n [3]uint64
 	ok = decodeNumbers(n[:], op.Key) && n[0] <= math.MaxUint16

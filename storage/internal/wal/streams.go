@@ -103,7 +103,7 @@ func (s Stream) bounds() bounds { return bounds{s.Applied, s.Last()} }
 func (b bounds) after(kind OpKind, at Position) (bounds, error) {
 	isWithin := b.applied <= at.Index && at.Index <= b.last
 	switch {
-	case kind == OpEntry && at.Index == b.last+1, kind == OpCut && isWithin:
+	case (kind == OpEntry || kind == OpJoin) && at.Index == b.last+1, kind == OpCut && isWithin:
 		return bounds{b.applied, at.Index}, nil
 	case kind == OpApplied && isWithin:
 		return bounds{at.Index, b.last}, nil
@@ -119,12 +119,46 @@ func (b bounds) misfit(stream uint16, index uint64) error {
 
 // Apply does an operation for which IsOnStream is true. It copies the payload. After an error nothing has changed.
 func (s *Streams) Apply(op Op) error {
-	op.Value = pieces.Clone(op.Value)
-	return s.Adopt(op)
+	if op.Kind == OpJoin {
+		return s.Adopt(op, s.join(op))
+	}
+	return s.Adopt(op, pieces.Clone(op.Value))
 }
 
-// Adopt is Apply that keeps the payload itself.
-func (s *Streams) Adopt(op Op) error {
+// join returns the payload of an OpJoin that fits.
+func (s *Streams) join(op Op) (payload []byte) {
+	from, _ := op.Pieces()
+	if stream := s.get(from.Stream); stream.hasPieces(from) {
+		payload = pieces.Grow(nil, from.Length)
+		for _, e := range stream.Entries {
+			payload = pieces.Append(payload, e.Payload)
+		}
+	}
+	return payload
+}
+
+func (s Stream) hasPieces(p Pieces) bool {
+	length := 0
+	for _, e := range s.Entries {
+		length += len(e.Payload)
+	}
+	return length > 0 && length == p.Length
+}
+
+// piecesOf returns the stream whose entries an OpJoin at a position takes, or why that does not fit.
+func (s *Streams) piecesOf(op Op, at Position) (uint16, error) {
+	switch from, ok := op.Pieces(); {
+	case !ok:
+		return 0, errNumbers
+	case from.Stream == at.Stream, !s.get(from.Stream).hasPieces(from):
+		return 0, fmt.Errorf("%w: stream %d has no pieces of %d bytes", ErrStream, from.Stream, from.Length)
+	default:
+		return from.Stream, nil
+	}
+}
+
+// Adopt is Apply for a caller that has the payload of an OpEntry or OpJoin. It keeps that itself.
+func (s *Streams) Adopt(op Op, payload []byte) error {
 	if op.Kind == OpCutAll {
 		for _, stream := range s.all {
 			s.drop(stream, 0, len(stream.Entries))
@@ -139,15 +173,22 @@ func (s *Streams) Adopt(op Op) error {
 	if err != nil {
 		return err
 	}
+	if op.Kind == OpJoin {
+		from, err := s.piecesOf(op, at)
+		if err != nil {
+			return err
+		}
+		s.drop(s.all[from], 0, len(s.all[from].Entries))
+	}
 	stream := s.all[at.Stream]
 	if stream == nil {
 		stream = &Stream{}
 		s.all[at.Stream] = stream
 	}
 	switch op.Kind {
-	case OpEntry:
-		stream.Entries = append(stream.Entries, Entry{at.Index, at.Term, op.Value})
-		s.bytes += int64(len(op.Value)) + EntryOverhead
+	case OpEntry, OpJoin:
+		stream.Entries = append(stream.Entries, Entry{at.Index, at.Term, payload})
+		s.bytes += int64(len(payload)) + EntryOverhead
 	case OpCut:
 		s.drop(stream, int(at.Index-stream.Applied), len(stream.Entries))
 	case OpApplied:
@@ -209,7 +250,8 @@ type trial struct {
 }
 
 // Check returns an error unless all of some operations would succeed, so that a batch is done whole or not at all.
-// It changes nothing. It also refuses a span in an entry that these operations append themselves.
+// It changes nothing. It also refuses a span in an entry that these operations append themselves, and pieces of a stream that
+// they have named before.
 func (s *Streams) Check(ops []byte) error {
 	defer func() { s.trials = slices.Delete(s.trials, 0, len(s.trials)) }()
 	for len(ops) > 0 {
@@ -241,6 +283,11 @@ func (s *Streams) try(op Op) (err error) {
 		if !ok {
 			return errNumbers
 		}
+		if op.Kind == OpJoin {
+			if err := s.tryJoin(op, at); err != nil {
+				return err
+			}
+		}
 		t := s.trialOf(at.Stream)
 		t.bounds, err = t.after(op.Kind, at)
 		t.kept = min(t.kept, t.last)
@@ -249,6 +296,19 @@ func (s *Streams) try(op Op) (err error) {
 		}
 	}
 	return err
+}
+
+func (s *Streams) tryJoin(op Op, at Position) error {
+	from, err := s.piecesOf(op, at)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(s.trials, func(t trial) bool { return t.id == from }) {
+		return fmt.Errorf("%w: the batch has used the pieces of stream %d", ErrStream, from)
+	}
+	t := s.trialOf(from)
+	t.last, t.kept = t.applied, t.applied
+	return nil
 }
 
 func (s *Streams) trialOf(id uint16) *trial {

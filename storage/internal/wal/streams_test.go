@@ -16,12 +16,13 @@ func exampleOps() (ops []byte) {
 	ops = AppendSumOp(ops, OpSetFrom, []byte("k"), span, 9)
 	ops = AppendStreamOp(ops, OpCut, Position{Stream: 1, Index: 5}, nil)
 	ops = AppendStreamOp(ops, OpApplied, Position{Stream: 1, Index: 5}, nil)
+	ops = AppendStreamOp(ops, OpJoin, Position{Stream: 2, Index: 1, Term: 2}, Pieces{Stream: 1, Length: 3}.Append(nil))
 	return AppendOp(ops, OpCutAll, nil, nil)
 }
 
 func TestEncodingOfOperationsOnStreams(t *testing.T) {
 	const want = "0a0300010400" + "080303010502616263" + "0c01046b01050102" + "0d010409000000000000006b01050102" +
-		"090300010500" + "0b0300010500" + "0e0000"
+		"090300010500" + "0b0300010500" + "0f03020201020103" + "0e0000"
 	if got := fmt.Sprintf("%x", exampleOps()); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
