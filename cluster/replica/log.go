@@ -80,6 +80,12 @@ type Proposer interface {
 	Propose(payload []byte) (index uint64, err error)
 }
 
+// Preparer is a Proposer that wants to know a payload early if the run may block.
+type Preparer interface {
+	// Prepare comes before Propose of that payload, while the run has lent out the locks of its keys. It may block.
+	Prepare(payload []byte)
+}
+
 // logOf returns the log of a task or a Proposer, or nil if it is not logged.
 func logOf(task any) *Log {
 	if p, ok := task.(Proposer); ok {

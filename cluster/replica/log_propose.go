@@ -191,14 +191,17 @@ func (e *pendingEntry) list(t ring.Token, r Record, delta uint64) {
 	e.records = append(e.records, pendingRecord{Record: r, token: t, id: idOf(t, r.Key), delta: delta, entry: e})
 }
 
-// propose ends a logged run, in place of storing its writes. takeBack ends its loans, if it has lent out its locks.
-func (l *Log) propose(p Proposer, writes []staged, changes []Change, takeBack func()) error {
+// propose ends a logged run, in place of storing its writes. takeBack ends its loans, if it has any.
+func (l *Log) propose(p Proposer, writes []staged, changes []Change, hasLent bool, takeBack func()) error {
 	grows := func(w staged) bool { return w.key.DB != Journals && !Frees(w.s.Stored(), &w.s.Object) } // a vote may be for a deletion
 	if err := l.Refusal(func() bool { return !slices.ContainsFunc(writes, grows) }); err != nil {
 		takeBack()
 		return err
 	}
 	e, err := l.newEntry(writes, changes)
+	if preparer, ok := p.(Preparer); ok && hasLent && err == nil {
+		preparer.Prepare(e.payload)
+	}
 	if takeBack(); err != nil {
 		return err
 	}
@@ -226,11 +229,11 @@ func (l *Log) Refusal(frees func() bool) error {
 }
 
 // proposeWrite is propose for a task.
-func (l *Log) proposeWrite(p Proposer, s *Scratch, k Key, write []byte, takeBack func()) error {
+func (l *Log) proposeWrite(p Proposer, s *Scratch, k Key, write []byte, hasLent bool, takeBack func()) error {
 	if write == nil {
 		return errNotLoggable
 	}
-	return l.propose(p, []staged{{s, k}}, []Change{l.r.changeOf(s, k, write)}, takeBack)
+	return l.propose(p, []staged{{s, k}}, []Change{l.r.changeOf(s, k, write)}, hasLent, takeBack)
 }
 
 // checkRun checks that a run has read the newest state of its keys, and still has their locks.

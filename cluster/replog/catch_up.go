@@ -107,8 +107,9 @@ func (l *Log) callForLeader() {
 	signal(l.wakeMender)
 }
 
-// Forget drops the applied entries up to an index from the tail, so that no disk gets their values again.
+// Forget drops the applied entries up to an index from the tail, so that no disk gets their values again. It drops all pieces too.
 func (l *Log) Forget(upTo raft.Index) {
+	l.dropPrepared(func(*prepared) bool { return true })
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.noteTrimmed(l.node.TrimUpTo(upTo))

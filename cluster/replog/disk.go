@@ -30,6 +30,27 @@ func (d *disk) refuses() bool { return d.refusesWrite || d.refusesFlush }
 
 // write gives the engine one batch, and reports whether that has to be flushed. A full disk takes it from its reserve.
 func (l *Log) write(w *raft.Write, size int) (needsFlush bool, err error) {
+	var joined map[int]*prepared // by their places in the write
+	for i := range w.Entries {
+		if p := l.takePieces(&w.Entries[i]); p != nil {
+			if joined == nil {
+				joined = make(map[int]*prepared)
+			}
+			joined[i], size = p, size-len(p.data)
+		}
+	}
+	needsFlush, err = l.writeBatch(w, size, joined)
+	for i := 0; i < len(w.Entries) && joined != nil; i++ {
+		if p := joined[i]; p != nil && err == nil {
+			l.freeStream(p)
+		} else if p != nil {
+			l.dropPieces(p)
+		}
+	}
+	return needsFlush, err
+}
+
+func (l *Log) writeBatch(w *raft.Write, size int, joined map[int]*prepared) (needsFlush bool, err error) {
 	db := l.o.DB
 	b := db.NewBatch()
 	defer db.ReleaseBatch(b)
@@ -47,8 +68,11 @@ func (l *Log) write(w *raft.Write, size int) (needsFlush bool, err error) {
 		b.CutEntries(l.stream(), uint64(w.After))
 	}
 	for i := range w.Entries {
-		e := &w.Entries[i]
-		b.AppendEntry(l.stream(), uint64(e.Index), uint64(e.Term), storedPart(e.Data))
+		if e, p := &w.Entries[i], joined[i]; p != nil {
+			b.JoinEntries(l.stream(), uint64(e.Index), uint64(e.Term), p.stream, storedPart(e.Data))
+		} else {
+			b.AppendEntry(l.stream(), uint64(e.Index), uint64(e.Term), storedPart(e.Data))
+		}
 	}
 	if _, err = db.Apply(b); errors.Is(err, storage.ErrFull) {
 		l.noteFull(size)

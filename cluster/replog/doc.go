@@ -20,6 +20,8 @@
 //
 // Under load the entries of several turns share these steps (pace.go, apply_rest.go).
 //
+// A long entry reaches the disks in pieces before it has an index (prepare.go).
+//
 // # The life of a read
 //
 //	mark, err := log.BeginRead(partitions) // one serves all commands that have arrived before it

@@ -17,8 +17,9 @@ import (
 //	a run of named writes, or bars  02 ‖ size (uvarint) ‖ signatures ‖ payload
 //	a horizon                       03 ‖ timestamp (8, big endian)
 //	a run with long replies         04 ‖ size (uvarint) ‖ signatures ‖ a run of these named writes without their replies
+//	a reference, only in messages   05; see prepare.go
 //
-// The payload is that of package replica. Of the last form, the engine gets only the inner run. So no disk logs a long
+// The payload is that of package replica. Of form 4, the engine gets only the inner run. So no disk logs a long
 // value that a write has only read, and a replica that restarts lacks those replies.
 //
 // The first byte of a run may have flags. With flagHolds, a size (uvarint) and the low 4 bytes of some tokens, little endian, come
@@ -28,6 +29,7 @@ const (
 	formSignedRun = 2
 	formHorizon   = 3
 	formReplies   = 4
+	formPrepared  = 5
 
 	flagDurable = 0x80 // see raft.Entry.IsDurable
 	flagHolds   = 0x40 // see Run.Hold

@@ -365,6 +365,8 @@ func (w *command) Apply(s *replica.Scratch) ([]byte, error) {
 	return w.p.replica.Encode(s, w.key, &s.Object)
 }
 
+func (w *command) Prepare(payload []byte) { w.Run.Prepare(&w.signatures, payload) }
+
 func (w *command) Propose(payload []byte) (uint64, error) {
 	return w.ProposeSigned(&w.signatures, payload)
 }

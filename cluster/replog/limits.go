@@ -1,6 +1,8 @@
 package replog
 
 import (
+	"cmp"
+
 	"kvstore/storage"
 	"kvstore/storage/budget"
 )
@@ -18,6 +20,8 @@ type Limits struct {
 	Backlog int64
 	// Missed bounds the keys that are remembered for absent replicas. Beyond it those compare their whole stores.
 	Missed int64
+	// Piece is the size of the pieces in which a long entry is prepared.
+	Piece int
 }
 
 // ensureDefaults gives each limit a share of the memory budget, up to a size that suffices at any load.
@@ -27,11 +31,12 @@ func (l *Limits) ensureDefaults() {
 			*limit = min(budget.Room()/parts, most)
 		}
 	}
-	share(&l.Overlay, 32, 16<<20) // some ten thousand small writes
-	share(&l.Tail, 16, 64<<20)    // about a second of writes at full load
-	share(&l.Window, 64, 8<<20)   // well below the queue of a connection
-	share(&l.Backlog, 64, 2<<20)  // about 20 ms of applying, for which a takeover waits
-	share(&l.Missed, 32, 128<<20) // some tens of millions of keys
+	share(&l.Overlay, 32, 16<<20)    // some ten thousand small writes
+	share(&l.Tail, 16, 64<<20)       // about a second of writes at full load
+	share(&l.Window, 64, 8<<20)      // well below the queue of a connection
+	share(&l.Backlog, 64, 2<<20)     // about 20 ms of applying, for which a takeover waits
+	share(&l.Missed, 32, 128<<20)    // some tens of millions of keys
+	l.Piece = cmp.Or(l.Piece, 2<<20) // other writes wait for the flush of one
 }
 
 // isOverlayFull reports whether admission waits. A log within its share never waits for the others. The oldest entry does not count,

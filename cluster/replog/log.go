@@ -107,7 +107,8 @@ type Log struct {
 	trimmed   trimmed
 	changed   chan struct{} // see await; nil unless somebody waits
 
-	missed missedKeys
+	missed   missedKeys
+	prepared preparedEntries
 
 	wakeMender  chan struct{}
 	isSurveyDue atomic.Bool  // see callForLeader

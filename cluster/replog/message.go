@@ -72,7 +72,7 @@ func decode(m *raft.Message, b []byte) error {
 	for i := 0; i < count && !in.Failed(); i++ {
 		e := raft.Entry{Position: raft.Position{Term: readTerm(&list), Index: m.Prev.Index + raft.Index(i) + 1}}
 		e.Data = in.Take(list.Uvarint())
-		if _, err := parseEntry(&e, e.Data); err != nil {
+		if _, err := parseEntry(&e, e.Data); err != nil && !isReference(e.Data) {
 			in.Fail()
 		}
 		entries = append(entries, e)

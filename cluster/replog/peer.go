@@ -91,6 +91,9 @@ func (l *Log) address(p *peer) []byte {
 
 func (l *Log) sendMessage(p *peer, m *raft.Message) {
 	mayWait := p.interest.note(m, p == l.driver.spared)
+	if sizeOf(m.Entries) >= preparedFrom*l.o.Limits.Piece {
+		m = l.withReferences(p.id, m)
+	}
 	if len(p.outgoing.queue) > 0 || isLong(m) {
 		p.outgoing.add(m, p.seen.ticks)
 		return
@@ -165,7 +168,8 @@ func (l *Log) Receive(from ring.NodeID, m *wire.Message) error {
 func (l *Log) step(from *peer, encoded []byte) error {
 	m := &l.received
 	err := decode(m, encoded)
-	if err == nil && !l.ignores(m, from) && !l.set.isFenced(m, from.epoch) {
+	isWhole := err == nil && l.resolve(m)
+	if isWhole && !l.ignores(m, from) && !l.set.isFenced(m, from.epoch) {
 		m.From, m.To = from.id, l.o.Self
 		if m.Type == raft.MsgAppendReply {
 			l.noteStored(from, m.Stored)

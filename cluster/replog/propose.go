@@ -1,6 +1,7 @@
 package replog
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/budget"
+	"kvstore/storage/invariant"
 )
 
 // ErrOverlayFull puts off a write until the applier has caught up; see AwaitAdmission. It is a replica.ErrBusy.
@@ -32,6 +34,7 @@ type Run struct {
 	written raft.Index // by Propose since the last Mark, or 0
 
 	held      []byte // see Hold
+	prepared  []byte // the data of the next entry, or nil; see Prepare
 	isDecided bool   // see AdmitDecided
 }
 
@@ -92,10 +95,18 @@ func (r *Run) ProposeUnseen(s *Signatures, payload []byte) (index uint64, err er
 	return r.propose(s, payload, flagUnseen)
 }
 
+func (r *Run) entry(s *Signatures, payload []byte, flags byte) runEntry {
+	return runEntry{flags | bit(r.run.IsDurable, flagDurable), s.encoded, r.held, payload}
+}
+
 func (r *Run) propose(s *Signatures, payload []byte, flags byte) (index uint64, err error) {
-	l, e := r.log, runEntry{flags | bit(r.run.IsDurable, flagDurable), s.encoded, r.held, payload}
-	var data []byte
-	if size := e.size(); size > maxInArena {
+	l, e, data := r.log, r.entry(s, payload, flags), r.prepared
+	if r.prepared = nil; data != nil {
+		invariant.Check(!invariant.Enabled || bytes.HasSuffix(data, payload), "replog: a run proposes another entry than it has prepared")
+		if l.store.OverlayBytes()+int64(len(data)) > maxEntry {
+			return 0, ErrOverlayFull
+		}
+	} else if size := e.size(); size > maxInArena {
 		if err := l.reserve(size); err != nil {
 			return 0, err
 		}

@@ -16,6 +16,8 @@ type Set struct {
 	// due has a bit for each partition whose log has something to do in the next turn.
 	due                    [ring.Slots / 64]atomic.Uint64
 	tailBytes, missedBytes atomic.Int64 // of all logs
+	// pieceStreams has a bit for each stream that a prepared entry uses.
+	pieceStreams atomic.Uint64
 	// adopted is the number of partitions by which the whole node goes, and fence the epoch of Fence.
 	adopted atomic.Int32
 	fence   atomic.Uint64
@@ -72,6 +74,11 @@ func (s *Set) OfReplica(p ring.Partition) *Log {
 func (s *Set) Follow(partitions int, optionsOf func(ring.Partition) Options) error {
 	was := s.load()
 	next, streams := &logs{slices.Clone(was.all), slices.Clone(was.byPartition)}, optionsOf(0).DB.Streams()
+	if len(was.all) == 0 {
+		if err := dropOldPieces(optionsOf(0).DB, streams); err != nil {
+			return fmt.Errorf("drop the pieces of long entries: %w", err)
+		}
+	}
 	for p := range ring.Partition(partitions) {
 		if was.of(p) != nil {
 			continue

@@ -21,8 +21,9 @@ import (
 
 // The kinds of questions.
 const (
-	askCopy   = iota
-	askMissed // see missed.go
+	askCopy    = iota
+	askMissed  // see missed.go
+	askPrepare // see prepare.go
 )
 
 // surveyWithin bounds the wait for replicas that hang.
@@ -33,10 +34,12 @@ func (s *Set) Serve(_ context.Context, _ ring.NodeID, question []byte) (answer [
 	in := codec.NewReader(question)
 	kind, l := in.Byte(), s.Of(ring.Partition(in.Uint16()))
 	switch {
-	case in.Failed(), l == nil, kind > askMissed:
+	case in.Failed(), l == nil, kind > askPrepare:
 		return nil, errMessage
 	case l.Status().AwaitsOrigin:
 		return nil, errNoSources
+	case kind == askPrepare:
+		return nil, l.servePiece(&in)
 	case kind == askMissed:
 		return l.serveMissed(&in)
 	}

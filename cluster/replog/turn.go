@@ -213,6 +213,7 @@ func (l *Log) runDriver() {
 }
 
 func (l *Log) tick() {
+	l.expirePrepared()
 	tellsSpace, isSalvaged := l.reviewSpace(), !l.Progress().Votes && l.o.Stores.IsSalvaged(l.o.Partition)
 	l.mu.Lock()
 	l.node.SetSalvaged(isSalvaged)

@@ -69,6 +69,7 @@ type Config struct {
 	// Registers is node.Testing.Registers.
 	Registers bool
 	LogTail   int64 // replog.Limits.Tail
+	LogPiece  int   // replog.Limits.Piece
 	Switch    Switch
 	// StrictPrefixes is the setting of that name.
 	StrictPrefixes []string

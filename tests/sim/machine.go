@@ -144,7 +144,7 @@ func (m *machine) options(p *process) node.Options {
 		LossyTransport:  w.c.MessageFaults.Drop+w.c.MessageFaults.Late > 0,
 		Without:         w.c.Without,
 		Registers:       w.c.Registers,
-		LogLimits:       replog.Limits{Tail: w.c.LogTail},
+		LogLimits:       replog.Limits{Tail: w.c.LogTail, Piece: w.c.LogPiece},
 		GatherFor:       w.c.GatherFor,
 		TrustsPreviews:  w.c.TrustsPreviews,
 		HotReads:        0.02, // most reads of a key that repeat within a minute

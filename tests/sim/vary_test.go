@@ -49,9 +49,12 @@ func onLogsAndRegisters(t *testing.T, test func(*testing.T)) {
 	onRegisters(t, test)
 }
 
-// varyLog lets the seed of a run of random commands choose the registers.
+// varyLog lets the seed of a run of random commands choose the registers, or tiny pieces.
 func varyLog(t *testing.T, c *Config) {
 	isRandom := randomFamilies.MatchString(t.Name()) && !strings.HasPrefix(t.Name(), "TestLogUnderFaults")
+	if vary.SmallEffects.Or(0)+vary.Entries.Or(0) > 0 { // short runs lend out their locks then
+		c.LogPiece = 16
+	}
 	switch {
 	case isOnLogs(t):
 		c.StrictOnly = true

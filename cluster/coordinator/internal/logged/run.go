@@ -91,6 +91,9 @@ func (r *Run) ProposeSignatures() (err error) {
 	return err
 }
 
+// Prepare implements replica.Preparer.
+func (r *Run) Prepare(payload []byte) { r.admitted.Prepare(&r.signs, payload) }
+
 // Propose implements replica.Proposer. It returns message.ErrMoved if the run has to be repeated, here or at the next leader.
 // After message.ErrLost that is up to the client's node.
 func (r *Run) Propose(payload []byte) (index uint64, err error) {

@@ -66,7 +66,11 @@ func (b *branch) refusalOfLogs() error {
 // propose makes an entry for each partition that has effects. Only after a vote can these be several, so that an error leaves some.
 func (b *branch) propose() error {
 	b.noteExpired()
+	isLong := b.group.HasLent()
 	for _, p := range b.partitions {
+		if isLong && !b.group.HasLent() && slices.ContainsFunc(p.keys, (*workingCopy).wrote) {
+			b.group.Lend(len(b.keys), b.tokenAt)
+		}
 		b.group.SetProposer(&p.inLog)
 		err := stageAll(p.keys)
 		if err == nil {

@@ -46,6 +46,9 @@ func (p *partitionWrite) appendSignatures(effects []byte) ([]byte, error) {
 // Log implements replica.Proposer.
 func (w *journalWrite) Log() *replica.Log { return w.inLog.Log() }
 
+// Prepare implements replica.Preparer.
+func (w *journalWrite) Prepare(payload []byte) { w.inLog.Prepare(payload) }
+
 // Propose implements replica.Proposer.
 func (w *journalWrite) Propose(payload []byte) (index uint64, err error) {
 	if index, err = w.inLog.Propose(payload); err == message.ErrMoved {

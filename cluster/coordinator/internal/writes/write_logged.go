@@ -19,6 +19,9 @@ func (w *writeOp) Log() *replica.Log { return w.entry.Log() }
 // Propose implements replica.Proposer.
 func (w *writeOp) Propose(payload []byte) (index uint64, err error) { return w.entry.Propose(payload) }
 
+// Prepare implements replica.Preparer.
+func (w *writeOp) Prepare(payload []byte) { w.entry.Prepare(payload) }
+
 // admitToLog is the end of getGrant. A log that serves has all committed effects, so no quorum is read.
 func (w *writeOp) admitToLog() error {
 	if !w.entry.Admit(w.To.Grant.Tenure) || !w.c.txns.JournalAdmits(&w.To, w.To.Key) {
