@@ -120,6 +120,13 @@ func (s *replicatedLogs) Distance(id ring.NodeID) time.Duration {
 	return s.n.Coordination.PeerOf(id).Distance()
 }
 
+func (s *replicatedLogs) DistantCentre(id ring.NodeID) string {
+	if r := s.n.ring.Load(); r.AreDistant(s.n.id.Node, id) {
+		return r.Member(id).DC
+	}
+	return ""
+}
+
 func (s *replicatedLogs) Send(to ring.NodeID, m *wire.Message) error {
 	m.Epoch, m.LogFrom = s.n.ring.Epoch(), s.n.commits.logFrom.Load()
 	return s.n.send(to, rpc.Foreground, m)

@@ -20,7 +20,8 @@
 //
 // Under load the entries of several turns share these steps (pace.go, apply_rest.go).
 //
-// A long entry reaches the disks in pieces before it has an index (prepare.go).
+// An entry crosses to another data centre once (relay.go). A long entry reaches the disks in pieces before it has
+// an index (prepare.go).
 //
 // # The life of a read
 //

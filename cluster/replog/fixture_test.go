@@ -239,6 +239,8 @@ func (p *process) Reaches(ring.NodeID) bool { return true }
 
 func (p *process) Distance(ring.NodeID) time.Duration { return p.c.distance }
 
+func (*process) DistantCentre(ring.NodeID) string { return "" }
+
 var errUnreachable = errors.New("unreachable")
 
 func (p *process) Send(to ring.NodeID, m *wire.Message) error {

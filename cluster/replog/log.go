@@ -63,6 +63,8 @@ type Transport interface {
 	Reaches(id ring.NodeID) bool
 	// Distance returns the time of a quick round trip to a node.
 	Distance(id ring.NodeID) time.Duration
+	// DistantCentre returns the data centre of a node, or "" if it is that of this node.
+	DistantCentre(id ring.NodeID) string
 	// Send queues a message until the turn ends. The message leaves after the engine's log has been written.
 	Send(to ring.NodeID, m *wire.Message) error
 }

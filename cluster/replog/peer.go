@@ -22,6 +22,8 @@ const (
 	methodMessage  = 1 // a raft.Message (message.go)
 	methodFragment = 2 // serial number ‖ size ‖ offset ‖ bytes: a part of a long raft.Message (peer_fragment.go)
 	methodReceipt  = 3 // serial number ‖ how many bytes of that message have arrived
+	methodRelay    = 4 // see relay.go
+	methodRelayed  = 5
 )
 
 // peer is another node.
@@ -42,13 +44,15 @@ type peer struct {
 	seen     contact
 	outgoing outgoing
 	interest interest
+	route    route
 }
 
 // contact is what the driver has to know of a peer.
 type contact struct {
 	// edition names the peer's process; 0 before its first message. losses counts how often messages may have been lost.
 	edition, losses uint64
-	ticks           uint64
+	// heard counts its messages.
+	ticks, heard uint64
 	// receipt is the peer's last one, and owed one that it has not got yet.
 	receipt, owed receipt
 	isHelloOwed   bool
@@ -82,6 +86,7 @@ func (l *Log) sendAll(messages []raft.Message) {
 		}
 		l.sendQueued(p)
 	}
+	l.sendRelayed()
 }
 
 // address begins the body of a message, in the driver's memory.
@@ -96,6 +101,10 @@ func (l *Log) sendMessage(p *peer, m *raft.Message) {
 	}
 	if len(p.outgoing.queue) > 0 || isLong(m) {
 		p.outgoing.add(m, p.seen.ticks)
+		return
+	}
+	if m.Type == raft.MsgAppend && l.sharesRelay(p) {
+		p.route.queue = append(p.route.queue, relayedAppend{m, mayWait})
 		return
 	}
 	flags := wire.Flags(bit(mayWait, byte(wire.Later)))
@@ -123,21 +132,29 @@ func (l *Log) send(p *peer, method uint8, flags wire.Flags, body []byte) (isSent
 
 // Receive takes a message of the kind wire.Log, whose clock the node has observed. A turn has to end afterwards.
 func (l *Log) Receive(from ring.NodeID, m *wire.Message) error {
-	p, in := l.roster.Load().find(from), codec.NewReader(m.Body)
-	sender, receiver := in.Uint64(), in.Uint64()
+	in := codec.NewReader(m.Body)
+	sender, receiver, epoch := in.Uint64(), in.Uint64(), m.Epoch
+	isRelayed := m.Method == methodRelayed
+	if isRelayed {
+		from, epoch = ring.NodeID(in.Uint64()), ring.Epoch(in.Uvarint())
+	}
+	p := l.roster.Load().find(from)
 	switch {
-	case in.Failed(), m.Method > methodReceipt:
+	case in.Failed(), m.Method > methodRelayed:
 		return errMessage
-	case !l.o.Transport.Reaches(from), l.Status().AwaitsOrigin:
+	case !l.o.Transport.Reaches(from):
+		return nil
+	case m.Method == methodRelay:
+		return l.passOn(from, sender, m, &in)
+	case l.Status().AwaitsOrigin:
 		return nil
 	case p == nil:
 		l.mu.Lock()
 		p = l.meet(from)
 		l.mu.Unlock()
 	}
-	l.noteSpaceOf(p, m.Flags)
-	rest := in.Rest()
-	if m.Method == methodMessage && receiver == l.edition && mayHaveEntries(rest) {
+	rest, isWhole := in.Rest(), m.Method == methodMessage || isRelayed
+	if l.noteSpaceOf(p, m.Flags); isWhole && receiver == l.edition && mayHaveEntries(rest) {
 		rest = bytes.Clone(rest) // the tail keeps them
 	}
 	l.mu.Lock()
@@ -145,8 +162,11 @@ func (l *Log) Receive(from ring.NodeID, m *wire.Message) error {
 	if l.disk.refusesWrite {
 		return nil
 	}
-	p.flags, p.epoch = m.Flags, m.Epoch
-	if l.markDue(); sender != p.edition {
+	if l.markDue(); isRelayed && sender != p.edition { // it may be late, and of an earlier process
+		p.isHelloOwed = true
+		return nil
+	}
+	if p.flags, p.epoch, p.heard = m.Flags, epoch, p.heard+1; sender != p.edition {
 		p.edition = sender
 		l.forget(p)
 		l.node.Tick() // asks again what the peer has dropped
@@ -154,7 +174,7 @@ func (l *Log) Receive(from ring.NodeID, m *wire.Message) error {
 	switch {
 	case receiver != l.edition:
 		p.isHelloOwed = true
-	case m.Method == methodMessage:
+	case isWhole:
 		return l.step(p, rest)
 	case m.Method == methodFragment:
 		return l.takeFragment(p, rest)

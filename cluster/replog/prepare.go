@@ -57,7 +57,8 @@ func (r *Run) Prepare(s *Signatures, payload []byte) {
 			continue
 		}
 		if lacking--; lacking == 0 {
-			defer time.AfterFunc(time.Since(began)/2, cancel).Stop()
+			grace := time.AfterFunc(time.Since(began)/2, cancel)
+			defer grace.Stop()
 		}
 	}
 }

@@ -26,6 +26,8 @@ type driver struct {
 	spent     vclock.Term
 	message   wire.Message // memory for the next one, and encoded for its body
 	encoded   []byte
+	head      []byte // memory for relayed appends, and group for their peers
+	group     []*peer
 	hadHole   bool
 	// awaitsRetry says that the engine has refused ready.Write, and that no tick has come since.
 	awaitsRetry bool

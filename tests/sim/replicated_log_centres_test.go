@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/tests/need"
 )
 
@@ -38,5 +39,48 @@ func TestLagCountsTheEntriesOfLogs(t *testing.T) {
 				t.Error("the lag ends before the hole")
 			}
 		}, func(c *Config) { c.Centres, c.PerCentre, c.Partitions, c.LogTail = 3, 1, 1, tail })
+	}
+}
+
+// Machine 0 leads. Each write needs a replica in the other data centre, whichever of those is in trouble.
+func TestEntriesCrossOnce(t *testing.T) {
+	need.Long(t)
+	strict := op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Strict}
+	for name, c := range map[string]struct {
+		beside func(l *line, m int, write func())
+		most   float64
+	}{
+		"no fault": {func(_ *line, _ int, write func()) { write() }, 1.2},
+		"a kill":   {(*line).whileDown, 2.3},
+		"a pause":  {func(l *line, m int, write func()) { l.net.Pause(m); write(); l.net.Resume(m) }, 3.2},
+		"cut links between them": {func(l *line, m int, write func()) {
+			l.net.Block(m, (m+2)%6)
+			l.net.Block(m, (m+4)%6)
+			write()
+			l.heal()
+		}, 3.2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runLine(t, func(c *Config) { c.StrictOnly, c.Mode, c.Partitions, c.Preferred = true, op.Strict, 1, []int{0} }, func(l *line) {
+				var slowest time.Duration
+				l.write(0, strict, 1)
+				crossed := l.crossings(func() {
+					for _, m := range []int{1, 3, 5} {
+						c.beside(l, m, func() {
+							for range 20 {
+								began := time.Now()
+								l.write(0, strict, 1)
+								slowest = max(slowest, time.Since(began))
+							}
+						})
+						l.runFor(15 * time.Second)
+					}
+				})
+				t.Logf("%.2f times the values; the slowest write has taken %v", crossed, slowest)
+				if lacking := l.lacking(0, 1, 2, 3, 4, 5); crossed > c.most || slowest > time.Second || lacking > 0 {
+					t.Errorf("%d copies are missing, or that is too much", lacking)
+				}
+			})
+		})
 	}
 }
