@@ -37,12 +37,12 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock, wh
 	takeBack := func() {
 		if lent != nil {
 			lent.takeBack(over)
-			close(over)
 			lent = nil
 		}
 	}
 	if lent != nil {
 		over = lent.lend(k.Token)
+		defer close(over)
 		defer takeBack()
 	}
 	var log *Log

@@ -18,7 +18,7 @@ type stripeLock struct {
 // loan is a key that long work keeps.
 type loan struct {
 	token ring.Token
-	over  chan struct{} // is closed when that work has the lock back
+	over  chan struct{} // is closed when that work has stored or proposed all its writes
 }
 
 // Lock returns when no task of the stripe is between reading and storing.
@@ -64,7 +64,7 @@ func (l *stripeLock) lend(t ring.Token) (over chan struct{}) {
 	return over
 }
 
-// takeBack locks, and removes some loans. The caller closes their channel.
+// takeBack locks, and removes some loans. The caller closes their channel at the end of its work.
 func (l *stripeLock) takeBack(over chan struct{}) {
 	l.lockUnparked()
 	l.loans = slices.DeleteFunc(l.loans, func(loan loan) bool { return loan.over == over })

@@ -200,6 +200,11 @@ func TestLongGroupHoldsOnlyItsKeys(t *testing.T) {
 		if synctest.Wait(); len(other.done) != 1 || len(same.done) != 0 || len(awaited) != 1 || <-awaited {
 			t.Errorf("during the long work, %d tasks of another key have run, and %d of its own", len(other.done), len(same.done))
 		}
+		long.TryLock(theKey.Token) // has its lock back, as after the Store of one partition
+		long.Lend(1, func(int) ring.Token { return theKey.Token })
+		if synctest.Wait(); len(awaited) != 0 {
+			t.Error("AwaitKeys returns between two steps of the long work")
+		}
 		long.Unlock()
 		n.must(<-same.done)
 		<-awaited
