@@ -165,6 +165,18 @@ func (d *DB) SumsExact(lo, hi uint32) bool {
 	return d.sums.exact.Has(sum.Range{Lo: lo, Hi: min(hi, SumLeaves)})
 }
 
+// DoubtSum follows a write whose change of the sum may be wrong, because the caller could not read the record that it replaces. The
+// leaves of the token's page become inexact. That is durable after the next flush of the memtable.
+func (d *DB) DoubtSum(token uint64) {
+	page := uint32(token>>SumShift) / sum.PageLeaves
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.closed {
+		d.sums.ingests[page]++
+		d.sums.mark(d.active.sums, sum.Range{Lo: page * sum.PageLeaves, Hi: (page + 1) * sum.PageLeaves}, false)
+	}
+}
+
 // RebuildSums makes the sums of the leaves from lo up to and excluding hi exact by scanning their
 // records. hash returns the hash of a record. Writes may continue, but must pass their changes. The
 // result is durable after the next flush of the memtable; a crash before that undoes it.

@@ -54,11 +54,12 @@ func (k *Keyspace) Recount(slots []ring.SlotRange) {
 	}
 }
 
-// noteRepaired has the slot of a replaced record counted again. A loss that the engine has marked is left to
+// noteRepaired has the slot of a replaced record counted and summed again. A loss that the engine has marked is left to
 // anti-entropy, which calls Recount once for all its records. A read error that passes leaves no mark.
 func (k *Keyspace) noteRepaired(of replica.Key) {
 	stored, slot := key.AppendUser(nil, uint64(of.Token), of.DB, of.Name), of.Token.Slot()
 	if len(k.o.Store.DB.LostIn(stored, append(stored, 0))) == 0 {
+		k.o.Store.DB.DoubtSum(uint64(of.Token))
 		k.Recount([]ring.SlotRange{{First: slot, Last: slot}})
 	}
 }

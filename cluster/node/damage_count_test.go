@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
 )
@@ -100,6 +101,16 @@ func TestKeyDeletedDuringAnOutageDoesNotCount(t *testing.T) {
 	fs.isOn.Store(false)
 	if !fs.hasFailed.Load() {
 		t.Fatal("no read has failed")
+	}
+	token, right := uint64(ring.TokenOf(0, []byte("{a}goes"))), uint64(0)
+	for _, name := range [][]byte{[]byte("{a}goes"), []byte("{a}stays")} {
+		if k := (replica.Key{Token: ring.TokenOf(0, name), Name: name}); uint64(k.Token)>>storage.SumShift == token>>storage.SumShift {
+			record, _ := n.Replica.Load(k)
+			right ^= replica.Sum(key.AppendUser(nil, uint64(k.Token), 0, name), record)
+		}
+	}
+	if sum, isExact := n.Storage.LeafSum(token); isExact && sum != right {
+		t.Error("the sum of the leaf still has the replaced record, and counts as exact")
 	}
 	n.awaitOneKey()
 }
