@@ -90,6 +90,9 @@ func (c *Coordinator) runBurst(v *quorum.View, r *op.Request, commands []op.Plai
 		c.node.CountPlain(r, commands[:n])
 	}
 	w := b.leaveReplies(r, n)
+	if r.Sight != nil {
+		r.Sight.WasCurrent = b.run.hasSeenOnlyCommitted()
+	}
 	if keepsRequest {
 		w.kept.keep(r)
 	}

@@ -102,7 +102,9 @@ func (w *replies) lastCommitted(err error) (last proposedEntry) {
 func (w *replies) runAgain() {
 	c, r := w.c, w.request
 	w.kept.giveTo(r)
-	r.IsCounted = true
+	if r.IsCounted = true; r.Sight != nil {
+		r.Sight.WasCurrent = false
+	}
 	w.free()
 	c.Forward(c.node.View(), r)
 }

@@ -36,7 +36,7 @@ type remoteRead struct {
 func (c *Coordinator) ReadAtReplica(v *quorum.View, r *op.Request) (hasBegun bool) {
 	token, size := ring.TokenOf(r.DB, r.Key), inflight.SizeOf(r.Key, r.Args)
 	p := v.Ring.PartitionOf(token)
-	if v.Local[p] >= 0 || size > inflight.MaxKept || r.Sight != nil {
+	if v.Local[p] >= 0 || size > inflight.MaxKept {
 		return false
 	}
 	usable, prompt := v.Reachable(p)

@@ -60,6 +60,14 @@ func (r *Run) HasEntry() bool { return r.written != 0 }
 // See notes an entry that the run has read: a replica.Scratch.Pending or replica.Group.Pending.
 func (r *Run) See(index uint64) { r.seen = max(r.seen, index) }
 
+// hasSeenOnlyCommitted reports whether the values of the run are the current ones now, provided that its term is confirmed later.
+func (r *Run) hasSeenOnlyCommitted() bool {
+	if r.written != 0 {
+		return false
+	}
+	return r.seen == 0 || r.log.Check(replog.MarkOf(raft.Position{Term: r.term, Index: raft.Index(r.seen)})) == replog.Done
+}
+
 // Abort says that the run ends without an effect and with an error. That may tell of a value, so it waits for the seen entries.
 // It needs no majority otherwise.
 func (r *Run) Abort() { r.isAborted = true }
