@@ -41,7 +41,7 @@ func TestOrderOfSteps(t *testing.T) {
 
 // inStepsScene runs a test on five near machines, whose partitions have their leaders.
 func inStepsScene(t *testing.T, act func(s manyKeys)) {
-	inSeriesScene(t, onMachines(5), func(s manyKeys) {
+	inSeriesScene(t, func(c *Config) { onMachines(5)(c); c.StrictOnly = true }, func(s manyKeys) {
 		s.net.Steady(time.Millisecond)
 		s.load("set warm%d 1", 100)
 		act(s)
@@ -120,6 +120,25 @@ func TestReadsRunInStepsOnlyBesideWritersOfTheirKeys(t *testing.T) {
 		}
 		if n := singleReads("n7"); n < keys {
 			s.t.Errorf("a pipeline on a written key has only %d single reads", n)
+		}
+	})
+}
+
+func TestReadsOfKeysThatTheNodeLeadsShareAStep(t *testing.T) {
+	inStepsScene(t, func(s manyKeys) {
+		rows := []string{"incr visits -> 1"}
+		for i := 0; len(rows) < 16; i++ {
+			if key := fmt.Sprint("page", i); s.preferenceList(key)[0] == 0 {
+				rows = append(rows, "get "+key+" -> nil")
+			}
+		}
+		s.l = s.listen(0)
+		s.expect(times(100, 0, "exists other# -> 0")...) // a new connection has few commands under way
+		s.transactionsOf(8, 8) // so the node is busy
+		before, began := s.countTransactions(), time.Now()
+		s.expect(rows...)
+		if took, programs := time.Since(began), s.countTransactions()-before; took > 10*time.Millisecond || programs > 0 {
+			s.t.Errorf("the pipeline takes %v, and %d transactions", took, programs)
 		}
 	})
 }
