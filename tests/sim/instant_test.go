@@ -21,7 +21,7 @@ func TestTransactionHasOneTime(t *testing.T) {
 	need.Long(t)
 	for _, hasReader := range []bool{false, true} {
 		inSeriesScene(t, onMachines(5), func(s manyKeys) {
-			const rounds, ttl = 24, 300 * time.Millisecond
+			const rounds, ttl = 24, 600 * time.Millisecond
 			for i := range rounds {
 				session, cart := fmt.Sprint("session", i), fmt.Sprint("cart", i)
 				s.together("multi", fmt.Sprint("set ", session, " 1 px ", ttl.Milliseconds()), "rpush "+cart+" item", fmt.Sprint("pexpire ", cart, " ", ttl.Milliseconds()), "exec")

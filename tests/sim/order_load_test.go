@@ -26,7 +26,7 @@ func TestSingleNodeFormsASeriesAfterAWait(t *testing.T) {
 
 // A reader of a key that is written all the time does not first try the ways that fail on it.
 func TestReadersOfABusyKeyTakeOneRoundTrip(t *testing.T) {
-	inSeriesScene(t, func(*Config) {}, func(s manyKeys) {
+	inSeriesScene(t, withRegisters, func(s manyKeys) {
 		s.expect("set busy 1000000 -> OK", "set quiet x -> OK")
 		s.runFor(time.Minute)
 		isOver := false

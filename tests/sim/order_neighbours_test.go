@@ -36,7 +36,7 @@ func TestSeriesNamesTheCommandThatDoesNotFit(t *testing.T) {
 func TestPipelineWithoutAQuorumWaitsOnce(t *testing.T) {
 	for _, ordered := range []bool{true, false} {
 		t.Run(fmt.Sprint("ordered ", ordered), func(t *testing.T) {
-			inSeriesScene(t, func(c *Config) { c.Ordered = ordered }, func(s manyKeys) {
+			inSeriesScene(t, func(c *Config) { c.Ordered, c.Registers = ordered, true }, func(s manyKeys) {
 				s.l.do("set k 1")
 				s.machines[1].kill()
 				s.machines[2].cutPower()
@@ -60,7 +60,7 @@ func TestPipelineWithoutAQuorumWaitsOnce(t *testing.T) {
 
 // No node retries a write at the level all, so the series ends with an unknown outcome although it has run.
 func TestSeriesThatHasTimedOutDoesNotRunAgain(t *testing.T) {
-	inSeriesScene(t, func(*Config) {}, func(s manyKeys) {
+	inSeriesScene(t, withRegisters, func(s manyKeys) {
 		list := s.preferenceList("a")
 		s.l = s.listen(list[0])
 		s.expect("mset a 0 b 0 -> OK", "quorum set w all -> OK")

@@ -19,6 +19,7 @@ func inSeriesScene(t *testing.T, change func(*Config), act func(s manyKeys)) {
 	c := sceneConfig(*fromSeed)
 	c.Machines, c.Timeout, c.Ordered, c.Unrecorded, c.Period = c.Members, 0, true, true, time.Hour
 	change(&c)
+	c.StrictOnly = c.StrictOnly || c.Mode == op.Strict && !c.Registers
 	inBubble(t, c, func(t *testing.T, c Config) {
 		s := &scene{newWorld(c), t}
 		defer s.close()
@@ -32,6 +33,9 @@ func inSeriesScene(t *testing.T, change func(*Config), act func(s manyKeys)) {
 		}
 	})
 }
+
+// withRegisters is for a scene of a way that logs do not take.
+func withRegisters(c *Config) { c.Registers = true }
 
 func onMachines(n int) func(*Config) {
 	return func(c *Config) { c.Machines, c.Members, c.Partitions = n, n, 16 }
@@ -161,7 +165,7 @@ func TestSeriesFailsOnlyForKeysWithoutAQuorum(t *testing.T) {
 
 // The cache is much smaller than the values, so some reads wait for the disk.
 func TestQuietReadsOfASeriesNeedNoTransaction(t *testing.T) {
-	inSeriesScene(t, func(*Config) {}, func(s manyKeys) {
+	inSeriesScene(t, withRegisters, func(s manyKeys) {
 		s.net.Steady(0)
 		s.expect(times(400, 0, "set k# #"+strings.Repeat(".", 400)+" -> OK")...)
 		s.runFor(time.Minute)

@@ -41,7 +41,7 @@ func TestOrderOfSteps(t *testing.T) {
 
 // inStepsScene runs a test on five near machines, whose partitions have their leaders.
 func inStepsScene(t *testing.T, act func(s manyKeys)) {
-	inSeriesScene(t, func(c *Config) { onMachines(5)(c); c.StrictOnly = true }, func(s manyKeys) {
+	inSeriesScene(t, onMachines(5), func(s manyKeys) {
 		s.net.Steady(time.Millisecond)
 		s.load("set warm%d 1", 100)
 		act(s)
@@ -236,7 +236,7 @@ func TestStepsGoOnThroughAKill(t *testing.T) {
 
 func TestLargeCollectionIsReadInOneRoundTripWithoutACopy(t *testing.T) {
 	for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
-		inSeriesScene(t, func(c *Config) { onMachines(4)(c); c.Mode = mode }, func(s manyKeys) {
+		inSeriesScene(t, func(c *Config) { onMachines(4)(c); c.Mode, c.Registers = mode, true }, func(s manyKeys) {
 			s.l = s.listen(s.nonReplicas("list")[0])
 			s.l.do("rpush list first" + strings.Repeat(" element", 500))
 			s.l.do("expire list 5")

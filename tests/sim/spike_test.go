@@ -207,7 +207,7 @@ func (p watchedPrograms) Run(tx op.Tx, levels op.Levels, args [][]byte, out []by
 // A client gives up while its transaction runs in a group. No transaction of that group runs again, and what the client
 // writes next stays.
 func TestClientThatGivesUpVoidsNoSharedRun(t *testing.T) {
-	inSeriesScene(t, func(*Config) {}, func(s manyKeys) {
+	inSeriesScene(t, withRegisters, func(s manyKeys) {
 		s.expect("mset hot 0 own 0 -> OK")
 		s.runFor(time.Minute)
 		for m := range s.machines {
