@@ -20,7 +20,7 @@ import (
 const (
 	methodHello    = 0 // nothing
 	methodMessage  = 1 // a raft.Message (message.go)
-	methodFragment = 2 // serial number ‖ size ‖ offset ‖ bytes: a part of a long raft.Message (peer_fragment.go)
+	methodFragment = 2 // serial number ‖ size ‖ offset ‖ bytes: a part of a long message with its method (peer_fragment.go)
 	methodReceipt  = 3 // serial number ‖ how many bytes of that message have arrived
 	methodRelay    = 4 // see relay.go
 	methodRelayed  = 5
@@ -34,6 +34,7 @@ type peer struct {
 	// Log.mu guards these.
 	contact
 	incoming incoming
+	passing  []parcel   // from a leader, until the next round; see relay.go
 	stored   raft.Index // by its last acknowledgement
 	holds    holding
 	flags    wire.Flags // of its last message
@@ -64,6 +65,10 @@ func (p *peer) beginRound() {
 		p.outgoing.abandon()
 	}
 	p.seen, p.owed, p.isHelloOwed = p.contact, receipt{}, false
+	for _, m := range p.passing {
+		p.outgoing.add(m, p.ticks)
+	}
+	p.passing = nil
 }
 
 // sendAll sends the messages of a round, behind all that their receivers are still owed.
@@ -84,9 +89,11 @@ func (l *Log) sendAll(messages []raft.Message) {
 				l.sendMessage(p, m)
 			}
 		}
+	}
+	l.queueForRelays()
+	for _, p := range l.driver.peers {
 		l.sendQueued(p)
 	}
-	l.sendRelayed()
 }
 
 // address begins the body of a message, in the driver's memory.
@@ -99,10 +106,6 @@ func (l *Log) sendMessage(p *peer, m *raft.Message) {
 	if sizeOf(m.Entries) >= preparedFrom*l.o.Limits.Piece {
 		m = l.withReferences(p.id, m)
 	}
-	if len(p.outgoing.queue) > 0 || isLong(m) {
-		p.outgoing.add(m, p.seen.ticks)
-		return
-	}
 	if m.Type == raft.MsgAppend && l.sharesRelay(p) {
 		p.route.queue = append(p.route.queue, relayedAppend{m, mayWait})
 		return
@@ -111,15 +114,8 @@ func (l *Log) sendMessage(p *peer, m *raft.Message) {
 	if m.Type == raft.MsgAppendReply {
 		flags |= l.paceFlags(p)
 	}
-	l.sendWhole(p, m, flags)
-}
-
-func (l *Log) sendWhole(p *peer, m *raft.Message, flags wire.Flags) {
-	body := appendHead(l.address(p), m)
-	for i := range m.Entries {
-		body = append(body, m.Entries[i].Data...)
-	}
-	l.send(p, methodMessage, flags, body)
+	l.driver.head = appendHead(l.driver.head[:0], m)
+	l.sendInOrder(p, parcel{methodMessage, flags, l.driver.head, m.Entries})
 }
 
 // send takes a body that address has begun. A message that the transport refuses is lost, and a tick makes up for it.
@@ -130,58 +126,84 @@ func (l *Log) send(p *peer, method uint8, flags wire.Flags, body []byte) (isSent
 	return l.o.Transport.Send(p.id, &d.message) == nil
 }
 
+// envelope is what a message says of its sender, and of the process for which it is meant.
+type envelope struct {
+	from             ring.NodeID
+	sender, receiver uint64 // editions
+	epoch            ring.Epoch
+	flags            wire.Flags
+	isRelayed        bool
+}
+
 // Receive takes a message of the kind wire.Log, whose clock the node has observed. A turn has to end afterwards.
 func (l *Log) Receive(from ring.NodeID, m *wire.Message) error {
 	in := codec.NewReader(m.Body)
-	sender, receiver, epoch := in.Uint64(), in.Uint64(), m.Epoch
-	isRelayed := m.Method == methodRelayed
-	if isRelayed {
-		from, epoch = ring.NodeID(in.Uint64()), ring.Epoch(in.Uvarint())
-	}
-	p := l.roster.Load().find(from)
-	switch {
-	case in.Failed(), m.Method > methodRelayed:
+	e, body := envelope{from: from, sender: in.Uint64(), receiver: in.Uint64(), epoch: m.Epoch, flags: m.Flags}, in.Rest()
+	if in.Failed() || m.Method > methodRelayed {
 		return errMessage
-	case !l.o.Transport.Reaches(from):
-		return nil
-	case m.Method == methodRelay:
-		return l.passOn(from, sender, m, &in)
-	case l.Status().AwaitsOrigin:
-		return nil
-	case p == nil:
+	}
+	if m.Method >= methodRelay || m.Method == methodMessage && mayHaveEntries(body) {
+		body = bytes.Clone(body) // the tail keeps the entries
+	}
+	relayed, err := l.take(e, m.Method, body)
+	if relayed != nil {
+		err = l.takeRelayed(relayed)
+	}
+	return err
+}
+
+// take is Receive for a body that the log may keep. It returns that of a message with methodRelayed.
+func (l *Log) take(e envelope, method uint8, body []byte) (relayed []byte, err error) {
+	if !l.o.Transport.Reaches(e.from) || l.Status().AwaitsOrigin {
+		return nil, nil
+	}
+	p := l.roster.Load().find(e.from)
+	if p == nil {
 		l.mu.Lock()
-		p = l.meet(from)
+		p = l.meet(e.from)
 		l.mu.Unlock()
 	}
-	rest, isWhole := in.Rest(), m.Method == methodMessage || isRelayed
-	if l.noteSpaceOf(p, m.Flags); isWhole && receiver == l.edition && mayHaveEntries(rest) {
-		rest = bytes.Clone(rest) // the tail keeps them
-	}
+	l.noteSpaceOf(p, e.flags)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.disk.refusesWrite {
-		return nil
+	if l.disk.refusesWrite || !l.hear(p, e) && method != methodRelayed { // that has an envelope of its own
+		return nil, nil
 	}
-	if l.markDue(); isRelayed && sender != p.edition { // it may be late, and of an earlier process
+	switch method {
+	case methodHello:
+		return nil, nil
+	case methodReceipt:
+		return nil, p.takeReceipt(body)
+	case methodFragment:
+		if body, err = p.takeFragment(body); len(body) == 0 {
+			return nil, err
+		}
+		method, body = body[0], body[1:]
+	}
+	switch method {
+	case methodMessage:
+		return nil, l.step(p, body)
+	case methodRelay:
+		return nil, l.passOn(p, body)
+	case methodRelayed:
+		return body, nil
+	}
+	return nil, errMessage
+}
+
+// hear notes a message of a peer, and reports whether it is meant for this process. The caller holds mu.
+func (l *Log) hear(p *peer, e envelope) bool {
+	if l.markDue(); e.isRelayed && e.sender != p.edition { // it may be late, and of an earlier process
 		p.isHelloOwed = true
-		return nil
+		return false
 	}
-	if p.flags, p.epoch, p.heard = m.Flags, epoch, p.heard+1; sender != p.edition {
-		p.edition = sender
+	if p.flags, p.epoch, p.heard = e.flags, e.epoch, p.heard+1; e.sender != p.edition {
+		p.edition = e.sender
 		l.forget(p)
 		l.node.Tick() // asks again what the peer has dropped
 	}
-	switch {
-	case receiver != l.edition:
-		p.isHelloOwed = true
-	case isWhole:
-		return l.step(p, rest)
-	case m.Method == methodFragment:
-		return l.takeFragment(p, rest)
-	case m.Method == methodReceipt:
-		return p.takeReceipt(rest)
-	}
-	return nil
+	p.isHelloOwed = p.isHelloOwed || e.receiver != l.edition
+	return e.receiver == l.edition
 }
 
 // step gives the node an encoded message. The caller holds mu.

@@ -5,7 +5,6 @@ import (
 
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/raft"
-	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/storage"
 	"kvstore/storage/budget"
@@ -24,9 +23,33 @@ const (
 	stalledAfter = 20
 )
 
-func isLong(m *raft.Message) bool {
-	const perTerm, perMembership = 16, 24 + 8*(ring.MaxReplicas+1)
-	return sizeOf(m.Entries)+perTerm*len(m.Terms)+perMembership*len(m.Memberships) > fragmentSize
+// parcel is the body of a message behind its editions: a head, and the data of some entries.
+type parcel struct {
+	method  uint8
+	flags   wire.Flags
+	head    []byte
+	entries []raft.Entry
+}
+
+func (m *parcel) isLong() bool { return len(m.head)+sizeOf(m.entries) > fragmentSize }
+
+// sendInOrder sends a message, or queues it. Its head need not outlive the call.
+func (l *Log) sendInOrder(p *peer, m parcel) {
+	if len(p.outgoing.queue) == 0 && !m.isLong() {
+		l.sendWhole(p, &m)
+		p.outgoing.passed++
+		return
+	}
+	m.head, m.flags = slices.Clone(m.head), m.flags&^wire.Later
+	p.outgoing.add(m, p.seen.ticks)
+}
+
+func (l *Log) sendWhole(p *peer, m *parcel) {
+	body := append(l.address(p), m.head...)
+	for i := range m.entries {
+		body = append(body, m.entries[i].Data...)
+	}
+	l.send(p, m.method, m.flags, body)
 }
 
 // receipt says how many bytes of a long message have arrived.
@@ -34,32 +57,37 @@ type receipt struct{ serial, bytes uint64 }
 
 // outgoing is the messages for a peer that begin with a long one.
 type outgoing struct {
-	queue []raft.Message
+	queue []parcel
 	// serial numbers the first message, once it has begun. unsent is then the rest of its size bytes.
 	serial              uint64
 	unsent              [][]byte
 	size, sent, arrived uint64
 	// movedAt is the tick of the last progress.
 	movedAt uint64
+	// passed counts the messages that were sent or dropped.
+	passed uint64
 }
 
-func (o *outgoing) add(m *raft.Message, tick uint64) {
+// nextNumber returns what passed will be after the next message.
+func (o *outgoing) nextNumber() uint64 { return o.passed + uint64(len(o.queue)) + 1 }
+
+func (o *outgoing) add(m parcel, tick uint64) {
 	if len(o.queue) == 0 {
 		o.movedAt = tick
 	}
 	if len(o.queue) < maxQueued {
-		o.queue = append(o.queue, *m)
+		o.queue = append(o.queue, m)
 	}
 }
 
-func (o *outgoing) abandon() { *o = outgoing{serial: o.serial} }
+func (o *outgoing) abandon() { *o = outgoing{serial: o.serial, passed: o.nextNumber()} }
 
 // begin makes the first message the one whose fragments are sent.
 func (o *outgoing) begin() {
 	m := &o.queue[0]
-	o.serial, o.unsent, o.size, o.sent, o.arrived = o.serial+1, [][]byte{appendHead(nil, m)}, 0, 0, 0
-	for i := range m.Entries {
-		o.unsent = append(o.unsent, m.Entries[i].Data)
+	o.serial, o.unsent, o.size, o.sent, o.arrived = o.serial+1, [][]byte{{m.method}, m.head}, 0, 0, 0
+	for i := range m.entries {
+		o.unsent = append(o.unsent, m.entries[i].Data)
 	}
 	for _, part := range o.unsent {
 		o.size += uint64(len(part))
@@ -87,9 +115,9 @@ func (l *Log) sendQueued(p *peer) {
 	if r := p.seen.receipt; r.serial == o.serial && r.bytes > o.arrived {
 		o.arrived, o.movedAt = min(r.bytes, o.sent), p.seen.ticks
 	}
-	for ; len(o.queue) > 0; o.queue = slices.Delete(o.queue, 0, 1) {
-		if !isLong(&o.queue[0]) {
-			l.sendWhole(p, &o.queue[0], 0)
+	for ; len(o.queue) > 0; o.queue, o.passed = slices.Delete(o.queue, 0, 1), o.passed+1 {
+		if !o.queue[0].isLong() {
+			l.sendWhole(p, &o.queue[0])
 			continue
 		}
 		if len(o.unsent) == 0 {
@@ -155,15 +183,14 @@ func (m *incoming) add(f fragment) (whole []byte) {
 	return whole
 }
 
-// takeFragment gives the node a message that is whole, and otherwise owes a receipt. The caller holds mu.
-func (l *Log) takeFragment(p *peer, body []byte) error {
+// takeFragment returns a message that is whole, and otherwise owes a receipt. The caller holds Log.mu.
+func (p *peer) takeFragment(body []byte) (whole []byte, _ error) {
 	f, err := parseFragment(body)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if whole := p.incoming.add(f); whole != nil {
-		return l.step(p, whole)
+	if whole = p.incoming.add(f); whole == nil {
+		p.owed = receipt{p.incoming.serial, uint64(len(p.incoming.arrived))}
 	}
-	p.owed = receipt{p.incoming.serial, uint64(len(p.incoming.arrived))}
-	return nil
+	return whole, nil
 }

@@ -5,8 +5,10 @@ import (
 	"encoding/binary"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/raft"
 	"kvstore/cluster/ring"
 )
@@ -16,7 +18,9 @@ import (
 //
 // The rules of the log know nothing of that. A replica that lacks the pieces drops the message, and gets the whole entry with the next one.
 //
-//	question   askPrepare ‖ partition (2, big endian) ‖ id ‖ size ‖ the bytes that no disk gets ‖ offset ‖ bytes; numbers are uvarints
+//	question   askPrepare ‖ partition (2, big endian) ‖ count ‖ further replicas ‖ piece; numbers are uvarints
+//	piece      id ‖ size ‖ the bytes that no disk gets ‖ offset ‖ bytes
+//	answer     those of the further replicas that have taken the piece from the receiver, so that it crosses to a data centre once
 //	reference  formPrepared ‖ id (8, big endian), in place of the data of an entry
 
 const (
@@ -41,9 +45,9 @@ func (r *Run) Prepare(s *Signatures, payload []byte) {
 	ctx, cancel := context.WithCancel(l.o.Work.Context())
 	defer cancel()
 	peers, began := l.named(), time.Now()
-	done, running := make(chan bool, len(peers)), 0
-	for _, to := range peers {
-		if l.o.Transport.Reaches(to.id) && l.o.Work.TryGo(func() { done <- l.sendPieces(ctx, to.id, p) }) {
+	done, running := make(chan int, len(peers)), 0
+	for _, group := range l.byDistantCentre(peers) {
+		if l.o.Work.TryGo(func() { done <- l.sendPieces(ctx, group, p) }) {
 			running++
 		}
 	}
@@ -53,38 +57,93 @@ func (r *Run) Prepare(s *Signatures, payload []byte) {
 		}
 	}
 	for lacking := (len(peers) + 1) / 2; running > 0; running-- {
-		if isDone := <-done; !isDone {
-			continue
-		}
-		if lacking--; lacking == 0 {
+		holders := <-done
+		if lacking -= holders; lacking <= 0 && lacking+holders > 0 {
 			grace := time.AfterFunc(time.Since(began)/2, cancel)
 			defer grace.Stop()
 		}
 	}
 }
 
-// sendPieces brings a prepared entry to a peer, and reports whether it has.
-func (l *Log) sendPieces(ctx context.Context, to ring.NodeID, p *prepared) bool {
-	offset, question := 0, []byte(nil)
-	for piece := range slices.Chunk(p.data, l.o.Limits.Piece) {
-		question = appendNumbers(append(question[:0], l.question(askPrepare)...), p.id, uint64(len(p.data)), uint64(p.unlogged), uint64(offset))
-		question, offset = append(question, piece...), offset+len(piece)
-		asking, cancel := context.WithTimeout(ctx, pieceWithin)
-		_, err := l.o.Stores.Ask(asking, to, question)
-		if cancel(); err != nil {
-			return false
+// byDistantCentre returns the peers that can be reached. Those of another data centre form a group, and each other one is alone.
+func (l *Log) byDistantCentre(peers []*peer) (groups [][]ring.NodeID) {
+	centreOf := l.o.Transport.DistantCentre
+	for _, p := range peers {
+		i := slices.IndexFunc(groups, func(g []ring.NodeID) bool { return centreOf(p.id) != "" && centreOf(g[0]) == centreOf(p.id) })
+		switch {
+		case !l.o.Transport.Reaches(p.id):
+		case i < 0:
+			groups = append(groups, []ring.NodeID{p.id})
+		default:
+			groups[i] = append(groups[i], p.id)
 		}
-		l.notePrepared(p, to, offset == len(p.data))
 	}
-	return true
+	return groups
 }
 
-// notePrepared follows each piece that a peer has taken.
-func (l *Log) notePrepared(p *prepared, at ring.NodeID, isLast bool) {
+// sendPieces brings a prepared entry to some peers by way of the first, and returns how many have it.
+func (l *Log) sendPieces(ctx context.Context, to []ring.NodeID, p *prepared) (holders int) {
+	offset, question := 0, []byte(nil)
+	for piece := range slices.Chunk(p.data, l.o.Limits.Piece) {
+		question = appendNodes(append(question[:0], l.question(askPrepare)...), to[1:])
+		question = appendNumbers(question, p.id, uint64(len(p.data)), uint64(p.unlogged), uint64(offset))
+		question, offset = append(question, piece...), offset+len(piece)
+		asking, cancel := context.WithTimeout(ctx, pieceWithin)
+		answer, err := l.o.Stores.Ask(asking, to[0], question)
+		if cancel(); err != nil {
+			return 0
+		}
+		to = append(to[:1], readNodes(new(codec.NewReader(answer)))...)
+		l.notePrepared(p, to, offset == len(p.data))
+	}
+	return len(to)
+}
+
+func appendNodes(dst []byte, ids []ring.NodeID) []byte {
+	dst = appendNumbers(dst, uint64(len(ids)))
+	for _, id := range ids {
+		dst = appendNumbers(dst, uint64(id))
+	}
+	return dst
+}
+
+func readNodes(in *codec.Reader) (ids []ring.NodeID) {
+	for range readAtMost(in, ring.MaxReplicas) {
+		ids = append(ids, ring.NodeID(in.Uvarint()))
+	}
+	return ids
+}
+
+// servePiece answers askPrepare.
+func (l *Log) servePiece(ctx context.Context, in *codec.Reader) (answer []byte, err error) {
+	further, piece := readNodes(in), in.Rest()
+	if in.Failed() {
+		return nil, errMessage
+	}
+	ctx, cancel := context.WithTimeout(ctx, pieceWithin/2) // the leader still waits for the answer then
+	defer cancel()
+	var asks sync.WaitGroup
+	if len(further) > 0 {
+		question := append(appendNodes(l.question(askPrepare), nil), piece...)
+		for i, to := range further {
+			asks.Go(func() {
+				if _, err := l.o.Stores.Ask(ctx, to, question); err != nil {
+					further[i] = 0
+				}
+			})
+		}
+	}
+	err = l.takePiece(piece)
+	asks.Wait()
+	return appendNodes(nil, slices.DeleteFunc(further, func(id ring.NodeID) bool { return id == 0 })), err
+}
+
+// notePrepared follows each piece that some peers have taken.
+func (l *Log) notePrepared(p *prepared, at []ring.NodeID, isLast bool) {
 	l.prepared.mu.Lock()
 	defer l.prepared.mu.Unlock()
 	if p.usedAt = time.Now(); isLast {
-		p.holders = append(p.holders, at)
+		p.holders = append(p.holders, at...)
 	}
 }
 

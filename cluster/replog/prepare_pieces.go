@@ -109,10 +109,11 @@ func (s *Set) takePieceStream() (stream uint16, ok bool) {
 	return 0, false
 }
 
-// servePiece answers askPrepare.
-func (l *Log) servePiece(in *codec.Reader) error {
-	id, size := in.Uvarint(), int(readAtMost(in, maxEntry+maxEntryHead))
-	unlogged, offset := int(readAtMost(in, uint64(size))), int(readAtMost(in, uint64(size)))
+// takePiece brings the piece of a question to the disk.
+func (l *Log) takePiece(encoded []byte) error {
+	in := codec.NewReader(encoded)
+	id, size := in.Uvarint(), int(readAtMost(&in, maxEntry+maxEntryHead))
+	unlogged, offset := int(readAtMost(&in, uint64(size))), int(readAtMost(&in, uint64(size)))
 	piece := in.Rest()
 	if in.Failed() || len(piece) == 0 || len(piece) > size-offset {
 		return errMessage

@@ -13,8 +13,8 @@ import (
 // An entry crosses to another data centre once. The leader sends all its appends for the replicas there to one of them, the relay,
 // which passes them on in their order. Each replica answers the leader itself. One that does not gets its messages directly for a while.
 //
-//	methodRelay    count ‖ (id ‖ edition ‖ size ‖ the head of its message) for each receiver ‖ the data of their common entries
-//	methodRelayed  the leader's id ‖ its epoch ‖ the message; the editions in front are those of the leader and the receiver
+//	methodRelay    count ‖ (id ‖ edition ‖ size ‖ the head of its message) for each receiver, the relay last ‖ the data of their common entries
+//	methodRelayed  the leader's id ‖ its edition ‖ that of the receiver ‖ the leader's epoch ‖ its flags ‖ the message
 //
 // Ids and editions have 8 bytes, big endian. The other numbers are uvarints.
 
@@ -30,6 +30,9 @@ type route struct {
 	// askedAt is the tick of the first message that needs an answer since contact.heard was last this one, or 0.
 	askedAt, heard uint64
 	directUntil    uint64
+	// That tick follows the present one until the relay's outgoing.passed has reached leavesAt.
+	relay    *peer
+	leavesAt uint64
 	// queue has the appends of this round for its relay.
 	queue []relayedAppend
 }
@@ -45,6 +48,9 @@ func (l *Log) isSilent(p *peer) bool {
 	if r.heard != p.seen.heard {
 		r.askedAt, r.heard = 0, p.seen.heard
 	}
+	if r.askedAt != 0 && r.relay != p && r.relay.outgoing.passed < r.leavesAt {
+		r.askedAt = max(p.seen.ticks, 1)
+	}
 	return r.askedAt != 0 && p.seen.ticks-r.askedAt > silentAfter+uint64(2*l.o.Transport.Distance(p.id)/tickEvery)
 }
 
@@ -59,8 +65,8 @@ func (l *Log) sharesRelay(p *peer) bool {
 	return p.seen.ticks >= p.route.directUntil
 }
 
-// sendRelayed sends the appends that wait in the routes.
-func (l *Log) sendRelayed() {
+// queueForRelays passes on the appends that wait in the routes.
+func (l *Log) queueForRelays() {
 	d := &l.driver
 	for _, p := range d.peers {
 		if len(p.route.queue) == 0 {
@@ -86,36 +92,45 @@ func (l *Log) sendRelayed() {
 
 // sendThrough sends an append to the first peer of a group, with the next one of each other peer that has the same entries.
 func (l *Log) sendThrough(group []*peer, m relayedAppend) {
-	isAlike := func(p *peer) bool {
-		return len(p.route.queue) > 0 && len(p.route.queue[0].Entries) == len(m.Entries) && p.route.queue[0].Prev == m.Prev
-	}
+	isAlike := func(p *peer) bool { return len(p.route.queue) > 0 && p.route.queue[0].hasEntriesOf(m.Message) }
 	count, mayWait := 0, true
 	for _, p := range group {
 		count += int(bit(isAlike(p), 1))
 	}
-	body := appendNumbers(l.address(group[0]), uint64(count))
-	for _, p := range group {
+	d := &l.driver
+	d.heads = appendNumbers(d.heads[:0], uint64(count))
+	for _, p := range slices.Backward(group) {
 		if !isAlike(p) {
 			continue
 		}
-		next := p.route.queue[0]
-		if p.route.queue = slices.Delete(p.route.queue, 0, 1); p.route.askedAt == 0 && (next.WantsReply || len(next.Entries) > 0) {
-			p.route.askedAt = max(p.seen.ticks, 1)
+		r, next := &p.route, p.route.queue[0]
+		if r.queue = slices.Delete(r.queue, 0, 1); r.askedAt == 0 && (next.WantsReply || len(next.Entries) > 0) {
+			r.askedAt, r.relay, r.leavesAt = max(p.seen.ticks, 1), group[0], group[0].outgoing.nextNumber()
 		}
-		l.driver.head = appendHead(l.driver.head[:0], next.Message)
-		body = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(body, uint64(p.id)), p.seen.edition)
-		body, mayWait = appendSized(body, l.driver.head), mayWait && next.mayWait
+		d.head = appendHead(d.head[:0], next.Message)
+		d.heads = appendSized(appendWords(d.heads, uint64(p.id), p.seen.edition), d.head)
+		mayWait = mayWait && next.mayWait
 	}
-	for i := range m.Entries {
-		body = append(body, m.Entries[i].Data...)
-	}
-	l.send(group[0], methodRelay, wire.Flags(bit(mayWait, byte(wire.Later))), body)
+	l.sendInOrder(group[0], parcel{methodRelay, wire.Flags(bit(mayWait, byte(wire.Later))), d.heads, m.Entries})
 }
 
-// passOn takes a message with methodRelay.
-func (l *Log) passOn(leader ring.NodeID, edition uint64, m *wire.Message, in *codec.Reader) error {
-	count := readAtMost(in, ring.MaxReplicas+1)
-	receivers := *in
+// hasEntriesOf reports whether two appends of one round have the same entries, and the same ones as references.
+func (a relayedAppend) hasEntriesOf(b *raft.Message) bool {
+	return a.Prev == b.Prev && slices.EqualFunc(a.Entries, b.Entries, func(x, y raft.Entry) bool { return len(x.Data) == len(y.Data) })
+}
+
+func appendWords(dst []byte, words ...uint64) []byte {
+	for _, word := range words {
+		dst = binary.BigEndian.AppendUint64(dst, word)
+	}
+	return dst
+}
+
+// passOn takes a message with methodRelay. The caller holds mu.
+func (l *Log) passOn(leader *peer, body []byte) error {
+	in := codec.NewReader(body)
+	count := readAtMost(&in, ring.MaxReplicas+1)
+	receivers := in
 	for range count {
 		in.Take(2 * 8)
 		in.Bytes()
@@ -124,19 +139,30 @@ func (l *Log) passOn(leader ring.NodeID, edition uint64, m *wire.Message, in *co
 	if in.Failed() {
 		return errMessage
 	}
-	var failure error
-	for range count {
-		to, receiver, head := ring.NodeID(receivers.Uint64()), receivers.Uint64(), receivers.Bytes()
-		next := wire.Message{Kind: wire.Log, ID: m.ID, Method: methodMessage, Flags: m.Flags &^ wire.Later, Epoch: m.Epoch, Now: m.Now}
-		body := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(make([]byte, 0, 64+len(head)+len(data)), edition), receiver)
-		if to != l.o.Self {
-			next.Method, body = methodRelayed, appendNumbers(binary.BigEndian.AppendUint64(body, uint64(leader)), uint64(m.Epoch))
-		}
-		if next.Body = append(append(body, head...), data...); to == l.o.Self {
-			failure = l.Receive(leader, &next)
-		} else if l.o.Transport.Reaches(to) {
-			_ = l.o.Transport.Send(to, &next) // the leader notices the loss
+	for left := count; left > 0; left-- {
+		to, edition, head := ring.NodeID(receivers.Uint64()), receivers.Uint64(), receivers.Bytes()
+		switch {
+		case to == l.o.Self && left == 1:
+			return l.step(leader, body[len(body)-len(data)-len(head):])
+		case to == l.o.Self:
+			return errMessage
+		case l.o.Transport.Reaches(to):
+			front := appendNumbers(appendWords(nil, uint64(leader.id), leader.edition, edition), uint64(leader.epoch), uint64(leader.flags))
+			if p := l.meet(to); len(p.passing) < maxQueued { // the leader notices a loss
+				p.passing = append(p.passing, parcel{method: methodRelayed, head: append(front, head...), entries: []raft.Entry{{Data: data}}})
+			}
 		}
 	}
-	return failure
+	return nil
+}
+
+// takeRelayed takes a message with methodRelayed.
+func (l *Log) takeRelayed(body []byte) error {
+	in := codec.NewReader(body)
+	e := envelope{ring.NodeID(in.Uint64()), in.Uint64(), in.Uint64(), ring.Epoch(in.Uvarint()), wire.Flags(in.Uvarint()), true}
+	if in.Failed() || e.from == l.o.Self {
+		return errMessage
+	}
+	_, err := l.take(e, methodMessage, in.Rest())
+	return err
 }

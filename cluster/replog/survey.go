@@ -30,7 +30,7 @@ const (
 const surveyWithin = time.Second
 
 // Serve answers the question of another replica's Stores.Ask.
-func (s *Set) Serve(_ context.Context, _ ring.NodeID, question []byte) (answer []byte, err error) {
+func (s *Set) Serve(ctx context.Context, _ ring.NodeID, question []byte) (answer []byte, err error) {
 	in := codec.NewReader(question)
 	kind, l := in.Byte(), s.Of(ring.Partition(in.Uint16()))
 	switch {
@@ -39,7 +39,7 @@ func (s *Set) Serve(_ context.Context, _ ring.NodeID, question []byte) (answer [
 	case l.Status().AwaitsOrigin:
 		return nil, errNoSources
 	case kind == askPrepare:
-		return nil, l.servePiece(&in)
+		return l.servePiece(ctx, &in)
 	case kind == askMissed:
 		return l.serveMissed(&in)
 	}

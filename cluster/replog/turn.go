@@ -26,7 +26,8 @@ type driver struct {
 	spent     vclock.Term
 	message   wire.Message // memory for the next one, and encoded for its body
 	encoded   []byte
-	head      []byte // memory for relayed appends, and group for their peers
+	head      []byte // memory for that of a message, heads for those that go to a relay, and group for their peers
+	heads     []byte
 	group     []*peer
 	hadHole   bool
 	// awaitsRetry says that the engine has refused ready.Write, and that no tick has come since.

@@ -134,7 +134,7 @@ func TestReadsOfKeysThatTheNodeLeadsShareAStep(t *testing.T) {
 		}
 		s.l = s.listen(0)
 		s.expect(times(100, 0, "exists other# -> 0")...) // a new connection has few commands under way
-		s.transactionsOf(8, 8) // so the node is busy
+		s.transactionsOf(8, 8)                           // so the node is busy
 		before, began := s.countTransactions(), time.Now()
 		s.expect(rows...)
 		if took, programs := time.Since(began), s.countTransactions()-before; took > 10*time.Millisecond || programs > 0 {

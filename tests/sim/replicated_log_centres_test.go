@@ -2,8 +2,11 @@ package sim
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
 	"kvstore/tests/need"
@@ -40,6 +43,29 @@ func TestLagCountsTheEntriesOfLogs(t *testing.T) {
 			}
 		}, func(c *Config) { c.Centres, c.PerCentre, c.Partitions, c.LogTail = 3, 1, 1, tail })
 	}
+}
+
+// Short and long entries are under way together. The longest are prepared.
+func TestEntriesOfAllSizesCrossOnce(t *testing.T) {
+	need.Long(t)
+	runLine(t, func(c *Config) {
+		c.StrictOnly, c.Mode, c.Partitions, c.Preferred, c.LogPiece = true, op.Strict, 1, []int{0}, 256<<10
+	}, func(l *line) {
+		l.write(0, op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Strict}, 1)
+		crossed, written, replies := 0, 0, 0
+		l.across(func(a, b int) { crossed -= l.net.Bytes(a, b) })
+		for i := range 24 {
+			key, size := fmt.Sprint("mixed", i), []int{100, 300_000, 20_000, 300_000, 100, 1_100_000}[i%6]
+			l.keys, written = append(l.keys, key), written+size
+			l.listen(0).post(func(redcon.RESP) { replies++ }, []string{"SET", key, strings.Repeat("v", size)})
+			l.runFor(5 * time.Millisecond)
+		}
+		l.runFor(3 * time.Second)
+		l.across(func(a, b int) { crossed += l.net.Bytes(a, b) })
+		if lacking := l.lacking(0, 1, 2, 3, 4, 5); 10*crossed > 12*written || lacking > 0 || replies != 24 {
+			t.Errorf("%d bytes have crossed for %d, %d copies are missing, and %d writes have replies", crossed, written, lacking, replies)
+		}
+	})
 }
 
 // Machine 0 leads. Each write needs a replica in the other data centre, whichever of those is in trouble.
