@@ -113,6 +113,11 @@ func (n *Node) checkFollowerRead(r *Read, touched Index) bool {
 	return true
 }
 
+// AwaitsReadIndex reports whether the leader has yet to answer a follower's read.
+func (n *Node) AwaitsReadIndex(r Read) bool {
+	return r.term == n.state.Term && n.upstream != nil && n.upstream.reads.answered < r.round
+}
+
 // askReadIndex asks the leader for the waiting reads, unless a question is under way.
 func (n *Node) askReadIndex() {
 	if r := &n.upstream.reads; r.wanted > r.asked && r.answered == r.asked {

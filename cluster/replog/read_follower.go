@@ -48,6 +48,16 @@ func (l *Log) BeginKeyRead(t ring.Token, partitions int) (Mark, error) {
 	return m, err
 }
 
+// AwaitedLeader returns the leader if a mark of BeginKeyRead waits for its answer, and not for this replica. Otherwise it returns 0.
+func (l *Log) AwaitedLeader(m Mark) ring.NodeID {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.disk.refusesWrite || !l.node.AwaitsReadIndex(m.read) {
+		return 0
+	}
+	return l.node.Leader()
+}
+
 // KnownWrites returns a mark that is Done once the store has each write of a key whose reply this node may have passed on. It is
 // never Void, and zero if there is nothing to wait for. The applier does not rest beside such reads. A turn has to end afterwards.
 func (l *Log) KnownWrites(t ring.Token) Mark {

@@ -24,7 +24,7 @@ func (o Operator) Double(ctx context.Context, partitions int) (admin.Changed, er
 }
 
 // costOfFourNodes is the note on the first division. Its figure is that of "MULTI without a hash tag" in the benchmark capacity.
-const costOfFourNodes = "four nodes serve only about a third as many transactions without hash tags as three nodes do; " +
+const costOfFourNodes = "four nodes serve only about a quarter as many transactions without hash tags as three nodes do; " +
 	"if those are much of the load, stay at three nodes, and give them larger disks"
 
 // planGrown is ring.Replan for changes that first double the partitions to q.

@@ -56,3 +56,22 @@ func TestReadersOfABusyKeyTakeOneRoundTrip(t *testing.T) {
 		}
 	})
 }
+
+// A leader under load answers late. Reads that went to it as queries would add to that load.
+func TestFollowerWaitsForALeaderThatIsOnlySlow(t *testing.T) {
+	inSeriesScene(t, func(*Config) {}, func(s manyKeys) {
+		s.net.Steady(time.Millisecond)
+		s.expect("set k v -> OK")
+		s.runFor(time.Minute)
+		list := s.preferenceList("k")
+		s.l = s.listen(list[1])
+		s.net.Pause(list[0])
+		s.loop.after(90*time.Millisecond, func() { s.net.Resume(list[0]) })
+		s.expect("get k -> v")
+		for _, m := range s.machines {
+			if n := m.up().Coordination.Metrics.StrictLeaderReads.Load(); n > 0 {
+				t.Errorf("%s counts %d reads at the leader", m.name(), n)
+			}
+		}
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/internal/judge"
 	"kvstore/cluster/flush"
+	"kvstore/cluster/liveness"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
@@ -31,6 +32,8 @@ type followerRead struct {
 	key     replica.Key
 	args    [][]byte
 	mem     []byte
+	mark    replog.Mark
+	until   time.Duration // the uptime from which it waits for no leader
 	// stored is the version that the store had at first, if hasStored is set; see op.Sight.WasCurrent.
 	stored    vclock.Dot
 	hasStored bool
@@ -63,11 +66,17 @@ func (c *Coordinator) ReadAtFollower(v *quorum.View, r *op.Request) (hasBegun bo
 		c.node.Refuse(r, op.ErrOverloaded)
 		return true
 	}
-	c.node.Timers.Set(id, inflight.WakeDeadline, Lag(v))
+	f.mark, f.until = mark, c.node.Uptime()+c.node.Timeout(r)/2
+	f.await(id, Lag(v))
+	return true
+}
+
+func (f *followerRead) await(id uint64, atMost time.Duration) {
+	log, mark := f.log.Load(), f.mark
+	f.c.node.Timers.Set(id, inflight.WakeDeadline, atMost)
 	if outcome := log.Await(mark, f, id); outcome != replog.Pending {
 		f.Decided(id, outcome)
 	}
-	return true
 }
 
 // peek notes the version in the store, which is committed. If it is still there after the read index, it is the current one now.
@@ -98,18 +107,36 @@ func (f *followerRead) Decided(id uint64, o replog.Outcome) {
 	r.Done.Complete(r)
 }
 
-// Wake implements inflight.Waiter: this follower lags, or its leader is silent.
-func (f *followerRead) Wake(id uint64, _ inflight.Reason) {
-	if f.c.node.Waiters.Remove(id) {
-		f.log.Load().Abandon(f, id)
-		f.query(false)
+// Wake implements inflight.Waiter. The read becomes a query if this follower lags, or if its leader is silent. A leader that is
+// only slow would get more work from that.
+func (f *followerRead) Wake(id uint64, why inflight.Reason) {
+	node := f.c.node
+	if !node.Waiters.Remove(id) {
+		return
 	}
+	f.log.Load().Abandon(f, id)
+	if why == inflight.WakeDeadline && f.mayGoOn() {
+		if id, ok := node.Waiters.AddBegun(f, len(f.mem)); ok {
+			f.await(id, lagsAfter)
+			return
+		}
+	}
+	f.query(false)
+}
+
+// mayGoOn reports whether the read waits for a leader that is heard, or has no need to wait any more.
+func (f *followerRead) mayGoOn() bool {
+	node, log := f.c.node, f.log.Load()
+	if leader := log.AwaitedLeader(f.mark); leader != 0 {
+		return node.NoteOverdue(leader) >= liveness.Heard && node.Uptime() < f.until
+	}
+	return log.Check(f.mark) == replog.Done
 }
 
 // Lost implements inflight.Waiter. The read may be free by now.
 func (f *followerRead) Lost(id uint64, node ring.NodeID) {
 	if f.log.Load().Status().Leader == node {
-		f.Wake(id, inflight.WakeDeadline)
+		f.Wake(id, inflight.WakeRing)
 	}
 }
 
