@@ -146,9 +146,9 @@ func (c *Coordinator) Forward(v *quorum.View, r *op.Request) {
 	}
 	r.More = nil
 	c.node.CountRead(r)
-	c.writes.StartQuery(r, queryOf(replica.Key{Token: ring.TokenOf(r.DB, r.Key), DB: r.DB, Name: r.Key}, r.Args))
+	c.writes.StartQuery(r, queryOf(replica.Key{Token: ring.TokenOf(r.DB, r.Key), DB: r.DB, Name: r.Key}, r.Args, false))
 }
 
-func queryOf(key replica.Key, args [][]byte) reads.Query {
-	return reads.Query{Key: key, Args: args, Strict: true, Pending: true, Large: true}
+func queryOf(key replica.Key, args [][]byte, isCurrent bool) reads.Query {
+	return reads.Query{Key: key, Args: args, Strict: true, Pending: true, Large: true, IsCurrent: isCurrent}
 }

@@ -146,9 +146,7 @@ func (*followerRead) Receive(uint64, ring.NodeID, *wire.Message) {}
 // query goes on with a read that may wait. isCurrent lets it try this node's store first.
 func (f *followerRead) query(isCurrent bool) {
 	if !declines(f.request) {
-		q := queryOf(f.key, f.args)
-		q.IsCurrent = isCurrent
-		f.c.writes.StartQuery(f.request, q)
+		f.c.writes.StartQuery(f.request, queryOf(f.key, f.args, isCurrent))
 	}
 	f.free()
 }

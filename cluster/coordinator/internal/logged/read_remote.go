@@ -103,7 +103,7 @@ func (f *remoteRead) Lost(id uint64, node ring.NodeID) {
 }
 
 func (f *remoteRead) query() {
-	f.c.writes.StartQuery(f.request, queryOf(f.key, f.args))
+	f.c.writes.StartQuery(f.request, queryOf(f.key, f.args, false))
 	f.free()
 }
 
