@@ -142,7 +142,7 @@ func (d *DB) applyWithStreams(m *memoryTable, op wal.Op) (wal.Op, error) {
 		return d.streams.Resolve(op)
 	}
 	m.entryBytes += int64(len(op.Value)) + wal.EntryOverhead
-	if op.Kind != wal.OpEntry && op.Kind != wal.OpJoin || len(d.admitted) == 0 {
+	if !op.Kind.AppendsEntry() || len(d.admitted) == 0 {
 		return op, d.streams.Apply(op)
 	}
 	payload := d.admitted[0]

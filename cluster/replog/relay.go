@@ -30,7 +30,7 @@ type route struct {
 	// askedAt is the tick of the first message that needs an answer since contact.heard was last this one, or 0.
 	askedAt, heard uint64
 	directUntil    uint64
-	// That tick follows the present one until the relay's outgoing.passed has reached leavesAt.
+	// That message waits for the relay until its outgoing.passed is leavesAt. The time until then is not the peer's silence.
 	relay    *peer
 	leavesAt uint64
 	// queue has the appends of this round for its relay.

@@ -37,7 +37,7 @@ func (s *streamRewriter) note(op wal.Op) {
 		return
 	}
 	switch at, ok := op.Position(); {
-	case ok && (op.Kind == wal.OpEntry || op.Kind == wal.OpJoin):
+	case ok && op.Kind.AppendsEntry():
 		if restart(s.read, at.Stream, at.Index-1); s.read.Apply(op) != nil { // its pieces are lost
 			restart(s.read, at.Stream, at.Index)
 		}

@@ -8,7 +8,7 @@ import (
 // The Key of OpEntry, OpCut, OpRestart, OpApplied and OpJoin is a Position. The Value of OpSetFrom and OpSetFromSum is a
 // Span, and that of OpJoin is Pieces. All their numbers are uvarints:
 //
-//	position  stream | index | term, which is 0 except in OpEntry
+//	position  stream | index | term, which is 0 except in OpEntry and OpJoin
 //	span      stream | index | offset | length
 //	pieces    stream | length
 //
@@ -69,6 +69,9 @@ func AppendStreamOp(dst []byte, kind OpKind, at Position, payload []byte) []byte
 func (op *Op) IsOnStream() bool {
 	return op.Kind >= OpEntry && op.Kind <= OpApplied || op.Kind >= OpCutAll
 }
+
+// AppendsEntry reports whether the operation adds an entry to a stream.
+func (k OpKind) AppendsEntry() bool { return k == OpEntry || k == OpJoin }
 
 // IsSetFrom reports whether Value is a Span.
 func (op *Op) IsSetFrom() bool { return op.Kind == OpSetFrom || op.Kind == OpSetFromSum }

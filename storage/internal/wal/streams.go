@@ -103,7 +103,7 @@ func (s Stream) bounds() bounds { return bounds{s.Applied, s.Last()} }
 func (b bounds) after(kind OpKind, at Position) (bounds, error) {
 	isWithin := b.applied <= at.Index && at.Index <= b.last
 	switch {
-	case (kind == OpEntry || kind == OpJoin) && at.Index == b.last+1, kind == OpCut && isWithin:
+	case kind.AppendsEntry() && at.Index == b.last+1, kind == OpCut && isWithin:
 		return bounds{b.applied, at.Index}, nil
 	case kind == OpApplied && isWithin:
 		return bounds{at.Index, b.last}, nil
