@@ -29,7 +29,7 @@ func defaultsOf(p profile.Profile) []string {
 	case profile.Redis:
 		return []string{"strict", "true", "single", "cluster", "proxy", "true", "auto"}
 	case profile.RedisCluster:
-		return []string{"strict", "true", "cluster", "cluster", "redirect", "false", "256"}
+		return []string{"strict", "true", "cluster", "cluster", "redirect", "false", "auto"}
 	case profile.UpgradedRedis:
 		return []string{"strict", "true", "single", "node", "proxy", "true", "auto"}
 	case profile.MovedToRedis:

@@ -11,7 +11,7 @@ import (
 const (
 	asDynamo       = "sloppy false cluster node proxy false 256"
 	asOneRedis     = "strict true single cluster proxy true auto"
-	asRedisCluster = "strict true cluster cluster redirect false 256"
+	asRedisCluster = "strict true cluster cluster redirect false auto"
 	asRedisOf090   = "strict true single node proxy true auto"
 	asMoved        = "strict true cluster node proxy false 256"
 )

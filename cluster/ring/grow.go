@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+
+	"kvstore/config/profile"
 )
 
 // The partitions of a ring with Follows follow its nodes. A strict transaction pays for each partition that it
@@ -26,9 +28,24 @@ func (Outgrown) Unwrap() error { return ErrOutgrown }
 // would add more than a third to the load of the member that takes it.
 const leastShare = 3
 
+// Clients of a Redis Cluster spread their load by the masters, so each member gets shardsPerMember partitions to lead. The number
+// is small, because only the writes of one partition share their messages. A small cluster has those for leastMasters.
+const shardsPerMember, leastMasters = 2, 4
+
+// hasShards reports whether q partitions give each member enough to lead.
+func (r *Ring) hasShards(q int) bool {
+	masters := 0
+	for i := range r.Members {
+		if r.Members[i].holds() {
+			masters++
+		}
+	}
+	return r.Profile != profile.RedisCluster || q >= shardsPerMember*max(masters, leastMasters)
+}
+
 // evenPartitions returns the least number of partitions, from q on, that gives the members of r even shares.
 func (r *Ring) evenPartitions(q int) int {
-	for q < MaxPartitions && !r.isEvenWith(q) {
+	for q < MaxPartitions && (!r.isEvenWith(q) || !r.hasShards(q)) {
 		q *= 2
 	}
 	return q

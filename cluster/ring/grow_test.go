@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 	"testing"
+
+	"kvstore/config/profile"
 )
 
 var following = Options{Follows: true, OnePrimary: true}
@@ -32,6 +34,23 @@ func TestFollowingRingBeginsWithOnePartition(t *testing.T) {
 		if m, _ := r.Sparse(); m != nil {
 			t.Errorf("%s has too few of %d partitions", m.Name, r.Q)
 		}
+	}
+}
+
+func TestShardedRingGivesEachMemberPartitionsToLead(t *testing.T) {
+	for size, want := range map[int]int{1: 8, 3: 8, 4: 8, 5: 16, 9: 32} {
+		r, _ := mustBuild(t, nil, cluster(size, 1), Options{Follows: true, Profile: profile.RedisCluster})
+		led := make(map[NodeID]int)
+		for p := range Partition(r.Q) {
+			led[r.Replicas(p)[0]]++
+		}
+		if r.Q != want || len(led) != size {
+			t.Errorf("%d members have %d partitions, and %d of them lead some; want %d", size, r.Q, len(led), want)
+		}
+	}
+	four := founded(t, 4, Options{Follows: true, Profile: profile.RedisCluster})
+	if _, err := Join(four, cluster(5, 1)[4], true); err != (Outgrown{16}) {
+		t.Errorf("a fifth member: %v", err)
 	}
 }
 
