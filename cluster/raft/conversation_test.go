@@ -157,7 +157,7 @@ func (c *conversation) act(m *machine, verb string, args []string) {
 	case "campaign":
 		m.Campaign()
 	case "tick":
-		m.Tick()
+		m.Repeat()
 	case "flush":
 		m.flush()
 	case "apply":

@@ -175,7 +175,8 @@ func (n *Node) fetchOrLead() {
 // serveFetch sends a candidate what a leader would. A replica that has lost its log since its vote sends nothing.
 func (n *Node) serveFetch(m *Message) {
 	if n.log.has(m.Prev) {
-		n.sendSuffix(Message{Type: MsgFetchReply, To: m.From, Suffix: n.suffixAfter(n.commonWith(m))})
+		common, mustJump := n.commonWith(m)
+		n.sendSuffix(Message{Type: MsgFetchReply, To: m.From, Suffix: n.suffixAfter(common, mustJump, n.config.MessageSize)})
 	}
 }
 

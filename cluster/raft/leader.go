@@ -44,8 +44,10 @@ type tracking struct {
 	// mustJump says that the tail is of no use to the follower.
 	mustJump   bool
 	isProbeDue bool
-	told       news
-	read       waitingRead
+	// isLate says that the follower has owed an answer at the last tick, and has given none since.
+	isLate bool
+	told   news
+	read   waitingRead
 }
 
 // news is what makes a message worth sending, apart from entries.
@@ -129,7 +131,7 @@ func (n *Node) feedFollowers() {
 			now.stored = n.ownCopy()
 		}
 		for n.hasEntriesFor(f) {
-			n.sendAppend(f, n.suffixAfter(f.next-1, f.mustJump), now)
+			n.sendAppend(f, n.suffixAfter(f.next-1, f.mustJump, n.roomFor(f)), now)
 		}
 		if f.told != now || f.isProbeDue {
 			n.sendAppend(f, Suffix{Prev: n.log.position(f.next - 1)}, now)
@@ -139,8 +141,12 @@ func (n *Node) feedFollowers() {
 }
 
 func (n *Node) hasEntriesFor(f *progress) bool {
-	hasRoom := n.log.offset(f.next-1)-f.windowFrom < n.config.Window
-	return f.mustJump || f.next <= n.log.last() && hasRoom
+	return f.mustJump || f.next <= n.log.last() && n.roomFor(f) > 0
+}
+
+// roomFor returns the bytes of entries that the window of a follower still takes.
+func (n *Node) roomFor(f *progress) int64 {
+	return n.config.Window - (n.log.offset(f.next-1) - f.windowFrom)
 }
 
 func (n *Node) sendAppend(f *progress, s Suffix, now news) {
@@ -152,21 +158,30 @@ func (n *Node) sendAppend(f *progress, s Suffix, now news) {
 }
 
 // probeFollowers asks the followers for an answer that have not confirmed all. A lost message then shows as a rejection.
-func (n *Node) probeFollowers() {
+func (n *Node) probeFollowers(onlyLate bool) {
 	l := n.leadership
 	for i := range l.followers {
 		f := &l.followers[i]
-		lags := f.match < n.log.last() || f.commit < n.commit || f.round < l.rounds.asked
-		f.isProbeDue = lags || f.whole == 0 || !l.isOnTarget // no follower tells of its store by itself
+		lags := n.owesAnswer(f) || f.commit < n.commit
+		f.isProbeDue = f.isProbeDue || lags && (f.isLate || !onlyLate)
+		f.isProbeDue, f.isLate = f.isProbeDue || n.awaitsStoreOf(f), lags
 	}
 }
+
+// owesAnswer reports whether a follower has yet to acknowledge an entry or a round. It does not acknowledge commits by itself.
+func (n *Node) owesAnswer(f *progress) bool {
+	return f.match < n.log.last() || f.round < n.leadership.rounds.asked
+}
+
+// awaitsStoreOf reports whether the leader needs news of a follower's store, of which that tells only when it is asked.
+func (n *Node) awaitsStoreOf(f *progress) bool { return f.whole == 0 || !n.leadership.isOnTarget }
 
 func (n *Node) takeAppendReply(m *Message) {
 	f := n.progressOf(m.From)
 	if f == nil || m.Stored > n.log.last() { // a majority has forgotten this term, and elected a second leader in it
 		return
 	}
-	f.round = max(f.round, m.Round)
+	f.round, f.isLate = max(f.round, m.Round), false
 	// A follower may have committed first. A new leader may also need its word, to apply a base for which that one waits.
 	if n.log.has(m.Commit) {
 		f.commit = max(f.commit, m.Commit.Index)

@@ -172,9 +172,14 @@ func (n *Node) raise(term vclock.Term) bool {
 	return true
 }
 
-// Tick repeats the questions that have no answer yet. The host calls it a few times for each second. A partition whose
-// replicas have nothing to learn sends nothing.
-func (n *Node) Tick() {
+// Tick repeats the questions that have no answer yet. A follower has the time between two ticks for its answer. The host calls Tick a few
+// times for each second, and may do so less often while IsAtRest holds. A partition whose replicas have nothing to learn sends nothing.
+func (n *Node) Tick() { n.repeat(true) }
+
+// Repeat is Tick for a host that knows of a loss. It leaves no time for an answer.
+func (n *Node) Repeat() { n.repeat(false) }
+
+func (n *Node) repeat(onlyLate bool) {
 	switch {
 	case n.state.AwaitsOrigin:
 	case n.state.Standing == Abstains:
@@ -182,10 +187,27 @@ func (n *Node) Tick() {
 	case n.candidacy != nil:
 		n.canvass()
 	case n.leadership != nil:
-		n.probeFollowers()
+		n.probeFollowers(onlyLate)
 	case n.upstream != nil:
 		n.repeatReadIndex()
 	}
+}
+
+// IsAtRest reports whether the replica waits for no answer. A follower may still have missed the last commit.
+func (n *Node) IsAtRest() bool {
+	switch {
+	case n.state.Standing == Abstains, n.candidacy != nil:
+		return false
+	case n.leadership != nil:
+		for i := range n.leadership.followers {
+			if f := &n.leadership.followers[i]; n.owesAnswer(f) || n.awaitsStoreOf(f) {
+				return false
+			}
+		}
+	case n.upstream != nil:
+		return n.upstream.reads.answered >= n.upstream.reads.asked
+	}
+	return true
 }
 
 // Reconnected says that a peer may be a new process, which knows nothing of the messages so far.

@@ -18,8 +18,9 @@ func (n *Node) commonWith(m *Message) (common Index, mustJump bool) {
 	return common, common < m.Commit.Index
 }
 
-// suffixAfter returns the entries of one message for a log that is equal to this one up to an index.
-func (n *Node) suffixAfter(prev Index, mustJump bool) Suffix {
+// suffixAfter returns the entries of one message for a log that is equal to this one up to an index. Only the last of them
+// may exceed some room.
+func (n *Node) suffixAfter(prev Index, mustJump bool, room int64) Suffix {
 	s := Suffix{Prev: n.log.position(prev)}
 	if mustJump || prev < n.log.base {
 		if prev = n.log.base; !n.keeps(JumpToDecided) {
@@ -27,7 +28,7 @@ func (n *Node) suffixAfter(prev Index, mustJump bool) Suffix {
 		}
 		s = n.jumpTo(prev)
 	}
-	last := n.log.reach(n.log.offset(prev) + n.config.MessageSize)
+	last := n.log.reach(n.log.offset(prev) + min(n.config.MessageSize, room))
 	if s.Entries = n.log.entries(prev, last); !s.IsJump {
 		s.Memberships = n.log.memberships.between(prev, last)
 	}

@@ -17,7 +17,9 @@ type applier struct {
 	queue   [][]raft.Entry
 	backlog int64
 	first   prelude
-	rests
+	// isTaken says that a step is under way. awaitedFor is in ticks; see apply_rest.go.
+	isTaken    bool
+	awaitedFor int
 }
 
 // prelude is what has to happen before the applier stores another entry. Both may wait for long tasks.
@@ -30,11 +32,7 @@ type prelude struct {
 const applyAtOnce = 1024
 
 func (a *applier) add(committed []raft.Entry, size int) {
-	if len(committed) > 0 {
-		a.queue, a.backlog = append(a.queue, committed), a.backlog+int64(size)
-		a.commits += len(committed)
-		signal(a.wake)
-	}
+	a.queue, a.backlog = append(a.queue, committed), a.backlog+int64(size)
 }
 
 // laterBacklog is the backlog behind the first entry, which may be a large one.
@@ -77,8 +75,6 @@ func (a *applier) remove(count int) {
 func (l *Log) runApplier() {
 	var step applierStep
 	var failed string
-	timer := time.NewTimer(restFor)
-	defer timer.Stop()
 	for {
 		select {
 		case <-l.o.Work.Done():
@@ -86,17 +82,15 @@ func (l *Log) runApplier() {
 		case <-l.applier.wake:
 		}
 		err := l.apply(&step)
-		l.bequeath()
 		l.o.EndTurn()
 		l.digestTrimmed()
 		if missing, ok := errors.AsType[*replica.MissingBase](err); ok {
 			if err = l.pullBase(l.o.Work.Context(), missing); err == nil {
-				continue // without a rest
+				continue
 			}
 		}
 		if err == nil {
 			failed = ""
-			l.rest(timer)
 			continue
 		}
 		if text := err.Error(); text != failed && l.o.Work.Err() == nil {
@@ -116,12 +110,16 @@ type applierStep struct {
 	entries []replica.Entry
 }
 
-// apply makes one step, and asks for another if entries remain.
+// apply makes one step, unless another goroutine does. It asks for the next step if that is due. A turn has to end afterwards.
 func (l *Log) apply(s *applierStep) error {
 	a := &l.applier
 	l.mu.Lock()
+	if a.isTaken {
+		l.mu.Unlock()
+		return nil
+	}
 	first, campaign := a.first, l.campaignTerm()
-	a.first, s.parts = prelude{}, append(s.parts[:0], a.queue[:min(len(a.queue), applyAtOnce)]...)
+	a.isTaken, a.first, s.parts = true, prelude{}, append(s.parts[:0], a.queue[:min(len(a.queue), applyAtOnce)]...)
 	l.mu.Unlock()
 
 	if first.drops {
@@ -145,12 +143,21 @@ func (l *Log) apply(s *applierStep) error {
 	count, err := l.store.Apply(s.entries)
 	clear(s.parts)
 	clear(s.entries)
+	l.endStep(count, err != nil || count == applyAtOnce)
+	l.bequeath()
+	return err
+}
 
+// endStep follows a step that has applied some entries. isCutShort says that it has left others.
+func (l *Log) endStep(count int, isCutShort bool) {
+	a := &l.applier
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if a.remove(count); len(a.queue) > 0 {
+	a.isTaken = false
+	if a.remove(count); isCutShort || a.first != (prelude{}) {
 		signal(a.wake)
 	}
+	l.wakeApplier()
 	if count > 0 {
 		l.node.Applied(raft.Index(l.store.Applied()))
 	}
@@ -158,5 +165,4 @@ func (l *Log) apply(s *applierStep) error {
 	l.trim(l.tailLimit())
 	l.reportStored()
 	l.noteChange()
-	return err
 }

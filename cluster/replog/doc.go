@@ -63,7 +63,7 @@
 //
 // # Several partitions
 //
-// The logs of a node form a Set. Each has its own leader and indexes. They share turns, and so flushes and system calls. A
+// The logs of a node form a Set. Each has its own leader and indexes. They share turns and ticks (tick.go), and so flushes and system calls. A
 // transaction on several of them votes and applies by entries (AdmitDecided); package journal has its rules.
 // A doubling gives each log an heir (division.go).
 //

@@ -141,9 +141,6 @@ type Status struct {
 // ServesIn is IsServing in a term.
 func (s Status) ServesIn(term vclock.Term) bool { return s.IsServing && s.Term == term }
 
-// tickEvery is the time after which a question without an answer is repeated.
-const tickEvery = 100 * time.Millisecond
-
 // newLog loads the log of a partition from its stream, or begins a new one.
 func (s *Set) newLog(o Options, stream storage.Stream, isHeir bool) (*Log, error) {
 	o.Limits.ensureDefaults()
@@ -160,7 +157,7 @@ func (s *Set) newLog(o Options, stream storage.Stream, isHeir bool) (*Log, error
 	l.store = replica.NewLog(o.Replica, replica.LogOptions{Stream: l.stream(), Applied: uint64(applied), GrowthError: l.growthError})
 	l.setRoster(o.Target)
 	l.applier.wake, l.driver.wake, l.driver.handedOver = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
-	l.applier.endRest, l.wakeMender, l.disk.state = make(chan struct{}, 1), make(chan struct{}, 1), state
+	l.wakeMender, l.disk.state = make(chan struct{}, 1), state
 	_ = o.Clock.Observe(state.Horizon) // a clock that is too far behind makes runs fail until it has passed the horizon
 	l.jumped, l.foundUpTo = Beginning{o.Clock.Last(), state.Hole}, applied+raft.Index(len(stream.Entries))
 	l.pace.init()

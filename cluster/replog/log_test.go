@@ -99,6 +99,35 @@ func TestNewsIsUrgentOnlyForAFollowerThatWaits(t *testing.T) {
 	})
 }
 
+func TestWritesOfABusyNodeShareTheirNews(t *testing.T) {
+	runCluster(t, settings{}, func(c *cluster) {
+		leader := c.at(0)
+		leader.setMany("key", 100, 1)
+		time.Sleep(101 * time.Millisecond)
+		leader.messages.Store(0)
+		leader.setMany("later", 3, 1)
+		time.Sleep(200 * time.Millisecond)
+		if sent := leader.messages.Load(); sent != 2*(3+1) {
+			c.Errorf("three writes make the leader send %d messages", sent)
+		}
+		if _, records := c.at(2).contents(); records != 103 {
+			c.Errorf("after two ticks a follower has %d records", records)
+		}
+	})
+}
+
+func TestLogAtRestMakesUpForLostNews(t *testing.T) {
+	runCluster(t, settings{}, func(c *cluster) {
+		leader := c.at(0)
+		leader.set("key", "value")
+		leader.loses.Store(new(func(ring.NodeID, *wire.Message) bool { return true }))
+		time.Sleep(150 * time.Millisecond)
+		leader.loses.Store(nil)
+		time.Sleep(2 * time.Second)
+		c.expectEqual(1)
+	})
+}
+
 func TestIdleLogSendsNothing(t *testing.T) {
 	eachPolicy(t, settings{}, func(c *cluster) {
 		c.at(0).set("key", "value")

@@ -65,16 +65,19 @@ func (l *Log) paceFlags(p *peer) wire.Flags {
 // noteStored follows an acknowledgement. The caller holds mu.
 func (l *Log) noteStored(by *peer, stored raft.Index) {
 	if stored > by.stored && by.flags&flagBrisk != 0 {
-		by.briskFor = briskTicks
+		by.briskUntil = l.set.ticks.Load() + briskTicks
 	}
 	by.stored = stored
 }
+
+// isBrisk reports whether the last flagBrisk of a peer still counts. The caller holds mu.
+func (l *Log) isBrisk(p *peer) bool { return l.set.ticks.Load() < p.briskUntil }
 
 // isBusy reports whether the trips since the last tick are worth saving. The caller holds mu.
 func (l *Log) isBusy() bool {
 	brisk, followers := 1, l.named() // the leader is brisk
 	for _, follower := range followers {
-		brisk += min(follower.briskFor, 1)
+		brisk += int(bit(l.isBrisk(follower), 1))
 	}
 	isNear := len(followers) > 0 && 2*brisk > len(followers)+1
 	return isNear && l.node.IsServing() && l.node.Commit() >= l.pace.ticked+busyEntries
@@ -136,7 +139,7 @@ func (l *Log) endIfLate() {
 	defer l.mu.Unlock()
 	if p := &l.pace; p.isSaving && p.last > l.node.Commit() && time.Since(p.began) >= lateTrip {
 		p.isSaving = false
-		l.node.Tick() // its probes take along what waits for a follower
+		l.node.Repeat() // its probes take along what waits for a follower
 		l.markDue()
 	}
 }
@@ -149,9 +152,6 @@ func (l *Log) reviewPace() {
 	}
 	if p.promptFor--; p.promptFor <= 0 {
 		p.prompt, p.promptFor = l.furthest(), promptTicks
-	}
-	for _, follower := range l.named() {
-		follower.briskFor = max(follower.briskFor-1, 0)
 	}
 	p.ticked, p.isHurried = l.node.Commit(), true
 }
@@ -166,7 +166,7 @@ func (l *Log) furthest() *peer {
 		switch {
 		case first == nil, follower.stored > first.stored:
 			first = follower
-		case follower.stored == first.stored && follower.briskFor > 0 && first.briskFor == 0:
+		case follower.stored == first.stored && l.isBrisk(follower) && !l.isBrisk(first):
 			first = follower
 		}
 	}

@@ -39,7 +39,8 @@ type peer struct {
 	holds    holding
 	flags    wire.Flags // of its last message
 	epoch    ring.Epoch // likewise
-	briskFor int        // the ticks for which its last flagBrisk still counts
+	// briskUntil is the tick of the Set from which its last flagBrisk counts no more.
+	briskUntil uint64
 
 	// These belong to the driver. seen is the contact at the beginning of the round.
 	seen     contact
@@ -63,6 +64,10 @@ type contact struct {
 func (p *peer) beginRound() {
 	if p.losses != p.seen.losses {
 		p.outgoing.abandon()
+		p.interest.dropNews()
+	}
+	if p.ticks != p.seen.ticks {
+		p.interest.isNewsDue = true
 	}
 	p.seen, p.owed, p.isHelloOwed = p.contact, receipt{}, false
 	for _, m := range p.passing {
@@ -73,9 +78,11 @@ func (p *peer) beginRound() {
 
 // sendAll sends the messages of a round, behind all that their receivers are still owed.
 func (l *Log) sendAll(messages []raft.Message) {
+	isBusy := l.set.applier.isBusy()
 	for _, p := range l.driver.peers {
 		if !l.o.Transport.Reaches(p.id) {
 			p.outgoing.abandon()
+			p.interest.dropNews()
 			continue
 		}
 		if p.seen.isHelloOwed {
@@ -85,9 +92,12 @@ func (l *Log) sendAll(messages []raft.Message) {
 			l.send(p, methodReceipt, 0, appendNumbers(l.address(p), r.serial, r.bytes))
 		}
 		for i := range messages {
-			if m := &messages[i]; m.To == p.id {
-				l.sendMessage(p, m)
+			if m := &messages[i]; m.To == p.id && !p.interest.keepsNews(m, isBusy) {
+				l.sendMessage(p, m, p.interest.mayWait(m, p == l.driver.spared))
 			}
+		}
+		if m := p.interest.takeNews(); m != nil {
+			l.sendMessage(p, m, false)
 		}
 	}
 	l.queueForRelays()
@@ -101,8 +111,7 @@ func (l *Log) address(p *peer) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(l.driver.encoded[:0], l.edition), p.seen.edition)
 }
 
-func (l *Log) sendMessage(p *peer, m *raft.Message) {
-	mayWait := p.interest.note(m, p == l.driver.spared)
+func (l *Log) sendMessage(p *peer, m *raft.Message, mayWait bool) {
 	if sizeOf(m.Entries) >= preparedFrom*l.o.Limits.Piece {
 		m = l.withReferences(p.id, m)
 	}
@@ -200,7 +209,7 @@ func (l *Log) hear(p *peer, e envelope) bool {
 	if p.flags, p.epoch, p.heard = e.flags, e.epoch, p.heard+1; e.sender != p.edition {
 		p.edition = e.sender
 		l.forget(p)
-		l.node.Tick() // asks again what the peer has dropped
+		l.node.Repeat() // asks again what the peer has dropped
 	}
 	p.isHelloOwed = p.isHelloOwed || e.receiver != l.edition
 	return e.receiver == l.edition

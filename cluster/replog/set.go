@@ -2,10 +2,8 @@ package replog
 
 import (
 	"fmt"
-	"math/bits"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"kvstore/cluster/ring"
 )
@@ -13,8 +11,10 @@ import (
 // Set is the logs of a node. They share its turns, its ticks and its Limits. A nil Set has none, and the zero Set none yet.
 type Set struct {
 	logs atomic.Pointer[logs]
-	// due has a bit for each partition whose log has something to do in the next turn.
-	due                    [ring.Slots / 64]atomic.Uint64
+	// due has the logs that have something to do in the next turn, and restless those that need the next tick.
+	due, restless          partitions
+	ticks                  atomic.Uint64
+	applier                sharedApplier
 	tailBytes, missedBytes atomic.Int64 // of all logs
 	// pieceStreams has a bit for each stream that a prepared entry uses.
 	pieceStreams atomic.Uint64
@@ -120,32 +120,14 @@ func (s *Set) start(next *logs) error {
 		o.Work.TryGo(l.runMender)
 	}
 	if before == 0 {
+		s.applier.wake = make(chan struct{}, 1)
 		o.Work.TryGo(func() { s.runTicks(o) })
+		o.Work.TryGo(func() { s.runApplier(o) })
 	}
 	return nil
 }
 
-// runTicks lets all logs share the turn of each tick.
-func (s *Set) runTicks(o *Options) {
-	ticker := time.NewTicker(tickEvery)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-o.Work.Done():
-			return
-		case <-ticker.C:
-		}
-		if !o.Work.AwaitRunning(o.Stopped) {
-			return
-		}
-		for _, l := range s.All() {
-			l.tick()
-		}
-		o.EndTurn()
-	}
-}
-
-// Review says that the tenure of a partition may have changed. Otherwise its log notices that with the next tick. A turn has to end afterwards.
+// Review says that the tenure of a partition may have changed. Otherwise its log notices that with its next tick. A turn has to end afterwards.
 func (s *Set) Review(p ring.Partition) {
 	if l := s.Of(p); l != nil {
 		l.markDue()
@@ -154,37 +136,20 @@ func (s *Set) Review(p ring.Partition) {
 
 // EndTurn is Log.EndTurn for all logs that have something to do.
 func (s *Set) EndTurn(mayGather bool) (all Ending) {
-	present := s.load()
-	for first := 0; first < len(present.byPartition); first += 64 {
-		for word := s.due[first/64].Load(); word != 0; word &= word - 1 {
-			if l := present.of(ring.Partition(first + bits.TrailingZeros64(word))); l != nil {
-				end := l.EndTurn(mayGather)
-				all.HasEndedWaits, all.IsGathering = all.HasEndedWaits || end.HasEndedWaits, all.IsGathering || end.IsGathering
-			}
-		}
+	if s == nil {
+		return all
+	}
+	for l := range s.load().among(&s.due) {
+		end := l.EndTurn(mayGather)
+		all.HasEndedWaits, all.IsGathering = all.HasEndedWaits || end.HasEndedWaits, all.IsGathering || end.IsGathering
 	}
 	return all
 }
 
-// dueBit returns the place of a log in Set.due.
-func (l *Log) dueBit() (word *atomic.Uint64, mask uint64) {
-	return &l.set.due[l.o.Partition/64], 1 << (l.o.Partition % 64)
-}
-
-func (l *Log) isDue() bool {
-	word, mask := l.dueBit()
-	return word.Load()&mask != 0
-}
+func (l *Log) isDue() bool { return l.set.due.has(l.o.Partition) }
 
 // markDue gives the next EndTurn something to do.
-func (l *Log) markDue() {
-	if word, mask := l.dueBit(); word.Load()&mask == 0 { // a store would take the cache line from the other loops
-		word.Or(mask)
-	}
-}
+func (l *Log) markDue() { l.set.due.set(l.o.Partition, true) }
 
 // clearDue comes before a round looks at what there is to do.
-func (l *Log) clearDue() {
-	word, mask := l.dueBit()
-	word.And(^mask)
-}
+func (l *Log) clearDue() { l.set.due.set(l.o.Partition, false) }

@@ -89,6 +89,7 @@ func (l *Log) beginRound(round int, mayGather bool) bool {
 			l.markDue()
 			signal(d.wake)
 		}
+		l.set.restless.set(l.o.Partition, l.isRestless())
 		return false
 	}
 	l.clearDue()
@@ -167,8 +168,10 @@ func (l *Log) noteRound(r *raft.Ready, needsFlush bool) {
 	if r.Write.Restart {
 		l.applier.jumpTo(r.Write.After)
 	}
-	if l.applier.add(r.Committed, size); !l.mayRest() {
-		signal(l.applier.endRest)
+	if len(r.Committed) > 0 {
+		l.applier.add(r.Committed, size)
+		l.set.applier.commits.Add(int64(len(r.Committed)))
+		l.wakeApplier()
 	}
 	if s := r.Write.State; s != nil {
 		l.disk.state = *s
@@ -212,43 +215,5 @@ func (l *Log) runDriver() {
 			l.endIfLate()
 		}
 		l.o.EndTurn()
-	}
-}
-
-func (l *Log) tick() {
-	l.expirePrepared()
-	tellsSpace, isSalvaged := l.reviewSpace(), !l.Progress().Votes && l.o.Stores.IsSalvaged(l.o.Partition)
-	l.mu.Lock()
-	l.node.SetSalvaged(isSalvaged)
-	if l.node.NeedsNewTerm() { // so its tenure ends, and the next one has a new term
-		l.resign()
-	}
-	if !l.disk.refusesWrite { // or its messages would pile up
-		l.node.Tick()
-	}
-	for _, p := range l.roster.Load().all {
-		p.ticks, p.isHelloOwed = p.ticks+1, p.isHelloOwed || tellsSpace
-	}
-	l.trim(l.tailLimit())
-	l.applier.review()
-	l.reviewPace()
-	l.noteChange()
-	l.waits.endsAdmissions, l.disk.isRetryDue = true, true
-	disk, own, awaitsLeader, isOnTarget := l.disk, l.node.Copy(), l.awaitsLeader(), l.node.IsOnTarget()
-	if awaitsLeader { // no leader tells a former replica of commits
-		l.node.AskToLeave()
-	}
-	if l.mu.Unlock(); disk.refusesFlush {
-		l.awaitFlush(disk.written)
-	}
-	s := l.Status()
-	needsSuccessor, lacksVote := s.IsDamaged && s.IsServing, own.Standing == raft.Accepts && !s.HasHole
-	switch {
-	case s.AwaitsOrigin:
-		l.awaitOrigin()
-	case awaitsLeader, lacksVote && l.isNamed():
-		l.callForLeader()
-	case s.IsReplica && (s.HasHole || needsSuccessor), s.IsReplica && !isOnTarget:
-		l.o.Tenures.WantLeader(l.o.Partition)
 	}
 }

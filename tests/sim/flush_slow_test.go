@@ -137,7 +137,7 @@ func (s *scene) countAtEach(machines []*machine, within time.Duration, rounds in
 
 // timeOf returns the median time of a command that is repeated at once. Any one attempt may meet a flush of the background.
 func (s *scene) timeOf(m *machine, command string) time.Duration {
-	l, times := s.listen(m.index), make([]time.Duration, 5)
+	l, times := s.listen(m.index), make([]time.Duration, 9)
 	for i := range times {
 		began := time.Now()
 		if reply := l.do(command); reply.Type == redcon.Error {
