@@ -114,6 +114,9 @@ func (c *Coordinator) Lulls() Lulls { return c.txns }
 // Spans returns how far apart the keys of the transactions lie that this node has run recently.
 func (c *Coordinator) Spans() span.Counts { return c.txns.Spans() }
 
+// LeadIfPrimary is txn.Coordinator.LeadIfPrimary.
+func (c *Coordinator) LeadIfPrimary(p ring.Partition) { c.txns.LeadIfPrimary(p) }
+
 // HasOneLog reports whether one replicated log has all keys of a database.
 func (c *Coordinator) HasOneLog(db uint8) bool {
 	v := c.node.View()

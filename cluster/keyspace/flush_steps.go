@@ -189,8 +189,13 @@ func (k *Keyspace) serveHold(ctx context.Context, from ring.NodeID, body []byte)
 	if err := k.o.Replica.Holds().Answered.Await(ctx); err != nil {
 		return nil, err
 	}
-	if replica.IsLogged(first) {
-		k.awaitLogsBriefly(ctx) // for the checkpoint from before the flush
+	switch v := k.o.Requests.View(); { // for the checkpoint from before the flush
+	case v != nil && k.isLogged(v.Ring, first):
+		k.awaitLogsBriefly(ctx)
+	case k.o.Requests.MixesKeys(v):
+		briefly, cancel := context.WithTimeout(ctx, holdWithin/2)
+		defer cancel()
+		_ = k.await(briefly, k.o.Requests.AwaitEffects) // the flush goes on without leaders
 	}
 	// A new timestamp would need the disk.
 	return binary.BigEndian.AppendUint64(nil, uint64(k.o.Clock.Present(time.Now()))), nil

@@ -32,8 +32,7 @@ var errNoLeader = errors.New("the replicated log has no leader")
 
 // isLogged reports whether replicated logs have the keys of a database.
 func (k *Keyspace) isLogged(r *ring.Ring, db uint8) bool {
-	o := &k.o.Requests.Options
-	return o.Logs != nil && o.HasLog(r) && replica.IsLogged(db)
+	return k.o.Requests.LogsDatabase(r, db)
 }
 
 // HasOneLog reports whether one replicated log has all keys of a database.

@@ -97,6 +97,11 @@ func (k *Keyspace) serveSnapshot(ctx context.Context, _ ring.NodeID, body []byte
 		k.withImage(id, func(i *keptImage) { i.settled = settled })
 		return nil, k.await(ctx, k.o.Requests.AwaitEffects)
 	case stepTake:
+		if k.o.Requests.MixesKeys(k.o.Requests.View()) { // entries may have arrived since this node has settled
+			if err := k.await(ctx, k.o.Requests.AwaitEffects); err != nil {
+				return nil, err
+			}
+		}
 		return k.takeImage(id, ring.Epoch(in.Uint64()))
 	case stepCatchUp:
 		return k.catchUpImage(ctx, id)
@@ -258,7 +263,7 @@ func (k *Keyspace) describeCopies(v *quorum.View, settled []*replog.Log) []byte 
 	for p := range ring.Partition(v.Ring.Q) {
 		switch {
 		case isLogged, v.Local[p] < 0, n.Lacks(v, p) != 0:
-		case n.Votes(p):
+		case n.Votes(p) && isApplied(n.MixedLog(v, p), v.Epoch):
 			copies[p] = copyVotes
 		default:
 			copies[p] = copyDoubtful
@@ -269,6 +274,9 @@ func (k *Keyspace) describeCopies(v *quorum.View, settled []*replog.Log) []byte 
 	}
 	return copies
 }
+
+// isApplied reports whether a store vouches for all keys of its mixed log, which may be nil.
+func isApplied(log *replog.Log, epoch ring.Epoch) bool { return log == nil || log.IsIdle(epoch) }
 
 // checkPause renews a pause, and returns errDisturbed unless it has kept all writes away.
 func (k *Keyspace) checkPause(id hold.ID) error {

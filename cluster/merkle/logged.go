@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/internal/pace"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/key"
 )
@@ -29,6 +30,10 @@ type Log interface {
 	OpenHole()
 	// HasOnlyJumped reports whether the log has a hole that it can close by the keys of some entries.
 	HasOnlyJumped() bool
+	// Last returns the index of the last entry, committed or not.
+	Last() uint64
+	// HasBegun reports whether the log has had a candidate.
+	HasBegun() bool
 	// SetDamaged says whether damage has cost this copy records that are not repaired yet.
 	SetDamaged(bool)
 	// HasAgreed reports whether this copy has all effects up to a horizon. Agree tries to bring that about.
@@ -49,6 +54,8 @@ func (k *Keeper) logOf(p ring.Partition) Log {
 	return k.o.LogOf(p)
 }
 
+func hasEntries(log Log) bool { return log != nil && log.Last() > 0 }
+
 // openHole comes before a fill, which needs all records of its sources.
 func (k *Keeper) openHole(p ring.Partition) {
 	if log := k.logOf(p); log != nil {
@@ -56,12 +63,20 @@ func (k *Keeper) openHole(p ring.Partition) {
 	}
 }
 
-// withoutLogged drops the records of logged databases.
-func withoutLogged(records []replica.Record) []replica.Record {
+// withoutLogged drops the records that pass a log. Beside sloppy keys, a local record that cannot be read may be one of those.
+func (k *Keeper) withoutLogged(records []replica.Record) []replica.Record {
+	agreement := k.o.Ring().Agreement
 	return slices.DeleteFunc(records, func(r replica.Record) bool {
 		db, isObject := key.Database(r.Key)
-		return isObject && replica.IsLogged(db)
+		if !isObject || !replica.PassesLog(agreement, db, true) {
+			return false
+		}
+		return replica.PassesLog(agreement, db, vclock.IsStrict(r.Value)) || !k.canRead(r.Key)
 	})
+}
+
+func (k *Keeper) canRead(engineKey []byte) bool {
+	return k.o.Store.Scan(engineKey, append(slices.Clip(engineKey), 0), func(_, _ []byte) bool { return false }) == nil
 }
 
 // stamp says of which time some logged records are. Their copy had all effects up to the index has before it read them, and
@@ -146,14 +161,17 @@ func (k *Keeper) restorers(ctx context.Context, n ring.Partition, o *sources) ma
 			log.OpenHole() // it may have lost effects beyond the present one
 		}
 	}
-	body := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16([]byte{opApplied}, uint16(n)), index)
 	for id := range o.states {
-		if restores[id] = needsNone; !needsNone {
-			_, err := k.ask(ctx, id, body, new(Tally))
-			restores[id] = err == nil
-		}
+		restores[id] = needsNone || k.askApplied(ctx, id, n, index) == nil
 	}
 	return restores
+}
+
+// askApplied returns nil if the copy of another node has the effects of all entries up to an index.
+func (k *Keeper) askApplied(ctx context.Context, id ring.NodeID, n ring.Partition, index uint64) error {
+	body := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16([]byte{opApplied}, uint16(n)), index)
+	_, err := k.ask(ctx, id, body, new(Tally))
+	return err
 }
 
 // serveApplied answers opApplied.
@@ -180,9 +198,9 @@ func (k *Keeper) noteDamage(r *ring.Ring) {
 }
 
 // takenRecords reads the records of an answer of askRecords.
-func (m *reader) takenRecords(isLeftOut bool) []replica.Record {
+func (k *Keeper) takenRecords(m *reader, isLeftOut bool) []replica.Record {
 	if isLeftOut {
-		return withoutLogged(m.records())
+		return k.withoutLogged(m.records())
 	}
 	return m.records()
 }
@@ -257,9 +275,9 @@ func (k *Keeper) Pull(ctx context.Context, of replica.Key, from ring.NodeID) err
 }
 
 // logsAgree reports whether the logs of all replicas in a round have all effects up to a horizon. Otherwise the round
-// only settles its partition.
+// only settles its partition. If none has begun, all its effects come after the round's start.
 func (k *Keeper) logsAgree(ctx context.Context, r *ring.Ring, t *attempt, horizon hlc.Timestamp) bool {
-	if k.logOf(t.p) == nil {
+	if log := k.logOf(t.p); log == nil || !log.HasBegun() && !t.hasBegunLog {
 		return true
 	}
 	body := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16([]byte{opHorizon}, uint16(t.p)), uint64(horizon))

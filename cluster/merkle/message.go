@@ -110,6 +110,7 @@ const (
 	flagSound                       // it is being filled, and lacks only lost records: see state.sound
 	flagParted                      // its last agreement was made without some replicas; see partition.parted
 	flagJumped                      // its replicated log is fetching the keys that it has missed
+	flagBegun                       // that log has begun
 )
 
 // flagHidden in the answer to opList: some records were skipped.

@@ -430,7 +430,7 @@ func (c *pair) fetchPages(ctx context.Context, wanted []entry, fn func([]replica
 		}
 		done := int(m.Uint32())
 		c.reportMoved(done, len(m.Rest()))
-		records := m.takenRecords(isLeftOut)
+		records := c.k.takenRecords(m, isLeftOut)
 		if m.Failed() || done < 1 || done > n {
 			return errMalformed
 		}

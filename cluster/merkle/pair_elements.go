@@ -22,7 +22,7 @@ func (c *pair) elements(ctx context.Context) replica.Peer {
 				return nil, err
 			}
 		}
-		m, err := c.askElements(ctx, append(c.records(opElements), request...), of, use == replica.AsTarget)
+		m, err := c.askElements(ctx, request, of, use == replica.AsTarget)
 		c.reportMoved(0, len(m.Rest()))
 		if err == nil && use == replica.AsSource && c.k.o.PassOn != nil {
 			c.k.o.PassOn(ctx, c.peer, request, m.Rest())
@@ -31,8 +31,9 @@ func (c *pair) elements(ctx context.Context) replica.Peer {
 	}
 }
 
-func (c *pair) askElements(ctx context.Context, body []byte, of replica.Key, pushes bool) (*reader, error) {
-	if !replica.IsLogged(of.DB) {
+func (c *pair) askElements(ctx context.Context, request []byte, of replica.Key, pushes bool) (*reader, error) {
+	body := append(c.records(opElements), request...)
+	if !replica.PassesLog(c.k.o.Ring().Agreement, of.DB, replica.IsOfStrict(request)) {
 		return c.ask(ctx, body)
 	}
 	m, isLeftOut, err := c.askRecords(ctx, body, pushes)

@@ -91,7 +91,7 @@ func (c *pair) page(ctx context.Context, s span, from []byte) (p pulledPage) {
 	}
 	p.from, p.next = from, m.Bytes()
 	p.size = len(m.Rest())
-	if p.records = m.takenRecords(isLeftOut); m.Failed() {
+	if p.records = c.k.takenRecords(m, isLeftOut); m.Failed() {
 		p.err = errMalformed
 	}
 	return p

@@ -250,6 +250,9 @@ func (k *Keeper) stateOf(r *ring.Ring, n ring.Partition) state {
 	if log := k.logOf(n); log != nil && log.HasOnlyJumped() {
 		s.flags |= flagJumped
 	}
+	if log := k.logOf(n); log != nil && log.HasBegun() {
+		s.flags |= flagBegun
+	}
 	return s
 }
 

@@ -299,7 +299,7 @@ func (k *Keeper) servePush(ctx context.Context, r *ring.Ring, m *reader, isLeftO
 		return errMalformed
 	}
 	if isLeftOut {
-		records = withoutLogged(records)
+		records = k.withoutLogged(records)
 	}
 	for slice := range pace.Slices(ctx, k.o.Pacer, records) {
 		if err := k.checkEdition(r.PartitionOf(token), edition); err != nil {
@@ -342,7 +342,7 @@ func (k *Keeper) agree(ps []ring.Partition, editions, disturbances []uint32, hor
 		if k.isAhead(horizons[i]) {
 			return errEarly
 		}
-		if log := k.logOf(p); log != nil && !log.HasAgreed(horizons[i]) {
+		if log := k.logOf(p); log != nil && log.HasBegun() && !log.HasAgreed(horizons[i]) {
 			return errUnapplied
 		}
 		if err := k.checkEdition(p, editions[i]); err != nil {

@@ -29,6 +29,9 @@ func (k *Keeper) Share(ctx context.Context, r *ring.Ring, n ring.Partition, to r
 	if k.o.Store.Sum(l.lo, l.hi) != 0 {
 		err = k.give(ctx, r, n, to, nil)
 	}
+	if log := k.logOf(n); err == nil && hasEntries(log) && r.Holds(n, k.o.Self) { // that leaves the logged records to the log
+		err = k.askApplied(ctx, to, n, log.Last())
+	}
 	// A copy that is being filled sends what it has. Unless it is new, it has acknowledged more.
 	position, unfilled := r.Unfilled(n)
 	lacks := k.partitionState(n).filling && (!unfilled || r.Replicas(n)[position] != k.o.Self)

@@ -86,7 +86,7 @@ func (s *notices) Confirm(due []replica.Due) {
 // outcomes of earlier calls.
 func (s *notices) catchUp(k replica.Key, done map[*replog.Log]error) error {
 	v := s.n.Coordination.View()
-	if v == nil || !s.n.hasLog(v.Ring) || !replica.IsLogged(k.DB) {
+	if v == nil || !s.n.Coordination.LogsDatabase(v.Ring, k.DB) {
 		return nil
 	}
 	log := s.n.Logs.OfReplica(v.Ring.PartitionOf(k.Token))

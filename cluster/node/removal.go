@@ -2,9 +2,11 @@ package node
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"kvstore/cluster/member/removal"
+	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
 )
@@ -59,6 +61,26 @@ func (n *Node) handOver(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, share(ctx, handOverWithin))
 	defer cancel()
 	n.remover.HandOver(ctx)
+}
+
+// shareLogs comes before handOver, while this node still counts for its logs. Afterwards they may lack a majority, and no other way
+// brings their entries to a replica that is behind.
+func (n *Node) shareLogs(ctx context.Context) {
+	r := n.ring.Load()
+	if n.o.RemoveAfter == 0 || r == nil || n.Members.Rejected() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, share(ctx, finishWithin))
+	defer cancel()
+	logs := slices.DeleteFunc(n.Logs.Replicas(), func(l *replog.Log) bool { return l.Last() == 0 })
+	replog.AtOnce(logs, func(l *replog.Log) error {
+		for _, id := range r.Replicas(l.Partition()) {
+			if id != n.id.Node && n.logs.Reaches(id) {
+				_ = l.HandOver(ctx, id) // that node gets no receipt then
+			}
+		}
+		return nil
+	})
 }
 
 // seal implements removal.Options.Seal. Its first pause is for requests that have not arrived yet.

@@ -39,7 +39,7 @@ func (n *Node) openLogs(isEmptied bool) {
 // hasLog reports whether the partitions of a ring have replicated logs. A single node stores directly until it gets a second
 // member. It keeps its logs when that leaves.
 func (n *Node) hasLog(r *ring.Ring) bool {
-	if r.Agreement != ring.ByLogs {
+	if !r.Agreement.HasLogs() {
 		return false
 	}
 	openedAt := ring.Epoch(n.logs.openedAt.Load())
@@ -66,7 +66,7 @@ func (n *Node) followWithLogs(before, r *ring.Ring) error {
 	if slices.ContainsFunc(n.Logs.All(), func(l *replog.Log) bool { return l.Status().Term != 0 || l.Status().AwaitsOrigin }) {
 		n.Replica.MarkHoldsData()
 	}
-	n.Replica.LeaveToLog()
+	n.Replica.LeaveToLog(r.Agreement)
 	n.logs.openedAt.CompareAndSwap(0, uint64(quorum.EpochOf(r)))
 	return nil
 }
@@ -135,7 +135,7 @@ func (s *replicatedLogs) Send(to ring.NodeID, m *wire.Message) error {
 // isKnown reports whether requests go by a ring that has the log of a partition. That opens before.
 func (s *replicatedLogs) isKnown(p ring.Partition) bool {
 	v := s.n.Coordination.View()
-	return v != nil && v.Ring.Agreement == ring.ByLogs && int(p) < v.Ring.Q
+	return v != nil && v.Ring.Agreement.HasLogs() && int(p) < v.Ring.Q
 }
 
 // Tenure outlasts the lead for as long as the operations that it has admitted run.
@@ -148,9 +148,10 @@ func (s *replicatedLogs) Tenure(p ring.Partition) vclock.Term {
 	}
 	owner := s.n.Coordination.Owner
 	_, isHeld := owner.Lead(p)
-	if !isHeld && l.Status().Leader == s.n.id.Node {
+	leads := l.Status().Leader == s.n.id.Node
+	if !isHeld && (leads || !s.n.Coordination.HasElections()) { // without elections, those operations may wait for the log to serve
 		_, isHeld = owner.LeadForTerm(p)
-		isHeld = isHeld || owner.HasGrantsOfWhole(p)
+		isHeld = isHeld || leads && owner.HasGrantsOfWhole(p)
 	}
 	t := s.n.strict.table.At(p).LastTenure()
 	if !isHeld || t == nil {
@@ -170,8 +171,12 @@ func (s *replicatedLogs) EndTenure(p ring.Partition, term vclock.Term) {
 }
 
 func (s *replicatedLogs) WantLeader(p ring.Partition) {
-	if s.isKnown(p) && s.n.wired.isOpen.Load() {
-		s.n.Coordination.Leaders.Want(p, 0)
+	switch n := s.n; {
+	case !s.isKnown(p), !n.wired.isOpen.Load():
+	case n.Coordination.HasElections():
+		n.Coordination.Leaders.Want(p, 0)
+	default:
+		n.coord.LeadIfPrimary(p)
 	}
 }
 

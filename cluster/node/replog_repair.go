@@ -80,6 +80,10 @@ func (n *Node) hasSoundLog(p ring.Partition) bool {
 
 // catchUp implements job.Options.CatchUp.
 func (s *replicatedLogs) catchUp(ctx context.Context) error {
+	if state := s.n.Coordination; state.MixesKeys(state.View()) { // a copy with sloppy keys is worth a backup without a majority
+		state.AwaitEffects()
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, liveness.Limit)
 	defer cancel()
 	if err := cmp.Or(replog.CatchUpAll(ctx, s.n.Logs.Replicas())...); err != nil {

@@ -13,11 +13,10 @@ import (
 // firstAgreement returns that of a cluster that this node founds.
 func (n *Node) firstAgreement() ring.Agreement {
 	t := &n.o.Testing
-	beginsWithout := t.Earlier || t.Registers || t.WrapSwitch != nil
-	if beginsWithout || !n.o.Profile.Own.IsStrict() {
+	if t.Earlier || t.Registers || t.WrapSwitch != nil {
 		return ring.ByRegisters
 	}
-	return ring.ByLogs
+	return ring.LogsFor(n.o.Profile.Own)
 }
 
 // switchToLogs returns transition.Options.Logs.
@@ -48,4 +47,6 @@ func (n *Node) switchToLogs() *transition.Logs {
 	return logs
 }
 
-func (n *Node) closeRegisters(r *ring.Ring) { n.Replica.CloseRegisters(quorum.EpochOf(r)) }
+func (n *Node) closeRegisters(r *ring.Ring) {
+	n.Replica.CloseRegisters(quorum.EpochOf(r), ring.LogsFor(r.Profile))
+}

@@ -83,6 +83,7 @@ func (n *Node) stop(ctx context.Context) error {
 	var errs []error
 	ctx, cancel := forPeers(ctx)
 	defer cancel()
+	n.shareLogs(ctx)
 	n.stopLeading(ctx)
 	n.notices.AwaitDelayed(share(ctx, finishWithin))
 	n.notices.closeDebts(share(ctx, finishWithin))

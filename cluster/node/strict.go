@@ -85,9 +85,9 @@ func (h termHost) Compare(ctx context.Context, p ring.Partition, with ring.NodeI
 	return h.n.Repair.Compare(ctx, p, with)
 }
 
-// Sweep asks for the late records last, so that the answer covers all that the comparison has seen. A replicated log needs no sweep.
+// Sweep asks for the late records last, so that the answer covers all that the comparison has seen. A log that has all keys needs no sweep.
 func (h termHost) Sweep(ctx context.Context, p ring.Partition, with ring.NodeID) (doubtsFrom hlc.Timestamp, err error) {
-	if h.n.hasLog(h.View().Ring) {
+	if h.LogsDatabase(h.View().Ring, 0) {
 		return 0, nil
 	}
 	lacksFrom, err := h.n.Repair.Sweep(ctx, p, with)

@@ -168,6 +168,12 @@ func (n *Node) probeFollowers(onlyLate bool) {
 	}
 }
 
+// IsLevel reports whether this replica leads, and another one has acknowledged all its entries.
+func (n *Node) IsLevel(id ring.NodeID) bool {
+	f := n.progressOf(id)
+	return f != nil && f.match >= n.log.last()
+}
+
 // owesAnswer reports whether a follower has yet to acknowledge an entry or a round. It does not acknowledge commits by itself.
 func (n *Node) owesAnswer(f *progress) bool {
 	return f.match < n.log.last() || f.round < n.leadership.rounds.asked

@@ -82,7 +82,7 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock, wh
 		return true, ErrFrozen
 	case log != nil:
 		return true, log.proposeWrite(t.(Proposer), s, k, write, lent != nil, takeBack)
-	case touched && r.isClosed(k.DB) && !isOfComparison(t):
+	case touched && r.isClosed(k.DB, write) && !isOfComparison(t):
 		return true, ErrRegistersClosed
 	case touched && r.stripeOf(k.Token).putsOff(k.Token, s.key):
 		return true, ErrPending

@@ -3,20 +3,70 @@ package replica
 import (
 	"errors"
 
+	"kvstore/cluster/ring"
+	"kvstore/cluster/types/collection"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/key"
 )
 
 // ErrOnlyByLog refuses a record of another node that has come neither through the replicated log nor by anti-entropy.
 var ErrOnlyByLog = errors.New("the keys of this database change only through the replicated log")
 
-// IsLogged reports whether the keys of a database go through the log of their partition, if that has one. Journals do.
-func IsLogged(db uint8) bool { return IsDatabase(db) && db != key.Sloppy }
+// IsLogged reports whether all keys of a database go through the log of their partition, under an agreement. Journals do under
+// each one with logs.
+func IsLogged(a ring.Agreement, db uint8) bool {
+	if a == ring.ByMixedLogs {
+		return db == Journals
+	}
+	return a == ring.ByLogs && IsDatabase(db) && db != key.Sloppy
+}
 
-// LeaveToLog refuses hints, read repair and replication for the logged databases, which could bring the store ahead of its
-// log. Anti-entropy asks the log itself, and is known by MergeRule.Whole.
-func (r *Replica) LeaveToLog() { r.isLeftToLog.Store(true) }
+// PassesLog is IsLogged for one record.
+func PassesLog(a ring.Agreement, db uint8, isStrict bool) bool {
+	return IsLogged(a, db) || a == ring.ByMixedLogs && isStrict
+}
 
-// leavesToLog reports whether LeaveToLog refuses a merge.
+// LeaveToLog keeps the records of an agreement's logs out of hints, read repair and replication, which could bring the store
+// ahead of its log. Anti-entropy asks the log itself, and is known by MergeRule.Whole.
+func (r *Replica) LeaveToLog(a ring.Agreement) { r.agreement.Store(uint32(a)) }
+
+// leavesToLog reports whether LeaveToLog keeps a strict record out.
 func (r *Replica) leavesToLog(k Key, rule MergeRule) bool {
-	return r.isLeftToLog.Load() && IsLogged(k.DB) && !rule.isOfLog && !rule.Whole
+	return PassesLog(ring.Agreement(r.agreement.Load()), k.DB, true) && !rule.isOfLog && !rule.Whole
+}
+
+// leftToLog returns the error of a merge for which leavesToLog holds. Beside sloppy keys it has none: the hint or the repair of
+// such a key takes the present record along, and is done if that has become strict.
+func (r *Replica) leftToLog() error {
+	if r.mixesKeys() {
+		return nil
+	}
+	return ErrOnlyByLog
+}
+
+func (r *Replica) mixesKeys() bool { return ring.Agreement(r.agreement.Load()) == ring.ByMixedLogs }
+
+// BuildsOnNothing reports whether the logged effect of a run must not rely on what other replicas hold of its key. They have all
+// versions of a strict key, but may differ in one that is only becoming strict.
+func (r *Replica) BuildsOnNothing(s *Scratch) bool {
+	return !s.Found || r.mixesKeys() && !vclock.IsStrict(s.Stored())
+}
+
+// EncodeLogged is Encode for a run with a Proposer. It reads all elements of a collection that becomes strict.
+func (r *Replica) EncodeLogged(s *Scratch, k Key, o *vclock.Object) ([]byte, error) {
+	record, err := r.Encode(s, k, o)
+	if err == nil && o.Paged() && r.sendsWhole(s) {
+		err = collection.Try(func() { s.work.part = s.Opened().AppendWhole(s.work.part[:0]) })
+	}
+	return record, err
+}
+
+func (r *Replica) sendsWhole(s *Scratch) bool { return s.Found && r.BuildsOnNothing(s) }
+
+// LoggedPart follows EncodeLogged of a large collection. It returns what the other replicas get, in memory of the scratch.
+func (r *Replica) LoggedPart(s *Scratch) (part []byte, err error) {
+	if w := s.work; !r.sendsWhole(s) {
+		err = collection.Try(func() { w.part = w.copy.AppendPart(w.part[:0]) })
+	}
+	return s.work.part, err
 }

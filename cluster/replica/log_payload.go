@@ -36,7 +36,7 @@ const (
 	formFinished
 	// formPart is a part of a large collection, which builds on the previous version.
 	formPart
-	// formFirstPart is a part that builds on nothing. The leader has seen no key, whatever a replica still holds.
+	// formFirstPart is a part that builds on nothing. It has all elements, whatever a replica still holds.
 	formFirstPart
 )
 
@@ -88,7 +88,7 @@ func readTokens(in *codec.Reader) []byte {
 type Effect struct {
 	Key    Key
 	Record []byte
-	// BuildsOnNothing says that its run has found no key.
+	// BuildsOnNothing is Replica.BuildsOnNothing of its run.
 	BuildsOnNothing bool
 }
 

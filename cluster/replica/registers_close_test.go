@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"kvstore/cluster/ring"
 	"kvstore/storage/key"
 )
 
@@ -12,8 +13,8 @@ func TestClosedRegistersTakeOnlyComparedRecords(t *testing.T) {
 	defer r.Close()
 	strict, compared, sloppy := named("strict", 1), named("compared", 2), Key{Token: 3, DB: key.Sloppy, Name: []byte("sloppy")}
 	r.PassRing(7)
-	r.CloseRegisters(7)
-	r.CloseRegisters(5) // of an earlier attempt
+	r.CloseRegisters(7, ring.ByLogs)
+	r.CloseRegisters(5, ring.ByLogs) // of an earlier attempt
 	if err := apply(t, r, strict, 1, "x"); !errors.Is(err, ErrRegistersClosed) || value(r, strict) != "" {
 		t.Errorf("a strict write: %v", err)
 	}
@@ -26,7 +27,7 @@ func TestClosedRegistersTakeOnlyComparedRecords(t *testing.T) {
 		t.Errorf("a compared record: %v", err)
 	}
 	r.PassRing(8)
-	r.CloseRegisters(7)
+	r.CloseRegisters(7, ring.ByLogs)
 	if err := apply(t, r, strict, 1, "x"); err != nil {
 		t.Errorf("a write by the next ring: %v", err)
 	}

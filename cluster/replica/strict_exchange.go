@@ -76,6 +76,12 @@ func (x *exchange) install(op byte, head []byte) (err error) {
 	return err
 }
 
+// IsOfStrict reports whether a request of an exchange may carry a strict collection.
+func IsOfStrict(request []byte) bool {
+	op, _, _ := vclock.Elements(request).Cut()
+	return len(op) > 1
+}
+
 // inSession returns a peer whose requests belong to one new session.
 func inSession(p Peer) Peer {
 	id := rand.Uint64()

@@ -51,7 +51,7 @@ func (l *Log) catchUp(ctx context.Context, begin func() (Mark, error)) (err erro
 	var mark Mark
 	for outcome := Void; outcome != Done; {
 		if !l.Status().IsServing {
-			l.o.Tenures.WantLeader(l.o.Partition)
+			l.WantLeader()
 		}
 		if outcome == Void {
 			mark, err = begin()
@@ -69,7 +69,7 @@ func (l *Log) catchUp(ctx context.Context, begin func() (Mark, error)) (err erro
 		if cancel(); isLate && ctx.Err() != nil {
 			return ctx.Err()
 		} else if isLate {
-			l.callForLeader()
+			l.CallForLeader()
 		}
 	}
 	return nil
@@ -100,9 +100,12 @@ func (l *Log) knowsLeader() bool {
 	return isLed && l.node.Partitions() <= int(l.set.adopted.Load())
 }
 
-// callForLeader has all replicas want a leader. The one that is elected may have ended its tenure, which only it knows.
-func (l *Log) callForLeader() {
-	l.o.Tenures.WantLeader(l.o.Partition)
+// WantLeader is Tenures.WantLeader.
+func (l *Log) WantLeader() { l.o.Tenures.WantLeader(l.o.Partition) }
+
+// CallForLeader has all replicas want a leader. The one that is elected may have ended its tenure, which only it knows.
+func (l *Log) CallForLeader() {
+	l.WantLeader()
 	l.isSurveyDue.Store(true)
 	signal(l.wakeMender)
 }

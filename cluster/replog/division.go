@@ -95,7 +95,7 @@ func (l *Log) inherit() {
 func (l *Log) awaitOrigin() {
 	l.inherit()
 	if origin := l.set.Of(originOf(l.o.Partition)); origin != nil && l.Status().AwaitsOrigin && !origin.Status().IsServing {
-		origin.callForLeader()
+		origin.CallForLeader()
 	}
 }
 

@@ -30,7 +30,7 @@ const longestPause = 2 * time.Second
 
 var errNoSources = errors.New("too few replicas have applied what this one lacks")
 
-// runMender closes the holes of the store, and makes the surveys of callForLeader and reviewMissed.
+// runMender closes the holes of the store, and makes the surveys of CallForLeader and reviewMissed.
 func (l *Log) runMender() {
 	ctx := l.o.Work.Context()
 	for pause := tickEvery; ; {
@@ -156,6 +156,6 @@ func (l *Log) followHole(hasDiverged bool) {
 		l.logger.Info().Msg("this replica has all effects of the replicated log again")
 	}
 	if d.hadHole = hasHole; hasHole {
-		l.o.Tenures.WantLeader(l.o.Partition)
+		l.WantLeader()
 	}
 }

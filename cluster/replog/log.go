@@ -84,6 +84,7 @@ type Log struct {
 	roster   atomic.Pointer[roster]
 	status   atomic.Pointer[Status]
 	campaign atomic.Uint32 // the term in which this replica leads or tries to, or 0
+	idleIn   atomic.Uint64 // one more than the epoch for which IsIdle holds, or 0
 
 	space         space
 	refusesGrowth atomic.Bool // while this replica leads; see space.go
@@ -113,7 +114,7 @@ type Log struct {
 	prepared preparedEntries
 
 	wakeMender  chan struct{}
-	isSurveyDue atomic.Bool  // see callForLeader
+	isSurveyDue atomic.Bool  // see CallForLeader
 	entering    atomic.Int32 // calls of Enter
 }
 
@@ -183,6 +184,8 @@ type Progress struct {
 	Commit, Applied raft.Index
 	// Hole and Reflects are those of raft.Copy.
 	Hole, Reflects raft.Index
+	// Losses counts how often this process has found that its store lacks records.
+	Losses uint64
 	// Votes says that the replica's log counts in elections.
 	Votes bool
 	// IsOnTarget says that the members of the log are those of the ring.
@@ -201,7 +204,7 @@ func (l *Log) Progress() Progress {
 	defer l.mu.Unlock()
 	own := l.node.Copy()
 	return Progress{
-		Commit: l.node.Commit(), Applied: own.Applied, Hole: own.Hole, Reflects: own.Reflects, Votes: own.Standing == raft.Votes, IsOnTarget: l.node.IsOnTarget(),
+		Commit: l.node.Commit(), Applied: own.Applied, Hole: own.Hole, Reflects: own.Reflects, Losses: own.Edition - l.edition, Votes: own.Standing == raft.Votes, IsOnTarget: l.node.IsOnTarget(),
 		TailBytes: l.tailBytes, OverlayBytes: l.store.OverlayBytes(), Waits: len(l.waits.marks), KeepsMissed: l.trimmed.isKept,
 	}
 }
@@ -214,6 +217,7 @@ func (l *Log) noteChange() {
 	now.HasOnlyJumped, now.AwaitsOrigin, now.Partitions = n.HasOnlyJumped(), n.AwaitsOrigin(), n.Partitions()
 	l.waits.hasNews = true
 	l.markDue()
+	l.noteIdle()
 	l.endAwaits()
 	if was.IsServing && (!now.IsServing || now.Term != was.Term) {
 		l.applier.dropAbove(l.ownCommit)

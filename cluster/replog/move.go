@@ -72,7 +72,7 @@ func (l *Log) HandOver(ctx context.Context, to ring.NodeID) error {
 
 // Leave waits until the log does without this node. The store then has a hole, so the caller may drop it.
 func (l *Log) Leave(ctx context.Context) error {
-	if err := l.await(ctx, func() bool { return !l.node.AwaitsOrigin() }); err != nil || !l.hasBegun() {
+	if err := l.await(ctx, func() bool { return !l.node.AwaitsOrigin() }); err != nil || !l.HasBegun() {
 		return err
 	}
 	if err := l.awaitWithLeader(ctx, l.node.MayLeave, l.node.AskToLeave); err != nil {
@@ -86,10 +86,11 @@ func (l *Log) Leave(ctx context.Context) error {
 // MustLeave reports whether the ring does without this node, whose store still counts for the log.
 func (l *Log) MustLeave() bool {
 	s := l.Status()
-	return !l.isNamed() && (s.AwaitsOrigin || l.hasBegun() && !s.HasHole)
+	return !l.isNamed() && (s.AwaitsOrigin || l.HasBegun() && !s.HasHole)
 }
 
-func (l *Log) hasBegun() bool { return l.Status().Term != 0 }
+// HasBegun reports whether this replica has heard of a leader or a candidate. A partition without strict keys needs none.
+func (l *Log) HasBegun() bool { return l.Status().Term != 0 }
 
 // isNamed reports whether this node is a replica or the partner.
 func (l *Log) isNamed() bool { return l.roster.Load().target.Has(l.o.Self) }
@@ -107,6 +108,6 @@ func (l *Log) awaitWithLeader(ctx context.Context, holds func() bool, ask func()
 		if cancel(); err == nil || ctx.Err() != nil {
 			return err
 		}
-		l.callForLeader()
+		l.CallForLeader()
 	}
 }

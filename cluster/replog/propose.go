@@ -131,6 +131,7 @@ func (r *Run) append(data []byte) (index uint64, err error) {
 		return 0, err
 	}
 	r.written, l.proposed = at.Index, at
+	l.idleIn.Store(0)
 	l.markDue()
 	return uint64(at.Index), nil
 }

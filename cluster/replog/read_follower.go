@@ -81,17 +81,6 @@ func (l *Log) KnownWrites(t ring.Token) Mark {
 	return Mark{reads: readKnown, seen: last}
 }
 
-// Vouches is raft.Node.Vouches, and reports whether the store has all entries on a key. The caller reads that store afterwards.
-func (l *Log) Vouches(epoch ring.Epoch, t ring.Token) (vouches, isApplied bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	entries, isFinal := l.node.Unapplied()
-	if isApplied = len(entries) == 0 || isFinal && l.lastTouch(uint32(t)) < entries[0].Index; !isApplied {
-		l.applier.hurry()
-	}
-	return l.node.Vouches(epoch), isApplied
-}
-
 // checkKeyRead follows the arrival of the entries up to the read index. The caller holds mu.
 func (l *Log) checkKeyRead(m *Mark) Outcome {
 	if isDone, _ := l.node.CheckRead(&m.read, l.lastTouch(m.key)); isDone {

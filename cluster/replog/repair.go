@@ -20,6 +20,14 @@ func (l *Log) Applied() (index uint64, hasHole bool) {
 	return uint64(own.Applied), own.Hole != 0 || l.Status().AwaitsOrigin
 }
 
+// Last returns the index of the last entry, committed or not.
+func (l *Log) Last() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	entries, _ := l.node.Unapplied()
+	return uint64(l.node.Copy().Applied) + uint64(len(entries))
+}
+
 // AwaitApplied waits a moment until the store has the effects of all entries up to an index that is committed.
 func (l *Log) AwaitApplied(ctx context.Context, index uint64) (hasAll bool) {
 	isDecided := func() bool {
@@ -42,7 +50,7 @@ func (l *Log) SetDamaged(isDamaged bool) {
 	l.isDamaged = isDamaged
 	l.noteChange()
 	if l.mu.Unlock(); isNew {
-		l.o.Tenures.WantLeader(l.o.Partition)
+		l.WantLeader()
 	}
 }
 
@@ -63,6 +71,9 @@ func (l *Log) TakesRepair(ctx context.Context, reflects uint64) (takes bool, err
 		takes = l.node.TakesRepair(from)
 		return !takes || from.Reflects <= max(l.node.Copy().Applied, l.disk.state.Repaired)
 	})
+	if !takes && !l.Status().IsServing {
+		l.CallForLeader()
+	}
 	return takes && err == nil, err
 }
 
@@ -109,7 +120,7 @@ func (l *Log) proposeHorizon(horizon hlc.Timestamp) {
 		l.markDue()
 	}
 	if l.mu.Unlock(); err != nil {
-		l.o.Tenures.WantLeader(l.o.Partition)
+		l.WantLeader()
 	}
 	l.o.EndTurn()
 }

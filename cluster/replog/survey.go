@@ -59,7 +59,7 @@ func (l *Log) serveCopy(in *codec.Reader) (answer []byte, err error) {
 	if horizon != 0 {
 		l.proposeHorizon(horizon)
 	} else if s := l.Status(); s.IsReplica && !s.IsServing {
-		l.o.Tenures.WantLeader(l.o.Partition)
+		l.WantLeader()
 	}
 	c := l.describeUndivided(partitions)
 	return appendNumbers([]byte{byte(c.Standing)}, c.Edition, uint64(c.Applied), uint64(c.Hole)), nil

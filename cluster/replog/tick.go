@@ -11,7 +11,8 @@ import (
 const (
 	// tickEvery is the time after which a question without an answer is repeated.
 	tickEvery = 100 * time.Millisecond
-	// restingTicks is the number of ticks of which a log at rest gets one. A node may have hundreds of such logs.
+	// restingTicks is the number of ticks of which a log at rest gets one. A node may have hundreds of such logs. One
+	// that has not begun gets none.
 	restingTicks = 10
 )
 
@@ -29,14 +30,17 @@ func (s *Set) runTicks(o *Options) {
 			return
 		}
 		count, isFull := s.ticks.Add(1), o.DB.WriteError() != nil
+		hasTicked := false
 		for p, l := range s.load().byPartition {
-			hasTurn := (count+uint64(p))%restingTicks == 0
-			if l != nil && (hasTurn || isFull || s.restless.has(ring.Partition(p))) {
+			hasTurn := isFull || (count+uint64(p))%restingTicks == 0
+			if l != nil && (hasTurn && l.HasBegun() || s.restless.has(ring.Partition(p))) {
 				l.tick()
+				hasTicked = true
 			}
 		}
-		s.applier.tick()
-		o.EndTurn()
+		if s.applier.tick(); hasTicked {
+			o.EndTurn()
+		}
 	}
 }
 
@@ -61,7 +65,8 @@ func (p *peer) isRestless() bool {
 // needsLeader reports whether only a leader, or another leader, can mend this replica or the members. The caller holds mu.
 func (l *Log) needsLeader(s Status) bool {
 	needsSuccessor := s.IsDamaged && s.IsServing
-	return s.IsReplica && (s.HasHole || needsSuccessor || !l.node.IsOnTarget())
+	needsMembers := !l.node.IsOnTarget() || s.Term == 0 && l.roster.Load().target.HasLosses // or it could not vouch
+	return s.IsReplica && (s.HasHole || needsSuccessor || needsMembers)
 }
 
 // lacksVote reports whether this replica has to earn its vote, and has no hole. The caller holds mu.
@@ -100,8 +105,8 @@ func (l *Log) tick() {
 	case s.AwaitsOrigin:
 		l.awaitOrigin()
 	case awaitsLeader, lacksVote:
-		l.callForLeader()
+		l.CallForLeader()
 	case needsLeader:
-		l.o.Tenures.WantLeader(l.o.Partition)
+		l.WantLeader()
 	}
 }

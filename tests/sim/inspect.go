@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/replog"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 )
@@ -91,10 +92,16 @@ func (w *World) inspect() bool {
 		w.checkDelivered(w.inspected, now)
 	}
 	w.inspected = now
-	if whole {
+	if whole && !slices.ContainsFunc(w.machines, (*machine).hasUnapplied) {
 		w.recordForgotten(now)
 	}
 	return whole
+}
+
+// hasUnapplied reports whether a log may have a key that no store has yet.
+func (m *machine) hasUnapplied() bool {
+	node := m.up()
+	return node != nil && slices.ContainsFunc(node.Logs.Replicas(), (*replog.Log).HasUnapplied)
 }
 
 // recordForgotten records the keys of which no disk holds a record or a hint.

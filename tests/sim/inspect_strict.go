@@ -108,7 +108,7 @@ func (w *World) awaitLogs() bool {
 		isWhole := !s.HasHole && !s.AwaitsOrigin
 		return l.MustLeave() || s.IsReplica && (!isWhole || !at.Votes || !at.IsOnTarget)
 	}
-	lacksLogs := func(v *quorum.View) bool { return v != nil && v.Ring.Agreement != ring.ByLogs }
+	lacksLogs := func(v *quorum.View) bool { return v != nil && !v.Ring.Agreement.HasLogs() }
 	hasLogBehind := func(m *machine) bool {
 		node := m.up()
 		return node != nil && (w.switching.isAllowed.Load() && lacksLogs(node.Coordination.View()) || slices.ContainsFunc(node.Logs.All(), isBehind))

@@ -35,7 +35,9 @@ func TestPowerRules(t *testing.T) {
 
 // A vote reaches only the disk of its leader, which dies. The next leader aborts the run, and serves its key. Then all
 // machines lose their power. The run must not return.
-func TestAbortOutlastsAPowerFailure(t *testing.T) {
+func TestAbortOutlastsAPowerFailure(t *testing.T) { onRegisters(t, abortOutlastsAPowerFailure) }
+
+func abortOutlastsAPowerFailure(t *testing.T) {
 	returns := func(seed uint64, without term.Rule) (hasReturned bool) {
 		playJournalScene(t, seed, without, func(s *journalScene) {
 			s.hold(func(_ int, m *wire.Message) bool {

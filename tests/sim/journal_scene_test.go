@@ -185,13 +185,17 @@ func (s *journalScene) verify() {
 // A node that is killed or stands still at any moment of a commit keeps no key for more than two seconds.
 func TestFailedNodeKeepsNoKey(t *testing.T) {
 	need.Long(t)
+	onLogsAndRegisters(t, failedNodeKeepsNoKey)
+}
+
+func failedNodeKeepsNoKey(t *testing.T) {
 	limitGC(t)
 	for i := range 12 {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			playJournalScene(t, *fromSeed+uint64(i), 0, func(s *journalScene) {
 				victim, messages := []int{s.a, s.b, s.c}[i%3], 0
 				s.hold(func(_ int, m *wire.Message) bool {
-					if m.Kind == wire.ReplicateMany { // three votes and three lists of effects go to two nodes each
+					if m.Kind == wire.ReplicateMany || m.Kind == wire.Log { // three votes and three lists of effects go to two nodes each
 						messages++
 					}
 					return false

@@ -111,6 +111,10 @@ func TestLongCommits(t *testing.T) {
 // A node that has stood still gives up its leads. That must not keep it from ending a move.
 func TestLongMoveOutlastsTheLeadOfItsSource(t *testing.T) {
 	need.Long(t)
+	onRegisters(t, longMoveOutlastsTheLeadOfItsSource)
+}
+
+func longMoveOutlastsTheLeadOfItsSource(t *testing.T) {
 	inLargeScenes(t, func(s *largeScene) {
 		for client := range 2 {
 			s.run(largeCase{"wide", "RENAME A B", "OK", 0, largeLen}, arrangement{client: client, atOthers: slowYield, pauseAt: time.Second})

@@ -31,7 +31,7 @@ func TestRoundTripsOnSeveralKeys(t *testing.T) {
 		}{
 			{"mget" + strings.Repeat(" K", 10), 1, 2},
 			{"exists K K absentTURN", 1, 2},
-			{"blpop firstTURN secondTURN listTURN 5", 4, 3},
+			{"blpop firstTURN secondTURN listTURN 5", 4, 4},
 		} {
 			var trips []int
 			for turn := range turns {

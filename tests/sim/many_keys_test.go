@@ -140,6 +140,7 @@ func TestBlockedClientAsksAllKeysAtOnce(t *testing.T) {
 			{"xreadgroup group g c block 20000 streams " + streams + strings.Repeat(" >", keys), "xadd stream28 * a 3", 2500 * time.Millisecond, 9},
 		} {
 			other.do("xgroup setid stream29 g $")
+			s.runFor(manyKeysRoundTrip) // until all stores have that
 			var woken time.Time
 			trips := -1
 			s.l.send(row.blocks, func(r redcon.RESP) {

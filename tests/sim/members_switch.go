@@ -20,7 +20,7 @@ type Switch struct {
 }
 
 // getsLogs reports whether the cluster has replicated logs, or may switch to them.
-func (c *Config) getsLogs() bool { return c.StrictOnly && !c.Registers }
+func (c *Config) getsLogs() bool { return !c.Registers }
 
 // SwitchStep is a function of transition.Logs.
 type SwitchStep int

@@ -13,10 +13,10 @@ func TestBlockLosesMessagesOnlyWithTheirConnection(t *testing.T) {
 			s.awaitSettled()
 			order := s.preferenceList("k")
 			primary, last := order[0], order[2]
-			s.set(primary, quorums, Acknowledged)
+			s.set(primary, sloppily, Acknowledged)
 			s.runFor(time.Second)
 			s.net.Block(primary, last)
-			s.set(primary, quorums, Acknowledged)
+			s.set(primary, sloppily, Acknowledged)
 			if s.runFor(10 * time.Millisecond); isCut {
 				s.net.Cut(primary, last)
 			}

@@ -25,6 +25,7 @@ func TestOnLogs(t *testing.T) {
 	t.Run("backups", TestBackupsTearNoTransaction)
 	t.Run("doubling", TestDoubling)
 	t.Run("SWAPDB", TestStalledSwapMissesNoKey)
+	t.Run("removal", TestRemovalAfterHandOver)
 }
 
 // rulesWithoutSceneOnLogs are those of the journal that TestOnLogs leaves out. The order of a log takes the place of the first two.

@@ -405,7 +405,7 @@ func TestFullHintSpaceRejectsNoWrites(t *testing.T) {
 		order := s.preferenceList("k")
 		s.whileDown(order[2], func() {
 			for range 20 {
-				s.set(order[0], quorums, Acknowledged)
+				s.set(order[0], sloppily, Acknowledged)
 				s.set(order[1], sloppily, Acknowledged)
 			}
 		})

@@ -50,7 +50,9 @@ func TestStrictQueueDropsTheEditsOfADeposedLeader(t *testing.T) {
 }
 
 // No hint brings the missed edits, and the next write needs the replica that has missed them.
-func TestStrictReplicaClosesItsGap(t *testing.T) {
+func TestStrictReplicaClosesItsGap(t *testing.T) { onRegisters(t, strictReplicaClosesItsGap) }
+
+func strictReplicaClosesItsGap(t *testing.T) {
 	runScene(t, func(c *Config) { c.HintBytes, c.Period = 1, time.Hour }, func(s *scene) {
 		order := s.preferenceList("k")
 		s.say(order[0], quorums, "{k}q", "rpush i*600")
@@ -70,7 +72,9 @@ func TestStrictReplicaClosesItsGap(t *testing.T) {
 }
 
 // Parts of a busy list are overtaken all the time, so each pull is followed by another gap.
-func TestBusyReplicaRefusesNoPartAfterGaps(t *testing.T) {
+func TestBusyReplicaRefusesNoPartAfterGaps(t *testing.T) { onRegisters(t, busyReplicaRefusesNoPartAfterGaps) }
+
+func busyReplicaRefusesNoPartAfterGaps(t *testing.T) {
 	playJournalScene(t, *fromSeed, 0, func(s *journalScene) {
 		s.finish(s.command(s.a, append([]string{"rpush", "{x}list"}, slices.Repeat([]string{"an item"}, 600)...)...))
 		s.net.Steady(2 * time.Millisecond)
@@ -199,7 +203,9 @@ func TestStrictMoveInOneSlotLosesNothing(t *testing.T) {
 }
 
 // A leader returns, and needs longer for the edits that it has missed than any one write has time.
-func TestStrictLeaderCatchesUpAcrossTimeouts(t *testing.T) {
+func TestStrictLeaderCatchesUpAcrossTimeouts(t *testing.T) { onRegisters(t, strictLeaderCatchesUpAcrossTimeouts) }
+
+func strictLeaderCatchesUpAcrossTimeouts(t *testing.T) {
 	runScene(t, func(c *Config) { c.HintBytes = 1 }, func(s *scene) {
 		setRate := func(rate int64) {
 			for _, m := range s.machines {

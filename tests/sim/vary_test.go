@@ -60,7 +60,7 @@ func varyLog(t *testing.T, c *Config) {
 		c.StrictOnly = true
 	case c.Without != 0, isOnRegisters(t):
 		c.Registers = true
-	case isRandom && c.StrictOnly && vary.ChoosesRegisters(c.Seed):
+	case isRandom && vary.ChoosesRegisters(c.Seed):
 		c.Registers = true
 		t.Log("with registers")
 	}

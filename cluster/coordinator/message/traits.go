@@ -37,6 +37,7 @@ var traits = [...]struct {
 }{
 	{ErrConflict, Contended | VoidsRun},
 	{ErrGaveWay, Contended | VoidsRun},
+	{ErrStrict, Contended | VoidsRun},
 	{ErrMoved, Moving | VoidsRun},
 	{ErrUndecided, Unanswered | VoidsRun},
 	{ErrPeerLost, Unanswered | VoidsRun},

@@ -31,9 +31,9 @@ func (n *Node) Votes(p ring.Partition) bool {
 	return n.Options.Terms.At(p).Role() == term.Votes
 }
 
-// Vouches is term.State.Vouches for an object that was just read.
+// Vouches is term.State.Vouches for an object that was just read. A mixed log stores only what is decided.
 func (n *Node) Vouches(t ring.Token, o *vclock.Object) bool {
-	return o.Term == 0 || n.Options.Terms.Of(t).Vouches(o)
+	return o.Term == 0 || n.MixesKeys(n.View()) || n.Options.Terms.Of(t).Vouches(o)
 }
 
 // HasLate reports whether this node replicates a partition, and does not vouch for all of its records.

@@ -130,9 +130,9 @@ func (e *Evictor) DropExpired(ctx context.Context, r *ring.Ring, p ring.Partitio
 // drop leaves out a partition of which a fallback has writes, because a tombstone would hide them. A node
 // that is near its limit may drop the keys at the level of evictions instead, and so needs no further replicas.
 func (e *Evictor) drop(r *ring.Ring, p ring.Partition, keys []replica.Key) error {
-	if o := &e.o.State.Options; o.Logs != nil && o.HasLog(r) { // its leader has every renewal of a TTL
-		logged := slices.DeleteFunc(slices.Clone(keys), func(k replica.Key) bool { return !replica.IsLogged(k.DB) })
-		keys = slices.DeleteFunc(slices.Clone(keys), func(k replica.Key) bool { return replica.IsLogged(k.DB) })
+	if state := e.o.State; state.LogsDatabase(r, 0) { // its leader has every renewal of a TTL
+		logged := slices.DeleteFunc(slices.Clone(keys), func(k replica.Key) bool { return !state.LogsDatabase(r, k.DB) })
+		keys = slices.DeleteFunc(slices.Clone(keys), func(k replica.Key) bool { return state.LogsDatabase(r, k.DB) })
 		if err := e.submitDrops(logged, quorumLevel); err != nil || len(keys) == 0 {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
+	"kvstore/config/profile"
 )
 
 // Registers may hold records that no majority has decided, and a replicated log begins only from equal copies. So all
@@ -60,7 +61,7 @@ func (k *Keeper) isSwitchDue(r *ring.Ring) bool {
 	return k.o.Logs != nil && r != nil && lacksLogs(r)
 }
 
-func lacksLogs(r *ring.Ring) bool { return r.Profile.IsStrict() && r.Agreement != ring.ByLogs }
+func lacksLogs(r *ring.Ring) bool { return r.Profile != profile.None && !r.Agreement.HasLogs() }
 
 // RunSwitch makes attempts while this node is the first voter, and ends those of a node that has failed. It returns when
 // the node ends.
@@ -133,7 +134,7 @@ func (k *Keeper) switchPaused(ctx, limited context.Context, r *ring.Ring) error 
 	}
 	if err = k.makeEqual(limited, begun); err == nil {
 		_, err = k.o.Change(ctx, func(now *ring.Ring) (*ring.Ring, error) {
-			if now.Agreement == ring.ByLogs { // the register has completed this proposal
+			if now.Agreement.HasLogs() { // the register has completed this proposal
 				return now, nil
 			}
 			return ring.EndSwitch(now, begun)

@@ -69,6 +69,20 @@ func (c *Copy) cut(pieces []Range, p *page, level byte) []Range {
 // about a millisecond.
 const PartSize = 32 << 10
 
+// AppendWhole is AppendPart with all elements.
+func (c *Copy) AppendWhole(dst []byte) []byte {
+	if !c.object.Paged() {
+		return c.object.Append(dst)
+	}
+	c.load()
+	part := vclock.Elements(c.object.AppendPart(dst, nil))
+	c.search(&c.elements, nil, nil, func(key, object []byte) bool {
+		part = part.Append(key, object)
+		return true
+	})
+	return part
+}
+
 // Read returns a part with the elements of ascending ranges, removed ones included. Next is the key
 // of the first element that had no room, or nil.
 func (c *Copy) Read(ranges []Range) (part, next []byte) {

@@ -30,8 +30,8 @@ const (
 	Unfilled      Doubts = 1 << iota // the copy is new, emptied or damaged, and still gets its data
 	CatchingUp                       // it has just replaced another copy, at which readers may have seen more
 	NoVote                           // it may have lost writes that it has acknowledged, as in a power cut
-	PendingEffect                    // a transaction may be committed, and is not applied to the record yet
-	Unvouched                        // the record is of an old term, and arrived after the promise of a newer one
+	PendingEffect                    // a transaction or an entry may be committed, and is not applied to the record yet
+	Unvouched                        // the record is of an old term, and arrived after the promise of a newer one; or a mixed log may lack entries
 	Expired                          // the record or a field has expired by this clock, or is about to, and only that of the leader counts
 )
 
@@ -82,10 +82,14 @@ func BeforeLoad(n *nodestate.Node, v *quorum.View, t ring.Token) Doubts {
 	p := v.Ring.PartitionOf(t)
 	lacks := n.Lacks(v, p)
 	ofCopy := Unfilled.If(lacks&owner.LacksPast != 0) | CatchingUp.If(lacks&owner.LacksLatest != 0) | NoVote.If(!n.Votes(p))
+	if log := n.MixedLog(v, p); log != nil { // first, because the applier notes the votes of transactions
+		vouches, isApplied := log.Vouches(v.Epoch, t)
+		ofCopy |= Unvouched.If(!vouches) | PendingEffect.If(!isApplied)
+	}
 	return ofCopy | PendingEffect.If(n.HasPendingEffect(t))
 }
 
-// OfLog returns the further doubts about a key with a replicated log. It comes before BeforeLoad, because the applier notes the votes
+// OfLog returns the further doubts about a key of a database that logs have whole. It comes before BeforeLoad, because the applier notes the votes
 // of transactions. The store of a log has only decided records, so AfterLoad has nothing to add.
 func OfLog(n *nodestate.Node, v *quorum.View, t ring.Token) Doubts {
 	log := n.Options.Logs.Of(v.Ring.PartitionOf(t))

@@ -228,7 +228,7 @@ func (b *burst) propose(by *op.Request) (err error) {
 		case !k.hasEffect:
 			continue
 		case o.Collection.Used:
-			if write, err = b.c.node.Options.Replica.Encode(&k.s, k.key, o); err != nil {
+			if write, err = b.c.node.Options.Replica.EncodeLogged(&k.s, k.key, o); err != nil {
 				return err
 			}
 		case len(write) == 0:

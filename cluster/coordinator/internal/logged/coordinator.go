@@ -59,18 +59,25 @@ func (c *Coordinator) Connect(w Writes) { c.writes = w }
 
 // IsOn reports whether the partitions have replicated logs. v may be nil.
 func (c *Coordinator) IsOn(v *quorum.View) bool {
-	return c.node.Options.Logs != nil && v != nil && c.node.Options.HasLog(v.Ring)
+	return v != nil && c.node.Options.AgreementOf(v.Ring).HasLogs()
 }
 
-// HasOneLog is IsOn for a cluster with one partition. That log orders all strict keys, so nothing needs a journal.
-func (c *Coordinator) HasOneLog(v *quorum.View) bool { return c.IsOn(v) && v.Ring.Q == 1 }
+// HasOneLog is IsOn for a cluster with one partition, unless it mixes keys. That log orders all strict keys, so nothing needs a journal.
+func (c *Coordinator) HasOneLog(v *quorum.View) bool { return c.Covers(v, 0) && v.Ring.Q == 1 }
 
-// Covers reports whether the keys of a database are logged. v may be nil.
-func (c *Coordinator) Covers(v *quorum.View, db uint8) bool { return c.IsOn(v) && replica.IsLogged(db) }
+// Covers reports whether all keys of a database are logged. v may be nil.
+func (c *Coordinator) Covers(v *quorum.View, db uint8) bool {
+	return v != nil && c.node.LogsDatabase(v.Ring, db)
+}
 
-// CoversProgram reports whether the keys of a transaction are logged. Raise has made each such transaction strict.
-func (c *Coordinator) CoversProgram(v *quorum.View, l op.Levels) bool {
-	return c.IsOn(v) && l.Mode == op.Strict
+// CoversLevels reports whether a write or a transaction at some levels is logged. In a database that Covers has, Raise has made it so.
+func (c *Coordinator) CoversLevels(v *quorum.View, l op.Levels) bool {
+	return l.Mode == op.Strict && c.IsOn(v) && (!c.node.MixesKeys(v) || l.W.IsMajority(v.Ring.EffectiveN()))
+}
+
+// CoversWrite reports whether a write on a database is logged from its beginning.
+func (c *Coordinator) CoversWrite(v *quorum.View, db uint8, l op.Levels) bool {
+	return c.Covers(v, db) || c.node.MixesKeys(v) && c.CoversLevels(v, l)
 }
 
 // Of returns the local log of a partition, or nil unless this node is a replica in a view. That view must have logs.
@@ -81,17 +88,17 @@ func (c *Coordinator) Of(v *quorum.View, p ring.Partition) *replog.Log {
 	return c.node.Options.Logs.Of(p)
 }
 
-// LogOf returns the local log of a key, or nil if this node has none. v may be nil.
+// LogOf returns the local log that has a key if that is strict, or nil if this node has none. v may be nil.
 func (c *Coordinator) LogOf(v *quorum.View, db uint8, t ring.Token) *replog.Log {
-	if !c.Covers(v, db) {
+	if !c.Covers(v, db) && !c.node.MixesKeys(v) {
 		return nil
 	}
 	return c.Of(v, v.Ring.PartitionOf(t))
 }
 
-// Serving returns the log of a key if this node leads it and may run commands, else nil.
+// Serving returns the log of a key that Covers has, if this node leads it and may run commands. Otherwise it returns nil.
 func (c *Coordinator) Serving(v *quorum.View, db uint8, t ring.Token) *replog.Log {
-	if log := c.LogOf(v, db, t); log != nil && log.Status().IsServing {
+	if log := c.LogOf(v, db, t); log != nil && log.Status().IsServing && c.Covers(v, db) {
 		return log
 	}
 	return nil

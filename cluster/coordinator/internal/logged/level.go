@@ -81,6 +81,12 @@ func (c *Coordinator) AwaitLevel(v *quorum.View, r *op.Request, level op.Level) 
 	return nil
 }
 
+// CatchUpLevel is AwaitLevel for a write that has succeeded already. It completes the request. No copy with a hole counts.
+func (c *Coordinator) CatchUpLevel(r *op.Request, level op.Level) {
+	w := &levelWait{c: c, level: level, done: r.Done, request: r, tokens: c.tokensOf(r), began: 1}
+	w.Complete(r)
+}
+
 // noteBeginning comes before a write runs.
 func (w *levelWait) noteBeginning() {
 	o := &w.c.node.Options

@@ -18,7 +18,12 @@ type storesRead struct {
 	kept    keptRequest
 }
 
-// ReadStores begins a read for which ReadsStores holds. A write is acknowledged before any store has it. So the read first
+// MayBeUnapplied reports whether a mixed log of this node has an entry on the key of a request, and the store lacks that.
+func (c *Coordinator) MayBeUnapplied(v *quorum.View, r *op.Request) bool {
+	return c.node.MixesKeys(v) && c.node.MayBecomeStrict(v, ring.TokenOf(r.DB, r.Key))
+}
+
+// ReadStores begins a read for which ReadsStores holds, or one that has met an entry of a mixed log. A write is acknowledged before any store has it. So the read first
 // waits until the local store has those of its key, and a client finds its own. After lagsAfter it goes on without them.
 func (c *Coordinator) ReadStores(v *quorum.View, r *op.Request) {
 	var mark replog.Mark

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/internal/judge"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
-	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 )
 
@@ -21,9 +21,10 @@ const maxRecordRepairs = 256
 // many of them as it takes to meet every acknowledged write without the local copy, merges that with
 // what is left of the local record, and stores it. Until then the record counts as damaged.
 type recordRepair struct {
-	c    *Coordinator
-	key  replica.Key
-	then func(error) // nil when no request waits
+	c       *Coordinator
+	key     replica.Key
+	then    func(error) // nil when no request waits
+	timeout time.Duration
 }
 
 // RepairRecord begins to replace a damaged record. then, which may be nil, is called once: with nil when
@@ -52,10 +53,8 @@ func (c *Coordinator) RepairRecord(v *quorum.View, key replica.Key, timeout time
 	if timeout <= 0 {
 		timeout = usual
 	}
-	if c.hasLog(partition, key.DB) {
-		if !c.node.Tasks.Go(len(key.Name), func() { h.then(c.awaitRepair(key, timeout)) }) {
-			h.then(op.ErrOverloaded)
-		}
+	if h.timeout = timeout; c.isLogged(v, key.DB) {
+		h.leaveToAntiEntropy()
 		return
 	}
 	need := c.repairLevel(place)
@@ -66,8 +65,11 @@ func (c *Coordinator) RepairRecord(v *quorum.View, key replica.Key, timeout time
 	read.start(v, partition, key, t, op.Levels{R: need, W: levels.W, Limit: levels.Limit}, timeout)
 }
 
-func (c *Coordinator) hasLog(p ring.Partition, db uint8) bool {
-	return c.node.Options.Logs.Of(p) != nil && replica.IsLogged(db)
+// leaveToAntiEntropy goes on with a key of a replicated log.
+func (h *recordRepair) leaveToAntiEntropy() {
+	if !h.c.node.Tasks.Go(len(h.key.Name), func() { h.then(h.c.awaitRepair(h.key, h.timeout)) }) {
+		h.then(op.ErrOverloaded)
+	}
 }
 
 // awaitRepair waits until anti-entropy has restored a logged key. The stores of a majority may all be behind this one, or
@@ -103,6 +105,10 @@ func (h *recordRepair) Need(v *quorum.View) (op.Level, quorum.Tally) {
 
 // ReadDone implements Reader.
 func (h *recordRepair) ReadDone(o *vclock.Object, err error) {
+	if isStrict := err == nil && o.Term != 0; err == message.ErrStrict || isStrict && h.c.node.MixesKeys(h.c.node.View()) {
+		h.leaveToAntiEntropy()
+		return
+	}
 	if err == ErrHeadsDiffer || err == nil && o.Paged() {
 		err = op.ErrCorrupt // only a fill replaces a damaged head
 	}
@@ -116,7 +122,8 @@ func (h *recordRepair) ReadDone(o *vclock.Object, err error) {
 // repairLocal replaces the local record, which the read has found damaged: by the answers of the read if
 // those are enough, else by reading more replicas. No lock is held.
 func (o *readOp) repairLocal() {
-	if o.c.hasLog(o.partition, o.key.DB) {
+	isStrict := o.merged.Term != 0 || o.doubts.Has(judge.PendingEffect)
+	if replica.PassesLog(o.c.node.Options.AgreementOf(o.v.Ring), o.key.DB, isStrict) {
 		return
 	}
 	others := o.tally.OK &^ (1 << uint(o.v.Local[o.partition]))

@@ -205,6 +205,9 @@ func (t *mergeTask) merge(s *replica.Scratch) ([]byte, error) {
 	if s.Object.Term|s.Other.Term != 0 {
 		return t.mergeStrict(s, trimmed)
 	}
+	if err := t.checkMixed(); err != nil {
+		return nil, err
+	}
 	if s.IsProved() {
 		return t.object, nil
 	}
@@ -278,7 +281,7 @@ func (t *mergeTask) Done(err error) {
 		t.repairRecord(err)
 		return
 	}
-	if err == replica.ErrGap && t.awaitGap() {
+	if err == replica.ErrGap && t.awaitGap() || err == replica.ErrPending && t.awaitLog() {
 		return
 	}
 	// A refused part of a collection may be missing under a later one. Strict versions have no such holes.

@@ -117,15 +117,21 @@ func (c *Coordinator) mergeAgain(ctx context.Context, t *mergeTask) {
 	c.gaps.bytes -= t.Size() + gapTaskSize
 	c.gaps.mu.Unlock()
 	tried := make(chan struct{})
-	if t.tried = tried; t.many {
-		c.mergeGroup(t)
-	} else {
-		c.node.Options.Replica.Do(t)
-	}
+	t.tried = tried
+	t.runAgain()
 	c.node.Options.EndTurn()
 	select {
 	case <-tried:
 	case <-ctx.Done():
+	}
+}
+
+// runAgain follows a wait.
+func (t *mergeTask) runAgain() {
+	if t.many {
+		t.c.mergeGroup(t)
+	} else {
+		t.c.node.Options.Replica.Do(t)
 	}
 }
 

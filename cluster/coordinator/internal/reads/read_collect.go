@@ -303,6 +303,11 @@ func (o *readOp) conclude() readState {
 			return next
 		}
 	}
+	if o.c.node.MixesKeys(o.v) {
+		if next, isStrict := o.concludeMixed(); isStrict {
+			return next
+		}
+	}
 	if o.comparesHeads() {
 		return o.compareHeads()
 	}

@@ -176,7 +176,8 @@ func (o *readOp) handOver() bool {
 	}
 	switch next := o.next.(type) {
 	case nil:
-		pending := o.doubts.Has(judge.PendingEffect)
+		mayLackEntries := o.linearizable && o.doubts.Has(judge.Unvouched) && o.c.node.MixesKeys(o.v)
+		pending := o.doubts.Has(judge.PendingEffect) || mayLackEntries
 		strict := pending || o.linearizable && o.merged.Term != 0
 		o.c.writes.StartQuery(o.req, Query{Key: o.key, Args: o.args, Agreed: o.agreed, Strict: strict, Pending: pending, Large: o.isLarge()})
 	case WriteReader:

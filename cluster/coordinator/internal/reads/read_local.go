@@ -210,5 +210,5 @@ func (c *Coordinator) ReadStore(v *quorum.View, r *op.Request, key replica.Key, 
 
 // isLogged reports whether a database has a replicated log. Only that brings its stores up to date, each at its own pace.
 func (c *Coordinator) isLogged(v *quorum.View, db uint8) bool {
-	return c.node.Options.Logs != nil && c.node.Options.HasLog(v.Ring) && replica.IsLogged(db)
+	return c.node.LogsDatabase(v.Ring, db)
 }

@@ -45,12 +45,15 @@ func meetsEachMajority(l op.Level, place *quorum.Placement) bool {
 	return 2*l.Count(place.N, bits.OnesCount64(place.Local)) >= place.N
 }
 
-// note keeps the doubts about the record of a replica that counts. A read on behalf of a write needs no word of
-// pending effects, because the write waits for them. The caller holds mu.
+// note keeps the doubts about the record of a replica that counts. A leader needs no word of pending effects, because
+// it waits for them. Without mixed logs, so does any write. The caller holds mu.
 func (o *readOp) note(d judge.Doubts) {
 	o.doubts |= d & judge.Unvouched
-	if pending := d & judge.PendingEffect; o.next == nil && judge.Judge(pending, o.promise()) == judge.NeedsLeader {
-		o.doubts |= pending
+	if !d.Has(judge.PendingEffect) || judge.Judge(judge.PendingEffect, o.promise()) != judge.NeedsLeader {
+		return
+	}
+	if o.next == nil || o.collects == 0 && o.c.node.MixesKeys(o.v) {
+		o.doubts |= judge.PendingEffect
 	}
 }
 
@@ -79,7 +82,8 @@ func (o *readOp) needsLeader(object *vclock.Object, now int64) bool {
 	if o.v.Placements[p].N == 1 { // no other leader can have decided otherwise
 		doubts &^= judge.Unvouched
 	}
-	if l, _ := o.c.node.LevelsAndTimeout(o.req.Effective, false); object.Term != 0 && o.c.node.IsLinearizable(o.v, p, l.Mode, l.R) {
+	mayBeStrict := object.Term != 0 || o.c.node.MixesKeys(o.v)
+	if l, _ := o.c.node.LevelsAndTimeout(o.req.Effective, false); mayBeStrict && o.c.node.IsLinearizable(o.v, p, l.Mode, l.R) {
 		promise = judge.Linearizable
 	}
 	return judge.Judge(doubts, promise) == judge.NeedsLeader

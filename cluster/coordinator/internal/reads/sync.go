@@ -39,6 +39,7 @@ import (
 //  8. Both nodes have the same ring, the partition is not moving, both copies are complete, and the
 //     record is undamaged.
 //  9. Both disks have the value (sync_flush.go).
+//  10. The reader's log has the entries of the other one (mixed.go).
 //
 // A read for which a rule does not hold falls back: it becomes a readOp, which asks about its key.
 
@@ -69,7 +70,7 @@ func (c *Coordinator) readBySync(v *quorum.View, partition ring.Partition, r *op
 	others = v.Syncable(partition, others&t.Groups[0].Members)
 	trust := c.node.Owner.Trust(partition)
 	ok := t.MetBy(others|1<<here) && v.MoveOf(partition) == quorum.Move{} && inflight.SizeOf(r.Key, r.Args) <= inflight.MaxKept
-	if here == 0 {
+	if ok = ok && c.logSyncs(v, partition, 0); here == 0 {
 		isNewest := trust == owner.Synced && !c.txns.IsInJournal(v, partition, key.Token) // a client may have the reply of that run
 		ok = ok && isNewest && c.runHere(v, partition, r, key, r.Args, time.Time{})
 	} else {

@@ -257,7 +257,7 @@ func (b *syncBatch) prefetch(peer uint64, i int) int {
 // caller holds mu.
 func (b *syncBatch) conclude(r *syncRead, now time.Time) bool {
 	c, req := b.c, r.req
-	whole := c.node.Owner.IsWhole(r.partition)
+	whole := c.node.Owner.IsWhole(r.partition) && c.logSyncs(b.v, r.partition, 0)
 	switch {
 	case whole && !r.ran && !c.runHere(b.v, r.partition, req, r.key, r.args, now):
 		b.handOver(r, syncLegacy{validated: r.unflushed == 0, written: r.written, disturbances: r.disturbances})
@@ -288,7 +288,8 @@ func (o *readOp) validatedBySync(local uint64) bool {
 	}
 	o.legacy.validated = false
 	isNewer := o.c.node.Options.Flusher.Of(uint64(o.key.Token)) != o.legacy.written
-	if o.tally.OK != local || isNewer || !o.c.node.Owner.IsUndisturbed(o.partition, o.legacy.disturbances) {
+	isAlone := o.tally.OK == local && o.c.logSyncs(o.v, o.partition, 0)
+	if !isAlone || isNewer || !o.c.node.Owner.IsUndisturbed(o.partition, o.legacy.disturbances) {
 		o.c.node.Metrics.ReadsFellBack.Add(1)
 		return false
 	}

@@ -88,7 +88,7 @@ func (c *Coordinator) withPartitions(body partitionList, v *quorum.View, s *sync
 		return append(body, s.partitions...)
 	}
 	for p := range s.partitions.in(v) {
-		if !c.validates(v, p) {
+		if !c.validates(v, p) || !c.logSyncs(v, p, s.to.ID) {
 			body = body.with(p)
 		}
 	}

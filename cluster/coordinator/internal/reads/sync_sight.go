@@ -21,6 +21,9 @@ type decided struct {
 // decidedHere returns the version of the local copy, if a majority has it. At P the read has just run.
 func (c *Coordinator) decidedHere(v *quorum.View, r *syncRead) (d decided) {
 	replica, seen := c.node.Options.Replica, r.req.Sight
+	if c.node.MayBecomeStrict(v, r.key.Token) {
+		return d
+	}
 	if r.ran {
 		replica.Unparked(r.key.Token, func() { // a write may store its record, and then count itself
 			d = decided{!c.txns.MayLackMajority(v, r.partition, r.key.Token, seen.Term), seen.Event}

@@ -41,7 +41,9 @@ func (r *Runner) RunStrict(s *replica.Scratch, o *vclock.Object, forced bool) (i
 	c := r.newCall(s)
 	c.Load(o, now, s.Buf[:0])
 	c.MarkStrict(forced)
-	o.Term = r.to.Grant.Tenure.Term // a collection has to know
+	if !r.cmd.Op.Prepares { // that tells of the record as it is
+		o.Term = r.to.Grant.Tenure.Term // a collection has to know
+	}
 	err = r.do()
 	o.Term = was
 	// A strict record is decided once a majority holds it in this term, which every reply waits for.

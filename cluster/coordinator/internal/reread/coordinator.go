@@ -130,9 +130,9 @@ func (r *run) finish(isConfirmed bool) {
 
 // needs returns the position behind the last write of the keys that the run has read.
 func (r *run) needs() flush.Position {
-	at, hasLogs := flush.None, r.c.hasLogs(r.c.node.View())
+	at, agreement := flush.None, r.c.node.Options.AgreementOf(r.c.node.View().Ring)
 	for i := range r.keys {
-		at = max(at, r.c.needs(hasLogs, &r.keys[i].Key))
+		at = max(at, r.c.needs(agreement, &r.keys[i].Key))
 	}
 	return at
 }

@@ -50,11 +50,11 @@ type query struct {
 	// keys in one batch.
 	inOneBatch bool
 	isAnyCopy  bool // one replica is the quorum
-	hasLogs    bool // the view has replicated logs
+	agreement  ring.Agreement
 }
 
 // isLogged reports whether a database has replicated logs.
-func (q *query) isLogged(db uint8) bool { return q.hasLogs && replica.IsLogged(db) }
+func (q *query) isLogged(db uint8) bool { return replica.IsLogged(q.agreement, db) }
 
 // promise returns what a copy has to be good for. Strict keys are linearizable at any majority.
 func (q *query) promise() judge.Promise {
@@ -67,14 +67,10 @@ func (q *query) promise() judge.Promise {
 	return judge.Committed
 }
 
-func (c *Coordinator) hasLogs(v *quorum.View) bool {
-	return c.node.Options.Logs != nil && c.node.Options.HasLog(v.Ring)
-}
-
 // needs returns the position behind the last write of a key, as far as a reply has to wait for that. The store of a log
 // has only what is committed.
-func (c *Coordinator) needs(hasLogs bool, k *replica.Key) flush.Position {
-	if hasLogs && replica.IsLogged(k.DB) {
+func (c *Coordinator) needs(a ring.Agreement, k *replica.Key) flush.Position {
+	if replica.IsLogged(a, k.DB) {
 		return flush.None
 	}
 	return c.node.Options.Flusher.Of(uint64(k.Token))
@@ -105,7 +101,7 @@ type copyReader struct {
 func (c *Coordinator) readerFor(q query) *copyReader {
 	r := c.readers.Get().(*copyReader)
 	r.query, r.loaded, r.replied, r.keepsLocks = q, 0, 0, !q.mayBlock
-	r.metDisk, r.warmed, r.hasLogs = false, 0, c.hasLogs(q.v)
+	r.metDisk, r.warmed, r.agreement = false, 0, c.node.Options.AgreementOf(q.v.Ring)
 	return r
 }
 

@@ -60,7 +60,8 @@ func (c *Coordinator) answer(v *quorum.View, from ring.NodeID, m *wire.Message, 
 		since = replica.Moment(body.LittleUint64())
 	}
 	out, err := reader.serve(binary.AppendUvarint(reader.answer.Body[:0], m.Digest), &body)
-	if isLogged := func(k keyVersion) bool { return reader.isLogged(k.DB) }; m.Epoch != v.Epoch && slices.ContainsFunc(reader.versions, isLogged) {
+	mayBeLogged := func(k keyVersion) bool { return replica.PassesLog(reader.agreement, k.DB, true) }
+	if m.Epoch != v.Epoch && slices.ContainsFunc(reader.versions, mayBeLogged) {
 		err = errNeedsClaims // its logs have vouched for another ring
 	}
 	if err == nil && reader.inOneBatch {
@@ -92,7 +93,7 @@ func (r *copyReader) reply(to ring.NodeID, question *wire.Message, body []byte, 
 	}
 	r.answer.Needs = flush.None
 	for _, k := range r.versions {
-		r.answer.Needs = max(r.answer.Needs, r.c.needs(r.hasLogs, &k.Key))
+		r.answer.Needs = max(r.answer.Needs, r.c.needs(r.agreement, &k.Key))
 	}
 	r.group.Unlock()
 	_ = r.c.node.Send(to, r.v, &r.answer) // the other node notices a lost connection

@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/liveness"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
@@ -91,14 +92,18 @@ func (k *keyCase) inquire() {
 	if len(asked) == 0 {
 		return
 	}
-	names, levels := make([]lineage.Name, len(asked)), asked[0].lost.Levels
-	for i, w := range asked {
-		if names[i] = w.lost.Name; w.lost.Levels.Mode == op.Strict {
+	names, levels := namesOf(asked), asked[0].lost.Levels
+	for _, w := range asked {
+		if w.lost.Levels.Mode == op.Strict {
 			levels = w.lost.Levels
 		}
 	}
-	if levels.W = writes.InquiryLevel(k.c.node.View(), levels.W); k.c.logs.Covers(k.c.node.View(), k.key.DB) {
-		k.inquireLog(asked, names, levels)
+	v := k.c.node.View()
+	if levels.W = writes.InquiryLevel(v, levels.W); k.c.logs.CoversWrite(v, k.key.DB, levels) {
+		if k.c.node.MixesKeys(v) { // the others have their turn after these
+			asked = slices.DeleteFunc(asked, func(w *write) bool { return w.lost.Levels.Mode != op.Strict })
+		}
+		k.inquireLog(asked, levels)
 		return
 	}
 	rerun := new(op.Rerun)
@@ -109,7 +114,10 @@ func (k *keyCase) inquire() {
 	if slices.ContainsFunc(asked, (*write).maySignMarker) {
 		inquiries = append(inquiries, newInquiry(k.key.DB, lineage.Marker(k.key.Token), levels, names[len(names)-1]))
 	}
-	k.c.do(inquiries...)
+	if k.c.do(inquiries...); inquiries[0].Err == message.ErrStrict { // the writes may have turned to the log
+		k.inquireLog(asked, quorum.RaiseToStrict(levels, v.Ring.EffectiveN()))
+		return
+	}
 	found := make([]lineage.State, len(inquiries))
 	for i, inquiry := range inquiries {
 		var ok bool
@@ -131,8 +139,8 @@ func (k *keyCase) inquire() {
 }
 
 // inquireLog is the rest of inquire for a key with a replicated log.
-func (k *keyCase) inquireLog(asked []*write, names []lineage.Name, l op.Levels) {
-	q := logged.NewInquiry(k.c.logs.LogOf(k.c.node.View(), k.key.DB, ring.TokenOf(k.key.DB, k.key.Name)), names)
+func (k *keyCase) inquireLog(asked []*write, l op.Levels) {
+	q := logged.NewInquiry(k.c.logs.LogOf(k.c.node.View(), k.key.DB, ring.TokenOf(k.key.DB, k.key.Name)), namesOf(asked))
 	r := &op.Request{Op: lineage.Inquire, DB: k.key.DB, Key: k.key.Name, Args: q.Args, Levels: l, IsCounted: true}
 	if q.Args != nil {
 		k.c.do(r)
@@ -142,6 +150,14 @@ func (k *keyCase) inquireLog(asked []*write, names []lineage.Name, l op.Levels) 
 			k.decide(asked[i], v, new(op.Rerun))
 		}
 	}
+}
+
+func namesOf(ws []*write) []lineage.Name {
+	names := make([]lineage.Name, len(ws))
+	for i, w := range ws {
+		names[i] = w.lost.Name
+	}
+	return names
 }
 
 func (w *write) hasContext() bool { return w.lost.Request.Op.HasContext }

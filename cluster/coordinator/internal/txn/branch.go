@@ -71,6 +71,7 @@ type branchUse struct {
 	replies       []replicate.ReplyList // of a batch, if they may travel with the effects
 	rider         inflight.Rider        // answers the present request of another node
 	isLogged      bool                  // its keys have replicated logs
+	isMixed       bool                  // see nodestate.Node.MixesKeys
 	reclaimed     bool                  // its first claim has ended, so other writes may have run
 	isShared      bool                  // other clients wait for its steps, so these must be brief; see errLeaves
 	isHalfMoved   bool                  // the destination of the run's move is committed, and the commit of its source has failed
@@ -102,7 +103,7 @@ func (b *branch) begin(v *quorum.View, l op.Levels, client ring.NodeID, now time
 	b.branchUse = branchUse{v: v, levels: l, client: client, now: now}
 	b.keys, b.partitions = b.keys[:0], b.partitions[:0]
 	if b.c.logs.IsOn(v) {
-		b.isLogged = b.c.logs.CoversProgram(v, l)
+		b.isLogged, b.isMixed = b.c.logs.CoversLevels(v, l), b.c.node.MixesKeys(v)
 		b.group.SetProposer(nil)
 	}
 	if lease > 0 {
@@ -232,7 +233,7 @@ func (b *branch) runClaimed(steps []*op.Step, tags []stepTag) error {
 		if _, err = k.admit(s); err == nil && k.strict && !b.probesFirst() {
 			err = k.ready(s) // its record decides
 		}
-		if err == message.ErrConflict {
+		if err == message.ErrConflict || err == message.ErrStrict {
 			return err
 		} else if err != nil {
 			k.probed, unprepared = true, append(unprepared, k)
@@ -276,7 +277,7 @@ func (b *branch) copyOf(s *op.Step) (*workingCopy, error) {
 	if k := b.find(s.DB, s.Key); k != nil {
 		return k, nil
 	}
-	if b.c.logs.Covers(b.v, s.DB) != b.isLogged {
+	if !b.isMixed && b.c.logs.Covers(b.v, s.DB) != b.isLogged {
 		return nil, logged.ErrMixed
 	}
 	token := ring.TokenOf(s.DB, s.Key)

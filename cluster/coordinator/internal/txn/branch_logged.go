@@ -13,14 +13,16 @@ import (
 // by proposing entries; see package logged. One that only reads, or uses one partition, commits directly. It keeps its locks or
 // its claim only until it has its index. Any other one votes first (journal_logged.go).
 
+// Beside sloppy keys, a run that is not logged ends with message.ErrStrict when it meets a strict one. The next run is strict.
+
 // isLogged reports whether the keys of the transaction have replicated logs.
-func (t *txn) isLogged() bool { return t.c.logs.CoversProgram(t.job.To.View, t.job.To.Levels) }
+func (t *txn) isLogged() bool { return t.c.logs.CoversLevels(t.job.To.View, t.job.To.Levels) }
 
 // isInOneLog reports whether one log has all keys that the transaction may use.
-func (t *txn) isInOneLog() bool { return t.isLogged() && t.job.To.View.Ring.Q == 1 }
+func (t *txn) isInOneLog() bool { return t.isLogged() && t.c.logs.HasOneLog(t.job.To.View) }
 
 // hasOneLog reports whether one log has all keys that the branch may use.
-func (b *branch) hasOneLog() bool { return b.isLogged && b.v.Ring.Q == 1 }
+func (b *branch) hasOneLog() bool { return b.isLogged && !b.isMixed && b.v.Ring.Q == 1 }
 
 // sendsEffects reports whether the branch itself brings its effects to other replicas.
 func (p *partitionWrite) sendsEffects() bool { return !p.to.IsAlone() && !p.b.isLogged }
@@ -40,14 +42,14 @@ func (p *partitionWrite) beginInLog() error {
 }
 
 // admitToLog returns what a logged step needs, after package owner has answered. A log that serves has all committed
-// effects. So only a run that has to confirm each key as it reads it needs a probe.
+// effects. So only a run that has to confirm each key as it reads it needs a probe, or a key that may have a sloppy record.
 func (p *partitionWrite) admitToLog(need owner.Need, i owner.Intent) owner.Need {
 	switch {
 	case need == owner.GetLead, need == owner.GetTerm:
 		return need
 	case !p.inLog.Admit(p.to.Grant.Tenure):
 		return owner.GetTerm // a probe waits for the log
-	case !i.Wary:
+	case !i.Wary && (i.Record != 0 || !p.b.isMixed):
 		return owner.Nothing
 	}
 	return need

@@ -216,11 +216,13 @@ func (k *workingCopy) ready(s *op.Step) error {
 	if k.loaded {
 		return nil
 	}
+	isPending := b.isMixed && !k.strict && b.c.node.MayBecomeStrict(b.v, k.key.Token)
 	switch err = k.open(s.Op.Write && s.Op.MayReplace(s.Args)); {
 	case err != nil:
 	case k.strict:
 		err = k.checkStrict()
-	case b.trust != trustAnyCopy && (k.s.Object.Term != 0 || b.c.IsInJournal(p.to.View, p.to.Partition, k.key.Token)):
+	case b.trust == trustAnyCopy:
+	case k.s.Object.Term != 0, isPending, b.c.IsInJournal(p.to.View, p.to.Partition, k.key.Token):
 		err = k.becomeStrict(s)
 	}
 	return err
@@ -368,7 +370,18 @@ func (k *workingCopy) encode() (write []byte, err error) {
 		return k.effect, nil
 	}
 	needsEffect := k.changed || k.p.sendsEffects() || k.p.journal != nil
-	if write, err = k.p.b.c.node.Options.Replica.Encode(&k.s, k.key, &k.s.Object); err == nil && needsEffect {
+	local, isLogged := k.p.c.node.Options.Replica, k.p.b.isLogged
+	encode := local.Encode
+	if isLogged {
+		encode = local.EncodeLogged
+	}
+	switch write, err = encode(&k.s, k.key, &k.s.Object); {
+	case err != nil, !needsEffect:
+	case isLogged && k.s.Object.Paged():
+		var part []byte
+		part, err = local.LoggedPart(&k.s)
+		k.effect = append(k.effect, part...)
+	default:
 		k.effect = k.s.Opened().AppendPart(k.effect)
 	}
 	return write, err

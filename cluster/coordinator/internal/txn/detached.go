@@ -156,7 +156,12 @@ func (d *detached) runOnce(number int) endedRun {
 		return endedRun{isLast: true}
 	}
 	d.dropPlaces()
-	knowsMore := err == message.ErrConflict && (d.learn() || d.needsPause != neededPause)
+	isRaised := err == message.ErrStrict
+	if isRaised {
+		d.job.RaiseToStrict()
+		err = message.ErrConflict
+	}
+	knowsMore := err == message.ErrConflict && (d.learn() || d.needsPause != neededPause || isRaised)
 	hasLearnt := knowsMore && number < maxRuns
 	hasMetFailure := isVoid(err) && !isConflict(err)
 	if hasLearnt {
@@ -320,7 +325,7 @@ func (d *detached) claim() error {
 	}
 	isOneBranch := len(byNode) == 1 && d.job.To.Levels.Mode == op.Strict
 	switch {
-	case d.anyCopy:
+	case d.anyCopy && !d.isLogged():
 		d.local.trust = trustAnyCopy
 	case (d.isStrict || isOneBranch) && !d.probesFirst:
 		d.local.trust = trustLeader

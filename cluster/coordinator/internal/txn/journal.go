@@ -34,8 +34,9 @@ type journals struct {
 
 // journalState is what a node knows of the journal of one partition.
 type journalState struct {
-	open    atomic.Pointer[openJournal] // changes under journals.mu; nil if this node has no tenure
-	opening []func(error)               // guarded by journals.mu: wait for takeOver
+	open         atomic.Pointer[openJournal] // changes under journals.mu; nil if this node has no tenure
+	opening      []func(error)               // guarded by journals.mu: wait for takeOver
+	isTakingLead atomic.Bool                 // see LeadIfPrimary
 }
 
 // openJournal is the journal of a partition during one tenure.

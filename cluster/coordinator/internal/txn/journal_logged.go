@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replog"
@@ -29,7 +30,7 @@ const buildsOnNothing = wire.Covering
 
 // entryFlags returns those of the key's effect in a journal.
 func (k *workingCopy) entryFlags() wire.Flags {
-	if k.p.b.isLogged && !k.s.Found {
+	if k.p.b.isLogged && k.p.c.node.Options.Replica.BuildsOnNothing(&k.s) {
 		return buildsOnNothing
 	}
 	return 0
@@ -161,12 +162,30 @@ func splitEffects(encoded []byte) (effects []replica.Effect, signatures []byte) 
 	return effects, signatures
 }
 
+// LeadIfPrimary gives the log of a partition without elections a leader, if this node is its soft primary. It does not block.
+func (c *Coordinator) LeadIfPrimary(p ring.Partition) {
+	v := c.node.View()
+	log, s := c.node.Options.Logs.Of(p), c.journalStates.At(v, p)
+	if log == nil || log.Status().IsServing || !c.node.IsPrimary(v, p) || !s.isTakingLead.CompareAndSwap(false, true) {
+		return
+	}
+	end := func(error) { s.isTakingLead.Store(false) }
+	if !c.node.Tasks.Go(0, func() { c.takeOver(p, owner.Grant{}, end) }) {
+		end(nil)
+	}
+}
+
 // applyVotes waits until the local journals have all votes that are committed.
 func (c *Coordinator) applyVotes() error {
-	if v := c.node.View(); !c.logs.IsOn(v) || c.logs.HasOneLog(v) {
+	v := c.node.View()
+	if !c.logs.IsOn(v) || c.logs.HasOneLog(v) {
 		return nil
+	}
+	logs := c.node.Options.Logs.Replicas()
+	if c.node.MixesKeys(v) { // the caller asks a majority, and most partitions have no leader
+		logs = slices.DeleteFunc(logs, func(l *replog.Log) bool { return !l.HasUnapplied() })
 	}
 	ctx, cancel := context.WithTimeout(c.node.Tasks.Context(), maxLull)
 	defer cancel()
-	return cmp.Or(replog.CatchUpAll(ctx, c.node.Options.Logs.Replicas())...)
+	return cmp.Or(replog.CatchUpAll(ctx, logs)...)
 }

@@ -36,7 +36,7 @@ func (t *txn) List(writes bool, take op.TakeSnapshot) (op.Snapshot, error) {
 		return nil, t.err
 	}
 	d := t.slow
-	if d.flushWatch.dbs = hold.All; t.c.logs.IsOn(t.job.To.View) && !t.isLogged() {
+	if d.flushWatch.dbs = hold.All; t.c.logs.Covers(t.job.To.View, 0) && !t.isLogged() {
 		t.err = logged.ErrMixed
 	} else if t.local.hasOneLog() {
 		t.err = d.listLogged(writes, take)

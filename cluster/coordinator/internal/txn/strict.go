@@ -17,7 +17,9 @@ func (k *workingCopy) checkStrict() error {
 	if err != nil {
 		return err
 	}
-	isKnown := need == owner.Nothing || need == owner.ReadQuorum && k.isProbed()
+	isSloppy := p.b.isMixed && o.Term == 0 // no entry confirms such a record
+	isProbed := k.isProbed() && (!isSloppy || k.isAgreed())
+	isKnown := need == owner.Nothing || need == owner.ReadQuorum && isProbed
 	isKnown = isKnown && !k.needsProbe(p.to.Grant.Tenure.Term)
 	if !isKnown || !p.c.JournalAdmits(&p.to, k.key) {
 		p.b.metUnknownKey = p.b.metUnknownKey || !isKnown
@@ -52,6 +54,9 @@ func (b *branch) releaseCollections() {
 
 // becomeStrict admits a step again whose key has turned out to be strict.
 func (k *workingCopy) becomeStrict(s *op.Step) error {
+	if k.p.b.isMixed {
+		return message.ErrStrict
+	}
 	k.strict, k.read, k.loaded = true, false, false
 	if err := k.p.rep.BecomeStrict(true); err != nil {
 		return err
@@ -114,6 +119,9 @@ func (k *workingCopy) obeyCluster() error {
 	switch b := k.p.b; {
 	case k.strict, b.trust == trustAnyCopy:
 	case b.c.node.IsAlwaysStrict(k.key.DB, k.key.Name):
+		if b.isMixed {
+			return message.ErrStrict
+		}
 		k.strict = true
 		return k.p.rep.BecomeStrict(true)
 	case b.c.node.BarsFallbacks(k.key.DB):

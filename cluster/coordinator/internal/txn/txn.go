@@ -63,6 +63,9 @@ func (t *txn) runLocked(from writes.Arrival) {
 		t.local.runs = dequeuedTxn
 	}
 	switch t.run(); {
+	case t.err == message.ErrStrict:
+		t.job.RaiseToStrict()
+		t.err = errDetach
 	case t.err != nil, t.aborted:
 	case t.belongsElsewhere():
 		t.err = message.ErrMoved

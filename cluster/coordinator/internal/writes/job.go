@@ -56,6 +56,7 @@ type jobState struct {
 	isIdle     bool           // see NoteIdle
 	ridesInLog bool           // the log of the client's node commits by its own disk, so its entry may bring the reply
 	hasRidden  bool           // see NoteReplyUnderWay
+	hasLevel   bool           // see awaitLevel
 }
 
 // getJob returns the job of a client's command.
@@ -74,8 +75,12 @@ func (c *Coordinator) getJob(v *quorum.View, key replica.Key, o *op.Op, args [][
 func (j *Job) set(v *quorum.View, key replica.Key, o *op.Op, args [][]byte, l op.Levels) {
 	j.To.Aim(v, key, l)
 	j.Cmd.Op, j.Cmd.Args = o, append(j.Cmd.Args[:0], args...)
-	if j.write != nil {
-		j.write.entry.Begin(j.c.logs.LogOf(v, key.DB, key.Token), v.Ring.Q)
+	switch w, logs := j.write, j.c.logs; {
+	case w == nil:
+	case logs.Covers(v, key.DB), !w.onlyReads && logs.CoversWrite(v, key.DB, l):
+		w.entry.Begin(logs.Of(v, j.To.Partition), v.Ring.Q)
+	default:
+		w.entry.Begin(nil, 0)
 	}
 }
 
@@ -87,7 +92,8 @@ func (j *Job) begin(hasArrived bool) {
 		return
 	}
 	j.c.node.NoticePause(j.Cmd.Began)
-	j.single = j.Cmd.Op == lineage.Inquire || j.Cmd.Attempt.Rerun.Hides() || vary.Batch.IsSkipped()
+	isSpecial := j.Cmd.Op == lineage.Inquire || j.Cmd.Attempt.Rerun.Hides() || j.exceedsLog()
+	j.single = isSpecial || vary.Batch.IsSkipped()
 	switch {
 	case hasArrived && j.c.joinBatch(j):
 	case j.write == nil:
@@ -174,6 +180,10 @@ func (j *Job) Finish(err error) {
 // answer answers the client or the node that has forwarded the job, or brings the job to another node. Then it
 // releases the job.
 func (j *Job) answer(err error) {
+	if err == nil && !j.hasLevel && j.exceedsLog() {
+		j.awaitLevel()
+		return
+	}
 	if err != nil && j.home == nil {
 		j.c.node.Redirect(j.To.Partition, j.To.Origin)
 	}

@@ -79,8 +79,8 @@ func (j *Job) chooseNodes(r *replicate.Replication, m *wire.Message) wire.Status
 	if pos := j.To.View.ReplicaPosition(j.To.Partition, j.To.Origin); err == nil && m.Flags&wire.Refuses == 0 && r.SufficesWith(pos) {
 		j.To.OriginPos = pos
 	}
-	if j.To.OriginPos >= 0 && j.c.logs.Covers(j.To.View, j.To.Key.DB) { // no object takes the reply along
-		j.To.OriginPos, j.ridesInLog = -1, true
+	if j.c.logs.CoversWrite(j.To.View, j.To.Key.DB, j.To.Levels) {
+		j.leaveReplyToLog()
 	}
 	return message.StatusOf(err)
 }

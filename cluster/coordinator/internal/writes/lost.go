@@ -59,6 +59,7 @@ func InquiryLevel(v *quorum.View, w op.Level) op.Level {
 // attemptOf names a write if it can be retried.
 func (c *Coordinator) attemptOf(v *quorum.View, r *op.Request, l op.Levels, now time.Time) lineage.Attempt {
 	n := v.Ring.EffectiveN()
+	l = c.levelsOfRetry(v, l)
 	isBelowQuorum := l.W.IsNearby() || l.W > 0 && !l.W.IsMajority(n)
 	switch {
 	case r.Rerun != nil:
@@ -72,6 +73,14 @@ func (c *Coordinator) attemptOf(v *quorum.View, r *op.Request, l op.Levels, now 
 	return lineage.Attempt{}
 }
 
+// levelsOfRetry returns the levels by which a write is retried. No mixed log knows one below a majority, whatever its mode.
+func (c *Coordinator) levelsOfRetry(v *quorum.View, l op.Levels) op.Levels {
+	if l.Mode == op.Strict && c.node.MixesKeys(v) && !c.logs.CoversLevels(v, l) {
+		l.Mode = op.NoFallbacks
+	}
+	return l
+}
+
 // retry hands a client's write that has failed to package repeat or retry, and returns nil. Otherwise it returns the
 // error of the request. The memory of w is borrowed.
 func (c *Coordinator) retry(w Lost, v *quorum.View, d *deadline.Deadline, err error) error {
@@ -80,6 +89,7 @@ func (c *Coordinator) retry(w Lost, v *quorum.View, d *deadline.Deadline, err er
 	}
 	if w.Name.IsSet() && (w.Refusal != nil || c.needsInquiry(&w, d, err)) {
 		isKeyless := w.Key == nil
+		w.Levels = c.levelsOfRetry(v, w.Levels)
 		_, w.Key, w.Args = inflight.Keep(nil, w.Key, slices.Clone(w.Args))
 		if w.Home.Name, w.Reply = bytes.Clone(w.Home.Name), append([]byte(nil), w.Reply...); isKeyless {
 			w.Key = nil

@@ -160,7 +160,7 @@ func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message, ou
 	}
 	log := c.logs.LogOf(v, key.DB, key.Token)
 	switch {
-	case log == nil, q.Flags&queryPending == 0:
+	case log == nil, q.Flags&queryPending == 0, c.node.MixesKeys(v):
 		err = c.openView(v, r, key, q)
 	case q.Flags&queryIfAgreed != 0:
 		err = c.openFollowerView(v, log, r, key, q)
@@ -180,7 +180,7 @@ func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message, ou
 	}
 	err = r.view.Check(call.Do(operation))
 	r.copy, a.Body = call.Opened(), call.Out
-	if flusher := c.node.Options.Flusher; err == nil && log == nil {
+	if flusher := c.node.Options.Flusher; err == nil && !c.logs.Covers(v, key.DB) {
 		err = flusher.Wait(flusher.Of(uint64(q.Token)))
 	}
 	return a, err
@@ -201,6 +201,10 @@ func (c *Coordinator) openView(v *quorum.View, r *reply, key replica.Key, q *wir
 		now = c.node.Millis(time.Now())
 	}
 	isAgreed := r.object.Digest() == q.ID || len(v.Ring.Members) == 1
+	if c.node.MixesKeys(v) { // its log has decided on a strict record, so no quorum is needed for some value
+		isAnyCopy := r.object.Term != 0 && !op.Level(q.R).IsMajority(v.Ring.EffectiveN()) && q.Flags&queryIfAgreed == 0
+		isAgreed = (isAgreed || isAnyCopy) && q.Flags&queryPending == 0
+	}
 	promise := judge.Committed // the read that has agreed on the record has judged all but its expiry
 	if op.Mode(q.Mode) == op.Strict {
 		promise = judge.Linearizable
@@ -209,13 +213,33 @@ func (c *Coordinator) openView(v *quorum.View, r *reply, key replica.Key, q *wir
 		if q.Flags&queryIfAgreed != 0 {
 			return reads.ErrHeadsDiffer
 		}
-		if log := c.logs.LogOf(v, key.DB, key.Token); log != nil {
-			return c.openLoggedView(log, r, key, q)
+		switch log := c.logs.LogOf(v, key.DB, key.Token); {
+		case log == nil:
+			err = c.confirmView(v, r, key, q)
+		case c.node.MixesKeys(v):
+			err = c.openMixedView(v, log, r, key, q)
+		default:
+			err = c.openLoggedView(log, r, key, q)
 		}
-		err = c.confirmView(v, r, key, q)
 	}
 	r.now = cmp.Or(r.now, now)
 	return err
+}
+
+// openMixedView is the end of openView for a key that may be logged.
+func (c *Coordinator) openMixedView(v *quorum.View, log *replog.Log, r *reply, key replica.Key, q *wire.Message) error {
+	if r.object.Term != 0 {
+		return c.openLoggedView(log, r, key, q)
+	}
+	if err := c.confirmView(v, r, key, q); err != nil || r.now == 0 {
+		return err
+	}
+	stored, err := r.view.Load() // the confirmation has turned to the log, and may have seen its overlay
+	if err != nil || stored.Term == 0 && stored.NewestDot() == r.object.NewestDot() {
+		r.object = stored
+		return err
+	}
+	return c.openLoggedView(log, r, key, q)
 }
 
 // awaitReadIndex reports whether the store of a follower has got all acknowledged writes of a key in time.

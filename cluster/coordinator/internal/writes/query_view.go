@@ -113,9 +113,10 @@ func (c *Coordinator) confirm(operation *op.Op, key replica.Key, l op.Levels, fl
 	}
 	done := make(chan error, 1)
 	w := c.getWrite(queryView(done))
+	w.onlyReads = true
 	w.set(v, key, operation, nil, l)
 	w.Cmd.Kept, w.Cmd.Began, w.To.Deadline = true, time.Now(), c.node.Deadline(asked, l.Timeout, l.Limit)
-	w.onlyReads, w.single, w.takesLead = true, true, flags&queryInsists != 0
+	w.single, w.takesLead = true, flags&queryInsists != 0
 	w.keeps = keepsAll
 	next := writeApplying
 	if flags&queryPending != 0 {

@@ -43,7 +43,7 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 	}
 	c.node.CountWrite(r)
 	now := time.Now()
-	mayBeAlone := len(v.Peers) == 1 && size <= inflight.MaxKept && !c.logs.Covers(v, r.DB)
+	mayBeAlone := len(v.Peers) == 1 && size <= inflight.MaxKept && c.logs.LogOf(v, r.DB, token) == nil
 	if mayBeAlone && !vary.WriteAlone.IsSkipped() && c.writeAlone(v, partition, token, r, levels, now) {
 		return
 	}

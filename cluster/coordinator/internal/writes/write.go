@@ -147,7 +147,7 @@ type runOutcome uint8
 
 const (
 	runNoEffect  runOutcome = iota // nothing changed, and the reply may tell of a value that can still be lost
-	runConfirmed                   // nothing changed, and a quorum holds what the run saw
+	runConfirmed                   // nothing changed, and a quorum holds what the run saw, or its log will tell
 	runStored                      // the run made an event
 	runBeaten                      // a concurrent write has a later timestamp and remains
 )
@@ -168,6 +168,7 @@ type writeReads struct {
 	shares     bool           // the writes that wait for this one have not got seen yet
 	agreed     *vclock.Object // what a quorum held for an earlier write of the key; nil if unknown
 	isWide     bool           // the read under way asks more than a majority, and may do without them
+	hasMetLog  bool           // a replica has a strict record or an entry; see write_mixed.go
 	reconciled bool           // the local copy has got the elements of the quorum that was read
 }
 
@@ -239,6 +240,8 @@ func (w *writeOp) applied(err error) writeState {
 		return writeAwaitingReach
 	case errReadFirst:
 		return writeReading
+	case errLoadsAgain:
+		return writeApplying
 	case errNeedsLead:
 		return writeLeading
 	case errNeedsTerm:
@@ -267,7 +270,7 @@ func (w *writeOp) applied(err error) writeState {
 		c.queues.share(w, w.seen)
 	}
 	switch {
-	case w.entry.IsLogged():
+	case w.entry.IsLogged() && w.outcome != runNoEffect:
 		w.wrote = w.outcome == runStored
 		return writeCommitting
 	case w.To.IsAlone(), w.outcome == runConfirmed:

@@ -50,14 +50,10 @@ func (w *writeOp) Repairs(err error) bool {
 // admit returns an error if the write must not run yet. A write that has to ask other nodes first
 // holds its key from then on. The caller holds the key's lock.
 func (w *writeOp) admit(s *replica.Scratch) error {
-	// A second run has its place in the order of writes already, and its grant.
-	if q := &w.c.queues; q.open.Load() != 0 && w.mayQueue() {
-		w.c.node.Owner.Release(&w.To.Grant) // of a run that has waited for the disk
-		if err := q.join(&w.Job); err != nil {
-			return err
-		}
+	err := w.joinQueue()
+	if err != nil {
+		return err
 	}
-	var err error
 	if w.record == recordDamaged {
 		err = errDamaged
 	} else if w.undecided {
@@ -85,6 +81,17 @@ func (w *writeOp) holdFor(err error, s *replica.Scratch) error {
 	return err
 }
 
+// joinQueue returns errQueued if the write waits for another one. A second run has its place in the order of writes already, and
+// its grant.
+func (w *writeOp) joinQueue() error {
+	q := &w.c.queues
+	if q.open.Load() == 0 || !w.mayQueue() {
+		return nil
+	}
+	w.c.node.Owner.Release(&w.To.Grant) // of a run that has waited for the disk
+	return q.join(&w.Job)
+}
+
 func (w *writeOp) mayQueue() bool { return !w.holds && !w.wrote && !w.nested }
 
 // getGrant asks package owner what has to happen before the write runs on a record.
@@ -110,7 +117,7 @@ func (w *writeOp) getGrant(held *vclock.Object) error {
 	case need == owner.GetLead, need == owner.GetTerm && w.c.node.HasElections():
 		return errNeedsLead
 	case need != owner.GetTerm && w.entry.IsLogged():
-		return w.admitToLog()
+		return w.admitToLog(need == owner.ReadQuorum && !w.read && w.readsSloppyRecord(held))
 	case need == owner.GetTerm, w.To.Strict && !w.c.txns.JournalAdmits(&w.To, w.To.Key):
 		return errNeedsTerm
 	case need == owner.Nothing && !w.mayKeep(held), w.read:
@@ -133,9 +140,9 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	if w.entry.IsLogged() {
 		return w.applyLogged(s)
 	}
-	mayBeAsked := w.To.Levels.Mode == op.Strict || w.c.node.HasStrictKeys()
-	mayBeStrict := mayBeAsked || s.Object.Term != 0 || w.seen != nil
-	if mayBeStrict && w.isStrict(&s.Object) || w.awaitsEntry() {
+	if isMixed := w.c.node.MixesKeys(w.To.View); isMixed && w.meetsLog(&s.Object) {
+		return nil, w.turnToLog(s)
+	} else if !isMixed && w.needsRegister(&s.Object) {
 		return w.applyStrict(s)
 	}
 	if w.c.node.BarsFallbacks(w.To.Key.DB) && !w.wrote && !w.onlyReads {
@@ -249,7 +256,7 @@ func (w *writeOp) noteNoEffect(o *vclock.Object) error {
 	}
 	switch w.outcome = runNoEffect; {
 	case w.To.IsAlone():
-	case w.batchUnconfirmed():
+	case !w.entry.IsLogged() && w.batchUnconfirmed():
 		return errQueued
 	default:
 		w.c.queues.hold(w)
@@ -294,7 +301,10 @@ func (w *writeOp) encode(s *replica.Scratch, o *vclock.Object) (record []byte, e
 		w.enc = o.Append(w.enc[:0])
 		return w.enc, nil
 	}
-	if record, err = w.c.node.Options.Replica.Encode(s, w.To.Key, o); err == nil && !w.To.IsAlone() && !w.entry.IsLogged() {
+	if w.entry.IsLogged() {
+		return w.c.node.Options.Replica.EncodeLogged(s, w.To.Key, o)
+	}
+	if record, err = w.c.node.Options.Replica.Encode(s, w.To.Key, o); err == nil && !w.To.IsAlone() {
 		w.enc = s.Opened().AppendPart(w.enc[:0])
 	}
 	return record, err

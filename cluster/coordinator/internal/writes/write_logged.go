@@ -22,10 +22,14 @@ func (w *writeOp) Propose(payload []byte) (index uint64, err error) { return w.e
 // Prepare implements replica.Preparer.
 func (w *writeOp) Prepare(payload []byte) { w.entry.Prepare(payload) }
 
-// admitToLog is the end of getGrant. A log that serves has all committed effects, so no quorum is read.
-func (w *writeOp) admitToLog() error {
-	if !w.entry.Admit(w.To.Grant.Tenure) || !w.c.txns.JournalAdmits(&w.To, w.To.Key) {
+// admitToLog is the end of getGrant. A log that serves has all committed effects, so only a sloppy record may need a quorum.
+func (w *writeOp) admitToLog(needsQuorum bool) error {
+	switch {
+	case !w.entry.Admit(w.To.Grant.Tenure), !w.c.txns.JournalAdmits(&w.To, w.To.Key):
 		return errNeedsTerm
+	case needsQuorum:
+		w.c.node.Metrics.StrictCollects.Add(1)
+		return errReadFirst
 	}
 	return nil
 }
@@ -48,10 +52,11 @@ func (w *writeOp) applyLogged(s *replica.Scratch) ([]byte, error) {
 	}
 	if w.Cmd.Op == lineage.Inquire {
 		var err error
+		w.outcome = runConfirmed
 		w.call.Out, err = w.entry.Inquire(w.Cmd.Args, w.call.Out[:0])
 		return nil, err
 	}
-	o := &s.Object
+	o := w.withSeen(s)
 	w.entry.See(s.Pending())
 	w.beginLongRun(s)
 	inherited, err := w.runner.RunStrict(s, o, false)
@@ -62,7 +67,9 @@ func (w *writeOp) applyLogged(s *replica.Scratch) ([]byte, error) {
 	}
 	w.endLongRun(s)
 	if w.idle = w.call.Does() == op.NoEffect || w.call.IsImplied(); w.call.Does() == op.NoEffect {
-		w.outcome = runNoEffect
+		if w.outcome = runConfirmed; w.read && w.readsSloppyRecord(o) {
+			return w.keepMerged(s, o, false)
+		}
 		return nil, nil
 	}
 	if err := w.runner.MakeVersion(o, inherited); err != nil {

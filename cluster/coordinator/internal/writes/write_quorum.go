@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"time"
 
+	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/liveness"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
@@ -132,6 +133,9 @@ func (w *writeOp) ReadDone(o *vclock.Object, err error) {
 func (w *writeOp) quorumRead(o *vclock.Object, err error) writeState {
 	if err == term.ErrSuperseded {
 		w.read = false
+		return writeApplying
+	}
+	if w.hasMetLog = err == message.ErrStrict; w.hasMetLog {
 		return writeApplying
 	}
 	confirms := w.state == writeConfirming && w.read

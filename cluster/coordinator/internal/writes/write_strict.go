@@ -14,6 +14,13 @@ import (
 	"kvstore/cluster/vclock"
 )
 
+// needsRegister reports whether a write without a log has to run as strict.
+func (w *writeOp) needsRegister(held *vclock.Object) bool {
+	mayBeAsked := w.To.Levels.Mode == op.Strict || w.c.node.HasStrictKeys()
+	mayBeStrict := mayBeAsked || held.Term != 0 || w.seen != nil
+	return mayBeStrict && w.isStrict(held) || w.awaitsEntry()
+}
+
 // isStrict reports whether the write has to run as strict.
 func (w *writeOp) isStrict(held *vclock.Object) bool {
 	return w.To.Strict || w.purpose.isStrict(w, held.Term != 0 || w.seen != nil && w.seen.Term != 0)
