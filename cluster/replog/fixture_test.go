@@ -468,7 +468,7 @@ func (c *cluster) expectEqual(records int) {
 		if first = cmp.Or(first, text); text != first || count != records {
 			c.Errorf("machine %d has %d records, want %d; equal to the first: %t", i, count, records, text == first)
 		}
-		if at := p.Progress(); p.Status().HasHole || at != (replog.Progress{Commit: at.Applied, Applied: at.Applied, Reflects: at.Reflects, Votes: true, IsOnTarget: true, TailBytes: at.TailBytes, KeepsMissed: at.KeepsMissed}) {
+		if at := p.Progress(); p.Status().HasHole || at != (replog.Progress{Commit: at.Applied, Applied: at.Applied, Reflects: at.Reflects, Losses: at.Losses, Votes: true, IsOnTarget: true, TailBytes: at.TailBytes, KeepsMissed: at.KeepsMissed}) {
 			c.Errorf("machine %d is at %+v, with %+v", i, at, p.Status())
 		}
 	}

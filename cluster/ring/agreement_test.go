@@ -40,10 +40,11 @@ func TestLogsOutlastEveryChange(t *testing.T) {
 	}
 }
 
-func TestLogsNeedAStrictProfile(t *testing.T) {
+func TestOnlyStrictProfilesGetLogsForAllKeys(t *testing.T) {
 	for _, p := range []profile.Profile{profile.None, profile.Dynamo, profile.MovingToRedis} {
-		if _, err := BeginSwitch(ringWith(t, p)); err == nil {
-			t.Errorf("a ring with profile %d switches", p)
+		begun := must(t)(BeginSwitch(ringWith(t, p)))
+		if r := must(t)(Decode(must(t)(EndSwitch(begun, begun)).Encode())); r.Agreement != ByMixedLogs || !r.BeginsLogs(begun) {
+			t.Errorf("a ring with profile %d switches to %v", p, r.Agreement)
 		}
 	}
 }

@@ -21,7 +21,7 @@ func withSwitch(c Config) Config {
 	r := rand.New(rand.NewPCG(c.Seed, 51))
 	c.Plan.Length, c.Skew, c.Switch.At = 1500*time.Millisecond, 0, 300*time.Millisecond
 	c.Machines, c.Partitions = 3+2*r.IntN(2), 1<<r.IntN(4)
-	c.GossipStretch = 1 // each member has to know where to fetch a ring
+	c.GossipStretch = 1          // each member has to know where to fetch a ring
 	c.StrictOnly = c.Seed%2 == 0 // else the profile is dynamo
 	return c
 }

@@ -72,7 +72,9 @@ func strictReplicaClosesItsGap(t *testing.T) {
 }
 
 // Parts of a busy list are overtaken all the time, so each pull is followed by another gap.
-func TestBusyReplicaRefusesNoPartAfterGaps(t *testing.T) { onRegisters(t, busyReplicaRefusesNoPartAfterGaps) }
+func TestBusyReplicaRefusesNoPartAfterGaps(t *testing.T) {
+	onRegisters(t, busyReplicaRefusesNoPartAfterGaps)
+}
 
 func busyReplicaRefusesNoPartAfterGaps(t *testing.T) {
 	playJournalScene(t, *fromSeed, 0, func(s *journalScene) {
@@ -203,7 +205,9 @@ func TestStrictMoveInOneSlotLosesNothing(t *testing.T) {
 }
 
 // A leader returns, and needs longer for the edits that it has missed than any one write has time.
-func TestStrictLeaderCatchesUpAcrossTimeouts(t *testing.T) { onRegisters(t, strictLeaderCatchesUpAcrossTimeouts) }
+func TestStrictLeaderCatchesUpAcrossTimeouts(t *testing.T) {
+	onRegisters(t, strictLeaderCatchesUpAcrossTimeouts)
+}
 
 func strictLeaderCatchesUpAcrossTimeouts(t *testing.T) {
 	runScene(t, func(c *Config) { c.HintBytes = 1 }, func(s *scene) {

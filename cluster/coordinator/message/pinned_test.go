@@ -33,6 +33,10 @@ func TestPinned020Errors(t *testing.T) {
 	if all = append(all, op.ErrLongRead); BranchError(long) != op.ErrLongRead {
 		t.Errorf("%q is taken for %#v", long.Body, BranchError(long))
 	}
+	strict := &wire.Message{Status: wire.Failed, Body: []byte("the key belongs to the replicated log")}
+	if all = append(all, ErrStrict); BranchError(strict) != ErrStrict || ErrorOf(strict) != ErrStrict {
+		t.Errorf("%q is taken for %#v", strict.Body, BranchError(strict))
+	}
 	if len(namedErrors) != len(all) {
 		t.Errorf("nodes recognize %d errors, and %d are pinned", len(namedErrors), len(all))
 	}
