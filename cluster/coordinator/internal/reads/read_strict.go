@@ -5,7 +5,6 @@ import (
 
 	"kvstore/cluster/coordinator/internal/judge"
 	"kvstore/cluster/op"
-	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/vclock"
 )
@@ -57,18 +56,6 @@ func (o *readOp) note(d judge.Doubts) {
 	}
 }
 
-// concludeStrict is conclude for answers whose newest is strict. The caller holds mu.
-func (o *readOp) concludeStrict(behind uint64) readState {
-	o.differs = o.differs || behind != 0
-	// A leader repairs by writing the record in its own term.
-	goesToLeader := o.next != nil || judge.Judge(o.doubts, judge.Linearizable) == judge.NeedsLeader
-	if behind == 0 || goesToLeader || !o.c.node.KeepsRule(term.Finish) {
-		return o.reply()
-	}
-	o.blocking, o.repairs = true, true
-	return o.repairAll(behind)
-}
-
 // needsLeader reports whether a client's read must not answer with an object.
 func (o *readOp) needsLeader(object *vclock.Object, now int64) bool {
 	doubts := o.doubts
@@ -87,11 +74,4 @@ func (o *readOp) needsLeader(object *vclock.Object, now int64) bool {
 		promise = judge.Linearizable
 	}
 	return judge.Judge(doubts, promise) == judge.NeedsLeader
-}
-
-// noteDecided follows a leader's read that has succeeded.
-func (o *readOp) noteDecided() {
-	if isAccepted := !o.differs && !o.doubts.Has(judge.Unvouched); isAccepted && o.result.Term != 0 {
-		o.c.node.NoteDecided(o.key.Token, o.result)
-	}
 }
