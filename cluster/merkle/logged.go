@@ -39,6 +39,8 @@ type Log interface {
 	// HasAgreed reports whether this copy has all effects up to a horizon. Agree tries to bring that about.
 	HasAgreed(horizon hlc.Timestamp) bool
 	Agree(ctx context.Context, horizon hlc.Timestamp) bool
+	// AgreeApart does that without a majority, if all logs of the round end at an index.
+	AgreeApart(horizon hlc.Timestamp, last uint64) bool
 }
 
 // errAheadOfLog ends the exchange of a collection that the target gets from its log.
@@ -277,11 +279,15 @@ func (k *Keeper) Pull(ctx context.Context, of replica.Key, from ring.NodeID) err
 // logsAgree reports whether the logs of all replicas in a round have all effects up to a horizon. Otherwise the round
 // only settles its partition. If none has begun, all its effects come after the round's start.
 func (k *Keeper) logsAgree(ctx context.Context, r *ring.Ring, t *attempt, horizon hlc.Timestamp) bool {
-	if log := k.logOf(t.p); log == nil || !log.HasBegun() && !t.hasBegunLog {
+	log := k.logOf(t.p)
+	if log == nil || !log.HasBegun() && !t.hasBegunLog {
 		return true
 	}
 	body := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16([]byte{opHorizon}, uint16(t.p)), uint64(horizon))
 	ids := append(k.others(r, []*attempt{t}), k.o.Self)
+	if isHalf := 2*len(ids) == len(r.Replicas(t.p)); isHalf && t.isApart {
+		body = binary.BigEndian.AppendUint64(body, log.Last())
+	}
 	failures := make([]error, len(ids))
 	var asking sync.WaitGroup
 	for i, id := range ids {
@@ -294,6 +300,10 @@ func (k *Keeper) logsAgree(ctx context.Context, r *ring.Ring, t *attempt, horizo
 // serveHorizon answers opHorizon.
 func (k *Keeper) serveHorizon(ctx context.Context, m *reader) error {
 	log, horizon := k.logOf(ring.Partition(m.Uint16())), m.horizon()
+	isApart, last := m.More(), uint64(0)
+	if isApart {
+		last = m.Uint64()
+	}
 	switch {
 	case m.Failed():
 		return errMalformed
@@ -301,7 +311,7 @@ func (k *Keeper) serveHorizon(ctx context.Context, m *reader) error {
 		return errNotReplica
 	case k.isAhead(horizon):
 		return errEarly
-	case !log.Agree(ctx, horizon):
+	case isApart && !log.AgreeApart(horizon, last), !isApart && !log.Agree(ctx, horizon):
 		return errUnapplied
 	}
 	return nil

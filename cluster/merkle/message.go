@@ -95,7 +95,7 @@ const (
 	// records (1), the partition (2), and their stamp (8, 8). The answer begins with whether the logged records were left
 	// to the log (1), and the stamp of its own records.
 	opLogged byte = 32
-	// opHorizon asks for Log.Agree: partition (2) and horizon (8). The answer is empty.
+	// opHorizon asks for Log.Agree: partition (2) and horizon (8). With an index (8) it asks for Log.AgreeApart. The answer is empty.
 	opHorizon byte = 33
 	// opApplied asks for Log.AwaitApplied: partition (2) and index (8). The answer is empty.
 	opApplied byte = 34

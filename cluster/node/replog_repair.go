@@ -38,6 +38,10 @@ func (l journaledLog) Agree(ctx context.Context, horizon hlc.Timestamp) bool {
 	return l.Log.Agree(ctx, horizon) && !l.n.Coordination.HasOldEffects(l.Partition())
 }
 
+func (l journaledLog) AgreeApart(horizon hlc.Timestamp, last uint64) bool {
+	return l.Log.AgreeApart(horizon, last) && !l.n.Coordination.HasOldEffects(l.Partition())
+}
+
 func (s *replicatedLogs) Ask(ctx context.Context, id ring.NodeID, question []byte) ([]byte, error) {
 	return s.n.calls.Ask(ctx, id, call.Log, question)
 }

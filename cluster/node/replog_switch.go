@@ -8,12 +8,14 @@ import (
 	"kvstore/cluster/node/transition"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
+	"kvstore/config/profile"
 )
 
 // firstAgreement returns that of a cluster that this node founds.
 func (n *Node) firstAgreement() ring.Agreement {
 	t := &n.o.Testing
-	if t.Earlier || t.Registers || t.WrapSwitch != nil {
+	beginsWithout := t.Earlier || t.Registers || t.WrapSwitch != nil
+	if beginsWithout || n.o.Profile.Own == profile.None {
 		return ring.ByRegisters
 	}
 	return ring.LogsFor(n.o.Profile.Own)

@@ -46,26 +46,29 @@ func (r *Replica) leftToLog() error {
 
 func (r *Replica) mixesKeys() bool { return ring.Agreement(r.agreement.Load()) == ring.ByMixedLogs }
 
-// BuildsOnNothing reports whether the logged effect of a run must not rely on what other replicas hold of its key. They have all
-// versions of a strict key, but may differ in one that is only becoming strict.
-func (r *Replica) BuildsOnNothing(s *Scratch) bool {
-	return !s.Found || r.mixesKeys() && !vclock.IsStrict(s.Stored())
-}
+// maxWhole bounds the elements that the first entry of a sloppy collection has. Its replicas may differ, so that entry should need no
+// base. A larger collection builds on the one that its leader has found at a majority.
+const maxWhole = large
 
-// EncodeLogged is Encode for a run with a Proposer. It reads all elements of a collection that becomes strict.
+// BuildsOnNothing follows EncodeLogged. It reports whether the other replicas need no earlier version of the key.
+func (s *Scratch) BuildsOnNothing() bool { return !s.Found || s.opened != nil && s.work.isWhole }
+
+// EncodeLogged is Encode for a run with a Proposer.
 func (r *Replica) EncodeLogged(s *Scratch, k Key, o *vclock.Object) ([]byte, error) {
 	record, err := r.Encode(s, k, o)
-	if err == nil && o.Paged() && r.sendsWhole(s) {
-		err = collection.Try(func() { s.work.part = s.Opened().AppendWhole(s.work.part[:0]) })
+	if err != nil || !o.Collection.Used {
+		return record, err
+	}
+	w, wasSloppy := s.work, r.mixesKeys() && s.Found && !vclock.IsStrict(s.Stored())
+	if w.isWhole = false; wasSloppy && o.Paged() {
+		err = collection.Try(func() { w.part, w.isWhole = w.copy.AppendWhole(w.part[:0], maxWhole) })
 	}
 	return record, err
 }
 
-func (r *Replica) sendsWhole(s *Scratch) bool { return s.Found && r.BuildsOnNothing(s) }
-
 // LoggedPart follows EncodeLogged of a large collection. It returns what the other replicas get, in memory of the scratch.
-func (r *Replica) LoggedPart(s *Scratch) (part []byte, err error) {
-	if w := s.work; !r.sendsWhole(s) {
+func (s *Scratch) LoggedPart() (part []byte, err error) {
+	if w := s.work; !w.isWhole {
 		err = collection.Try(func() { w.part = w.copy.AppendPart(w.part[:0]) })
 	}
 	return s.work.part, err

@@ -88,7 +88,7 @@ func readTokens(in *codec.Reader) []byte {
 type Effect struct {
 	Key    Key
 	Record []byte
-	// BuildsOnNothing is Replica.BuildsOnNothing of its run.
+	// BuildsOnNothing is Scratch.BuildsOnNothing of its run.
 	BuildsOnNothing bool
 }
 

@@ -73,7 +73,7 @@ func (l *Log) recycle(e *pendingEntry) {
 func (l *Log) newEntry(writes []staged, changes []Change) (*pendingEntry, error) {
 	bytes, beside := binary.MaxVarintLen64, 0
 	for i, w := range writes {
-		n, err := l.r.prepareEffect(w.s, &changes[i])
+		n, err := prepareEffect(w.s, &changes[i])
 		if err != nil {
 			return nil, err
 		}
@@ -96,7 +96,7 @@ func (l *Log) newEntry(writes []staged, changes []Change) (*pendingEntry, error)
 }
 
 // prepareEffect encodes the part of a large collection, and returns a bound of the bytes that an entry needs for a write.
-func (r *Replica) prepareEffect(s *Scratch, c *Change) (bytes int, err error) {
+func prepareEffect(s *Scratch, c *Change) (bytes int, err error) {
 	if !vclock.IsStrict(c.Value) {
 		return 0, errNotLoggable
 	}
@@ -113,7 +113,7 @@ func (r *Replica) prepareEffect(s *Scratch, c *Change) (bytes int, err error) {
 	if s.opened == nil {
 		return 0, errNotLoggable
 	}
-	part, err := r.LoggedPart(s)
+	part, err := s.LoggedPart()
 	return bytes + len(part), err
 }
 
@@ -138,7 +138,7 @@ func (e *pendingEntry) send(f *effect, w staged, c *Change) {
 	r, s := e.log.r, w.s
 	sent := sentEffect{key: w.key, form: formWhole, record: c.Value}
 	if vclock.IsPaged(c.Value) {
-		sent.form, sent.record = formOfPart(r.BuildsOnNothing(s)), s.work.part
+		sent.form, sent.record = formOfPart(s.BuildsOnNothing()), s.work.part
 	} else if leaf, ok := r.provenLeaf(s, w.key, c.Value); ok && !s.isRepair {
 		s.proof = s.appendProof(s.proof[:0], leaf^r.stripeOf(w.key.Token).pendingDelta(w.key.Token))
 		sent.form, sent.delta, sent.tally, sent.proof = formFinished, c.Delta, c.Tally, s.proof

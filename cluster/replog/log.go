@@ -99,16 +99,18 @@ type Log struct {
 	// foundUpTo is the end of the log that an earlier process has left.
 	foundUpTo raft.Index
 	// jumped is at or after each write over which this replica may have jumped.
-	jumped    Beginning
-	tailBytes int64
-	isDamaged bool
-	disk      disk
-	waits     waits
-	applier   applier
-	driver    driver
-	pace      pace
-	trimmed   trimmed
-	changed   chan struct{} // see await; nil unless somebody waits
+	jumped Beginning
+	// agreedApart is the latest horizon of AgreeApart.
+	agreedApart hlc.Timestamp
+	tailBytes   int64
+	isDamaged   bool
+	disk        disk
+	waits       waits
+	applier     applier
+	driver      driver
+	pace        pace
+	trimmed     trimmed
+	changed     chan struct{} // see await; nil unless somebody waits
 
 	missed   missedKeys
 	prepared preparedEntries

@@ -58,6 +58,7 @@ func TestOneBriskFollowerOfFourHoldsNoEntries(t *testing.T) {
 		leader := c.at(0)
 		time.Sleep(11 * time.Second) // the brisk flushes of the election count no longer
 		leader.keepWriting(250 * time.Millisecond)
+		synctest.Wait() // or another goroutine may be ending the turn
 		leader.propose("first", "value")
 		leader.endTurn()
 		before := leader.messages.Load()

@@ -91,7 +91,20 @@ func (l *Log) OpenHole() {
 func (l *Log) HasAgreed(horizon hlc.Timestamp) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.node.Agreed() >= horizon
+	return l.node.Agreed() >= horizon || l.agreedApart >= horizon
+}
+
+// AgreeApart is Agree for one of a half of the replicas, which no leader can serve. Each of them must have applied its log, which
+// ends at the same index. So they have all that is committed.
+func (l *Log) AgreeApart(horizon hlc.Timestamp, last uint64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	own := l.node.Copy()
+	if entries, _ := l.node.Unapplied(); len(entries) > 0 || own.Hole != 0 || uint64(own.Applied) != last {
+		return false
+	}
+	l.agreedApart = max(l.agreedApart, horizon)
+	return true
 }
 
 // Agree has the leader append a horizon, and waits a moment for HasAgreed.

@@ -72,6 +72,8 @@ func (r *Ring) checkAgreement() error {
 		return nil
 	case r.Agreement > ByMixedLogs, r.Agreement == Switching && !r.Preparing:
 		return errors.New("unknown agreement")
+	case r.Profile == profile.None:
+		return errors.New("replicated logs need a profile")
 	case r.Agreement == ByLogs && !r.Profile.IsStrict():
 		return errors.New("logs for all keys need a strict profile")
 	case r.Agreement == Switching && len(r.Transfers) > 0:

@@ -41,7 +41,10 @@ func TestLogsOutlastEveryChange(t *testing.T) {
 }
 
 func TestOnlyStrictProfilesGetLogsForAllKeys(t *testing.T) {
-	for _, p := range []profile.Profile{profile.None, profile.Dynamo, profile.MovingToRedis} {
+	if _, err := BeginSwitch(ringWith(t, profile.None)); err == nil {
+		t.Error("a ring without a profile switches")
+	}
+	for _, p := range []profile.Profile{profile.Dynamo, profile.MovingToRedis} {
 		begun := must(t)(BeginSwitch(ringWith(t, p)))
 		if r := must(t)(Decode(must(t)(EndSwitch(begun, begun)).Encode())); r.Agreement != ByMixedLogs || !r.BeginsLogs(begun) {
 			t.Errorf("a ring with profile %d switches to %v", p, r.Agreement)

@@ -25,7 +25,7 @@ func TestReplicatedLog(t *testing.T) {
 	t.Run("upgrade", upgradeToLogs)
 }
 
-// A cluster of the previous release gets its logs once the upgrade is final, and the profile is strict.
+// A cluster of the previous release gets its logs once the upgrade is final. With dynamo they serve the move to redis too.
 func upgradeToLogs(t *testing.T) {
 	need.Machine(t, "the git history")
 	t.Parallel()
@@ -44,11 +44,12 @@ func upgradeToLogs(t *testing.T) {
 		if progress(); slices.ContainsFunc(nodes, hasLogs) {
 			t.Error("a node has logs while the cluster can go back")
 		}
-		if expectOutput(t, nodes[1], "cluster finalize", "finalize: done"); profile == "dynamo" {
-			expectOutput(t, nodes[1], "cluster profile redis --yes", "profile: done")
-		}
+		expectOutput(t, nodes[1], "cluster finalize", "finalize: done")
 		for _, n := range nodes {
 			process.Await(t, func() bool { return hasLogs(n) }, n.Output)
+		}
+		if progress(); profile == "dynamo" {
+			expectOutput(t, nodes[1], "cluster profile redis --yes", "profile: done")
 		}
 		progress()
 		ledger.stopWithoutErrors()

@@ -143,6 +143,42 @@ func TestStrictScriptReadsSloppyKeys(t *testing.T) {
 	})
 }
 
+func TestSloppyScriptThatReadsAStrictKeyLeavesOthersSloppy(t *testing.T) {
+	playMixed(t, 3, func(s mixedScene) {
+		const copies = "eval redis.call('set',KEYS[2],redis.call('get',KEYS[1]))return(1) 2 " + mixedKey
+		for i, to := range []string{"{x}copy", "{" + s.y + "}copy"} {
+			s.expect(s.a, op.Strict, fmt.Sprint("set ", mixedKey, " value", i, " -> OK"))
+			s.expect(s.c, op.Sloppy, copies+" "+to+" -> 1")
+			s.expect(s.c, op.Sloppy, fmt.Sprint("get ", to, " -> value", i))
+		}
+		s.runFor(noticed)
+		s.kill(s.a)
+		s.kill(s.b)
+		s.runFor(time.Second)
+		s.expect(s.c, op.Sloppy, "quorum call one one set {x}copy alone -> OK")
+		s.expect(s.c, op.Sloppy, "quorum call one one set {"+s.y+"}copy alone -> OK")
+		s.expect(s.c, op.Sloppy, "quorum call one one set "+mixedKey+" alone -> NOQUORUM")
+	})
+}
+
+func TestHugeCollectionBecomesStrictByItsEdits(t *testing.T) {
+	playMixed(t, 3, func(s mixedScene) {
+		for i := range 40 {
+			s.expect(s.a, op.Sloppy, fmt.Sprint("hset ", mixedKey, " field", i, " ", strings.Repeat("v", 50_000), " -> 1"))
+		}
+		sent := 0
+		s.hold(func(_ int, m *wire.Message) bool {
+			sent += len(wire.Append(nil, m))
+			return false
+		})
+		if s.expect(s.a, op.Strict, "hset "+mixedKey+" last 1 -> 1"); sent > 100_000 {
+			t.Errorf("one field has cost %d bytes", sent)
+		}
+		s.kill(s.a)
+		s.expect(s.c, op.Strict, "hlen "+mixedKey+" -> 41")
+	})
+}
+
 func TestSloppyWriteOfAStrictKeyKeepsItsLevel(t *testing.T) {
 	for _, write := range []string{"set " + mixedKey + " second", "mset " + mixedKey + " second {x}other 1"} {
 		playMixed(t, 3, func(s mixedScene) {

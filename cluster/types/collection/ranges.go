@@ -69,18 +69,18 @@ func (c *Copy) cut(pieces []Range, p *page, level byte) []Range {
 // about a millisecond.
 const PartSize = 32 << 10
 
-// AppendWhole is AppendPart with all elements.
-func (c *Copy) AppendWhole(dst []byte) []byte {
-	if !c.object.Paged() {
-		return c.object.Append(dst)
-	}
+// AppendWhole is AppendPart with all elements of a large collection. It gives up when they exceed a size.
+func (c *Copy) AppendWhole(dst []byte, limit int) (_ []byte, isWhole bool) {
 	c.load()
 	part := vclock.Elements(c.object.AppendPart(dst, nil))
-	c.search(&c.elements, nil, nil, func(key, object []byte) bool {
+	isWhole = c.search(&c.elements, nil, nil, func(key, object []byte) bool {
+		if len(part)+len(object) > limit {
+			return false
+		}
 		part = part.Append(key, object)
 		return true
 	})
-	return part
+	return part, isWhole
 }
 
 // Read returns a part with the elements of ascending ranges, removed ones included. Next is the key

@@ -163,6 +163,8 @@ func (b *branch) validate(force bool) error {
 			return err
 		case (!same || baseIsGone) && !mayMerge, b.c.IsInJournal(k.p.to.View, k.p.to.Partition, k.key.Token):
 			return message.ErrConflict
+		case k.isOfLog && !mayMerge && k.isPending():
+			return message.ErrConflict
 		case k.wrote() && k.dot.Node != b.c.node.Incarnation(b.v, k.p.partition):
 			return message.ErrConflict
 		case !same:

@@ -13,8 +13,6 @@ import (
 // by proposing entries; see package logged. One that only reads, or uses one partition, commits directly. It keeps its locks or
 // its claim only until it has its index. Any other one votes first (journal_logged.go).
 
-// Beside sloppy keys, a run that is not logged ends with message.ErrStrict when it meets a strict one. The next run is strict.
-
 // isLogged reports whether the keys of the transaction have replicated logs.
 func (t *txn) isLogged() bool { return t.c.logs.CoversLevels(t.job.To.View, t.job.To.Levels) }
 

@@ -68,6 +68,7 @@ type copyUse struct {
 
 	strict bool
 	holds  bool // see holdCollections
+	mixedUse
 
 	probed bool        // a quorum was asked, and held
 	agreed uint64      // the record with this digest
@@ -98,8 +99,8 @@ func (k *workingCopy) admit(s *op.Step) (reads bool, err error) {
 		return false, nil
 	}
 	depends := !k.read && !k.replaced && s.Op.DependsOnValue(s.Args)
-	if k.loaded && !depends {
-		return false, nil
+	if k.loaded && !depends || k.isOfLog {
+		return depends, nil
 	}
 	intent := p.rep.Intent(depends)
 	if k.strict {
@@ -206,6 +207,9 @@ func (k *workingCopy) open(replaces bool) error {
 // ready admits a step, and loads the base for it.
 func (k *workingCopy) ready(s *op.Step) error {
 	b, p := k.p.b, k.p
+	if k.refusesWrite(s) {
+		return message.ErrStrict
+	}
 	reads, err := k.admit(s)
 	if err != nil {
 		return err
@@ -216,13 +220,17 @@ func (k *workingCopy) ready(s *op.Step) error {
 	if k.loaded {
 		return nil
 	}
-	isPending := b.isMixed && !k.strict && b.c.node.MayBecomeStrict(b.v, k.key.Token)
+	isPending := k.isPending()
 	switch err = k.open(s.Op.Write && s.Op.MayReplace(s.Args)); {
 	case err != nil:
 	case k.strict:
 		err = k.checkStrict()
 	case b.trust == trustAnyCopy:
-	case k.s.Object.Term != 0, isPending, b.c.IsInJournal(p.to.View, p.to.Partition, k.key.Token):
+	case b.isMixed:
+		if isPending = isPending || b.c.IsInJournal(p.to.View, p.to.Partition, k.key.Token); isPending || k.s.Object.Term != 0 {
+			err = k.meetLog(s, isPending)
+		}
+	case k.s.Object.Term != 0, b.c.IsInJournal(p.to.View, p.to.Partition, k.key.Token):
 		err = k.becomeStrict(s)
 	}
 	return err
@@ -379,7 +387,7 @@ func (k *workingCopy) encode() (write []byte, err error) {
 	case err != nil, !needsEffect:
 	case isLogged && k.s.Object.Paged():
 		var part []byte
-		part, err = local.LoggedPart(&k.s)
+		part, err = k.s.LoggedPart()
 		k.effect = append(k.effect, part...)
 	default:
 		k.effect = k.s.Opened().AppendPart(k.effect)

@@ -17,7 +17,7 @@ import (
 	"kvstore/storage/vary"
 )
 
-// opProbe is the operation of a writes.Probe. Its reply is the digest of the record, and its newest event.
+// opProbe is the operation of a writes.Probe. Its reply is the digest of the record, its newest event, and 1 if it has run as strict.
 var opProbe = &op.Op{Name: "probe", Write: true, Prepares: true, Run: func(c *op.Call) {
 	newest, digest := c.Object.NewestDot(), uint64(0)
 	if !c.Object.Empty() {
@@ -25,6 +25,9 @@ var opProbe = &op.Op{Name: "probe", Write: true, Prepares: true, Run: func(c *op
 	}
 	for _, word := range [...]uint64{digest, uint64(newest.Node), uint64(newest.Time)} {
 		c.Out = binary.LittleEndian.AppendUint64(c.Out, word)
+	}
+	if c.Strict() {
+		c.Out = append(c.Out, 1)
 	}
 }}
 
@@ -34,7 +37,7 @@ const maxProbes = 256
 // newProbe returns a probe of the key under a grant, and an error if this node cannot run it.
 func (k *workingCopy) newProbe(g owner.Grant) (writes.Probe, error) {
 	b := k.p.b
-	p := writes.Probe{View: b.c.node.View(), Key: k.key, Levels: b.levels, Client: b.client, Timeout: b.timeout(), Grant: g}
+	p := writes.Probe{View: b.c.node.View(), Key: k.key, Levels: b.levels, Client: b.client, Timeout: b.timeout(), Grant: g, MayTurnToLog: !k.mayWrite}
 	p.Levels.W = k.p.to.Levels.W // a strict key may have raised it, and so chosen another lead
 	if k.strict {                // its record may not say so yet
 		p.Levels, p.Keeps = k.p.to.Levels, k.mayKeep
@@ -59,7 +62,10 @@ func (k *workingCopy) probe(g owner.Grant, then func(newest vclock.Dot, err erro
 		}
 		r := codec.NewReader(reply)
 		k.probed, k.agreed, k.under = true, r.LittleUint64(), own.Share(under)
-		then(vclock.Dot{Node: vclock.Incarnation(r.LittleUint64()), Time: hlc.Timestamp(r.LittleUint64())}, nil)
+		newest := vclock.Dot{Node: vclock.Incarnation(r.LittleUint64()), Time: hlc.Timestamp(r.LittleUint64())}
+		k.isOfLog = r.More() && k.p.b.isMixed && !k.strict
+		k.belongsToLog = k.belongsToLog || k.isOfLog
+		then(newest, nil)
 	})
 }
 
@@ -110,6 +116,9 @@ func (b *branch) awaitProbes(keys []*workingCopy) (err error) {
 			return message.ErrPeerLost // the outcome is known: nothing was written
 		} else if err != nil {
 			return err
+		}
+		for _, k := range some {
+			k.awaitApplied()
 		}
 	}
 	return nil

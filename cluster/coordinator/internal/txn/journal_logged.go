@@ -30,7 +30,7 @@ const buildsOnNothing = wire.Covering
 
 // entryFlags returns those of the key's effect in a journal.
 func (k *workingCopy) entryFlags() wire.Flags {
-	if k.p.b.isLogged && k.p.c.node.Options.Replica.BuildsOnNothing(&k.s) {
+	if k.p.b.isLogged && k.s.BuildsOnNothing() {
 		return buildsOnNothing
 	}
 	return 0

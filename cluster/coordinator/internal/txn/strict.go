@@ -32,9 +32,6 @@ func (k *workingCopy) checkStrict() error {
 
 // becomeStrict admits a step again whose key has turned out to be strict.
 func (k *workingCopy) becomeStrict(s *op.Step) error {
-	if k.p.b.isMixed {
-		return message.ErrStrict
-	}
 	k.strict, k.read, k.loaded = true, false, false
 	if err := k.p.rep.BecomeStrict(true); err != nil {
 		return err
@@ -97,8 +94,8 @@ func (k *workingCopy) obeyCluster() error {
 	switch b := k.p.b; {
 	case k.strict, b.trust == trustAnyCopy:
 	case b.c.node.IsAlwaysStrict(k.key.DB, k.key.Name):
-		if b.isMixed {
-			return message.ErrStrict
+		if k.belongsToLog = b.isMixed; k.belongsToLog {
+			return nil
 		}
 		k.strict = true
 		return k.p.rep.BecomeStrict(true)

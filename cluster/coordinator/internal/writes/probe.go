@@ -26,6 +26,8 @@ type Probe struct {
 	// Keeps reports whether a strict record of an earlier term may stay in that term, if a majority has it. Otherwise,
 	// and if Keeps is nil, the probe stores it again.
 	Keeps func(*vclock.Object) bool
+	// MayTurnToLog lets a sloppy probe go on as a logged one, in place of ending with message.ErrStrict.
+	MayTurnToLog bool
 }
 
 // ProbeDone takes the outcome of a probe, and the grant under which it has run. Both are valid during the call,
@@ -80,6 +82,7 @@ func (c *Coordinator) getProbe(p Probe, o *op.Op, done ProbeDone) *writeOp {
 	w.set(p.View, p.Key, o, nil, p.Levels)
 	w.To.Origin, w.To.Grant, w.To.Deadline = p.Client, p.Grant, c.node.Deadline(now, p.Timeout, p.Levels.Limit)
 	w.Cmd.Began, w.nested, w.single, w.keeps = now, true, true, p.Keeps
+	w.mayTurn = p.MayTurnToLog
 	w.Keep()
 	return w
 }

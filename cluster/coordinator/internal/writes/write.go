@@ -123,6 +123,8 @@ type writeRules struct {
 	onlyReads bool
 	// takesLead says that such a write gets the lead although another replica has it.
 	takesLead bool
+	// mayTurn is Probe.MayTurnToLog.
+	mayTurn bool
 	// keeps reports whether a record of an earlier term may stay in that term, if it is decided. Nil means never.
 	keeps func(*vclock.Object) bool
 }

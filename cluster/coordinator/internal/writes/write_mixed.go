@@ -41,7 +41,7 @@ func (w *writeOp) turnToLog(s *replica.Scratch) error {
 			log.CallForLeader() // this store may lack entries, and the next write would end likewise
 		}
 		return nil
-	case w.nested, w.Cmd.Op == lineage.Inquire:
+	case w.nested && !w.mayTurn, w.Cmd.Op == lineage.Inquire:
 		return message.ErrStrict
 	case log == nil:
 		return op.ErrNoQuorum
