@@ -29,6 +29,9 @@ func TextOf(err error) string {
 	return err.Error()
 }
 
+// Unmarked returns a result of TextOf as the error itself has it.
+func Unmarked(text []byte) []byte { return bytes.TrimPrefix(text, []byte(internalMark)) }
+
 // CheckErrorReply stops the build with invariants if a client is about to get an internal error.
 func CheckErrorReply(reply []byte) {
 	if invariant.Enabled && bytes.Contains(reply, []byte(internalMark)) {

@@ -199,8 +199,8 @@ func TestLostSloppyWriteIsFoundInTheLog(t *testing.T) {
 		s.hold(func(_ int, m *wire.Message) bool { return m.Kind == wire.WriteReply })
 		write := s.pipelineAt(s.c, []string{"quorum", "set", "sloppy"}, []string{"set", mixedKey, "second"})
 		s.runFor(50 * time.Millisecond)
-		s.kill(s.a)
 		s.hold(nil)
+		s.kill(s.a)
 		s.finish(write)
 		if found := s.machines[s.c].up().Coordination.Metrics.RetriesFound.Load(); write.Outcome != Acknowledged || found != 1 {
 			t.Errorf("%v, and %d retries have found their writes", write, found)
