@@ -131,8 +131,8 @@ func TestRedirect(t *testing.T) {
 	moved, held := 0, ""
 	for i, n := range nodes {
 		c := process.Dial(t, n.Client)
-		if got := c.Do("MGET", "a", "b", "c", "d", "e", "f"); !strings.HasPrefix(got, "-CROSSSLOT ") {
-			t.Errorf("MGET of six keys on one of three nodes: %s", got)
+		if got := c.Do(strings.Fields("MGET a b c d e f ab bc cd de ef fg abc bcd cde def efg fgh")...); !strings.HasPrefix(got, "-CROSSSLOT ") {
+			t.Errorf("MGET of many keys on one of three nodes: %s", got)
 		}
 		switch got := c.Do("MGET", "{k}1", "{k}2"); {
 		case strings.HasPrefix(got, "-MOVED "):
