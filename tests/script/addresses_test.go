@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -90,8 +91,8 @@ func TestAnnouncedAddresses(t *testing.T) {
 	}
 	c := process.Dial(t, "[::1]:"+port(nodes[0].Client))
 	process.Await(t, func() bool {
-		for _, key := range []string{"a", "b", "c", "d", "e", "f", "g", "h"} {
-			if strings.Contains(c.Do("GET", key), " 127.0.0.3:"+port(nodes[1].Client)) {
+		for i := range 32 {
+			if strings.Contains(c.Do("GET", "key:"+strconv.Itoa(i)), " 127.0.0.3:"+port(nodes[1].Client)) {
 				return true
 			}
 		}
