@@ -32,6 +32,9 @@ type Log interface {
 	HasOnlyJumped() bool
 	// Last returns the index of the last entry, committed or not.
 	Last() uint64
+	// End is Last with its term. AwaitCovering waits a moment until this log has each committed entry of another one with that End.
+	End() (term vclock.Term, index uint64)
+	AwaitCovering(ctx context.Context, term vclock.Term, index uint64) bool
 	// HasBegun reports whether the log has had a candidate.
 	HasBegun() bool
 	// SetDamaged says whether damage has cost this copy records that are not repaired yet.

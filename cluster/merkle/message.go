@@ -99,6 +99,8 @@ const (
 	opHorizon byte = 33
 	// opApplied asks for Log.AwaitApplied: partition (2) and index (8). The answer is empty.
 	opApplied byte = 34
+	// opCovers asks for Log.AwaitCovering: partition (2), term (8) and index (8). The answer is empty.
+	opCovers byte = 35
 )
 
 // Flags of a state.

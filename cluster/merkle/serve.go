@@ -57,6 +57,8 @@ func (k *Keeper) serve(ctx context.Context, r *ring.Ring, from ring.NodeID, body
 		return k.serveLogged(ctx, r, from, m)
 	case opApplied:
 		return nil, k.serveApplied(ctx, m)
+	case opCovers:
+		return nil, k.serveCovers(ctx, m)
 	case opHorizon:
 		return nil, k.serveHorizon(ctx, m)
 	case opElements:

@@ -45,6 +45,16 @@ func (n *Node) HasAll(i Index) bool {
 	return true
 }
 
+// End returns the position of the last entry, committed or not.
+func (n *Node) End() Position { return n.log.position(n.log.last()) }
+
+// Covers reports whether this replica has stored each committed entry of another one, whose log ends at a position. It need not
+// know of their commits: a leader that it elects adopts its log, or a later one.
+func (n *Node) Covers(end Position) bool {
+	isWhole := n.state.Hole == 0 && !n.state.AwaitsOrigin
+	return isWhole && !end.After(n.log.position(max(n.out.stored, n.applied)))
+}
+
 // Agreed returns the horizon up to which this store has all effects that will ever be committed. Tombstones may go once
 // all replicas have agreed.
 func (n *Node) Agreed() hlc.Timestamp {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/raft"
+	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 )
 
@@ -22,10 +23,24 @@ func (l *Log) Applied() (index uint64, hasHole bool) {
 
 // Last returns the index of the last entry, committed or not.
 func (l *Log) Last() uint64 {
+	_, index := l.End()
+	return index
+}
+
+// End is Last with the term of that entry.
+func (l *Log) End() (term vclock.Term, index uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	entries, _ := l.node.Unapplied()
-	return uint64(l.node.Copy().Applied) + uint64(len(entries))
+	end := l.node.End()
+	return end.Term, uint64(end.Index)
+}
+
+// AwaitCovering waits a moment until this replica has stored each committed entry of a log with that End. That needs no majority.
+func (l *Log) AwaitCovering(ctx context.Context, term vclock.Term, index uint64) bool {
+	ctx, cancel := context.WithTimeout(ctx, applyWithin)
+	defer cancel()
+	covers := func() bool { return l.node.Covers(raft.Position{Term: term, Index: raft.Index(index)}) }
+	return l.awaitWithLeader(ctx, covers, nil) == nil
 }
 
 // AwaitApplied waits a moment until the store has the effects of all entries up to an index that is committed.

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidwall/redcon"
+
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/tests/need"
@@ -108,6 +110,38 @@ func TestRemovalAfterHandOver(t *testing.T) {
 			if o := s.do(a.index, op.Levels{W: op.Quorum, Mode: mode}, "set", "k"); o.Outcome == Acknowledged {
 				t.Errorf("removed nodes acknowledge %v", o)
 			}
+		}
+	})
+}
+
+// TestRemovalAfterStopsUnderLoad stops two replicas whose last entries the third one cannot commit.
+func TestRemovalAfterStopsUnderLoad(t *testing.T) {
+	need.Long(t)
+	for turn := range 3 {
+		runScene(t, func(c *Config) {
+			c.Machines, c.Members, c.RemoveAfter, c.FlushTime = 5, 5, removeAfter, 20*time.Millisecond
+			c.Pipeliners, c.Loops, c.Mode, c.Unrecorded, c.Timeout = 1, 1, op.Strict, true, 0
+		}, func(s *scene) {
+			list, acknowledged := s.preferenceList("k"), int64(0)
+			for _, m := range slices.Repeat(list, 3) {
+				s.listen(m).countUp("{k}n", func(n int64) { acknowledged = max(acknowledged, n) })
+			}
+			s.runFor(200 * time.Millisecond)
+			s.stopAll(s.machines[list[(turn+1)%3]], s.machines[list[(turn+2)%3]])
+			s.expectMembers(3)
+			if got := s.listen(list[turn]).do("incr {k}n"); acknowledged == 0 || got.Int() <= acknowledged {
+				t.Errorf("the counter has %s after %d", got.Raw, acknowledged)
+			}
+		})
+	}
+}
+
+// countUp increments a key until that fails, or has happened 2,000 times.
+func (l *listener) countUp(key string, note func(int64)) {
+	l.send("incr "+key, func(reply redcon.RESP) {
+		if reply.Type == redcon.Integer && reply.Int() < 2000 {
+			note(reply.Int())
+			l.countUp(key, note)
 		}
 	})
 }
