@@ -16,8 +16,21 @@ import (
 // dies as well.
 func TestCutLinkEndsInOneLeader(t *testing.T) {
 	need.Long(t)
+	t.Run("redis", func(t *testing.T) { playCutLink(t, 90, func(c *Config) { c.Redis = true }) })
+	t.Run("registers", func(t *testing.T) { playCutLink(t, 90, func(c *Config) { c.Registers = true }) })
+}
+
+// Logs beside sloppy keys have no elections, so the two keep deposing each other. Their clients are slower, and get no error.
+func TestCutLinkFailsNoRequestOfMixedLogs(t *testing.T) {
+	need.Long(t)
+	playCutLink(t, 60, func(*Config) {})
+}
+
+// playCutLink expects some replies for each client, of 150 without any wait.
+func playCutLink(t *testing.T, least int, configure func(*Config)) {
 	const settles = 4 * time.Second
 	runScene(t, func(c *Config) {
+		configure(c)
 		c.Machines, c.N, c.Earlier, c.Preferred = 3, 3, nil, nil
 		c.Mode, c.Pipeliners, c.Loops, c.Unrecorded = op.Strict, 1, 2, true
 	}, func(s *scene) {
@@ -39,7 +52,7 @@ func TestCutLinkEndsInOneLeader(t *testing.T) {
 			s.runFor(settles)
 			isJudged, answered = true, 0
 			s.runFor(3 * time.Second)
-			if isJudged = false; answered < 90*clients { // of 150 without any wait
+			if isJudged = false; answered < least*clients {
 				t.Errorf("%d requests are answered", answered)
 			}
 		}
