@@ -72,7 +72,10 @@ func (c *Coordinator) Covers(v *quorum.View, db uint8) bool {
 
 // CoversLevels reports whether a write or a transaction at some levels is logged. In a database that Covers has, Raise has made it so.
 func (c *Coordinator) CoversLevels(v *quorum.View, l op.Levels) bool {
-	return l.Mode == op.Strict && c.IsOn(v) && (!c.node.MixesKeys(v) || l.W.IsMajority(v.Ring.EffectiveN()))
+	if l.Mode != op.Strict || !c.IsOn(v) {
+		return false
+	}
+	return !c.node.MixesKeys(v) || l.W.IsMajority(v.Ring.EffectiveN())
 }
 
 // CoversWrite reports whether a write on a database is logged from its beginning.

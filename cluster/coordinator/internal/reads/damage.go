@@ -105,7 +105,8 @@ func (h *recordRepair) Need(v *quorum.View) (op.Level, quorum.Tally) {
 
 // ReadDone implements Reader.
 func (h *recordRepair) ReadDone(o *vclock.Object, err error) {
-	if isStrict := err == nil && o.Term != 0; err == message.ErrStrict || isStrict && h.c.node.MixesKeys(h.c.node.View()) {
+	isLogged := err == nil && o.Term != 0 && h.c.node.MixesKeys(h.c.node.View())
+	if isLogged || err == message.ErrStrict {
 		h.leaveToAntiEntropy()
 		return
 	}

@@ -281,7 +281,10 @@ func (t *mergeTask) Done(err error) {
 		t.repairRecord(err)
 		return
 	}
-	if err == replica.ErrGap && t.awaitGap() || err == replica.ErrPending && t.awaitLog() {
+	if err == replica.ErrGap && t.awaitGap() {
+		return
+	}
+	if err == replica.ErrPending && t.awaitLog() {
 		return
 	}
 	// A refused part of a collection may be missing under a later one. Strict versions have no such holes.

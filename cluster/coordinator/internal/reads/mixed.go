@@ -27,10 +27,11 @@ func (o *readOp) concludeMixed() (next readState, isStrict bool) {
 	}
 	isPending := o.doubts.Has(judge.PendingEffect)
 	_, isOfWrite := o.next.(WriteReader)
+	needsLog := isOfWrite || isPending
 	switch {
 	case newest == nil && !isPending:
 		return o.state, false
-	case o.next != nil && o.collects == 0 && (isOfWrite || isPending):
+	case o.next != nil && o.collects == 0 && needsLog:
 		return o.end(message.ErrStrict), true
 	}
 	if o.merged.Reset(); newest != nil {

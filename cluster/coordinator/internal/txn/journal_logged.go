@@ -166,7 +166,8 @@ func splitEffects(encoded []byte) (effects []replica.Effect, signatures []byte) 
 func (c *Coordinator) LeadIfPrimary(p ring.Partition) {
 	v := c.node.View()
 	log, s := c.node.Options.Logs.Of(p), c.journalStates.At(v, p)
-	if log == nil || log.Status().IsServing || !c.node.IsPrimary(v, p) || !s.isTakingLead.CompareAndSwap(false, true) {
+	lacksLeader := log != nil && !log.Status().IsServing
+	if !lacksLeader || !c.node.IsPrimary(v, p) || !s.isTakingLead.CompareAndSwap(false, true) {
 		return
 	}
 	end := func(error) { s.isTakingLead.Store(false) }

@@ -25,7 +25,10 @@ func (j *Job) isMixed() bool {
 // meetsLog reports whether a mixed write that is not logged has to become so.
 func (w *writeOp) meetsLog(held *vclock.Object) bool {
 	isFound := held.Term != 0 || w.seen != nil && w.seen.Term != 0 || w.hasMetLog
-	if isFound || w.To.Strict || !w.onlyReads && w.isAskedStrict() {
+	if isFound || w.To.Strict {
+		return true
+	}
+	if !w.onlyReads && w.isAskedStrict() {
 		return true
 	}
 	isAnyCopy := w.onlyReads && !w.To.IsMajority()
